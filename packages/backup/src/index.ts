@@ -42,7 +42,7 @@ export { CLOCKS_AGREE_MS, Runner, type RunOptions, type SavedBackup } from './ru
 export { runSchedule } from './runner/schedule'
 export { reportBackup, reportTest, stopBackups } from './state/backup-state'
 
-/** Loads the restore code lazily, since exports, imports and backups do not need it. */
+/** These load their code lazily, since exports, imports and backups need no restore code. */
 export function loadRestore(): typeof import('./restore/restore') {
   return require('./restore/restore') as typeof import('./restore/restore')
 }

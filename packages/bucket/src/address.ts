@@ -10,8 +10,8 @@ const PREFIX_BYTES_MAX = 768
 /** Wider than AWS's rule for new buckets, because old buckets and other servers allow more. */
 const BUCKET_NAME = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i
 /**
- * Matches a URL scheme. It needs two letters, because `C:` is a Windows drive. One slash is enough,
- * because a shell or `path.join` may turn `//` into `/`.
+ * Matches a URL scheme. A scheme needs at least two letters, because `C:` is a Windows drive. One
+ * slash after the colon is enough, because a shell or `path.join` may turn `//` into `/`.
  */
 const SCHEME = /^([a-z][a-z0-9+.-]+):\/|^(s3):/i
 
@@ -32,7 +32,7 @@ export function parseBucketAddress(text: string): BucketAddress {
   }
   const [bucket = '', ...rest] = text.slice('s3://'.length).split('/')
   if (/[@:]/.test(bucket)) {
-    // The text may contain a password, so it is not repeated.
+    // The text may contain a password, so the message does not quote it.
     throw new CassioError('CASSIO_CONFIG', 'an S3 address cannot have a port or credentials', {
       advice: 'Set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead.',
     })

@@ -30,7 +30,7 @@ export interface Bucket {
 
 export interface BucketCallOptions {
   readonly signal?: AbortSignal | undefined
-  /** The time for all attempts together. Without it, a call goes on as long as bytes move. */
+  /** The time limit for all attempts together. By default a call lasts while data still flows. */
   readonly timeoutMs?: number | undefined
 }
 

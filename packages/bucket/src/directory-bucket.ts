@@ -13,9 +13,16 @@ import { checkFolder, checkName, checkObject, isOwnName } from './names'
 const PARTIAL = '.partial'
 /** A partial file of this age was left by a process that has died. */
 const PARTIAL_AGE_MAX_MS = 24 * 3_600_000
-/** The rename is retried, as a `delete` may remove the empty folder that `put` has just made. */
+/** `put` retries its rename, because a `delete` may remove the target folder while it is empty. */
 const RENAME_ATTEMPTS = 3
-const REFUSALS: readonly unknown[] = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST', 'EISDIR']
+const REFUSAL_CODES: readonly unknown[] = [
+  'EACCES',
+  'EPERM',
+  'EROFS',
+  'ENOTDIR',
+  'EEXIST',
+  'EISDIR',
+]
 
 /** Keeps each object in a file. As in S3, a folder exists only while it has an object. */
 export class DirectoryBucket implements Bucket {
@@ -161,7 +168,7 @@ export class DirectoryBucket implements Bucket {
     } catch (cause) {
       if (cause instanceof CassioError) throw cause
       const message = `cannot ${verb} ${this.pathOf(name)}: ${messageOf(cause)}`
-      if (REFUSALS.includes(systemCode(cause))) {
+      if (REFUSAL_CODES.includes(systemCode(cause))) {
         const advice = `Choose a directory that this user may ${verb === 'list' ? 'read' : verb}.`
         throw new CassioError('CASSIO_BUCKET_REFUSED', message, { advice }, { cause })
       }

@@ -19,7 +19,7 @@ export function runProcess(): Promise<void> {
   return runThisProcess(COMMAND_LINE)
 }
 
-/** The other commands' bundles load the server from this bundle, so it is shipped only once. */
+/** Gives the server package to the other commands' bundles, so that it is shipped only once. */
 export function loadServer(): typeof import('@cassiopeia/server') {
   return require('@cassiopeia/server')
 }

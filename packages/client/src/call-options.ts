@@ -46,17 +46,17 @@ export interface ValueOptions extends Omit<ReadOptions, 'consistency'> {
  */
 export interface DeleteOptions extends ReadOptions {
   /**
-   * The stamp of this write, which orders the versions of a key: the `stamp` of an earlier receipt
-   * or error, to repeat exactly that write, or whole milliseconds since the Unix epoch. Default:
-   * the coordinator chooses one.
+   * The stamp of this write; stamps order the versions of a key. Give the `stamp` of an earlier
+   * receipt or error to repeat exactly that write, or give whole milliseconds since the Unix epoch.
+   * Default: the coordinator chooses one.
    */
   readonly timestamp?: string | number | undefined
   /** Write only if the key's last change has this stamp, taken from a receipt or an entry. */
   readonly ifStamp?: string
   /**
-   * The `fence` of a lock that you hold. The write fails with CASSIO_FENCED when a later holder of
-   * the lock has already written the key. The key is protected only if all writes to it give a
-   * fence.
+   * The `fence` (fencing token) of a lock that you hold. The write fails with CASSIO_FENCED when a
+   * later holder of the lock has already written the key. The key is protected only if all writes
+   * to it give a fence.
    */
   readonly fence?: bigint
 }
@@ -72,9 +72,7 @@ export interface WriteOptions extends DeleteOptions {
    * live of the keyspace, or never.
    */
   readonly ttlMs?: number | undefined
-  /**
-   * When the value expires, instead of `ttlMs`: milliseconds since the Unix epoch, 1 to 2^48 - 1.
-   */
+  /** An alternative to `ttlMs`: the expiry in milliseconds since the Unix epoch, 1 to 2^48 - 1. */
   readonly expiresAtMs?: number | undefined
 }
 
@@ -113,7 +111,7 @@ export interface ScanOptions extends ValueOptions {
  */
 export interface DeletePrefixOptions extends CallOptions {
   /**
-   * The level of each delete. A level below QUORUM counts as QUORUM, and LOCAL_ONE as
+   * The consistency level of each delete. A level below QUORUM counts as QUORUM, and LOCAL_ONE as
    * LOCAL_QUORUM. Default: the client's level for writes.
    */
   readonly consistency?: ConsistencyLevel | undefined
@@ -139,7 +137,7 @@ export interface RepairOptions extends CallOptions {
   readonly onProgress?: ((report: RepairReport) => void) | undefined
 }
 
-/** A TTL of this length, added to the reading of any clock, still fits in a cell's expiry. */
+/** The longest TTL. Added to any current time, it still fits in the expiry field of a cell. */
 const TTL_MS_MAX = (EXPIRY_MS_MAX + 1) / 2
 const PAGE_SIZE_MAX = 10_000
 /** A small first page arrives soon; larger pages cost less per entry. */
@@ -201,7 +199,7 @@ export function signalOf({ signal }: CallOptions): AbortSignal | undefined {
   throw new TypeError('signal must be an AbortSignal')
 }
 
-/** Placeholder level, replaced by the keyspace's level before sending. No real level has code 0. */
+/** Stands for the keyspace's consistency level until a request is sent. No real level is 0. */
 export const KEYSPACE_LEVEL = 0
 
 /** @throws TypeError unless `name` is text, and not empty. */
@@ -223,8 +221,8 @@ export function levelOf(
 }
 
 /**
- * @param isInKeyspace Infinity overrides a keyspace's default TTL, so it is returned only in a
- * keyspace. Elsewhere it becomes undefined, because nodes of earlier releases refuse it.
+ * Returns `ttlMs`. Infinity serves to override a keyspace's default TTL, so it is returned only in
+ * a keyspace. Elsewhere it becomes undefined, because nodes of earlier releases refuse it.
  * @throws RangeError outside 1 to `TTL_MS_MAX`, except for Infinity.
  */
 export function ttlOf(options: WriteOptions, isInKeyspace: boolean): number | undefined {

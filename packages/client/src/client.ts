@@ -82,7 +82,7 @@ import type { ClientTracer } from './tracing/tracer'
 import { type OpenTransaction, TransactionCalls } from './transactions/transaction'
 import { Watch, type WatchOptions } from './watch/watch'
 
-/** The members of `CassioClient` that do not concern keys. */
+/** The members of `CassioClient` that concern the whole client or cluster, rather than keys. */
 type Whole =
   | 'connect'
   | 'disconnect'
@@ -107,10 +107,10 @@ type CallsOnKeys = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDis
 /** One `getMany`, `setMany` or `delMany` has at most this many calls in flight. */
 const BATCH_WINDOW = 128
 const NO_OPTIONS = Object.freeze({})
-/** `keyspace()` caches this many clients, so that updates in a keyspace share their queues. */
+/** `keyspace()` caches this many clients, so that `update` calls on a key share one queue. */
 const KEYSPACE_CLIENTS_MAX = 256
 
-/** A constructor argument: makes a client for another keyspace on `origin`'s connections. */
+/** Passed to the constructor in place of options, to share `origin`'s connections in `keyspace`. */
 class Sibling {
   constructor(
     readonly origin: CassioClient,
@@ -129,7 +129,7 @@ class Sibling {
  * Calls reject with a `CassioError`. Its `code` is stable, and its `applied` says whether a write
  * may have taken effect. Any call may fail with CASSIO_TIMEOUT, CASSIO_CONNECTION,
  * CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED, CASSIO_FORBIDDEN, CASSIO_ABORTED or
- * CASSIO_CLOSED; the methods name only other codes.
+ * CASSIO_CLOSED. Each method lists only its additional codes.
  *
  * Wrong arguments and unknown options reject with a TypeError or RangeError; calls that return no
  * promise throw them. Only `increment`, `update` and `outcome` ignore unknown options, and warn
@@ -981,7 +981,7 @@ function rootCaller(settings: ClientSettings): Caller {
   return new Caller(new Session(settings), settings, tracing)
 }
 
-/** Programs without keyspaces do not load this code. */
+/** Loads the code for keyspaces on first use, as many programs never need it. */
 function keyspaceCaller(root: Caller, name: string, id: number | undefined): Caller {
   const loaded =
     require('./keyspaces/keyspace-caller') as typeof import('./keyspaces/keyspace-caller')
@@ -1005,7 +1005,7 @@ function loadDiagnostics(): typeof import('./admin/diagnostics') {
   return require('./admin/diagnostics')
 }
 
-/** Programs without a tracer do not load this code. */
+/** Loads the code for tracing on first use, as programs without a tracer never need it. */
 function loadTracing(tracer: ClientTracer): CallTracing {
   const loaded = require('./tracing/call-tracing') as typeof import('./tracing/call-tracing')
   return new loaded.CallTracing(tracer)

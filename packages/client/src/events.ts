@@ -30,8 +30,8 @@ export interface ClientEvents {
    */
   readonly credentialsFailed: { readonly error: CassioError }
   /**
-   * Calls at LOCAL levels go to another datacenter from now on: one of `failover`, or the client's
-   * own again. Reads there may miss the latest writes, also those of this client.
+   * Calls at LOCAL consistency levels now go to another datacenter: one listed in `failover`, or
+   * the client's own again. Reads there may miss the latest writes, even this client's.
    */
   readonly datacenterChanged: { readonly from: string; readonly to: string }
 }

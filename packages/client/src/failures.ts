@@ -47,8 +47,9 @@ export function expiredError(
   const time = formatDuration(operation.timeoutMs)
   const { lateError } = login
   if (lateError !== undefined) return operation.failureFrom(lateError)
-  // A call that finds too few replicas is retried until its deadline, which may cut the last
-  // attempt short. Report the refusal, unless that attempt may have written something.
+  // A call that is refused for too few replicas is retried until its deadline, which may cut the
+  // last attempt short. Report that refusal rather than a timeout, unless the last attempt may have
+  // written something.
   if (operation.isShortOfReplicas && !operation.hasFullAttempt && operation.outcome === 'none') {
     return operation.failureFrom(refusal!)
   }
@@ -81,8 +82,8 @@ export function expiredError(
   if (sentCount === 0) {
     const why = causes.map(({ message }) => message).join('; ')
     const message = `no node could be reached within ${time}${why && `: ${why}`}`
-    // The nodes are running and their addresses are right, so the advice for CASSIO_CONNECTION
-    // would mislead.
+    // If all nodes refuse connections as overloaded, they are running and their addresses are
+    // right. The usual advice for CASSIO_CONNECTION would then mislead.
     const areFull = causes.length > 0 && causes.every(({ code }) => code === 'CASSIO_OVERLOADED')
     const advice = areFull ? { advice: ERROR_CODES.CASSIO_OVERLOADED } : {}
     return operation.failure('CASSIO_CONNECTION', message, { causes, ...advice })
@@ -110,7 +111,8 @@ export function unroutableError(
     const { lossError } = target
     return lossError && operation.failureFrom(lossError)
   }
-  // `causes` go into this error only: the operation may continue, and the nodes may yet connect.
+  // `causes` are the reasons why nodes are not connected. They go into this error, but are not
+  // recorded in the operation: it may continue, and those nodes may yet connect.
   if (refusal !== undefined) return operation.failureFrom(refusal, refusal.message, causes)
   // `ready` still lists connections that are closing. New connections will replace them, so wait.
   if (!ready.some(({ isReady }) => isReady)) return undefined

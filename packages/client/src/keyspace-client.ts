@@ -45,7 +45,7 @@ export class KeyspaceClient extends PrefixedClient {
     await this.caller.findKeyspace(options, true)
   }
 
-  /** Like `client.control`, with calls on keys in this keyspace, as imports need. @internal */
+  /** Like `client.control`, but its calls on keys use this keyspace. Imports need it. @internal */
   get control(): unknown {
     return this.inner.control
   }

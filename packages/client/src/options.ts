@@ -53,13 +53,13 @@ export interface ClientOptions {
    */
   readonly contactPoints?: readonly string[] | undefined
   /**
-   * The datacenter in which this program runs. The client uses its nodes, and others only where
-   * the level promises the same. LOCAL levels need it if the cluster has several datacenters.
+   * The datacenter in which this program runs. Nodes elsewhere serve a call only if its consistency
+   * level promises the same there. LOCAL levels need this option if there are several datacenters.
    */
   readonly datacenter?: string | undefined
   /**
-   * The datacenters that get calls at LOCAL levels, in this order, when no node of `datacenter` has
-   * answered for 5 s. The client returns when they have answered for 30 s. Default: none.
+   * Where calls at LOCAL levels go, in this order, when no node of `datacenter` has answered for 5
+   * s. The client switches back once `datacenter` has answered for 30 s. Default: none.
    */
   readonly failover?: readonly string[] | undefined
   /** The keyspace of all calls on keys. Files and SQL ignore it. Default 'default'. */
@@ -75,8 +75,8 @@ export interface ClientOptions {
   /** Milliseconds until `connect` fails. 1 to 600,000; default 5,000. */
   readonly connectTimeoutMs?: number | undefined
   /**
-   * Milliseconds after which an unanswered read is also sent to a second node, or four times the
-   * node's usual latency if that is longer. 1 to 600,000; default 50.
+   * A read that is unanswered for this many milliseconds is also sent to a second node. The wait is
+   * at least four times the first node's usual latency. 1 to 600,000; default 50.
    */
   readonly hedgeAfterMs?: number | undefined
   /**
@@ -111,13 +111,13 @@ export interface ClientOptions {
   /** The user to log in as, instead of `secret`. It needs `password`. */
   readonly user?: string | undefined
   /**
-   * The password of `user`. It is sent only over TLS, after the node's certificate was checked. A
-   * function is called at the start, and again when a node refuses the password.
+   * The password of `user`. It is sent only over TLS, after the node's certificate was checked. If
+   * you give a function, it is called at the start, and again when a node refuses the password.
    */
   readonly password?: string | CredentialFunction<string> | undefined
   /**
-   * A token to log in with, instead of `secret`. It is sent like a password. A function is called
-   * at the start, before the token expires, and when a node refuses it.
+   * A token to log in with, instead of `secret`. It is sent like a password. If you give a
+   * function, it is called at the start, before the token expires, and when a node refuses it.
    */
   readonly token?: string | CredentialFunction<string> | undefined
   /**
@@ -127,8 +127,8 @@ export interface ClientOptions {
    */
   readonly tls?: boolean | ClientTlsOptions | CredentialFunction<ClientTlsOptions> | undefined
   /**
-   * A tracer of `@opentelemetry/api`. Each call gets a span, and nodes add theirs to those that are
-   * sampled: see docs/operating/traces.md.
+   * A tracer of `@opentelemetry/api`. Each call gets a span. If the call is sampled, nodes add
+   * their own spans: see docs/operating/traces.md.
    */
   readonly tracer?: ClientTracer | undefined
   /** Clock, timers, random numbers and network, for simulations. Default: those of Node. */
@@ -159,7 +159,7 @@ export const TIMEOUT_MS_MAX = 600_000
 const KIB = 1024
 const MIB = KIB * KIB
 
-/** Every option of a client with its default and limits. A test compares the reference with it. */
+/** Every client option with its default and limits. A test checks the reference docs against it. */
 export const CLIENT_OPTIONS: OptionTable<CurrentOptions> = Object.freeze({
   contactPoints: {
     type: 'texts',
@@ -214,14 +214,14 @@ type Parsed = {
 }
 
 /**
- * The options after parsing: complete and within their limits, addresses with ports, levels as
- * codes.
+ * The options after parsing. All are complete and within their limits, addresses have ports, and
+ * consistency levels are numeric codes.
  */
 export interface ClientSettings
   extends Omit<Parsed, 'consistency' | 'readConsistency' | 'writeConsistency'> {
   readonly readLevel: number
   readonly writeLevel: number
-  /** The two levels if the application set them. They then override a keyspace's level. */
+  /** Undefined unless the application set the level. A level that it set overrides a keyspace's. */
   readonly readLevelGiven: number | undefined
   readonly writeLevelGiven: number | undefined
 }

@@ -258,7 +258,7 @@ export class PrefixedClient {
     prefix: Key,
     options: MirrorOptions & { readonly keyEncoding: 'buffer' },
   ): Mirror<T, Buffer>
-  /** Keeps a copy of keys like `client.mirror`. Its keys lack this client's prefix. */
+  /** Keeps a local copy of keys, like `client.mirror`. The copy omits this client's prefix. */
   mirror<T = unknown>(prefix: Key, options?: MirrorOptions): Mirror<T>
   mirror(prefix: Key, options?: MirrorOptions): Mirror<unknown, string | Buffer> {
     return this.client.mirror(this.whole(prefix), options).hiding(this.bytes)
@@ -309,7 +309,7 @@ export class PrefixedClient {
     return { ...whole, prefix: this.whole(prefix), keyEncoding: 'buffer' }
   }
 
-  /** @returns a function that removes the prefix from a key. */
+  /** Returns a function that removes the prefix from a key, and applies `keyEncoding`. */
   private restAs(options: ScanOptions): (key: Buffer) => string | Buffer {
     const { length } = this.bytes
     if (keyEncodingOf(options) === 'utf8') return (key) => decodeTextKey(key.subarray(length))
@@ -317,7 +317,7 @@ export class PrefixedClient {
   }
 }
 
-/** Maps a list lazily. A single key is passed on unchanged, so that the client refuses it. */
+/** Maps a list lazily. A key given instead of a list is passed on, for the client to refuse. */
 function mapItems<T, U>(items: Iterable<T>, map: (item: T) => U): Iterable<U> {
   if (typeof items === 'string' || items instanceof Uint8Array) return items as Iterable<never>
   return {

@@ -23,8 +23,7 @@ export interface BitFieldStep {
 }
 
 /**
- * Executes one step. If the step changes the number, the text must already reach to the number's
- * end.
+ * Executes one step. If the step writes, the text must already be long enough to hold the field.
  * @returns the number; for 'set' the previous one. Null if the new number does not fit.
  */
 export function bitfield(text: Buffer, step: BitFieldStep): bigint | null {
@@ -65,13 +64,13 @@ function read(text: Buffer, { isSigned, bits }: BitFieldType, offset: number): b
 function write(text: Buffer, bits: number, offset: number, number: bigint): void {
   const { first, last, trailingBits } = byteSpan(bits, offset)
   const mask = ((1n << BigInt(bits)) - 1n) << trailingBits
-  let left = BigInt.asUintN(bits, number) << trailingBits
-  let leftMask = mask
+  let rest = BigInt.asUintN(bits, number) << trailingBits
+  let restMask = mask
   for (let at = last; at >= first; at -= 1) {
-    const [byte, changed] = [Number(left & 0xffn), Number(leftMask & 0xffn)]
+    const [byte, changed] = [Number(rest & 0xffn), Number(restMask & 0xffn)]
     text[at] = (text[at]! & ~changed) | byte
-    left >>= 8n
-    leftMask >>= 8n
+    rest >>= 8n
+    restMask >>= 8n
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Redis strings (`text`) as arrays of bits. Bit 0 is the highest bit of the first byte, and all
- * bits after the last byte are 0. Offsets are in bits. Functions are named after Redis commands.
+ * Treats a Redis string, called `text` here, as an array of bits. Bit 0 is the highest bit of the
+ * first byte; bits past the end are 0. Offsets are in bits. Functions are named as in Redis.
  */
 
 /** Both ends of the range are included. Negative positions count from the end. */
@@ -19,7 +19,7 @@ interface BitSpan {
 
 export type BitOperation = 'and' | 'or' | 'xor' | 'not'
 
-const ONES = Uint8Array.from({ length: 256 }, (_, byte) => {
+const ONES_IN_BYTE = Uint8Array.from({ length: 256 }, (_, byte) => {
   let count = 0
   for (let left = byte; left > 0; left &= left - 1) count += 1
   return count
@@ -42,11 +42,11 @@ export function bitcount(text: Buffer, range?: BitRange): number {
   if (from >= to) return 0
   const [first, last] = [from >> 3, (to - 1) >> 3]
   let count = 0
-  for (let at = first; at <= last; at += 1) count += ONES[text[at]!]!
+  for (let at = first; at <= last; at += 1) count += ONES_IN_BYTE[text[at]!]!
   // Subtract the bits of the first and the last byte that lie outside the range.
   const before = text[first]! & ~(0xff >> (from & 7))
   const after = text[last]! & (0xff >> (((to - 1) & 7) + 1))
-  return count - ONES[before & 0xff]! - ONES[after]!
+  return count - ONES_IN_BYTE[before & 0xff]! - ONES_IN_BYTE[after]!
 }
 
 /**
@@ -56,9 +56,9 @@ export function bitcount(text: Buffer, range?: BitRange): number {
 export function bitpos(text: Buffer, bit: number, range?: BitRange): number {
   const { from, to } = spanOf(text, range)
   if (from >= to) return -1
-  const without = bit === 1 ? 0 : 0xff
+  const skippedByte = bit === 1 ? 0 : 0xff
   for (let at = from; at < to; ) {
-    if (at % 8 === 0 && text[at >> 3] === without) at += 8
+    if (at % 8 === 0 && text[at >> 3] === skippedByte) at += 8
     else if (getbit(text, at) === bit) return at
     else at += 1
   }

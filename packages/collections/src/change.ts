@@ -11,7 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Items } from './items'
 
-/** What a command does to a value, and its reply. */
+/** What a command does to a small collection, which is stored as one value, and its reply. */
 export interface Change<Reply> {
   /**
    * The new bytes. Undefined if nothing changes; null if the value is now empty, so that the key is
@@ -67,7 +67,7 @@ function edited(items: Items, edits: readonly Edit[], version: number): Buffer |
   return writer.bytes
 }
 
-/** Builds a new value of known size from old and new items. */
+/** Builds a new value of known size: a header, a table of the items' end offsets, and the items. */
 class ItemWriter {
   readonly bytes: Buffer
   private readonly width: number

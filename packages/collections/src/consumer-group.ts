@@ -40,14 +40,14 @@ export class ConsumerGroup implements Group {
     let at = LENGTH_BYTES + name.length
     const lastId = readIdAt(item, at)
     at += ID_BYTES
-    need(item, at + COUNT_BYTES + LENGTH_BYTES)
+    checkLength(item, at + COUNT_BYTES + LENGTH_BYTES)
     const entriesRead = item.readBigInt64BE(at)
     const count = item.readUInt32BE(at + COUNT_BYTES)
     at += COUNT_BYTES + LENGTH_BYTES
     const consumers: Consumer[] = []
     for (let i = 0; i < count; i += 1) {
-      need(item, at + TIME_BYTES)
-      const consumer = lengthAndBytes(item, at + TIME_BYTES)
+      checkLength(item, at + TIME_BYTES)
+      const consumer = readText(item, at + TIME_BYTES)
       consumers.push({ name: consumer, seenMs: readTime(item, at) })
       at += TIME_BYTES + LENGTH_BYTES + consumer.length
     }
@@ -84,6 +84,7 @@ export class ConsumerGroup implements Group {
     return new Map(this.consumers.entries())
   }
 
+  /** Records when a consumer was last seen, creating it if it is new. Returns its number. */
   see(name: Buffer, seenMs: number): number {
     const number = this.consumer(name)?.number ?? this.consumers.length
     this.consumers[number] = { name, seenMs }
@@ -157,7 +158,7 @@ export class ConsumerGroup implements Group {
 
 /** Reads the name of an encoded group without decoding the rest. */
 export function groupName(item: Buffer): Buffer {
-  return lengthAndBytes(item, 0)
+  return readText(item, 0)
 }
 
 function writeText(item: Buffer, at: number, text: Buffer): number {
@@ -166,14 +167,14 @@ function writeText(item: Buffer, at: number, text: Buffer): number {
   return from + text.length
 }
 
-function lengthAndBytes(item: Buffer, at: number): Buffer {
-  need(item, at + LENGTH_BYTES)
+function readText(item: Buffer, at: number): Buffer {
+  checkLength(item, at + LENGTH_BYTES)
   const from = at + LENGTH_BYTES
   const to = from + item.readUInt32BE(at)
-  need(item, to)
+  checkLength(item, to)
   return item.subarray(from, to)
 }
 
-function need(item: Buffer, bytes: number): void {
+function checkLength(item: Buffer, bytes: number): void {
   if (item.length < bytes) throw fault('consumer group is cut off')
 }

@@ -1,8 +1,9 @@
 import { compareIds, ID_MIN, type StreamId } from './stream-id'
 import type { Group, Stream, StreamHead } from './stream-port'
 
-/** Computes a consumer group's read count and lag from its stream's counters, as Redis does. */
+/** Computes how many entries a consumer group has read, and its lag, as Redis does. */
 
+/** The value of a group's `entriesRead` if the stream's counters cannot tell it. */
 export const UNKNOWN = -1n
 
 /** The counters and ids of a stream from which a group's progress is computed. */

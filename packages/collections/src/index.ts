@@ -4,7 +4,7 @@
  *
  * A collection has one of two forms. A small collection is a single value: an array of byte
  * strings, called items. A large collection keeps its elements in cells under hidden keys, and the
- * value of its own key is a header.
+ * key that the user sees holds only a header.
  *
  * - The files of this folder implement small collections.
  * - `large/` implements large collections.

@@ -15,9 +15,9 @@ import {
 const FIRST_BYTES = 1_024
 
 /**
- * Builds a value from items that arrive in stored order, when their number and size are unknown.
- * Each item is copied on arrival. Keeping a list of buffers would cost 200 bytes per item, and
- * copying a few hundred thousand items at the end would block the event loop.
+ * Builds a small collection's value from items that arrive in stored order, when their number and
+ * size are unknown. Each item is copied on arrival. A list of buffers would cost 200 bytes per
+ * item, and copying a few hundred thousand items at the end would block the event loop.
  */
 export class ItemCollector {
   /** The size of the items so far. */

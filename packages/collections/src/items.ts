@@ -2,7 +2,7 @@ import { type DataType, ReplyError, StoredItems } from '@cassiopeia/protocol'
 
 export { DataType, itemsFault as fault } from '@cassiopeia/protocol'
 
-/** The items of a value that must have the type that a command expects. */
+/** The items of a small collection. The constructor checks that it has the expected type. */
 export class Items extends StoredItems {
   /**
    * @throws ReplyError if the value has another type.

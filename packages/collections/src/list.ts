@@ -3,7 +3,7 @@ import { checkCount, spanOf } from './arguments'
 import { type Change, change } from './change'
 import { Items } from './items'
 
-/** Small lists. Items are the elements from left to right. Functions are named as in Redis. */
+/** Commands on small lists, named as in Redis. `present` is the key's value, if it has one. */
 const open = (present: Buffer | undefined) => new Items(DataType.list, present)
 
 export type Side = 'left' | 'right'

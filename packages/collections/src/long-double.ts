@@ -43,14 +43,14 @@ export class LongDouble {
     const [, sign, figures, power = '0'] = decimal ?? HEXADECIMAL.exec(digits) ?? []
     if (figures === undefined) return undefined
     const [whole, fraction = ''] = figures.split('.')
-    const size = BigInt(`${decimal === null ? '0x' : ''}${whole}${fraction}` || '0')
-    if (size === 0n) return LongDouble.zero
+    const magnitude = BigInt(`${decimal === null ? '0x' : ''}${whole}${fraction}` || '0')
+    if (magnitude === 0n) return LongDouble.zero
     const shift = Number(power) - fraction.length * (decimal === null ? 4 : 1)
     // With such an exponent the number is out of range whatever its digits are, and computing the
     // power below would take too long.
     if (Math.abs(shift) > 8 * TEXT_BYTES_MAX) return undefined
     const factor = (decimal === null ? 2n : 10n) ** BigInt(Math.abs(shift))
-    const signed = sign === '-' ? -size : size
+    const signed = sign === '-' ? -magnitude : magnitude
     const found = shift < 0 ? rounded(signed, factor) : rounded(signed * factor, 1n)
     // A number that is too large or too small for the type is invalid. Only the word "inf" means
     // infinity.
@@ -90,12 +90,13 @@ export class LongDouble {
 /** Rounds a fraction to the nearest `LongDouble`. The denominator must be positive. */
 function rounded(numerator: bigint, denominator: bigint): LongDouble {
   if (numerator === 0n) return LongDouble.zero
-  const size = numerator < 0n ? -numerator : numerator
-  let exponent = bitLength(size) - bitLength(denominator) - PRECISION
-  // With this exponent the quotient has between 64 and 65 bits.
-  if (shifted(size, -exponent) >= shifted(denominator, exponent) << BigInt(PRECISION)) exponent += 1
+  const magnitude = numerator < 0n ? -numerator : numerator
+  let exponent = bitLength(magnitude) - bitLength(denominator) - PRECISION
+  // The quotient now has 64 or 65 bits. If it has 65, raise the exponent.
+  if (shifted(magnitude, -exponent) >= shifted(denominator, exponent) << BigInt(PRECISION))
+    exponent += 1
   exponent = Math.max(exponent, EXPONENT_MIN)
-  const mantissa = divided(shifted(size, -exponent), shifted(denominator, exponent))
+  const mantissa = divided(shifted(magnitude, -exponent), shifted(denominator, exponent))
   const isInfinite = bitLength(mantissa) + exponent > EXPONENT_END
   return new LongDouble(numerator < 0n ? -mantissa : mantissa, isInfinite ? undefined : exponent)
 }

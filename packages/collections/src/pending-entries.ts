@@ -2,7 +2,7 @@ import { compareRanges } from '@cassiopeia/protocol'
 import { fault } from './items'
 import { ID_BYTES, ID_MAX, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
 
-/** A pending entry's record holds its id, delivery time, delivery count and consumer number. */
+/** Offsets in a pending entry's record: id, delivery time, delivery count, consumer number. */
 const DELIVERED_AT = ID_BYTES
 const TIMES_AT = DELIVERED_AT + 8
 const OWNER_AT = TIMES_AT + 8
@@ -25,6 +25,7 @@ export function writeTime(bytes: Buffer, at: number, ms: number): number {
 export interface Pending {
   readonly id: StreamId
   readonly deliveredMs: number
+  /** How many times the entry was delivered. */
   readonly times: bigint
   /** The consumer's number in its group. */
   readonly owner: number

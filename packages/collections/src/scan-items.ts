@@ -18,15 +18,14 @@ export interface ScanPage {
 }
 
 const COUNT_DEFAULT = 10
-/**
- * As in Redis, a value with at most this many members is returned as one page, whatever the count.
- */
+/** As in Redis, a collection with at most this many members is one page, whatever `count` is. */
 const WHOLE_MAX = 512
 /**
- * A scan has at most this many pages. Each page reads the whole value, so a scan of a large value
- * with more pages would take too long.
+ * A scan has at most this many pages. Each page reads the whole collection, so more pages would
+ * make the scan of a big one too slow.
  */
 const PAGES_MAX = 128
+/** A member's position in a scan is a 32-bit hash of its bytes, so it is below this. */
 export const POSITIONS: number = 2 ** 32
 
 /**

@@ -8,7 +8,7 @@ export interface ScoredMember {
 
 /** Each item begins with the member's score, a float64. */
 const SCORE_BYTES = 8
-/** `indexesOf` looks up this many members or more in a single pass, using a map of their names. */
+/** From this many members on, `indexesOf` finds them all in one pass instead of one by one. */
 const TOGETHER_MIN = 16
 
 /** The items of a sorted set, sorted by score, then by member. */
@@ -73,13 +73,13 @@ export class ScoredItems extends Items {
     return names.map((name) => indexes.get(name)!)
   }
 
-  /** Binary search for the first index where `isBehind` holds. It must hold for all later ones. */
-  firstWhere(isBehind: (index: number) => boolean): number {
+  /** Binary search for the first index where `isPast` holds. It must hold for all later ones. */
+  firstWhere(isPast: (index: number) => boolean): number {
     let low = 0
     let high = this.count
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (isBehind(middle)) high = middle
+      if (isPast(middle)) high = middle
       else low = middle + 1
     }
     return low

@@ -5,7 +5,10 @@ import { Items } from './items'
 import { pick, pickCounted, pickDistinct, type Unit } from './picks'
 import { type ScanPage, type ScanRequest, scanItems } from './scan-items'
 
-/** Small sets. Items are the members, sorted by their bytes. Functions are named as in Redis. */
+/**
+ * Commands on small sets, named as in Redis. `present` is the key's value, if it has one. Its items
+ * are the members, sorted by their bytes.
+ */
 const open = (present: Buffer | undefined) => new Items(DataType.set, present)
 
 /** @returns the number of new members. */

@@ -17,7 +17,7 @@ export interface SortedMembers {
   /** @returns -1 if there is no such member. */
   indexOf(member: Buffer): number
   /**
-   * Returns the index of the first member whose score is above `score`, or equal to it.
+   * Returns the index of the first member whose score is at least `score`.
    * @param isEqualBefore Whether to skip the members whose score equals `score`.
    */
   indexAfterScore(score: number, isEqualBefore: boolean): number
@@ -26,7 +26,7 @@ export interface SortedMembers {
   /** Returns a new array of the members with indexes in [from, to). */
   scored(from: number, to: number): ScoredMember[]
   /**
-   * Picks members as `pickCounted` picks indexes.
+   * Picks `count` random members. A negative count asks for `-count`, which may repeat.
    * @param seed Must stay the same when a command is run again, so that it reads the same elements.
    */
   random(count: number, seed: number): readonly ScoredMember[]

@@ -18,7 +18,7 @@ export interface AddOptions {
 }
 
 /**
- * @param changed CH: also counts members whose score has changed.
+ * @param changed The option CH: the reply also counts members whose score has changed.
  * @returns the number of new members.
  */
 export function zadd(

@@ -10,8 +10,8 @@ import { idBytes, type StreamId } from './stream-id'
 import type { StreamEntry } from './stream-port'
 
 /**
- * Builds whole values. The bytes are the same as if commands had added the contents one after the
- * other. Only a stream may be empty, because Redis has no other empty values.
+ * Builds the stored value of a small collection in one step, with the same bytes as commands would
+ * produce. Only a stream may be empty, because Redis has no other empty values.
  */
 
 /** @param fieldsAndValues Alternating, with the fields in any order. */

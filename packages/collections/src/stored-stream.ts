@@ -19,7 +19,7 @@ import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from './
  * A small stream is one value. Its items are the head, then the entries sorted by id, then the
  * consumer groups sorted by name.
  *
- * If a stream never had a group, its head holds only the highest id that it ever had, so that no id
+ * If a stream never had a group, its head holds only the highest entry id ever used, so that no id
  * is used twice. With groups, the head also holds counters (`isCounted`), and the value has the
  * format version `GROUPS_VERSION`.
  *
@@ -34,7 +34,7 @@ const EMPTY_HEAD: StreamHead = { lastId: ID_MIN, added: 0n, deletedId: ID_MIN, g
 const TABLE_ENTRY_BYTES = 4
 
 export class StoredStream extends Items implements Stream {
-  /** The index after the last entry. */
+  /** The index of the item after the last entry, where the groups begin. */
   readonly end: number
 
   constructor(present: Buffer | undefined) {

@@ -22,12 +22,14 @@ export interface DeliveredEntry {
   readonly fields: readonly Buffer[] | null
 }
 
+/** Options of XCLAIM and XAUTOCLAIM, which move pending entries to another consumer. */
 export interface Claim {
   /** Claims only entries that were delivered at least this long ago. */
   readonly minIdleMs: number
   /** JUSTID: the reply has only ids, and the claim does not count as a delivery. */
   readonly isJustId: boolean
   readonly deliveredMs: number
+  /** The delivery count to set. Default: one more than before, or the same with JUSTID. */
   readonly times?: bigint | undefined
   /** Whether entries that are not pending are claimed too. */
   readonly isForced?: boolean
@@ -44,7 +46,7 @@ export interface AutoClaimed {
 
 /** XAUTOCLAIM examines at most this many pending entries per entry requested. */
 const EXAMINED_PER_ENTRY = 10
-/** A consumer that rereads its pending entries and finds none updates `seenMs` only this often. */
+/** If a consumer rereads its pending entries and has none, `seenMs` is saved only this often. */
 const SEEN_EVERY_MS = 1000
 
 /**

@@ -8,7 +8,7 @@ import type { StreamId } from './stream-id'
 export interface Stream {
   readonly length: number
   readonly head: StreamHead
-  /** Whether the counters of the head are stored. */
+  /** Whether the head's `added`, `deletedId` and `groups` are stored, and not only `lastId`. */
   readonly isCounted: boolean
   /** The id of the first entry; the lowest possible id if there is none. */
   readonly firstId: StreamId
@@ -18,7 +18,7 @@ export interface Stream {
   /**
    * Returns the entries of a range, each passed through `convert`. A large stream reads and
    * converts them page by page.
-   * @param convert Must be pure and have a unique name, because the name identifies the result.
+   * @param convert Must be pure. Its function name must be unique: results are cached under it.
    */
   range<Item>(range: EntryRange, convert: (entry: StreamEntry) => Item): readonly Item[]
   entriesOf(ids: readonly StreamId[]): readonly (StreamEntry | undefined)[]

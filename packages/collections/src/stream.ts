@@ -4,7 +4,7 @@ import { type StreamValue, streamIn } from './stored-stream'
 import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
 import type { Stream, StreamEntry } from './stream-port'
 
-/** Redis stores entries in blocks of this many. A trim with `~` removes only whole blocks. */
+/** Redis stores entries in blocks of this many. A rough trim (`~`) removes only whole blocks. */
 export const ROUGH_STEP = 100
 
 /** Commands on the entries of small and large streams. Functions are named as in Redis. */
@@ -53,7 +53,7 @@ export function xadd(
     trimmed,
     added: isKept ? entry : undefined,
   })
-  return { next, reply: { id, squeezed: missing(length + 1, trimmed, trim) } }
+  return { next, reply: { id, squeezed: countSqueezed(length + 1, trimmed, trim) } }
 }
 
 export function xlen(present: StreamValue): number {
@@ -83,11 +83,11 @@ export interface Trimmed {
 export function xtrim(present: StreamValue, trim: Trim): Change<Trimmed> {
   const stream = streamIn(present)
   const removed = countToRemove(stream, trim)
-  const reply = { removed, squeezed: missing(stream.length, removed, trim) }
+  const reply = { removed, squeezed: countSqueezed(stream.length, removed, trim) }
   return { next: removed === 0 ? undefined : stream.edit({ trimmed: removed }), reply }
 }
 
-/** The counters that XSETID may set, for entries that no longer exist. */
+/** The counters that XSETID may set: entries ever added, and the highest deleted id. */
 export interface Counters {
   readonly added?: bigint | undefined
   readonly deletedId?: StreamId | undefined
@@ -95,7 +95,7 @@ export interface Counters {
 
 /**
  * Sets the last id: later entries must have higher ones.
- * @param canCount Whether all nodes support the counters.
+ * @param canCount Whether all nodes run a release that can store `Counters`.
  */
 export function xsetid(
   present: StreamValue,
@@ -141,7 +141,7 @@ function nextId(last: StreamId, { ms, sequence }: WantedId, nowMs: bigint): Stre
   throw refusal('The ID specified in XADD is equal or smaller than the target stream top item')
 }
 
-/** How many of the oldest entries to remove, for the trim's own limit and for its size limit. */
+/** How many of the oldest entries to remove, for MAXLEN or MINID and for `roughBytesMax`. */
 function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number {
   const count = countBeyond(stream, trim, added === undefined ? 0 : 1)
   const { roughBytesMax } = trim
@@ -149,7 +149,7 @@ function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number 
 }
 
 /** Returns how many fewer entries remain after `removedCount` removals than MAXLEN would keep. */
-function missing(length: number, removedCount: number, { maxLength }: Trim): number {
+function countSqueezed(length: number, removedCount: number, { maxLength }: Trim): number {
   return maxLength === undefined
     ? 0
     : Math.max(0, Math.min(maxLength, length) - (length - removedCount))

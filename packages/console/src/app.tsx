@@ -67,17 +67,17 @@ function viewsFor(
 export function App() {
   const [wanted, setView] = useState(viewInAddress)
   const [selection, setSelection] = useState<Selection>()
-  const [placed, setPlaced] = useState<KeyName>()
+  const [placementKey, setPlacementKey] = useState<KeyName>()
   const [chosen, setChosen] = useState<string>()
   const theme = useTheme()
   const main = useRef<HTMLElement>(null)
 
   const { session, latest, problem, setSession } = useSession()
-  const isIn = session !== undefined && session.rights !== 'none'
+  const isLoggedIn = session !== undefined && session.rights !== 'none'
   const permits = useMemo(() => permitsOf(latest), [latest])
   const byKeyspace = useMemo(() => permitsByKeyspace(latest), [latest])
   const names = [...byKeyspace.keys()]
-  // A dropped keyspace stays chosen, so that no edit goes to another keyspace by accident.
+  // A keyspace stays chosen even after it is dropped, so that no edit goes to another by accident.
   const keyspace = chosen ?? names[0] ?? DEFAULT_KEYSPACE
   const keyPermits = byKeyspace.get(keyspace) ?? NO_PERMITS
   const views = useMemo(
@@ -86,7 +86,7 @@ export function App() {
   )
   const view = views.includes(wanted) ? wanted : views[0]
   const mayWrite = keyPermits.write.length > 0
-  const hasMetrics = isIn && permits.abilities.includes('metrics')
+  const hasMetrics = isLoggedIn && permits.abilities.includes('metrics')
   const status = usePoll<NodeStatus>('/v1/status', STATUS_EVERY_MS, hasMetrics)
   const traffic = useTraffic(hasMetrics)
   const hasExpired = status.problem?.status === 401
@@ -111,7 +111,7 @@ export function App() {
   const choose = (name: string | undefined) => {
     setChosen(name)
     setSelection(undefined)
-    setPlaced(undefined)
+    setPlacementKey(undefined)
   }
   const keyspaces = { names, onChoose: choose }
   const openKey = (key: KeyName, name = DEFAULT_KEYSPACE) => {
@@ -139,7 +139,7 @@ export function App() {
           <Constellation />
           Cassiopeia
         </a>
-        {isIn && (
+        {isLoggedIn && (
           <nav aria-label="Views">
             {views.map((name) => (
               <a key={name} href={`#${name}`} aria-current={name === view ? 'page' : undefined}>
@@ -149,17 +149,17 @@ export function App() {
           </nav>
         )}
         <div class="session">
-          {isIn && session.hasSecret && session.user !== undefined && (
+          {isLoggedIn && session.hasSecret && session.user !== undefined && (
             <span class="quiet user-name" title={session.user}>
               Logged in as <strong>{session.user}</strong>
             </span>
           )}
-          {isIn && [permits, ...byKeyspace.values()].every(isReadOnly) && (
+          {isLoggedIn && [permits, ...byKeyspace.values()].every(isReadOnly) && (
             <span class="quiet">Read-only</span>
           )}
           <ThemeChoice onChange={theme.renew} />
           {/* The browser itself sends a certificate or a password, so the page cannot stop that. */}
-          {isIn &&
+          {isLoggedIn &&
             session.hasSecret &&
             !['certificate', 'password'].includes(session.method ?? '') && (
               <button type="button" onClick={logOut}>
@@ -181,7 +181,7 @@ export function App() {
         {latest !== undefined && (
           // The views stay mounted after a logout, so that unfinished input is still there after
           // the next login of the same user.
-          <div key={latest.user} hidden={!isIn}>
+          <div key={latest.user} hidden={!isLoggedIn}>
             {view === undefined && (
               <>
                 <h1>Nothing to show</h1>
@@ -202,7 +202,7 @@ export function App() {
                   selection={selection}
                   onSelect={setSelection}
                   onPlacement={(key) => {
-                    setPlaced(key)
+                    setPlacementKey(key)
                     location.hash = 'placement'
                   }}
                 />
@@ -211,19 +211,19 @@ export function App() {
                 <PlacementView
                   permits={keyPermits}
                   keyspaces={keyspaces}
-                  selected={placed}
-                  onSelect={setPlaced}
+                  selected={placementKey}
+                  onSelect={setPlacementKey}
                 />
               )}
               {view === 'changes' && <ChangesView keyspaces={keyspaces} onKey={openChosenKey} />}
-              {view === 'locks' && isIn && (
+              {view === 'locks' && isLoggedIn && (
                 <LocksView permits={keyPermits} keyspaces={keyspaces} onKey={openChosenKey} />
               )}
             </ChosenKeyspace.Provider>
             {view === 'files' && <FilesView mayWrite={permits.abilities.includes('write-files')} />}
-            {view === 'services' && isIn && <ServicesView onKey={openKey} />}
-            {view === 'users' && isIn && <UsersView />}
-            {view === 'sql' && isIn && <SqlView />}
+            {view === 'services' && isLoggedIn && <ServicesView onKey={openKey} />}
+            {view === 'users' && isLoggedIn && <UsersView />}
+            {view === 'sql' && isLoggedIn && <SqlView />}
           </div>
         )}
       </main>
@@ -234,7 +234,7 @@ export function App() {
             {status.answer.commit !== undefined && ` (${status.answer.commit})`}
           </span>
         )}
-        {isIn && <Shortcuts shortcuts={shortcuts} />}
+        {isLoggedIn && <Shortcuts shortcuts={shortcuts} />}
       </footer>
     </>
   )

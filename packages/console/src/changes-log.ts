@@ -17,8 +17,8 @@ export interface ChangesLog {
 export const EMPTY_LOG: ChangesLog = { rows: [], count: 0, nextId: 1 }
 
 /**
- * @param reported Changes and gaps in order of arrival. A change that arrives again after a lost
- * connection is skipped.
+ * Returns the log with new rows. A change that arrives again after a lost connection is skipped.
+ * @param reported Changes and gaps in order of arrival.
  */
 export function addToLog(log: ChangesLog, reported: readonly Reported[]): ChangesLog {
   let { count, nextId } = log

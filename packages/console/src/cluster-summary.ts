@@ -102,8 +102,8 @@ export function stepsIn(name: string, move: MoveProgress | null): string {
 }
 
 /**
- * The part of all keys that a member holds, from 0 to 1, as `cassio members` shows it. The shares
- * of all members add up to the replication factor. Pure.
+ * The fraction of all keys that a member holds, from 0 to 1, as `cassio members` shows it. The
+ * fractions of all members add up to the replication factor. Pure.
  */
 export function shareOf(
   { partitions }: Pick<MemberStatus, 'partitions'>,

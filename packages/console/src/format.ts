@@ -59,7 +59,7 @@ export function formatTtl(ms: number): string {
 }
 
 /**
- * When a version was written, in milliseconds since 1970.
+ * When a value was written, in milliseconds since 1970.
  * @param stamp MILLISECONDS-COUNTER-TAG.
  */
 export function stampMs(stamp: string): number {

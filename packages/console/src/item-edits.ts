@@ -20,6 +20,7 @@ export interface Item {
   readonly fields?: readonly (readonly [name: Word, value: Word])[]
 }
 
+/** What the page calls a collection type, and one of its items. */
 export interface TypeWords {
   readonly type: string
   readonly item: string
@@ -74,7 +75,7 @@ export function commandsToAdd(type: CollectionType, item: Item): readonly ItemCo
   }
 }
 
-/** Changes the member of a set, and the value of other items. Entries of streams never change. */
+/** Replaces a set's member, or the value of another type's item. Stream entries never change. */
 export function commandsToChange(
   type: Exclude<CollectionType, 'stream'>,
   seen: Item,
@@ -85,7 +86,7 @@ export function commandsToChange(
     type === 'sortedSet'
       ? ['ZADD', 'XX', value, seen.name]
       : [type === 'hash' ? 'HSET' : 'LSET', seen.name, value]
-  return [unchanged(type, seen), { run }]
+  return [checkUnchanged(type, seen), { run }]
 }
 
 /**
@@ -100,7 +101,7 @@ export function commandsToRemove(
   const { name, value = '' } = seen
   if (type === 'set') return [{ run: ['SREM', name], expect: 1 }]
   if (type === 'stream') return [{ run: ['XDEL', name], expect: 1 }]
-  const check = unchanged(type, seen)
+  const check = checkUnchanged(type, seen)
   if (type !== 'list') return [check, { run: [type === 'hash' ? 'HDEL' : 'ZREM', name] }]
   if (name === '0') return [check, { run: ['LREM', 1, value] }]
   // LREM searches from the nearer end.
@@ -108,7 +109,7 @@ export function commandsToRemove(
   return [check, { run: ['LSET', name, list.marker] }, { run: ['LREM', direction, list.marker] }]
 }
 
-function unchanged(type: 'hash' | 'list' | 'sortedSet', { name, value }: Item): ItemCommand {
+function checkUnchanged(type: 'hash' | 'list' | 'sortedSet', { name, value }: Item): ItemCommand {
   if (type !== 'sortedSet')
     return { run: [type === 'hash' ? 'HGET' : 'LINDEX', name], expect: value }
   const score = Number(value)

@@ -1,7 +1,7 @@
 import type { LockLine, LockLineEntry } from '@cassiopeia/protocol'
 import { formatCount, plural } from './format'
 
-/** A lock's queue (its line), divided into the holders and the callers that wait. */
+/** The queue of a lock (`LockLine`), divided into the holders and the callers that wait. */
 export interface LockHolders {
   /** The kind of lock, for display; undefined if the queue is empty. */
   readonly mode: string | undefined
@@ -15,8 +15,8 @@ export function describeLock(line: LockLine): string {
 }
 
 /**
- * `entries` is absent if the API could only send the lock as raw bytes. A semaphore looks like a
- * shared lock if all its callers use SDK 0.4.0 or older.
+ * Divides a lock's queue. `entries` is absent if the API could only send the lock as raw bytes. A
+ * semaphore looks like a shared lock if all its callers use SDK 0.4.0 or older.
  */
 export function holdersOf({ entries = [], round }: Partial<LockLine>): LockHolders {
   const split = (mode: string | undefined, count: number): LockHolders => {

@@ -13,7 +13,10 @@ export interface Permits {
   readonly abilities: readonly Ability[]
 }
 
-/** Behind a load balancer, a node of an earlier release may answer. It sends only `rights`. */
+/**
+ * Returns a session's permits. A node of an earlier release sends only `rights`, hence the
+ * defaults. Such a node may answer behind a load balancer.
+ */
 export function permitsOf(session: Session | undefined): Permits {
   if (session === undefined) return { read: [], write: [], abilities: [] }
   const mayWrite = session.rights === 'write'

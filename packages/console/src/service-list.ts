@@ -17,7 +17,7 @@ export const SERVICES_PREFIX: string = KEY_KINDS.service.prefix
 
 /**
  * Reads the record of a service for display. Any client with the grant can write anything, so no
- * field is trusted. Agents also check the text of each field, and may ignore more records. Pure.
+ * field is trusted. Service agents check more strictly, and may ignore records shown here. Pure.
  * @returns undefined if the value does not have the form of a record.
  */
 export function instanceOf(key: KeyName, value: unknown): Instance | undefined {

@@ -8,7 +8,7 @@ const CELL_LENGTH_MAX = 500
 export class SqlResult {
   columns: readonly string[] = []
   readonly rows = new Map<number, readonly SqlCell[]>()
-  /** How long the query took on the node. Undefined until all rows have arrived. */
+  /** How long the query took on the node. Set by the line `eoq` (end of query), after all rows. */
   seconds: number | undefined
   changes = 0
 

@@ -1,7 +1,7 @@
 import type { PlainConnections, TlsStatus } from '@cassiopeia/protocol'
 import { formatCount, formatSpan } from './format'
 
-/** Warns this long before expiry. A certificate that a node made itself is renewed earlier. */
+/** The page warns this long before a certificate expires. Nodes renew self-made ones earlier. */
 const SOON_MS = 14 * 86_400_000
 const CALLERS: Readonly<Record<keyof PlainConnections, string>> = {
   peers: 'from nodes',

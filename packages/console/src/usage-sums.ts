@@ -24,7 +24,7 @@ export interface Usage {
   readonly bytes: number
   /** The largest first. */
   readonly rows: readonly UsageRow[]
-  /** Whether small folders were dropped. A folder that reappears lacks its earlier keys. */
+  /** Whether small folders were dropped. If one reappears, its sums lack its earlier keys. */
   readonly isRough: boolean
   readonly progress: number
   readonly isComplete: boolean

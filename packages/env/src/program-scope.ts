@@ -1,4 +1,4 @@
-/** Says whether Node's timers and clocks are virtual right now. See `sim/hosted-program.ts`. */
+/** Says whether Node.js's timers and clocks are simulated now. See `sim/hosted-program.ts`. */
 export const ProgramScope = {
   /** The simulated world whose event is running now, including the promise jobs that follow. */
   current: undefined as object | undefined,

@@ -1,7 +1,7 @@
 import type { LogFields, Logger } from './ports/logger'
 import type { Timer, Timers } from './ports/timers'
 
-/** How long repetitions are counted before the next line. */
+/** How long repeats of a warning are counted before the count is logged. */
 const INTERVAL_MS = 10_000
 
 interface Kind {

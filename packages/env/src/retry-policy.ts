@@ -13,7 +13,7 @@ export const processClock: RetryClock = Object.freeze({
 
 const PAUSE_MIN_MS = 50
 const PAUSE_MAX_MS = 2_000
-/** Long enough for a node to restart, or for a new leader to be elected. */
+/** The default time limit for retries: enough for a node's restart or a leader's election. */
 const LIMIT_MS = 60_000
 
 function usualPauseMs(attempt: number): number {

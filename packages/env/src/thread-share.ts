@@ -1,10 +1,10 @@
-/** Reads may take this share of the pool. The rest stays free for the commit log. */
+/** Reads may take this share of libuv's thread pool. The rest stays free for the commit log. */
 const READ_SHARE = 3 / 4
-/** A read costs one slot, plus one per this many bytes. That bounds the running reads' memory. */
+/** A running read takes one slot, plus one per this many bytes. So slots also bound memory. */
 const BYTES_PER_READ = 512 * 1024
 /** A read is quick if it ends within this time, including its wait in the pool's queue. */
 const QUICK_MS = 10
-/** After a slow read, the limit is not raised above `READ_SHARE` for this long. */
+/** After a slow read, the limit on slots stays at `READ_SHARE` of the pool for this long. */
 const CAUTION_MS = 1_000
 /** Quick reads may raise the limit up to this many slots, however small the pool is. */
 const QUICK_READS_MAX = 48
@@ -32,7 +32,7 @@ export class ThreadShare {
   private share: number | undefined
   private first: Waiter | undefined
   private last: Waiter | undefined
-  /** The oldest waiting read, once urgent work has overtaken it. It is not overtaken again. */
+  /** The oldest waiting read, if urgent work (see `enter`) has overtaken it. That happens once. */
   private passed: Waiter | undefined
 
   /** @param poolSize Called once, when a second read arrives while one runs. */

@@ -6,7 +6,7 @@ import { decodeFile, encodeFile, encodeUpload, type FileRecord, type UploadRecor
 import { withRetries } from './retries'
 import { droppedRecord, keepForADay, ownedBy } from './uploads'
 
-/** An upload whose chunks are to be deleted. Its record is already marked as dropped. */
+/** An upload whose chunks are to be deleted. Its record already says so, with `isDropped`. */
 export interface Removal {
   readonly id: Buffer
   readonly record: UploadRecord
@@ -23,15 +23,17 @@ export interface StoredFile {
 
 export interface Commit extends Omit<FileRecord, 'storedAtMs'> {
   readonly sha256: Buffer
+  /** The id of the writer that commits. It must still own the upload. */
   readonly writer: Buffer
   /** Defaults to now. A file that already exists keeps its original time. */
   readonly storedAtMs?: number | undefined
 }
 
 /**
- * Turns a finished upload into a file. One transaction writes the file's record and marks the
- * upload as done, so a repeated call adds no second reference. If the file already exists, the new
- * chunks replace the old ones, which restores any that were lost.
+ * Turns a finished upload into a file, and adds to the file's count of references. One transaction
+ * writes the file's record and marks the upload as done, so a repeated call adds no second
+ * reference. If the file already exists, the new chunks replace the old ones, which restores any
+ * that were lost.
  *
  * @throws CassioError as `FileStore.change`; CASSIO_REFUSED when another writer has taken over the
  * upload, or the upload was removed.
@@ -76,7 +78,8 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         storedAtMs: old?.storedAtMs ?? content.storedAtMs ?? Math.floor(nowMs),
       }
       changes.push({ key: fileAt, value: encodeFile(record) })
-      // SHA-1 collisions can be constructed, so an existing alias keeps naming the first file.
+      // // An alias maps a SHA-1 to a file. Collisions can be constructed, so the first file keeps
+      // it.
       if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
       // An upload id can be reused after its record expires. The old chunks are then the new ones,
       // and must not be deleted.

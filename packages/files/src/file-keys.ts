@@ -23,7 +23,7 @@ function numbered(letter: string, upload: Buffer, number: number): Buffer {
 const CHUNKS_PREFIX = keyOf('c')
 export const FILES_PREFIX: Buffer = keyOf('f')
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
-/** The prefix of the records that track files' copies in a bucket, current and retired. */
+/** The prefix of the records that track the copies of files in an S3 bucket. */
 export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
 /** Nodes up to 0.4.0 look for abandoned uploads only while this key exists. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
@@ -55,7 +55,7 @@ export function chunkKey(upload: Buffer, number: number): Buffer {
   return numbered('c', upload, number)
 }
 
-/** The key of an upload's tail: its partial last chunk. Each write `turn` has its own key. */
+/** The key of an upload's tail: its partial last chunk. `turn` numbers an upload's tail keys. */
 export function tailKey(upload: Buffer, turn: number): Buffer {
   return numbered('t', upload, turn)
 }

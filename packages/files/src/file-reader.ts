@@ -9,9 +9,9 @@ import { withRetries } from './retries'
 
 /** How many chunks a reader fetches concurrently. */
 const READ_AHEAD_CHUNKS = 2
-/** Files in a bucket are read further ahead, as each request takes tens of milliseconds. */
+/** Files in an S3 bucket are read further ahead, as each request takes tens of milliseconds. */
 const BUCKET_READ_AHEAD_CHUNKS = 8
-/** The order of attempts. Chunks never change, so one replica is enough if the hash matches. */
+/** Which replicas to ask, in order. Chunks never change, so one is enough if the hash matches. */
 const READ_SCOPES: readonly ReadScope[] = ['one', 'most', 'all']
 
 /** No replica has the chunk. The whole file may have been deleted. */
@@ -145,7 +145,8 @@ export class FileReader {
       if (scope === 'most') isMissing = found === undefined
       if (found === undefined) continue
       if (this.isIntact(found, hash)) {
-        // A damaged copy has the current stamp, so only a newer write can replace it.
+        // // Overwrite the damaged copy. Repair would not replace it, because it has the current
+        // stamp.
         if (isDamaged) await this.store.write(key, found).catch(() => {})
         return found
       }

@@ -19,8 +19,8 @@ import { WritePipeline } from './write-pipeline'
 
 const CONCURRENT_WRITES = 4
 /**
- * An upload's record bounds its chunk numbers, so that cleanup can find every chunk. The bound is
- * raised by this many at a time, when half of them are used.
+ * An upload's record *reserves* chunk numbers before they are used, so that cleanup can find every
+ * chunk. This many more are reserved whenever only half as many are left.
  */
 const RESERVED_CHUNKS = 64
 /**
@@ -72,6 +72,7 @@ export class FileWriter {
     private readonly uploads: Uploads,
     private readonly terms: UploadTerms,
     readonly id: Buffer = store.randomBytes(ID_BYTES),
+    /** This writer's id. The upload's record names the one writer that may continue. */
     private readonly writer: Buffer = store.randomBytes(ID_BYTES),
     chunkBytes: number = chunkBytesFor(store.valueBytesMax),
   ) {
@@ -207,7 +208,8 @@ export class FileWriter {
     const { id, chunk, filled, position, writer, turn } = this
     try {
       await this.settled()
-      // The previous tail is valid until the record names the new one, so write to the other key.
+      // // A writer has two tail keys. Use the one that the record does not name, so that the
+      // previous tail stays valid until the record changes.
       const tailTurn = this.saved.tailTurn === turn ? turn + 1 : turn
       // A tail has its own key, because another writer may already have stored the full chunk.
       if (filled > 0) await this.put(tailKey(id, tailTurn), chunk!.subarray(0, filled))

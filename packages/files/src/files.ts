@@ -40,9 +40,9 @@ export interface SweepResult {
   readonly removed: number
 }
 
-/** How long a sweep leaves an unfinished removal or commit to the client that began it. */
+/** How long `Files.sweep` leaves a client to finish its own removal or commit of an upload. */
 const REMOVAL_MS = 600_000
-/** Limits the ids that `resumeOrBegin` tries. Each taken id costs it three store calls. */
+/** Limits the upload ids that `resumeOrBegin` tries. Each id in use costs three store calls. */
 const DERIVED_IDS_MAX = 1_024
 
 /**
@@ -111,8 +111,8 @@ export class Files {
    *
    * An upload's record expires after a day, but its file keeps the chunks under that id. A new
    * upload with the same id would overwrite those chunks, and delete them if it is abandoned. So if
-   * an id is taken, its hash is tried next. A repeated call derives the same ids, and finds its
-   * upload again.
+   * a file still uses an id, the hash of that id is tried as the next id. A repeated call derives
+   * the same ids, and finds its upload again.
    *
    * @returns the file's SHA-256 if the upload has already ended.
    */
@@ -171,7 +171,8 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // If deleting the chunks is cut off, even a node of an old release must sweep them up.
+      // // If the deletion of the chunks is cut off, a sweep must finish it. Old nodes sweep only
+      // after this announcement.
       if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
@@ -280,7 +281,7 @@ export class Files {
   private async sweepOne(id: Buffer, value: Buffer, nowMs: number): Promise<boolean> {
     const record = decodeUpload(value)
     if (!isAbandoned(record, nowMs)) {
-      if (isComplete(record, nowMs)) await this.finish(id)
+      if (isCommitOverdue(record, nowMs)) await this.finish(id)
       return false
     }
     if (record.isDropped) await this.uploads.remove(id, record)
@@ -308,8 +309,8 @@ function isAbandoned({ activeMs, isDropped, file }: UploadRecord, nowMs: number)
   return nowMs - activeMs > (isDropped ? REMOVAL_MS : DAY_MS)
 }
 
-/** Whether an upload has all its bytes, but was not completed in time. */
-function isComplete({ activeMs, offset, size, file }: UploadRecord, nowMs: number): boolean {
+/** Whether an upload has all its bytes, but its client has not committed it in time. */
+function isCommitOverdue({ activeMs, offset, size, file }: UploadRecord, nowMs: number): boolean {
   return file.length === 0 && offset === size && nowMs - activeMs > REMOVAL_MS
 }
 

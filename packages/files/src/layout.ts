@@ -3,15 +3,15 @@ import { CassioError } from '@cassiopeia/protocol'
 /** How files are divided into chunks, and their hashes into lists. Pure. */
 
 export const HASH_BYTES = 32
-/** Larger chunks would be no faster, and would delay other requests. */
+/** Limits the size of a chunk. Larger ones would be no faster, and would delay other requests. */
 export const CHUNK_BYTES_MAX = 512 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
 /** A file with up to this many chunks has their hashes in its record. */
 export const DIRECT_MAX = 64
 const LIST_HASHES_MAX = 4_096
 /**
- * Limits the list hashes in a file's record. The record must stay small, because it also holds a
- * name and a media type, and is written in transactions.
+ * Limits a file's hash lists. The file's record holds a hash of each list, and must stay small: it
+ * also holds a name and a media type, and is written in transactions.
  */
 const LISTS_MAX = 1_024
 

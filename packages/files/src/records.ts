@@ -15,7 +15,10 @@ export interface FileRecord {
   readonly chunkBytes: number
   /** The upload that stored the chunks; empty if the content is in `pieces`. */
   readonly upload: Buffer
-  /** By file size: the content itself, the chunks' hashes, or the hashes of their hash lists. */
+  /**
+   * The content of a small file. Otherwise the SHA-256 hashes of its chunks, or if there are more
+   * than `DIRECT_MAX`, the hashes of the lists that hold those hashes.
+   */
   readonly pieces: Buffer
   readonly sha1: Buffer
   /** Uploads minus deletions. The file is deleted when this reaches 0. */
@@ -46,10 +49,11 @@ export interface UploadRecord {
   readonly tail: Buffer
   /** An upper bound on the chunk numbers: no chunk has this number or a higher one. */
   readonly reserved: number
-  /** The only writer that may continue the upload. Its tail keys are `turn` and `turn + 1`. */
+  /** The id of the only writer that may continue the upload. */
   readonly writer: Buffer
+  /** The writer stores its partial last chunk under the tail keys `turn` and `turn + 1`. */
   readonly turn: number
-  /** The number of the key that holds the current tail (the partial last chunk). */
+  /** The number of the tail key that holds the current partial last chunk. */
   readonly tailTurn: number
   /** SHA-256 of the file that the upload has become; empty until then. */
   readonly file: Buffer
@@ -58,7 +62,7 @@ export interface UploadRecord {
    * has become a file, only leftovers are removed.
    */
   readonly isDropped: boolean
-  /** The caller's opaque text about the file. Empty if none was given, or from release 0.1. */
+  /** The caller's opaque text about the file. Empty if none was given, as always in release 0.1. */
   readonly metadata: string
 }
 

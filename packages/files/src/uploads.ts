@@ -9,7 +9,7 @@ import { WritePipeline } from './write-pipeline'
 const NOTHING = Buffer.alloc(0)
 const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
-/** `HAS_UPLOADS_KEY` is written again at this interval; see `announceUploads`. */
+/** How often `announceUploads` rewrites the key that makes old nodes sweep abandoned uploads. */
 const ANNOUNCE_EVERY_MS = 3_600_000
 
 /**
@@ -124,7 +124,8 @@ export class Uploads {
   /**
    * Aborts an upload, and removes what it stored.
    *
-   * @param only Conditions: no progress since `activeMs`, or `writer` still owns the upload.
+   * @param only Drops it only if its record still has this `activeMs` and this `writer`, where
+   * given.
    * @returns whether an upload was dropped.
    */
   async drop(id: Buffer, only: DropTerms = {}): Promise<boolean> {

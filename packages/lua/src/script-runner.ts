@@ -11,7 +11,7 @@ import { LuaError, type LuaLimits, ScriptStopped } from './interpreter/lua-machi
 import { type WasmModule, WebAssembly } from './interpreter/wasm-host'
 import { type Script, type ScriptCall, ScriptState } from './script-state'
 
-/** A running script blocks the node. `instructionsMax` takes some tenths of a second. */
+/** A running script blocks the node. This many instructions take some tenths of a second. */
 const LIMITS: LuaLimits = {
   memoryBytesMax: SCRIPT_BYTES_MAX,
   instructionsMax: 50_000_000,

@@ -23,10 +23,13 @@ const PRELUDE_BYTES = Buffer.from(PRELUDE)
 const COMPILED_MAX = 500
 /** Limits the total source size of the cached scripts. Their bytecode is about as large. */
 const COMPILED_BYTES_MAX = 1024 * 1024
-/** A state that uses more memory than this is discarded. */
+/** A Lua state that uses more memory than this after a script is not reused. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
 
-/** Indexes of the values that stay on the Lua stack between scripts. `PRELUDE` returns 1 to 4. */
+/**
+ * Indexes of the values that stay on the Lua stack between scripts. The first four are the results
+ * of `PRELUDE`. The strings of `REPLY_NAMES` follow, from `NAMES` to `BASE`.
+ */
 const HANDLER = 1
 const GLOBALS = 2
 const GLOBALS_PROXY = 3

@@ -5,7 +5,7 @@ export type MirrorChange =
   /** `cell` is a copy, which the caller may keep. */
   | { readonly type: 'set'; readonly name: string; readonly cell: Buffer }
   | ({ readonly type: 'delete'; readonly name: string } & Removal)
-  /** All keys that were present at the beginning have been returned. */
+  /** The reader has returned all keys that the mirror had when the reading began. */
   | { readonly type: 'ready' }
 
 interface ReadStore {
@@ -16,9 +16,9 @@ interface ReadStore {
 
 /** A key that has changed since `take` last returned it. */
 interface Changed {
-  /** Whether the consumer already has a value for the key, or will get one before 'ready'. */
+  /** Whether the caller of `take` already has a value for the key, or gets one before 'ready'. */
   readonly isKnown: boolean
-  /** The store's `currentMs` before the key's first unreturned change. */
+  /** Up to when the mirror was current before the key's first unreturned change. */
   readonly currentMs: number
   removal: Removal | undefined
 }

@@ -36,11 +36,14 @@ interface Expiry {
 
 /** The estimated memory per key besides its cell and name, here and in `MirrorStore` together. */
 export const OVERHEAD_BYTES = 250
-/** How long removed keys are remembered. A watch that changes nodes may repeat old versions. */
+/** How long removed keys are remembered. A watch may repeat old versions on a new node. */
 const GONE_MS = 60_000
 /** Between scans, at most this many removed keys are remembered. */
 const GONE_MAX = 100_000
-/** A report of the nodes' time is ignored if it may be older than this, unless it is the first. */
+/**
+ * A report of the nodes' clock time is ignored if it may be older than this, unless it is the first
+ * report.
+ */
 const TIME_ERROR_MS_MAX = 500
 /** The nodes' time may go back by this much, as their clocks differ, without causing a rescan. */
 const SKEW_MS = 1_000
@@ -91,7 +94,7 @@ export class Entries {
     return this.offsetMs === undefined ? NEVER : nowMs + this.offsetMs
   }
 
-  /** Adopts the nodes' time. Returns true if it went back, so that keys expired too early. */
+  /** Adopts the nodes' time. Returns true if it went back so far that keys expired too early. */
   setTime({ wallMs, sinceMs }: NonNullable<SourceEvent['time']>, nowMs: number): boolean {
     if (this.isTimeReported && nowMs - sinceMs > TIME_ERROR_MS_MAX) return false
     this.isTimeReported = true
@@ -101,7 +104,7 @@ export class Entries {
     return true
   }
 
-  /** Estimates the nodes' time from a new change's stamp. Older releases report no time. */
+  /** Estimates the nodes' time from a change's stamp, for older nodes that report no time. */
   guessTime(cell: Buffer, nowMs: number): void {
     if (!this.isTimeReported) this.offsetMs = stampMs(cell, CELL_STAMP_AT) - nowMs
   }

@@ -26,7 +26,7 @@ export interface PendingRead {
   /** Until it has been read, the key is known to be current only up to this time. */
   readonly currentMs: number
   dueMs: number
-  /** The stamp of the newest version that the watch reported but the mirror held back, or ''. */
+  /** The stamp of the newest version that the watch reported but that was not applied, or ''. */
   stamp: string
   /** By this time, the write of version `stamp` has reached a quorum or has failed. */
   settledMs: number
@@ -37,7 +37,7 @@ export interface PendingRead {
 
 /** A write that has reached one replica is acknowledged within this time, or never. */
 const IN_FLIGHT_MS = 15_000
-/** With more pending reads than this, `advance` leaves `currentMs` alone, to avoid a long loop. */
+/** With more pending reads than this, `advance` keeps the old state, to avoid a long loop. */
 const READS_COMPARED_MAX = 1_000
 
 /**
@@ -129,7 +129,7 @@ export class MirrorCore {
     this.hasOpenGap = true
   }
 
-  /** Moves up the reads and scans that the mirror needs to become current up to `wantedMs`. */
+  /** Makes those reads and scans due sooner that are needed to become current up to `wantedMs`. */
   hurry(wantedMs: number): void {
     for (const read of this.reads.values()) {
       if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)

@@ -30,7 +30,10 @@ export interface DriverOptions {
 
 const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 2_000
-/** The mirror ends after this many rejections in a row. A node may not know of a new grant yet. */
+/**
+ * The mirror ends after this many rejected watches in a row. One rejection is not enough, because a
+ * node may not know yet that access was granted.
+ */
 const FINAL_TRIES = 5
 const READS_IN_FLIGHT_MAX = 100
 /** The scan interval if the watch does not report how current it is (nodes of older releases). */
@@ -65,7 +68,7 @@ export class MirrorDriver {
   private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
   /** The watch, once it has begun. */
   private watching: SourceWatch | undefined
-  /** The last `catchUp`, the last request to hurry the watch, and the watch's `currentMs`. */
+  /** When `catchUp` was last called, when the watch was last hurried, and its `currentMs`. */
   private readonly hurry = { wantedMs: NEVER, askedMs: NEVER, reachedMs: NEVER }
   private isReadIdle = false
 
@@ -111,7 +114,7 @@ export class MirrorDriver {
     this.apply(() => this.core.restore(cells))
   }
 
-  /** @param restored After `restore` of a whole copy: the copy's age, and the nodes' time now. */
+  /** @param restored The age of the copy that `restore` has loaded, and the nodes' time now. */
   start(restored?: { readonly staleMs: number; readonly wallMs: number | undefined }): void {
     if (restored !== undefined) {
       const { staleMs, wallMs } = restored
@@ -161,7 +164,7 @@ export class MirrorDriver {
     this.options.onEnd?.(error)
   }
 
-  /** Hurries the watch. `catchUp` calls that come during a request share the next request. */
+  /** Asks the watch for an early event. While a request is open, further ones wait and merge. */
   private requestCatchUp(): void {
     const { core, hurry, sleepers } = this
     if (this.state.currentMs >= hurry.wantedMs || this.error !== undefined) return

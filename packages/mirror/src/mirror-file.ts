@@ -3,22 +3,23 @@ import type { DiskFile } from '@cassiopeia/env'
 import { packedCellsFault } from '@cassiopeia/protocol'
 
 /**
- * The format of a mirror's file. Numbers are big-endian.
+ * The format of the file in which a mirror saves a copy of its cells. Numbers are big-endian.
  *
  *   head     a line of JSON: {"cassiopeiaMirror":1,"subject":…,"entries":N}
  *   blocks   u32 length, then whole cells; a length of 0 ends them
  *   digest   SHA-256 of all bytes before it
  *   marks    f64 `currentWallMs`, f64 `skewMs`, 8 bytes of SHA-256 of the digest and these two
  *
- * A mark records how fresh the copy is. The file is renamed into place after its first mark. While
- * the data does not change, further marks are appended. The last intact mark counts.
+ * The subject names what is mirrored. A mark records how fresh the copy is. The file is renamed
+ * into place after its first mark. While the data does not change, further marks are appended. The
+ * last intact mark counts.
  */
 const FORMAT = 1
 const DIGEST_BYTES = 32
 const MARK_BYTES = 24
 /** A block is encoded and hashed synchronously. At this size that takes about a millisecond. */
 const BLOCK_BYTES = 256 * 1024
-/** The head must fit a `subject` with a key prefix of up to 65,535 bytes, in hexadecimal. */
+/** Limits the head, whose `subject` may hold a key prefix of 65,535 bytes in hexadecimal. */
 const HEAD_BYTES_MAX = 256 * 1024
 /** A file that has this many marks is rewritten. */
 export const MARKS_MAX = 10_000
@@ -72,7 +73,7 @@ export function encodeMark({ currentWallMs, skewMs }: FreshnessMark, digest: Buf
 
 /**
  * Reads a file, and checks all of it.
- * @param bytesMax The limit for its cells.
+ * @param bytesMax The most bytes of cells that the file may hold.
  * @throws UnusableFile; the errors of the disk.
  */
 export async function readCopy(

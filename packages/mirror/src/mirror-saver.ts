@@ -20,10 +20,11 @@ interface FileSettings {
 
 /** The file as this process has last written it. */
 interface Saved {
-  /** Kept open, so that marks never go to a file that another process put at the same path. */
+  /** Kept open, so that appends never go to a file that another process put at the same path. */
   readonly file: DiskFile
   readonly digest: Buffer
   readonly version: number
+  /** The file's number of marks. A mark is a record of how fresh the saved data is. */
   marks: number
   markedMs: number
 }
@@ -35,8 +36,8 @@ const RETRY_MS = 10_000
 const PAUSE_FACTOR = 5
 
 /**
- * Loads a mirror from its file, starts it, and keeps the file current. A failure of the file is
- * reported, and never ends the mirror.
+ * Loads a mirror from its file, starts the mirror, and keeps the file current. An error with the
+ * file is reported, and never ends the mirror.
  */
 export class MirrorSaver {
   private saved: Saved | undefined

@@ -2,7 +2,7 @@ import { KeyMap } from '@cassiopeia/protocol'
 import { ChangeReader } from './change-reader'
 import { type MirrorSink, type MirrorState, NEVER, type Removal } from './ports'
 
-/** The sink that keeps the values, and notifies its readers of changed keys. */
+/** Receives a mirror's changes, keeps the values, and notifies readers of changed keys. */
 export class MirrorStore implements MirrorSink {
   /**
    * The cells by key name. Cells are latin1 strings, because a small Buffer takes 100 bytes more

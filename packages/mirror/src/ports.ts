@@ -6,7 +6,7 @@ export interface MirrorPorts {
   readonly timers: Timers
 }
 
-/** The time before all others: nothing is known to be current. */
+/** Earlier than any time. As a `currentMs`, it means that no write is known to have arrived. */
 export const NEVER = Number.NEGATIVE_INFINITY
 
 /** Where a mirror gets its data. Cells are as users see them, without internal SERIAL records. */
@@ -15,7 +15,7 @@ export interface MirrorSource {
   watch(signal: AbortSignal): SourceWatch
   /**
    * Absent if the source is another mirror. The watch then sends 'begin', all values and 'ready',
-   * and the mirror trusts those values instead of comparing stamps.
+   * and the receiving mirror trusts those values instead of comparing stamps.
    */
   readonly reads?: SourceReads
   /** Whether CASSIO_UNAUTHORIZED is temporary, and must not end the mirror. Default: false. */
@@ -31,7 +31,7 @@ export interface SourceWatch {
    *   CASSIO_NO_KEYSPACE several times in a row.
    */
   next(): Promise<SourceEvent>
-  /** Asks for an event whose `currentMs` is now or later, sooner than usual. It never fails. */
+  /** Asks for the next event early, with a `currentMs` of now or later. It never fails. */
   hurry?(): void
 }
 

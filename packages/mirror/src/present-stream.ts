@@ -23,8 +23,9 @@ export interface PresentOptions {
   /** Converts a value for `line`. Default: the lossless notation that exports use. */
   readonly value?: ((kind: ValueKind, bytes: Buffer) => unknown) | undefined
   /**
-   * When the request arrived, by the monotonic clock. `elapsedMs` counts from here, so a later time
-   * makes every line seem staler to the receiver. Default: when the stream begins.
+   * When the request arrived, by the monotonic clock. The stream's lines give their time as
+   * `elapsedMs` since then. If `askedMs` is too late, the receiver takes every line for staler than
+   * it is. Default: when the stream begins.
    */
   readonly askedMs?: number | undefined
   /** Ends the stream. */
@@ -71,7 +72,7 @@ export async function* presentStream(
     while (!signal.aborted) {
       let text = ''
       if (mirror.isComplete && lastSent === undefined) text = dated('begin')
-      // After a switch to a staler source, report the staleness before sending older values.
+      // If the mirror has switched to a staler source, say so before sending its older values.
       else if (lastSent !== undefined && reader.currentMs < lastSent.currentMs)
         text = dated('heartbeat')
       while (text.length < PIECE_CHARACTERS) {
@@ -107,7 +108,8 @@ function dataOf(
   }
   const { cell } = change
   const expiresAtMs = cellExpiryMs(cell, 0)
-  // A placeholder for an omitted collection keeps `value`, which downstream mirrors copy.
+  // If the cell is only a placeholder for a collection, the line describes that collection. The
+  // line still has `value`, because a mirror that follows this stream copies it.
   const collection = omittedIn(cellKind(cell, 0), cellValue(cell, 0))
   return {
     key: keyNotation(withoutKeyspace(cellKey(cell, 0))),

@@ -17,7 +17,7 @@ export type StreamLine =
   | { readonly event: 'change'; readonly cell: Buffer }
   | {
       readonly event: 'begin' | 'ready' | 'heartbeat'
-      /** Infinity if the sender does not know. */
+      /** How far the sender's copy may lag behind the cluster. Infinity if that is unknown. */
       readonly staleMs: number
       readonly wallMs: number | undefined
       readonly elapsedMs: number

@@ -41,7 +41,7 @@ const SETBACK_MS_MAX = 10_000
 const STALE_MS_MAX = 20_000
 /** The connection is paused while more than this many received bytes await the mirror. */
 const WAITING_BYTES_MAX = 1024 * 1024
-/** How fast `originMs` may move forward, in ms per ms, to make up for clock drift. */
+/** Clocks drift, so the estimate of when the request arrived may advance by this, in ms per ms. */
 const DRIFT = 0.001
 
 /** A source that follows another mirror by `GET /v1/watch?values=present`. */
@@ -159,8 +159,8 @@ class StreamWatch implements SourceWatch {
   private isTooStale(event: string, staleMs: number): boolean {
     const isCutOff = staleMs > STALE_MS_MAX && this.options.addresses.length > 1
     if (event !== 'begin') return isCutOff && event === 'heartbeat' && this.isReady
-    // A cut-off sender must be clearly fresher than we are. Otherwise, while all senders are cut
-    // off, the mirror would fetch the same values from each in turn.
+    // A sender that is cut off from the cluster must be clearly fresher than our mirror. Otherwise,
+    // while all senders are cut off, the mirror would fetch the same values from each in turn.
     return staleMs > this.options.staleMs() + (isCutOff ? -SETBACK_MS_MAX : SETBACK_MS_MAX)
   }
 

@@ -3,11 +3,11 @@ import { PlacementTable } from './placement-table'
 import { HOLE } from './placement-table-codec'
 import type { Layout } from './rack-rule'
 
-/** Limits which members may hold each partition. Both tables use the layout's member indexes. */
+/** Limits which members may hold each partition. Members are indexes into `layout.members`. */
 export interface Bounds {
-  /** A partition must keep all its holders in this table. */
+  /** A partition must keep every member that holds it in `inner`. */
   readonly inner?: PlacementTable | undefined
-  /** A partition may only have holders that it has in this table. */
+  /** A partition may be given only to members that hold it in `outer`. */
   readonly outer?: PlacementTable | undefined
 }
 
@@ -106,7 +106,7 @@ export class Draft {
     }
     if (inRack >= rackMost[rack]!) return false
     if (rackLeastSum === 0) return true
-    // The remaining holes must be enough for the racks that lack replicas.
+    // After this replica, enough holes must remain to bring every rack to its minimum.
     const counts = this.countRacks(partition)
     counts[rack]! += 1
     return this.lacking(counts) <= replicas - placed - 1

@@ -34,8 +34,8 @@ function runChains(
   const memberIndexes = draft.layout.members.map((_, member) => member)
   if (!memberIndexes.some(isSource)) return
   const holdings = holdingsOf(draft, costMax)
-  // Each round brings spare quota closer to a source, so the loop ends before this limit. The limit
-  // only keeps a bug from looping forever.
+  // Each round moves the unused quota along a chain, closer to the member that must give up a
+  // partition. So the loop ends before its limit, which only keeps a bug from looping forever.
   for (let round = 0; round < draft.slots.length; round++) {
     const sources = memberIndexes.filter(isSource)
     sources.sort((a, b) => (draft.isFuller(a, b) ? -1 : 1))

@@ -2,7 +2,7 @@ import { sum } from '@cassiopeia/protocol'
 import type { PlacementMember, PlacementOptions } from './member'
 import { type Layout, layoutOf } from './rack-rule'
 
-/** How far a member's load may be from its fair share, as a fraction, before data is moved. */
+/** Data is moved if a member's load differs from its fair share by more than this fraction. */
 export const BALANCE_SLACK = 0.03
 
 /** A share this close to a whole number counts as that number: the rest is rounding error. */
@@ -12,8 +12,8 @@ const ROUNDING = 1e-6
  * The fair share of each member in partitions, in the order of `members`.
  *
  * Shares are proportional to weights as far as a placement allows: a member holds each partition at
- * most once, and the rack rule limits what a rack holds in both directions. Members and racks that
- * reach a limit stay at it, and the others divide the rest by weight. For example, with three
+ * most once, and each rack has a minimum and a maximum of replicas per partition. Members and racks
+ * that reach a limit stay at it, and the others divide the rest by weight. For example, with three
  * replicas in three racks of unequal capacity, each rack holds every partition, so the members of
  * the smallest rack have the largest shares.
  * @throws RangeError for options outside their limits, and for invalid, repeated or no members.

@@ -10,11 +10,11 @@ export interface Holdings {
   readonly memberIds: readonly string[]
   /** Members that are still joining: they may hold data, but not their whole share yet. */
   readonly newcomers?: ReadonlySet<string>
-  /** @returns the index in `memberIds` of the replica in a slot, or −1 for a hole. */
+  /** @returns the index in `memberIds` of the replica in a slot, or −1 if the slot is empty. */
   replica(partition: number, slot: number): number
 }
 
-/** Returns a test for joining members: those unknown to `before`, and its `newcomers`. */
+/** Returns a test of whether a member is joining: `before` lacks it, or calls it a newcomer. */
 export function newcomersTo(before: Holdings | undefined): (id: string) => boolean {
   const knownIds = new Set(before?.memberIds)
   return (id) => !knownIds.has(id) || before?.newcomers?.has(id) === true

@@ -13,10 +13,11 @@ export const VECTORS_PER_WEIGHT = 16
 const DRAWS_PER_GAUSSIAN = 12
 
 /**
- * Returns a node's `weight × 16` unit vectors. Where placement has a choice, a node gets the
- * partitions whose vectors are closest to its own. Each vector is drawn from a Gaussian
- * distribution and normalised, so the directions are spread evenly over the sphere. The vectors
- * depend only on the node's id. A higher weight adds vectors and keeps the earlier ones.
+ * Returns a node's `weight × 16` unit vectors. Each partition has a unit vector too. Where
+ * placement has a choice, a node gets the partitions whose vectors are closest to its own. Each
+ * vector is drawn from a Gaussian distribution and normalised, so the directions are spread evenly
+ * over the sphere. The vectors depend only on the node's id. A higher weight adds vectors and keeps
+ * the earlier ones.
  *
  * A Gaussian number is approximated by the sum of twelve uniform numbers minus six (Irwin–Hall).
  * That is close enough, and additions are exact, while `Math.log` and `Math.cos` are not.

@@ -18,9 +18,9 @@ const mix = mix32
 /** Colocated keys and keys in keyspaces begin with this byte, which UTF-8 never uses. */
 const RESERVED_BYTE = 0xff
 
-/** One partition bit for each lane, that is, for each coordinate of a key's vector. */
+/** A key hashes to a vector of ten lanes (coordinates). Each gives at least one partition bit. */
 export const PARTITION_BITS_MIN = KEY_LANES
-/** Two bits for each lane. */
+/** Each lane gives at most two bits. */
 export const PARTITION_BITS_MAX = 2 * KEY_LANES
 export const DEFAULT_PARTITION_BITS = 12
 
@@ -43,9 +43,9 @@ export function checkPartitionBits(partitionBits: number): void {
  * (`vector.ts`), and the partition is the grid cell that contains this vector. Use {@link
  * partitionOfKey} if the key may be colocated, or in a keyspace.
  *
- * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. Bit `10 + i` is the bit below that
- * sign, from lanes 0 to `partitionBits − 11` only. So a finer grid refines a coarser grid: the low
- * bits are the same.
+ * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. If there are more than ten bits,
+ * bit `10 + i` is the second highest bit of lane `i`. So a finer grid refines a coarser grid: the
+ * low bits are the same.
  *
  * This runs for each request. So it mixes only the high word of each lane, allocates nothing, and
  * does not check `partitionBits`, which the cluster map keeps between 10 and 20.

@@ -10,7 +10,7 @@ const VERSION = 1
 const HEADER_BYTES = 10
 const CHECKSUM_BYTES = 8
 const HIGH_WORD = 0x1_0000_0000
-/** With at most this many members an index takes one byte, and 0xff means a hole. */
+/** With at most this many members, a member's index takes one byte; 0xff is an empty slot. */
 const NARROW_MEMBERS_MAX = 0xff
 const NARROW_HOLE = 0xff
 

@@ -134,7 +134,7 @@ function loadsOf(table: PlacementTable, assignment: Uint16Array): Uint32Array {
   }
   const loads = new Uint32Array(memberCount)
   const replicas = Math.min(replicationFactor, memberCount)
-  // Indexed by member: the last partition in which it was found, plus one.
+  // For each member: 1 + the last partition in which the loop below has found the member.
   const seenIn = new Uint32Array(memberCount)
   for (let partition = 0; partition < partitionCount; partition++) {
     for (let slot = 0; slot < replicationFactor; slot++) {

@@ -6,9 +6,9 @@ import { checkMembers, type PlacementMember, type PlacementOptions } from './mem
  * must hold.
  *
  * The rack rule: the replicas of a partition are in as many racks as possible, and spread evenly.
- * With at least `replicas` racks, each holds at most one. With fewer, all racks are filled up to
- * the same level `L`, or completely if they have fewer members: a rack holds at least
- * `min(L − 1, size)` and at most `min(L, size)` replicas.
+ * If there are at least as many racks as replicas, each rack holds at most one replica. Otherwise
+ * all racks are filled up to the same level `L`, or completely if they have fewer members: a rack
+ * with `n` members holds at least `min(L − 1, n)` and at most `min(L, n)` replicas.
  */
 export interface Layout {
   readonly members: readonly PlacementMember[]

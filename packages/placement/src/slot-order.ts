@@ -29,7 +29,7 @@ import { HOLE } from './placement-table-codec'
 
 /** A replication factor that some keyspace has. */
 export type FactorUse =
-  /** The factor keeps its holders. `kept` has the current members, and `factor` slots. */
+  /** The factor keeps the holders in `kept`, a table of the current members with `factor` slots. */
   | { readonly factor: number; readonly kept: PlacementTable }
   /** The factor is placed anew, with the least change from `before`. */
   | { readonly factor: number; readonly kept?: undefined; readonly before: Holdings | undefined }
@@ -54,11 +54,11 @@ export function nextSharedPlacement(
     const bounds = { inner, outer: tables[0] }
     tables.unshift(use.kept ?? placeWithin(bounds, use.before, members, options))
   })
-  return tables.length === 1 ? tables[0]! : inOrder(tables)
+  return tables.length === 1 ? tables[0]! : mergeTables(tables)
 }
 
 /** Merges tables, given by rising factor. Each includes the holders of the previous table. */
-function inOrder(tables: readonly PlacementTable[]): PlacementTable {
+function mergeTables(tables: readonly PlacementTable[]): PlacementTable {
   const { partitionBits, partitionCount, replicationFactor, memberIds } = tables.at(-1)!
   const assignment = new Uint16Array(partitionCount * replicationFactor).fill(HOLE)
   for (let partition = 0; partition < partitionCount; partition++) {

@@ -8,7 +8,7 @@ export const KEY_LANES = 10
 
 export const HIGH_WORD = 0x1_0000_0000
 const SIGN_WORD = 0x8000_0000
-/** 2^21: a double has room for 21 bits of the low word besides the 32 of the high word. */
+/** 2^21. Of a lane's two 32-bit words, a double fits the high word and 21 bits of the low word. */
 const LOW_BITS_WORD = 0x20_0000
 /** Large odd multipliers, which spread a counter over all bits of a word. */
 export const SPREAD_A = 0x9e3779b1

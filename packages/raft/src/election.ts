@@ -19,7 +19,7 @@ export interface Ballot {
 export class Election {
   private ballot: Ballot | undefined
   private readonly granted = new Set<NodeId>()
-  /** Ticks since a leader's last message, or since the start: there may be a leader already. */
+  /** Ticks since a leader's last message. Starts at 0, as there may already be a leader. */
   private quietTicks = 0
   /** Ticks since the election timeout was last reset. */
   private waitedTicks = 0

@@ -9,9 +9,7 @@ export type Event<Command, Data> =
   | { readonly type: 'tick' }
   /** A message has arrived. Its content is not checked yet. */
   | { readonly type: 'message'; readonly message: unknown }
-  /**
-   * Confirms a 'save' effect: the state with this `State.saves`, or a later one, is now durable.
-   */
+  /** Confirms a 'save' effect: the state numbered `saves`, or a later one, is durable. */
   | { readonly type: 'saved'; readonly saves: number }
   | { readonly type: 'propose'; readonly command: Command }
   /** Changes the voters and listeners. */

@@ -10,8 +10,9 @@ export interface LeadershipOptions {
   /** How many entries a message may contain. Default 64. */
   readonly entriesPerMessage?: number
   /**
-   * Whether a member answers much later than the majority. Each message repeats all unconfirmed
-   * entries, so such a member gets new entries only after it answers, or with a heartbeat.
+   * Whether a member is far: it answers much later than the majority. Each message repeats all
+   * unconfirmed entries. So a far member gets new entries only after it answers, or with a
+   * heartbeat.
    */
   readonly isFar?: (id: NodeId) => boolean
 }
@@ -99,6 +100,7 @@ export class Leadership<Command, Data> {
     return this.members.get(id)?.matched ?? 0
   }
 
+  /** Whether the member is far, and has not yet confirmed the last entries sent to it. */
   private isAwaited(id: NodeId): boolean {
     const { sent, matched } = this.member(id)
     return sent > matched && this.options.isFar?.(id) === true

@@ -111,7 +111,7 @@ export class Log<Command, Data> {
     return true
   }
 
-  /** Replaces the entries up to `index`, which must be in the log, by the owner's data. */
+  /** Replaces the entries up to `index`, which must be in the log, by a snapshot of `data`. */
   compact(index: number, data: Data): void {
     invariant(
       index > this.start.index && index <= this.lastIndex,

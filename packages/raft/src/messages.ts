@@ -8,9 +8,9 @@ export interface Sender {
   readonly term: number
   /** A random number that the sender draws at each start, to identify this incarnation. */
   readonly life: number
-  /** `State.saves` of the state that the sender started from; see `rollback-detector.ts`. */
+  /** The number of the saved state that the sender started from; see `rollback-detector.ts`. */
   readonly born: number
-  /** The sender's `State.saves` when it sent the message. */
+  /** The number of the sender's latest state (`State.saves`) when it sent the message. */
   readonly saves: number
 }
 
@@ -41,7 +41,10 @@ export type Body<Command, Data> =
       readonly index: number
     }
   | {
-      /** The receiver's disk has lost state that it had saved before. */
+      /**
+       * The receiver's disk has lost state. The receiver's incarnation `ofLife` started from a
+       * state older than number `seen`, which the sender has seen from another incarnation.
+       */
       readonly type: 'outdated'
       readonly ofLife: number
       readonly seen: number

@@ -11,7 +11,7 @@ const HELD_MAX = 1_000
 export class Outbox<Effect> {
   private held: { readonly effect: Effect; readonly after: number }[] = []
 
-  /** @param durable `State.saves` of the last durable state. */
+  /** @param durable The number of the last durable state (`State.saves`). */
   constructor(private durable: number) {}
 
   /** Queues an effect until state number `after` is durable. If `droppable`, it may be lost. */

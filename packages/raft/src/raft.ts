@@ -43,6 +43,7 @@ export class Raft<Command, Data> {
   private readonly rollbacks = new RollbackDetector()
   /** The effects of the current step. */
   private fresh: (Effect<Command, Data> | Own)[] = []
+  /** `life` identifies this run of the node. `born` is the value of `saves` at its start. */
   private readonly life: number
   private readonly born: number
   private saves: number
@@ -158,6 +159,7 @@ export class Raft<Command, Data> {
     this.outbox.saved(saves)
   }
 
+  /** Passes this step's effects through the outbox, and returns those that need not wait. */
   private settle(): Effect<Command, Data>[] {
     const effects: Effect<Command, Data>[] = []
     const before = this.saves

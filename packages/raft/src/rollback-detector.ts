@@ -16,9 +16,10 @@ export class RollbackDetector {
   private readonly seen = new Map<NodeId, { readonly life: number; readonly saves: number }>()
 
   /**
-   * Records the sender of a message.
-   * @returns the highest number seen from another incarnation (`life`) of the sender, if this one
-   * started below it. The message then predates a restart, or the sender's disk has lost state.
+   * Records the sender of a message. `life` identifies the sender's incarnation, and `born` is the
+   * number of the state that this incarnation started from.
+   * @returns the highest number seen from another incarnation, if `born` is below that number. The
+   * message then predates a restart, or the sender's disk has lost state.
    */
   overtaken({ from, life, born, saves }: Sender): number | undefined {
     const known = this.seen.get(from)

@@ -1,6 +1,6 @@
 /**
- * A node of the cluster, to be run in a process of one's own: `startNode` for a real one,
- * `startCluster` for tests, on loopback or on virtual time.
+ * Runs a node of the cluster inside the caller's process. `startNode` starts a real node.
+ * `startCluster` starts nodes for tests, on loopback or on virtual time.
  */
 
 export {

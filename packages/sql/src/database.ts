@@ -45,7 +45,7 @@ export interface Guard {
   allows(action: number, first: string, second: string): boolean
   /** Polled every few microseconds. Returning true interrupts the statement. */
   isLate(): boolean
-  /** Polled if a statement runs on after `isLate`. True aborts it, and breaks the database. */
+  /** Polled if a statement continues despite `isLate`. True aborts it, and breaks the database. */
   isOverdue(): boolean
   /** The heap does not grow beyond this. */
   readonly heapBytesMax: number

@@ -73,8 +73,8 @@ export class SqlEngine {
   }
 
   /**
-   * Resolves when the view has loaded all rows, including `tables`, which show key prefixes as SQL
-   * tables. Requests wait for this by themselves.
+   * Resolves when the view has loaded all rows, including those of `tables`, which maps table names
+   * to key prefixes. Requests wait for this by themselves.
    */
   async ready(timeoutMs?: number, tables?: SqlTerms['tables']): Promise<void> {
     await this.manager.whenReady(this.requirementOf({ timeoutMs, tables }, undefined), () => {})
@@ -103,7 +103,7 @@ export class SqlEngine {
 
   /**
    * Returns the writes in `terms.after` that the view cannot yet prove it has, each as a list of
-   * its keys. The list is empty if the write's token names no key that the caller may read.
+   * its keys. A write's list is empty if its token names no key that the caller may read.
    */
   async unproven(terms: SqlTerms, access?: SqlAccess): Promise<string[][]> {
     const { deadline, after } = this.requirementOf(terms, access)
@@ -112,7 +112,7 @@ export class SqlEngine {
     )
   }
 
-  /** Returns the keys of the cells that may be newer than the versions that the view has seen. */
+  /** Returns the keys of those `cells` that may be newer than the view's version of the key. */
   async lacking(params: { readonly cells: Buffer; readonly timeoutMs: number }): Promise<Buffer[]> {
     return this.manager.whenReady({ tables: [], deadline: this.deadlineOf(params) }, ({ view }) =>
       unpackCells(params.cells).flatMap((cell) => (view.lacks(cell) ? [cellKey(cell, 0)] : [])),
@@ -221,7 +221,7 @@ export class SqlEngine {
     const deadline = this.deadlineOf(params)
     const { plan, seen } = await applyChange(manager, params, access, deadline)
     await manager.untilSeen(seen, deadline)
-    // If the change made a table too large, a new view is being filled. Wait for it.
+    // If the change has made a table exceed the memory limit, a new view is being filled. Wait.
     await manager.whenReady({ tables: [], deadline }, () => {}).catch(() => {})
     return { ...plan, seen: formatSeen(seen) }
   }

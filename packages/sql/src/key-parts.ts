@@ -5,9 +5,9 @@ import type { Affinity, Collation } from './schema/schema'
  * Encodes an SQL value as a part of a key. Two values get the same part exactly if SQLite finds
  * them equal: 1 and 1.0 do, 1 and '1' do not, and 'a' and 'A' do under NOCASE.
  *
- * A value is a number, a text or a BLOB. The kind that is usual for the column's affinity has no
- * tag. The other two kinds begin with `n:`, `t:` or `x:`. An untagged part cannot begin like that,
- * because a colon in a text is escaped.
+ * A value is a number, a text or a BLOB, whose tags are `n:`, `t:` and `x:`. A part begins with its
+ * tag, unless its kind is the usual one for the column's affinity. An untagged part cannot look
+ * tagged, because a colon in a text is escaped.
  */
 
 type Tag = 'n' | 't' | 'x'

@@ -14,19 +14,21 @@ import type { Column, Table } from './schema/schema'
 
 /**
  * Encodes rows. A row is a MessagePack map of its columns, under the key `sql/TABLE/KEY`: see
- * docs/internals/formats/sql.md. These keys are ASCII, so a key equals its name in a mirror.
+ * docs/internals/formats/sql.md. These keys are ASCII, so they are handled as strings, called
+ * `name` here and in a mirror.
  */
 
 export const SQL_PREFIX: string = KEY_KINDS.sql.prefix
 export const SCHEMA_KEY: string = SQL_SCHEMA_KEY.toString()
 export const WRITE_ID_BYTES = 8
+/** The field of a row's map that holds an array: its `WriteMark`, then its `Row.reals`. */
 const MARK_FIELD = ''
-/** The index, in the array in `MARK_FIELD`, of the list of column names for `Row.reals`. */
+/** Where that array has `Row.reals`, as a list of column names. */
 const REALS_AT = 3
 
 /** The values of a row, in the order of its table's columns. */
 export type Row = readonly SqlValue[] & {
-  /** The columns whose whole number is a REAL, such as 1.0. Only where `keepsReals` holds. */
+  /** The columns that hold a whole number as a REAL, such as 1.0. See `keepsReals`. */
   readonly reals?: readonly number[]
 }
 /** A row's stored MessagePack map, decoded. */
@@ -51,7 +53,7 @@ export type ParsedRow =
       /** The columns that are missing from the stored map, if any. */
       readonly lacked: readonly string[] | undefined
     }
-  /** `reason` says why the value is not a valid row. No reason: it marks a deleted row. */
+  /** `reason` says why the value is not a valid row. Without one, the value marks a deleted row. */
   | {
       readonly row?: undefined
       readonly reason: string | undefined
@@ -237,7 +239,7 @@ export function memoryOfValues(values: readonly SqlValue[]): number {
   return bytes
 }
 
-/** Decoders rename a field `__proto__`. `__PROTO__` is free, as column names ignore case. */
+/** Decoders would rename `__proto__`. `__PROTO__` cannot clash, as column names ignore case. */
 function fieldOf(column: string): string {
   return column === '__proto__' ? '__PROTO__' : column
 }

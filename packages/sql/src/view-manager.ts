@@ -51,7 +51,7 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
     return this.statements.view
   }
 
-  /** Describes the current problem, if any. Only with `quotesSchema` may it quote the schema. */
+  /** Describes the current problem, if any. It quotes the schema only if `quotesSchema` is set. */
   problemFor(quotesSchema: boolean): string | undefined {
     const { lastProblem, view } = this
     if (!quotesSchema && view.schemaProblem !== undefined) return `${SCHEMA_KEY} cannot be used`

@@ -22,7 +22,7 @@ export interface BatchFraming<Header extends object> {
  *
  * - an object: the header of an intact batch;
  * - a string: why the batch is damaged;
- * - a number: the window must first hold this many bytes from the batch's offset on.
+ * - a number: the caller must first supply this many bytes, from the batch's offset on.
  */
 export type BatchCheck<Header extends object> = Header | string | number
 

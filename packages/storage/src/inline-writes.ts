@@ -1,6 +1,6 @@
 import type { Clock } from '@cassiopeia/env'
 
-/** If a write on the event loop takes longer than this, threads do all writes for `PAUSE_MS`. */
+/** If a write on the event loop takes longer, all writes go to threads for `PAUSE_MS`. */
 const WRITE_MS_MAX = 4
 const PAUSE_MS = 1_000
 
@@ -18,6 +18,7 @@ export class InlineWrites {
     private readonly bytesMax: number,
   ) {}
 
+  /** Whether a write of this size may run on the event loop now. */
   takes(bytes: number): boolean {
     return bytes <= this.bytesMax && this.clock.monotonicMs() >= this.fromMs
   }

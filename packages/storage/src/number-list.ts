@@ -1,4 +1,4 @@
-/** A growing list of numbers that takes eight bytes for each. */
+/** A growing list of numbers, stored in eight bytes each. */
 export class NumberList {
   length = 0
   private numbers = new Float64Array(1024)

@@ -35,9 +35,7 @@ export async function openStore(
   return new KeyValueStore(cells, { clock, timers, partitionOf, partitions })
 }
 
-/**
- * Opens the underlying store of cells, whose stamps the caller gives. Throws as `openStore` does.
- */
+/** Like `openStore`, but opens the underlying cell store, whose caller supplies the stamps. */
 export async function openCellStore(options: StoreOptions, ports: StorePorts): Promise<CellStore> {
   const settings = parseStoreOptions(options)
   try {
@@ -132,8 +130,8 @@ async function openLocked(
 }
 
 /**
- * Refuses a `featureLevelMax` below the store's level. The option promises that a downgrade stays
- * possible, which is no longer true then.
+ * Refuses a `featureLevelMax` below the store's level. The option promises that a downgrade to its
+ * level stays possible, and such a store can no longer keep that promise.
  * @throws CassioError CASSIO_CONFIG.
  */
 export function checkFeatureLevelMax(directory: string, level: number, max: number): void {

@@ -121,7 +121,7 @@ export interface StoreOptions {
    * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
   readonly partitionOf?: PartitionOf | undefined
-  /** Used instead of `partitionOf` to replay the log below feature level 3. Default: the same. */
+  /** Replaces `partitionOf` in log replay below feature level 3. Default: `partitionOf`. */
   readonly earlierPartitionOf?: PartitionOf | undefined
   /**
    * Chooses which key prefixes ("beginnings") tables record, so that a prefix scan can skip
@@ -149,7 +149,7 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-/** The largest memtable, as a share of memory. Three may exist, plus a copy for the flush. */
+/** The largest memtable, as a share of memory. Three memtables and a flush's copy may exist. */
 const MEMTABLE_SHARE = 1 / 8
 /**
  * The largest `pendingBytesMax`, as a share of the memory. Pending cells are stored in memtables,

@@ -39,13 +39,13 @@ export async function readRecord(disk: Disk, path: string): Promise<Buffer | und
 
 /**
  * Replaces the record. After a crash the file holds either the old payload or the new one, never a
- * part; once the promise has resolved, the new one. The directory must exist.
+ * part. Once the promise has resolved, it holds the new one. The directory must exist.
  *
  * The caller must not write the same path twice at a time: both calls would use the same temporary
  * file.
  *
  * @throws RangeError when the payload is larger than `RECORD_BYTES_MAX`; otherwise the disk's own
- *   error, and then the file holds the old payload or the new one.
+ * error, and then the file holds the old payload or the new one.
  */
 export async function writeRecord(disk: Disk, path: string, payload: Buffer): Promise<void> {
   if (payload.length > RECORD_BYTES_MAX) {

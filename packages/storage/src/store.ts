@@ -38,9 +38,9 @@ export interface CellStore {
   ): void
 
   /**
-   * Reserves `size` bytes at the place to which `write` would copy a cell, which saves that copy.
-   * Encode the cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The
-   * store does not move or change the cell before it calls the sink.
+   * Saves `write` a copy: reserves `size` bytes at the place to which it would copy a cell. Encode
+   * the cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The store
+   * does not move or change the cell before it calls the sink.
    * @returns the offset in `reservedBuffer`; -1 when the cell must be encoded elsewhere this time.
    */
   reserve(size: number): number
@@ -102,8 +102,8 @@ export interface CellStore {
   ): boolean
 
   /**
-   * Whether more reads wait for the disk than it can serve soon. `read` still queues more. A caller
-   * that serves clients should use `readNow` meanwhile, and refuse the reads that it declines.
+   * Whether more reads wait for the disk than it can serve soon. `read` still queues more. A server
+   * should use `readNow` meanwhile, and refuse a client's read if `readNow` returns false.
    */
   readonly isBehindWithReads?: boolean
 
@@ -131,7 +131,7 @@ export interface CellStore {
    */
   lend(cell: Buffer): boolean
 
-  /** Returns a lent cell, so that its memory can be reused. Callers need not do this. */
+  /** Gives back the memory of a lent cell, so that it can be reused. This is optional. */
   takeBack(memory: ArrayBufferLike): void
 
   /**
@@ -217,7 +217,7 @@ export interface CellStore {
   snapshot(directory: string): Promise<void>
 
   /**
-   * Flushes the full memtables, so that a `hold` soon afterwards has memory for a new memtable.
+   * Flushes the full memtables, so that a following call of `hold` has memory for a new one.
    * @throws as `flush` does.
    */
   prepareHold(): Promise<void>
@@ -262,10 +262,10 @@ export interface CellStore {
   sync(): Promise<void>
 
   /**
-   * Tells the store that `TombstoneProof.proofs` has advanced, so that the store looks for
-   * tombstones to purge. That reads and rewrites the part of the delete log (the tables of
-   * tombstones) that has been applied to all data, so do not call it for every single partition. It
-   * also flushes if the tombstones in memory have deleted about a memtable's worth of data on disk.
+   * Reports that `TombstoneProof.proofs` has advanced, so that the store looks for tombstones to
+   * purge. The store then rewrites the part of the delete log (the tables of tombstones) that has
+   * been applied to all data, so do not call this for every single partition. The store also
+   * flushes if the tombstones in memory have deleted about a memtable's worth of data on disk.
    */
   proofsMoved(): void
 
@@ -316,7 +316,7 @@ export interface StorePin {
    * Like `CellStore.scanRange`.
    * @param aboveMs Only cells with later stamps are wanted. The scan skips tables that have no such
    * cell. It may still visit older cells, perhaps without their values.
-   * @throws CassioError `ended`, and the errors of `CellStore.scan`.
+   * @throws CassioError: the error in `ended`, and the errors of `CellStore.scan`.
    */
   scanRange(
     range: ScanRange,
@@ -325,8 +325,8 @@ export interface StorePin {
   ): Promise<void>
 
   /**
-   * Why the pin has ended: CASSIO_DISK_FULL if the disk needed the space of its files, otherwise
-   * CASSIO_CLOSED. Undefined while it lasts.
+   * Why the pin has ended: CASSIO_DISK_FULL if its files were given up to free disk space,
+   * otherwise CASSIO_CLOSED. Undefined while it lasts.
    */
   readonly ended: CassioError | undefined
 
@@ -408,8 +408,8 @@ export interface StoreStats {
   /** Sorted runs: a read searches at most this many tables. */
   readonly runs: number
   /**
-   * Files of large values to which tables refer: their number, their bytes, and the bytes still
-   * needed.
+   * The value files, which hold large values outside the tables: their number, their bytes, and the
+   * bytes still needed.
    */
   readonly valueFiles: number
   readonly valueFileBytes: number
@@ -434,7 +434,7 @@ export interface StoreStats {
   /** Full memtables whose few live cells moved to the next memtable, instead of being flushed. */
   readonly rewrites: number
   readonly compactions: number
-  /** Includes values that were purged after they had expired. */
+  /** Tombstones that were purged, and values that were purged after they had expired. */
   readonly tombstonesPurged: number
   /** @deprecated The former name of `tombstonesPurged`. */
   readonly tombstonesForgotten: number
@@ -460,8 +460,8 @@ export interface StoreStats {
    */
   readonly diskFreeBytes: number | undefined
   /**
-   * Damage found so far. These blocks are quarantined until all partitions that they may hold were
-   * dropped.
+   * The damaged blocks found so far. A block is quarantined until all partitions that it may hold
+   * have been dropped.
    */
   readonly damages: readonly TableDamage[]
   readonly recovered: RecoveryReport

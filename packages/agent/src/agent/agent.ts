@@ -64,7 +64,7 @@ export interface AgentOptions extends HostIdentity {
   readonly httpToken?: string | undefined
   /** Reads `httpToken` again, so that it can change. Returns it in the field `token`. */
   readonly readHttpToken?: ReadCredentials | undefined
-  /** The hosts and networks that a remote client's health checks may target, besides itself. */
+  /** The hosts and networks that a remote client may health-check, besides its own address. */
   readonly checkHosts?: readonly string[] | undefined
   /** The loopback address for DNS. Undefined: no DNS. */
   readonly dns?: Address | undefined
@@ -76,7 +76,7 @@ export interface AgentOptions extends HostIdentity {
   readonly datacenter?: string | undefined
   /** Where the mirrors and registrations are saved. Undefined: nothing survives a restart. */
   readonly directory?: string | undefined
-  /** Further prefixes that programs on the host may read. */
+  /** Key prefixes to mirror, besides the built-in ones. Programs on the host may read them. */
   readonly mirror?: readonly string[] | undefined
   /** Prefixes that programs on the host may read and write. */
   readonly writable?: readonly string[] | undefined
@@ -90,12 +90,12 @@ export interface AgentOptions extends HostIdentity {
     | undefined
 }
 
-const INVALID_SHOWN = 10
+const INVALID_RECORDS_SHOWN = 10
 /** A problem of a mirror is shown for this long after it was reported. */
 const PROBLEM_SHOWN_MS = 30_000
 const DOMAIN = /^(?=.{1,128}$)[a-z0-9-]{1,63}(\.[a-z0-9-]{1,63})*$/
 
-/** @returns what is wrong with the options, naming them as flags. Pure. */
+/** @returns what is wrong with the options. The messages use the names of the flags. Pure. */
 export function agentProblems(options: AgentOptions): string[] {
   const { host, address, labels = {}, relay, from, dnsDomain = 'consul' } = options
   const problems = hostProblems({ name: host, address, labels })
@@ -219,7 +219,7 @@ export class Agent {
     const hasFailed = (id: string) => hasCheckFailed(this.services, id)
     this.locks = new Locks(client, this.copies, ports, { host, ttlMs, writable, hasFailed })
     const path = directory && `${directory}/registered.json`
-    // If remote callers can register checks, a redirect must not bypass `refuseFarChecks`.
+    // Remote callers may check only certain hosts. A redirect must not bypass that limit.
     const redirects = isLoopbackHost(options.listen.host) ? 'all' : 'sameHost'
     const terms = { host, address, redirects } as const
     this.registered = new SavedRegistrations(this.services, this.registrar, ports, path, terms)
@@ -230,7 +230,9 @@ export class Agent {
     const { registrar } = this
     const { invalid } = this.copies.catalog
     const nowMs = this.ports.clock.monotonicMs()
-    const first = [...invalid].slice(0, INVALID_SHOWN).map(([key, reason]) => ({ key, reason }))
+    const first = [...invalid]
+      .slice(0, INVALID_RECORDS_SHOWN)
+      .map(([key, reason]) => ({ key, reason }))
     return {
       host,
       address,
@@ -259,7 +261,7 @@ export class Agent {
     }
   }
 
-  /** Gives the files new templates, in the order of the option `files`. */
+  /** Replaces the templates of the rendered files. They come in the order of `options.files`. */
   reloadFiles(templates: readonly (Template | undefined)[]): void {
     for (const [i, template] of templates.entries())
       if (template) this.renderers[i]?.reload(template)
@@ -322,10 +324,10 @@ export class Agent {
     const route = router(routes, (path) =>
       path.startsWith('/v1/') ? notOffered(`the route ${path}`) : undefined,
     )
-    const present = this.served({ token: httpToken }, options.readHttpToken)
+    const current = this.served({ token: httpToken }, options.readHttpToken)
     const local = await serveHttp(ports, options.listen, datacenters.routing(route), {
       admit(head) {
-        admit(head, present.token)
+        admit(head, current.token)
         checkParameters(head)
       },
     })
@@ -346,19 +348,19 @@ export class Agent {
 
   private serveRelay({ listen, readAgain, ...first }: RelayOptions) {
     const route = router(keyRoutes(this.copies, this.copies.locks))
-    const present = this.served(first, readAgain)
+    const current = this.served(first, readAgain)
     return serveHttp(
       this.ports,
       listen,
       (request) => {
-        const { token } = present
+        const { token } = current
         if (token === undefined) refuseWebPages(request.headers)
         else if (!isSameSecret(String(request.headers.authorization), `Bearer ${token}`)) {
           throw new HttpError(401, 'this relay needs its token; give it with --relay-token-file')
         }
         return route(request)
       },
-      { tls: () => present.context, bodyBytesMax: 0 },
+      { tls: () => current.context, bodyBytesMax: 0 },
     )
   }
 

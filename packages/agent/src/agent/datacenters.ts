@@ -27,14 +27,14 @@ interface Followed {
   readonly openedMs: number
   readonly copies: Copies
   readonly route: Handler
-  /** Resolves when all copies are complete or have failed, or after `FIRST_MS`. */
+  /** Resolves when each mirror is complete or has failed, or after `FIRST_WAIT_MS`. */
   readonly filled: Promise<unknown>
   close(): Promise<unknown>
 }
 
 /** The first queries wait this long for the mirrors to fill. DNS resolvers give up after 5 s. */
-const FIRST_MS = 4_000
-/** Failed mirrors are reopened only after this time, since each refusal is in the audit log. */
+const FIRST_WAIT_MS = 4_000
+/** The delay before a failed mirror is reopened. Each refused attempt adds to the audit log. */
 const REOPEN_MS = 30_000
 
 /**
@@ -45,7 +45,7 @@ const REOPEN_MS = 30_000
 export class Datacenters {
   /** By keyspace name. The map is small: a cluster has at most 64 keyspaces. */
   private readonly followed = new Map<string, Followed>()
-  /** Set by `other` if a DNS answer needs a catalog that is still loading. `patient` awaits it. */
+  /** The catalog load that a DNS answer must wait for. `other()` sets it for `patient()`. */
   private awaited: Promise<unknown> | undefined
   private closed = false
 
@@ -165,7 +165,7 @@ export class Datacenters {
       openedMs: ports.clock.monotonicMs(),
       copies,
       route: router(routes, (path) => notOffered(`the route ${path}`)),
-      filled: within(ports.timers, FIRST_MS, copies.filled),
+      filled: within(ports.timers, FIRST_WAIT_MS, copies.filled),
       close: () => Promise.all([locks.close(), copies.close()]),
     }
   }

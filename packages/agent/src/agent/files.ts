@@ -7,13 +7,13 @@ import type { FileSettings } from '../render/settings'
 import type { SourceMirror } from '../render/sources'
 import type { Template } from '../render/template'
 
-/** An item of the agent's `files:`. */
+/** One file that the agent renders from a template: an item of the setting `files:`. */
 export interface RenderedFile {
   readonly settings: FileSettings
   readonly template: Template
 }
 
-/** Opens a renderer that reads the agent's mirrors, and opens its own for any other prefix. */
+/** Opens a file's renderer. It shares the agent's mirrors, and opens any others that it needs. */
 export function openFile(
   { settings, template }: RenderedFile,
   host: string,

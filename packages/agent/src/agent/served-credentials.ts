@@ -9,7 +9,7 @@ export interface ListenerCredentials {
 export type ReadCredentials = () => ListenerCredentials | PromiseLike<ListenerCredentials>
 
 export const LISTENER_TOKEN = /^[!-~]{16,}$/
-/** Reading three small files is cheap, and a caller with a new token waits about this long. */
+/** Reading the credential files is cheap, and a new token is refused for up to this long. */
 const READ_EVERY_MS = 5_000
 
 /**

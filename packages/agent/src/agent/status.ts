@@ -14,7 +14,7 @@ export interface AgentStatus {
   readonly copies: readonly CopyStatus[]
   readonly services: readonly ServiceStatus[]
   readonly files: readonly FileStatus[]
-  /** How many records are ignored because they are not valid, and the first of them. */
+  /** The number of catalog records that are ignored as invalid, and the first few of them. */
   readonly invalid: {
     readonly count: number
     readonly first: readonly { readonly key: string; readonly reason: string }[]
@@ -40,15 +40,16 @@ export interface ServiceStatus {
   readonly problem?: string | undefined
 }
 
-/** The `staleMs` of a connected mirror stays below this, even just after a rescan. */
+/** The `staleMs` of a connected mirror stays below this, even just after it rescans its keys. */
 const CURRENT_MS_MAX = 20_000
 
-/** Whether the copies are current, the files are written and the host is registered. Pure. */
+/** Whether the mirrors are current, the files are written and the host is registered. Pure. */
 export function isUpToDate(status: AgentStatus): boolean {
   const isCurrent = status.copies.every(({ prefix, staleMs }) =>
     // The maintenance mirror may never fill: the grant for its prefix is optional.
     staleMs === null ? prefix === KEY_KINDS.maintenance.prefix : staleMs <= CURRENT_MS_MAX,
   )
+  // The obstacle 'spread' is no fault: it is a deliberate random delay of new values.
   const areWritten = status.files.every(({ obstacle }) => !obstacle || obstacle.kind === 'spread')
   return isCurrent && areWritten && status.isRegistered
 }

@@ -3,10 +3,11 @@ import { CassioError, ipBytes, isObject, KEY_KINDS } from '@cassiopeia/protocol'
 /**
  * The records of services and hosts, and their keys. Pure.
  *
- * Their fields end up in the configuration files of other programs, and any client with the grant
- * can write anything. So the same rules apply when a record is written and when it is read. No
- * valid name, address, tag or value contains a line break or another control character. Names and
- * addresses also contain no character that has a meaning in a configuration file.
+ * The fields of a record end up in the configuration files of other programs, and any client that
+ * may write these keys can store anything in them. So a record is validated both when it is written
+ * and when it is read. No valid name, address, tag or value contains a line break or another
+ * control character. Names and addresses also contain no character that has a meaning in a
+ * configuration file.
  */
 
 export const SERVICES_PREFIX: string = KEY_KINDS.service.prefix
@@ -135,7 +136,7 @@ export function parseService(key: string, value: unknown): Service | string {
   const problems = serviceProblems(record)
   if (problems.length > 0) return problems.join('; ')
   const { id, name, host, address, port, tags, meta, status, reason } = record as Service
-  // Otherwise the grant for one service would allow a user to add instances to any other.
+  // Otherwise a user who may write one service's keys could add instances to any service.
   if (key !== serviceKey({ name, host, id })) return 'name, host and id do not match the key'
   const rest = { ...(reason && { reason }), ...optionalFields(record as Service) }
   return { id, name, host, address, port, tags, meta, status, ...rest }

@@ -27,7 +27,8 @@ export class CheckRunner {
 
   /**
    * @param onChange Called when the status has changed.
-   * @param onReport Called after each report to a ttl check, with whether it changed the status.
+   * @param onReport Called after each report to a ttl check (a check whose results the program
+   * sends itself). `isChange` says whether the report changed the status.
    */
   constructor(
     readonly check: Check,
@@ -40,7 +41,7 @@ export class CheckRunner {
     this.core = new CheckCore({ ...check, failures }, ports.clock.monotonicMs())
   }
 
-  /** Undefined until the first check has ended. */
+  /** Undefined until the first result, unless the check has an `assumed` status. */
   get status(): CheckStatus | undefined {
     return this.core.status
   }

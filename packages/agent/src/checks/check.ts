@@ -27,9 +27,9 @@ export interface Check {
   readonly timeoutMs: number
   /** The status becomes critical after this number of failures in a row. */
   readonly failures: number
-  /** The status of a ttl check before its first report. Default: critical. */
+  /** The initial status of a ttl check, which waits for reports. Default: critical. */
   readonly initial?: CheckStatus | undefined
-  /** The status of a check other than ttl before its first result. Default: no status. */
+  /** The status of any other type of check before its first result. Default: no status. */
   readonly assumed?: CheckStatus | undefined
   /** The status becomes warning after this number of failures in a row. Default: never. */
   readonly failuresToWarn?: number | undefined
@@ -51,7 +51,7 @@ export const INTERVAL_MS_MIN = 100
 /** Timers take at most 2^31 ms. */
 const DURATION_MS_MAX = 24 * 86_400_000
 
-/** A program that has just started is checked this often, so that it is listed soon. */
+/** While a new check has never succeeded, it runs this often, to list the service soon. */
 const STARTING_EVERY_MS = 250
 const STARTING_MS = 10_000
 
@@ -95,7 +95,7 @@ export function worstOf(statuses: readonly CheckStatus[]): CheckStatus {
  * from its first result until it has succeeded often enough.
  */
 export class CheckCore {
-  /** Undefined before the first result. */
+  /** Before the first result, this is the check's `assumed` status, if it has one. */
   status: CheckStatus | undefined
   output = ''
   private failures = 0

@@ -4,8 +4,8 @@ import type { HttpTarget } from './check'
 /** The limit of Go's HTTP client, which Consul's checks use. */
 const REQUESTS_MAX = 10
 const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
-/** These headers are not sent to another host. */
-const OF_ONE_HOST = /^(authorization|proxy-authorization|cookie|host)$/i
+/** These headers are dropped when a redirect leads to another host. */
+const SAME_HOST_HEADERS = /^(authorization|proxy-authorization|cookie|host)$/i
 
 /**
  * Sends the request of a check, and follows the redirects that the target allows.
@@ -34,7 +34,7 @@ function redirected(target: HttpTarget, code: number, location: string): HttpTar
   }
   const keepsBody = code >= 307
   const headers = Object.entries(target.headers ?? {})
-    .filter(([name]) => isSameHost || !OF_ONE_HOST.test(name))
+    .filter(([name]) => isSameHost || !SAME_HOST_HEADERS.test(name))
     .filter(([name]) => keepsBody || !/^content-/i.test(name))
   return {
     ...target,

@@ -9,20 +9,20 @@ import {
   refuseWebPages,
 } from '../http/exchange'
 
-/** Decides which HTTP requests the agent accepts, and which hosts their checks may target. Pure. */
+/** Decides which HTTP requests the agent accepts, and what health checks may target. Pure. */
 
-/** The routes that honour `dc`. Consul ignores it on other routes, and clients rely on that. */
-const OF_DATACENTER = /^\/v1\/(catalog\/(?!datacenters)|health\/|kv\/|session\/)/
-const OF_NAMESPACE = /^\/v1\/agent\/(service|check|health)/
+/** The routes that honour the parameter `dc`. Clients rely on other routes ignoring it. */
+const DATACENTER_ROUTES = /^\/v1\/(catalog\/(?!datacenters)|health\/|kv\/|session\/)/
+const NAMESPACE_ROUTES = /^\/v1\/agent\/(service|check|health)/
 const LOCAL_LIST = /^\/v1\/agent\/(services|checks|members)$/
 const MEMBERS = /^\/v1\/agent\/members$/
 
 /** Unsupported query parameters, each with the routes where ignoring it gives a wrong answer. */
 const PARAMETERS_UNOFFERED: Readonly<Record<string, readonly RegExp[]>> = {
-  filter: [OF_DATACENTER, LOCAL_LIST],
-  peer: [OF_DATACENTER],
-  'sameness-group': [OF_DATACENTER],
-  connect: [OF_DATACENTER],
+  filter: [DATACENTER_ROUTES, LOCAL_LIST],
+  peer: [DATACENTER_ROUTES],
+  'sameness-group': [DATACENTER_ROUTES],
+  connect: [DATACENTER_ROUTES],
   segment: [MEMBERS],
   wan: [MEMBERS],
 }
@@ -41,7 +41,7 @@ export function admit({ headers, query }: RequestHead, token: string | undefined
 
 /** Returns the request's `dc` parameter, if the route honours that parameter. */
 export function datacenterOf({ path, query }: RequestHead): string | undefined {
-  return (OF_DATACENTER.test(path) && query.get('dc')) || undefined
+  return (DATACENTER_ROUTES.test(path) && query.get('dc')) || undefined
 }
 
 /** @throws HttpError for parameters that the agent cannot honour. */
@@ -49,7 +49,7 @@ export function checkParameters({ path, query }: RequestHead): void {
   const isAmong = (...routes: readonly RegExp[]) => routes.some((route) => route.test(path))
   const differs = (name: string, usual: string) => (query.get(name) || usual) !== usual
   const isElsewhere = differs('ns', 'default') || differs('partition', 'default')
-  if (isElsewhere && isAmong(OF_DATACENTER, OF_NAMESPACE)) {
+  if (isElsewhere && isAmong(DATACENTER_ROUTES, NAMESPACE_ROUTES)) {
     throw notOffered('namespaces or partitions')
   }
   for (const [name, routes] of Object.entries(PARAMETERS_UNOFFERED)) {
@@ -58,9 +58,10 @@ export function checkParameters({ path, query }: RequestHead): void {
 }
 
 /**
- * A check makes the agent send a request of the caller's choice, and shows the caller the answer.
- * A caller on another address may therefore check only itself and the hosts that the settings
- * allow. Names are compared as text, since what they resolve to can change.
+ * Refuses health checks of hosts that the caller may not target. A check makes the agent send a
+ * request of the caller's choice, and shows the caller the answer. So a remote caller may check
+ * only its own address and the hosts in `allowed`. Names are compared as text, since what they
+ * resolve to can change.
  * @param allowed Host names, IP addresses, and networks such as 172.17.0.0/16.
  * @throws HttpError 403.
  */

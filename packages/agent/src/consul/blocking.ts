@@ -27,9 +27,9 @@ export interface IndexedAnswer extends Answer {
 const WAIT_MS_DEFAULT = 300_000
 const WAIT_MS_MAX = 600_000
 /**
- * A query on the cluster starts a read every `POLL_MS`, even if the mirrors show no change, and
- * fails if a read takes `READ_MS`. If one read just misses a change, the next read must end within
- * Consul's default lock delay of 15 s.
+ * A query that is answered from the cluster starts a read every `POLL_MS`, even if the mirrors show
+ * no change. It fails if a read takes `READ_MS`. If one read just misses a change, the next read
+ * must end within Consul's default lock delay of 15 s.
  */
 const POLL_MS = 3_000
 const READ_MS = 7_000

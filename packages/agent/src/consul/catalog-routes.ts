@@ -24,7 +24,7 @@ export function catalogRoutes(reading: ReadContext): Routes {
       copies.hosts.requireComplete()
       return json(value())
     })
-  /** Traefik 2 pairs two answers by position, so all routes have the order of the catalog. */
+  /** Keeps the catalog's order, since Traefik 2 pairs the items of two answers by position. */
   const select = (request: Request, name: string): Service[] => {
     const wanted = request.query.getAll('tag').filter((tag) => tag !== '')
     return catalog
@@ -38,7 +38,11 @@ export function catalogRoutes(reading: ReadContext): Routes {
     const near = query.get('near') === '_agent' ? reading.host : query.get('near')
     return (a: T, b: T) => Number(hostName(b) === near) - Number(hostName(a) === near)
   }
-  const ofHost = (request: Request, name: string, form: (host: Host, all: Service[]) => unknown) =>
+  const readHost = (
+    request: Request,
+    name: string,
+    form: (host: Host, all: Service[]) => unknown,
+  ) =>
     read(request, Topic.health, () => {
       const all = catalog.names().flatMap((each) => catalog.all(each))
       const own = all.filter(({ host }) => host === name)
@@ -67,18 +71,18 @@ export function catalogRoutes(reading: ReadContext): Routes {
           .map((host) => nodeForm(host, datacenter)),
       ),
     'GET /v1/catalog/node/*': (request, name) =>
-      ofHost(request, name, (host, all) =>
+      readHost(request, name, (host, all) =>
         hostWith(host, Object.fromEntries(all.map((s) => [s.id, serviceForm(s, datacenter)]))),
       ),
     'GET /v1/catalog/node-services/*': (request, name) =>
-      ofHost(request, name, (host, all) =>
+      readHost(request, name, (host, all) =>
         hostWith(
           host,
           all.map((each) => serviceForm(each, datacenter)),
         ),
       ),
     'GET /v1/health/node/*': (request, name) =>
-      ofHost(request, name, (_, all) => [
+      readHost(request, name, (_, all) => [
         ...(catalog.host(name) ? [agentCheckForm(name)] : []),
         ...all.map(checkForm),
       ]),

@@ -2,18 +2,18 @@ import { CassioError, isObject } from '@cassiopeia/protocol'
 import { quoted } from '../catalog/records'
 import { notOffered } from '../http/exchange'
 
-/** Reads the fields of the JSON bodies that Consul's clients send. They follow Go's rules. Pure. */
+/** Reads the JSON bodies of Consul's clients by the rules of Go's JSON decoder. Pure. */
 
 /** The fields of a JSON object, keyed by their names in lower case and without underscores. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** Normalizes names, as Go ignores case, and drops unset fields: null, '', 0, false or empty. */
+/** Returns an object's fields, without the unset ones: null, '', 0, false or empty. */
 export function fieldsOf(value: unknown, what: string): Fields {
   if (!isObject(value)) throw new CassioError('CASSIO_INVALID', `${what} must be a JSON object`)
   const entries = Object.entries(value).filter(
     ([, each]) => Boolean(each) && !(typeof each === 'object' && Object.keys(each!).length === 0),
   )
-  return Object.fromEntries(entries.map(([name, each]) => [folded(name), each]))
+  return Object.fromEntries(entries.map(([name, each]) => [normalizeName(name), each]))
 }
 
 /**
@@ -29,9 +29,11 @@ export function strayFields(fields: Fields, known: string, unoffered = ''): stri
   if (namespace !== 'default' || partition !== 'default') {
     throw notOffered('namespaces or partitions')
   }
-  const refused = unoffered.split(' ').find((name) => name && Object.hasOwn(rest, folded(name)))
+  const refused = unoffered
+    .split(' ')
+    .find((name) => name && Object.hasOwn(rest, normalizeName(name)))
   if (refused !== undefined) throw notOffered(`the field ${refused}`)
-  const names = known.split(' ').map(folded)
+  const names = known.split(' ').map(normalizeName)
   return Object.keys(rest)
     .filter((name) => !names.includes(name))
     .map((name) => `unknown field ${quoted(name)}`)
@@ -51,7 +53,7 @@ export function durationText(value: unknown): string | undefined {
   return /^0+(\.0+)?[a-z]*$/.test(text) ? undefined : text
 }
 
-function folded(name: string): string {
+function normalizeName(name: string): string {
   return name.replaceAll('_', '').toLowerCase()
 }
 

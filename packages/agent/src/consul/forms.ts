@@ -65,7 +65,7 @@ export function checkForm(service: Service) {
   }
 }
 
-/** The check that Consul gives each live agent. Here it stands for the agent's lease. */
+/** The id of the check that Consul gives each live agent. Here it stands for the agent's lease. */
 export const AGENT_CHECK = 'serfHealth'
 
 export function agentCheckForm(host: string) {

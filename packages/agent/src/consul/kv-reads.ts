@@ -6,9 +6,10 @@ import type { KeyRecord } from '../locks/records'
 import { blocking, blockingOnCluster, type ReadContext, withoutIndex } from './blocking'
 
 /**
- * Reads of Consul's key-value store. Ordinary keys are read from the agent's copies (mirrors). Lock
- * keys are read from the cluster, because a mirror may be stale, and because a key's value and its
- * lock record reach the mirrors separately.
+ * Reads of Consul's key-value store. Ordinary keys are read from the agent's copies (mirrors). Keys
+ * that serve as locks are read from the cluster. One reason is that a mirror may be stale. The
+ * other is that a key's holder is stored in a separate lock record, so the value and the holder
+ * reach the mirrors at different times.
  */
 
 interface Pair {
@@ -42,7 +43,9 @@ export function getKey(reading: ReadContext, request: Request, key: string): Pro
     })
   if (needsCluster()) return fromCluster(request)
   return blocking(reading, request, { copy, topic }, () =>
-    needsCluster() ? fromCluster(withoutIndex(request)) : answerOf(copied(reading, copy, key)),
+    needsCluster()
+      ? fromCluster(withoutIndex(request))
+      : answerOf(mirroredPair(reading, copy, key)),
   )
 }
 
@@ -77,13 +80,16 @@ export function listKeys(reading: ReadContext, request: Request, given: string):
       if (isSet(request, 'consistent') && !isSemaphore) await copies.catchUp(copy)
       const all = new Set([...copy.keys(prefix), ...read.keys()])
       const keys = [...all].filter((key) => !read.has(key) || read.get(key)).sort()
-      return { ...answerOf(keys, (key) => read.get(key) ?? copied(reading, copy, key)!), index }
+      return {
+        ...answerOf(keys, (key) => read.get(key) ?? mirroredPair(reading, copy, key)!),
+        index,
+      }
     })
   if (needsCluster()) return fromCluster(request)
   return blocking(reading, request, { copy, topic }, () =>
     needsCluster()
       ? fromCluster(withoutIndex(request))
-      : answerOf(copy.keys(prefix), (key) => copied(reading, copy, key)!),
+      : answerOf(copy.keys(prefix), (key) => mirroredPair(reading, copy, key)!),
   )
 }
 
@@ -105,9 +111,11 @@ function mayHaveLocks({ copies, locks }: ReadContext, copy: Copy, prefix: string
 }
 
 /**
- * Reads the held keys under a prefix. A semaphore's client drops each holder in `.lock` whose own
- * key is missing from the listing. A holder acquires its own key before it enters `.lock`. So
- * `.lock` is read first, and then the other keys are listed from the cluster, not from the mirror.
+ * Reads the locked keys under a prefix, including those of a semaphore.
+ *
+ * Each holder of a semaphore locks a key of its own, and then adds itself to the list in `.lock`.
+ * Clients drop a holder from that list if a listing lacks the holder's own key. So `.lock` is read
+ * first, and then the other keys are listed from the cluster, not from the mirror.
  */
 async function readLocks(reading: ReadContext, prefix: string, folder: string, untilMs: number) {
   const { copies, locks } = reading
@@ -133,7 +141,7 @@ async function readPair({ copies, locks }: ReadContext, key: string, untilMs: nu
   return { pair, index }
 }
 
-function copied({ copies }: ReadContext, copy: Copy, key: string): Pair | undefined {
+function mirroredPair({ copies }: ReadContext, copy: Copy, key: string): Pair | undefined {
   const stored = copy.stored(key)
   const index = copies.indexes.of(Topic.key(key))
   return stored && { key, bytes: stored.bytes, record: copies.recordOf(key), index }

@@ -14,7 +14,7 @@ export interface WriteContext extends ReadContext {
 
 type Write = Exclude<Wanted, { do: 'reap' }>
 
-/** A write waits up to this long to show in the mirror, so that its writer can read it back. */
+/** A write waits up to this long to reach the agent's mirror, so that it can be read back. */
 const ECHO_MS = 1_000
 const DELETES_IN_FLIGHT_MAX = 32
 
@@ -77,7 +77,7 @@ async function deleteTree(writing: WriteContext, request: Request, prefix: strin
   return json(true)
 }
 
-/** Writes the key. Only a key that has or needs a record of locks and flags needs a transaction. */
+/** Writes the key. If the key has or needs a record of its lock and flags, uses a transaction. */
 async function perform(
   { client, copies, locks }: WriteContext,
   key: string,
@@ -101,7 +101,7 @@ function needsRecord(wanted: Write): boolean {
   return wanted.do !== 'delete' && (wanted.do !== 'put' || wanted.flags !== '0')
 }
 
-/** Parses the write. @returns undefined if it must fail: `cas` matches no known version. */
+/** Parses the write. @returns undefined if the parameter `cas` matches no known version. */
 function writeOf(
   { copies }: WriteContext,
   { query }: Request,
@@ -120,7 +120,7 @@ function writeOf(
   }
   let ifStamp: string | null | undefined
   if (query.has('cas')) {
-    // The mirror may be stale, so turn the index into a stamp and let the cluster compare that.
+    // `cas` is a Consul index. The mirror may be stale, so the cluster compares the stamp.
     const cas = Number(uint64Of('cas', query.get('cas')!))
     ifStamp = cas === 0 && hasValue ? null : copies.versionOfIndex(key, cas)
     if (ifStamp === undefined) return undefined

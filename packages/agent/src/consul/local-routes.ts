@@ -24,21 +24,21 @@ export interface LocalHost {
   readonly savedReports: Pick<SavedReports, 'written'>
   readonly datacenter: string
   readonly labels: Readonly<Record<string, string>>
-  /** The hosts that a remote caller's checks may target, besides itself. Undefined: any host. */
+  /** The hosts that a remote caller may health-check, besides its own address. Undefined: any. */
   readonly checkHosts: readonly string[] | undefined
 }
 
 const OUTPUT_CHARACTERS_MAX = 4_096
 
-/** Consul's routes for the services of this host. */
 export function localRoutes(local: LocalHost): Routes {
   const { services, registered, datacenter, labels, checkHosts } = local
   const { host, address } = services.identity
-  const known = (id: string) => {
+  const requireService = (id: string) => {
     const service = services.get(id)
     if (service !== undefined) return service
     throw new HttpError(404, `Unknown service ID ${JSON.stringify(id)}`)
   }
+  /** Records a result that a program has reported for its TTL check. */
   const report = async (
     id: string,
     status: CheckResult['status'],
@@ -97,13 +97,14 @@ export function localRoutes(local: LocalHost): Routes {
       const all = services.all().map(({ definition }) => serviceForm(definition, datacenter))
       return json(Object.fromEntries(all.map((form) => [form.ID, form])))
     },
-    'GET /v1/agent/service/*': (_, id) => json(serviceForm(known(id).definition, datacenter)),
+    'GET /v1/agent/service/*': (_, id) =>
+      json(serviceForm(requireService(id).definition, datacenter)),
     'GET /v1/agent/checks': () => {
       const all = [...hostChecks(), ...services.all().flatMap(checksOf)]
       return json(Object.fromEntries(all.map((form) => [form.CheckID, form])))
     },
     'GET /v1/agent/health/service/id/*': (request, id) => {
-      const form = healthOf(known(id))
+      const form = healthOf(requireService(id))
       return healthAnswer(request, form.AggregatedStatus, form)
     },
     'GET /v1/agent/health/service/name/*': (request, name) => {
@@ -128,12 +129,12 @@ export function localRoutes(local: LocalHost): Routes {
       return {}
     },
     'PUT /v1/agent/service/deregister/*': async (_, id) => {
-      await registered.remove(known(id).definition.id)
+      await registered.remove(requireService(id).definition.id)
       return {}
     },
     'PUT /v1/agent/service/maintenance/*': async (request, id) => {
       const reason = maintenanceOf(request)
-      await registered.maintain(known(id).definition.id, reason)
+      await registered.maintain(requireService(id).definition.id, reason)
       return {}
     },
     'PUT /v1/agent/maintenance': async (request) => {
@@ -149,7 +150,7 @@ export function localRoutes(local: LocalHost): Routes {
   }
 }
 
-/** @returns the reason; undefined if the request ends the maintenance. */
+/** @returns the reason for the maintenance; undefined if the request ends the maintenance. */
 function maintenanceOf({ query }: Request): string | undefined {
   const [enable, reason] = [query.get('enable') ?? '', query.get('reason') ?? '']
   if (!/^(true|false)$/i.test(enable)) throw new HttpError(400, 'enable must be true or false')

@@ -26,7 +26,7 @@ import { durationText, type Fields, fieldsOf, isBlank, strayFields, textOf } fro
 
 export interface FormTerms extends HostIdentity {
   readonly redirects: NonNullable<HttpTarget['redirects']>
-  /** The body comes from the saved file. It is parsed leniently, as older releases allowed more. */
+  /** The body was saved on disk. It is parsed leniently, as older releases allowed more. */
   readonly isSaved?: boolean
   /** Called for each ignored field. Programs written for earlier releases send such fields. */
   readonly onIgnored?: (reason: string) => void
@@ -65,10 +65,11 @@ export function parseRegistration(body: unknown, terms: FormTerms): Definition {
   const { name, id = name, address = terms.address, port = 0, tags = [], meta = {} } = fields
   const problemsOf = (record: object) =>
     serviceProblems({ ...record, host: terms.host, status: 'passing' })
-  if (!terms.isSaved) ignore(terms, strayFields(fields, SERVICE_FIELDS, SERVICE_FIELDS_UNOFFERED))
+  if (!terms.isSaved)
+    reportIgnored(terms, strayFields(fields, SERVICE_FIELDS, SERVICE_FIELDS_UNOFFERED))
   const plain = { id, name, address, port, tags, meta }
   const ifValid = (more: object) =>
-    ignore(terms, problemsOf({ ...plain, ...more })) ? undefined : more
+    reportIgnored(terms, problemsOf({ ...plain, ...more })) ? undefined : more
   // A request with invalid weights is refused: ignoring them would skew the load balancing.
   const weights = terms.isSaved ? ifValid(weightsOf(fields)) : weightsOf(fields)
   const record = { ...plain, ...weights, ...ifValid(taggedAddressesOf(fields)) }
@@ -114,7 +115,7 @@ export function withChecks(
 }
 
 /** Reports each reason to `onIgnored`. @returns whether there was any. */
-function ignore({ onIgnored }: FormTerms, reasons: readonly string[]): boolean {
+function reportIgnored({ onIgnored }: FormTerms, reasons: readonly string[]): boolean {
   for (const reason of reasons) onIgnored?.(reason)
   return reasons.length > 0
 }
@@ -140,7 +141,8 @@ function innerFieldsOf(value: unknown): Fields {
 
 /** Parses one check. The result is valid only if nothing was added to `mistakes`. */
 function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mistakes) {
-  if (!terms.isSaved) ignore(terms, strayFields(fields, CHECK_FIELDS, CHECK_FIELDS_UNOFFERED))
+  if (!terms.isSaved)
+    reportIgnored(terms, strayFields(fields, CHECK_FIELDS, CHECK_FIELDS_UNOFFERED))
   // A mistake that is collected here only drops its field; it does not fail the request.
   const harmless = new Mistakes()
   const target = mistakes.read('Check', fields, () => parseCheckTarget(fields, terms))!
@@ -149,16 +151,16 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
   const count = (name: string, among: Mistakes) =>
     among.read(name, fields[name.toLowerCase()], parseFailures)
   const status = harmless.read('Status', fields.status, parseStatus)
-  const ofId = terms.isSaved ? harmless : mistakes
+  const idMistakes = terms.isSaved ? harmless : mistakes
   const check: Check = {
-    id: ofId.read('CheckID', fields.checkid ?? id, parseText) ?? id,
+    id: idMistakes.read('CheckID', fields.checkid ?? id, parseText) ?? id,
     name: harmless.read('Name', fields.name, parseText),
     notes: harmless.read('Notes', fields.notes, parseText),
     target,
     everyMs: duration('Interval') ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: duration('Timeout', 1) ?? TIMEOUT_MS,
     failures: count('FailuresBeforeCritical', mistakes) ?? FAILURES,
-    // A ttl check has no further thresholds: each report counts immediately, as in Consul.
+    // The thresholds below do not apply to a ttl check: as in Consul, each report counts.
     ...(fields.ttl !== undefined
       ? { initial: status }
       : {
@@ -167,7 +169,7 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
           successes: count('SuccessBeforePassing', harmless),
         }),
   }
-  ignore(terms, harmless.all)
+  reportIgnored(terms, harmless.all)
   return { check, removeAfterMs: duration('DeregisterCriticalServiceAfter') }
 }
 

@@ -14,7 +14,7 @@ import {
   withChecks,
 } from './registration-form'
 
-/** A registration waits this long for the cluster, so that a missing grant can be reported. */
+/** A registration waits this long for the cluster, to report a refusal to its caller. */
 const REFUSAL_WAIT_MS = 1_000
 
 interface Saved {
@@ -27,7 +27,7 @@ interface Saved {
   readonly hostMaintenance?: string | undefined
 }
 
-/** Throws to refuse the checks of a request. */
+/** A function that throws if the request may not register these checks. */
 export type CheckGuard = (checks: readonly Check[]) => void
 
 const HOST_CHECKS_MAX = 256
@@ -35,9 +35,9 @@ const REASONS_LOGGED_MAX = 10
 const WARNINGS_MAX = 100
 
 /**
- * The services and checks that programs have registered by HTTP. Programs do so once, at their
- * start, so the list is kept in a file for the agent's next start. The file has the bodies of the
- * requests, which are checked again when it is loaded.
+ * The services and checks that programs have registered by HTTP. A program may register only once,
+ * at its start, so the list is kept in a file for the agent's next start. The file has the bodies
+ * of the requests, which are validated again when the file is loaded.
  */
 export class SavedRegistrations {
   private readonly bodies = new Map<string, { body: unknown; definition: Definition }>()
@@ -158,7 +158,7 @@ export class SavedRegistrations {
     return this.file.written
   }
 
-  /** Parses, and logs ignored fields only once, as many programs re-register every few seconds. */
+  /** Parses a body. Logs its ignored fields only once, as many programs re-register often. */
   private parse<Result>(
     parser: (body: unknown, terms: FormTerms) => Result,
     body: unknown,
@@ -227,6 +227,7 @@ export class SavedRegistrations {
     }
   }
 
+  /** @throws HttpError 403 if the agent's settings define the service. */
   private refuseSettings(id: string): void {
     if (this.bodies.has(id) || this.services.get(id) === undefined) return
     throw new HttpError(

@@ -14,7 +14,7 @@ const LOCK_DELAY_MS_MAX = 60_000
 const TTL_MS_MAX = 86_400_000
 /** Consul's minimum is 10 s by default, and can be set lower. */
 const TTL_MS_MIN = 1_000
-/** Every agent mirrors every session, so its record is kept small. */
+/** Every agent mirrors every session, so these limits keep a session's record small. */
 const NAME_CHARACTERS_MAX = 512
 const CHECKS_MAX = 16
 

@@ -65,7 +65,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
       const topic = Topic.key(sessionKey(checked(id)))
       return blockingOnCluster(reading, request, topic, async (untilMs) => {
         const session = await sessions.find(id, untilMs)
-        // An ended session needs a higher index than it had, whatever its host's clock showed.
+        // A session's index comes from its host's clock, so its end gets the highest index.
         if (session === undefined) return { ...json([]), index: Number.MAX_SAFE_INTEGER }
         return { ...json([sessionForm(session)]), index: session.index }
       })
@@ -75,7 +75,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
   }
 }
 
-/** Whether sessions tied to this check must end. For `AGENT_CHECK`, the lease decides instead. */
+/** Whether sessions tied to this check must end. `AGENT_CHECK` is left to the agent's lease. */
 export function hasCheckFailed(services: LocalServices, id: string): boolean {
   if (id === AGENT_CHECK) return false
   const monitor = services.monitor(id)

@@ -20,7 +20,7 @@ import { Indexes, Topic } from './indexes'
 import { type Version, Versions } from './versions'
 
 export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 'tls'> {
-  /** The prefixes besides those of services, hosts and maintenance. */
+  /** The key prefixes to mirror, besides those of services, hosts and maintenance. */
   readonly prefixes: readonly string[]
   /** Where the mirrors' files are. Undefined: nothing is saved. */
   readonly directory?: string | undefined
@@ -32,7 +32,7 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
   readonly onFailure: (error: CassioError) => void
 }
 
-/** A disconnected mirror reports each failed attempt. At most one per interval is logged. */
+/** A disconnected mirror reports each failed attempt. One report per this interval is logged. */
 const PROBLEM_EVERY_MS = 60_000
 
 /**
@@ -121,14 +121,14 @@ export class Copies {
     return [...this.holders.keys()].filter((key) => key.startsWith(prefix))
   }
 
-  /** The index of a version that was read from the cluster. */
+  /** Returns the Consul index for a version of the key that was read from the cluster. */
   indexOfVersion(key: string, read: Version): number {
     const copy = this.covering(key)
     const copied = { stamp: copy.stored(key)?.stamp, holder: this.holders.get(key) }
     return this.onRead(copy, key, read, copied)
   }
 
-  /** Notes a semaphore's contenders as read from the cluster, since the mirrors may miss one. */
+  /** Notes which sessions the cluster lists for a semaphore. The mirrors may miss a change. */
   onContenders(folder: string, sessions: readonly string[]): void {
     const read = { stamp: sessions.join() || undefined }
     this.onRead(this.covering(folder), contendersKey(folder), read, { stamp: undefined })
@@ -143,7 +143,7 @@ export class Copies {
     return index === this.indexes.of(Topic.key(key)) ? copy.stored(key)?.stamp : undefined
   }
 
-  /** Waits until `copy` has caught up, along with `hosts` (for `services`) or else `locks`. */
+  /** Waits for `copy` and its partner to catch up: `hosts` for `services`, `locks` for others. */
   async catchUp(copy: Copy): Promise<void> {
     const other = copy === this.services ? this.hosts : this.locks
     // If the agent lacks the grant for `other`, the refusal may arrive only now. Ignore it.
@@ -159,7 +159,7 @@ export class Copies {
     await Promise.all([...this.all, this.locks].map((copy) => copy?.mirror.close()))
   }
 
-  /** Returns the index of `read`. If the read reveals a change, also wakes the list queries. */
+  /** Returns the index of the version `read`. If it reveals a change, wakes the list queries. */
   private onRead(copy: Copy, key: string, read: Version, copied: Version): number {
     const { index, isChange } = this.versions.onRead(key, read, copied, this.ports.clock.wallMs())
     if (isChange) this.raise(Topic.mirror(copy.prefix))

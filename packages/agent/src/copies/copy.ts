@@ -18,14 +18,15 @@ export interface StoredBody {
   readonly bytes: Buffer
   readonly type: string
   readonly stamp: string
+  /** Returns the value in a form for `JSON.stringify`. */
   readonly notation: () => unknown
   /** Set for a large collection: only its type and size are mirrored, and they form the body. */
   readonly collection?: CollectionInfo
 }
 
-/** After missing changes, a mirror needs up to 15 s to prove that it is current. */
+/** The time limit of `catchUp`. A mirror that has missed changes needs up to 15 s. */
 const CATCH_UP_MS = 20_000
-const LOOK_EVERY_MS_MAX = 100
+const POLL_MS_MAX = 100
 
 /** One of the agent's mirrors (a live local copy of a key prefix), as the routes read it. */
 export class Copy {
@@ -57,8 +58,8 @@ export class Copy {
   async catchUp({ clock, timers }: Pick<Ports, 'clock' | 'timers'>): Promise<void> {
     const startMs = clock.monotonicMs()
     this.cells.catchUp()
-    for (let looks = 0; ; looks += 1) {
-      await sleep(timers, backoffMs(looks, 1, LOOK_EVERY_MS_MAX))
+    for (let polls = 0; ; polls += 1) {
+      await sleep(timers, backoffMs(polls, 1, POLL_MS_MAX))
       const passedMs = clock.monotonicMs() - startMs
       if (this.isComplete && this.mirror.staleMs <= Math.ceil(passedMs)) return
       if (this.mirror.error !== undefined) throw this.mirror.error

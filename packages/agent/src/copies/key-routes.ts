@@ -4,16 +4,17 @@ import { type Answer, HttpError, type Request, type Routes } from '../http/excha
 import type { Copies } from './copies'
 import type { Copy } from './copy'
 
-const LINES = 'application/jsonl'
+const JSON_LINES = 'application/jsonl'
 /** The approximate size of each chunk in which a listing is streamed. */
 const PIECE_CHARACTERS = 64 * 1024
 
 /**
- * The key-reading routes of a node's HTTP API, answered from the mirrors. A relay has no others.
+ * The routes of a node's HTTP API that read keys, answered from the agent's mirrors. An agent
+ * serves only these routes to the other agents that follow it.
  * @param further A mirror that is served although it is not among the agent's prefixes.
  */
 export function keyRoutes(copies: Copies, further?: Copy): Routes {
-  const complete = (prefix: string) => {
+  const completeCopy = (prefix: string) => {
     const copy = further && prefix.startsWith(further.prefix) ? further : copies.covering(prefix)
     copy.requireComplete()
     return copy
@@ -21,7 +22,7 @@ export function keyRoutes(copies: Copies, further?: Copy): Routes {
   return {
     'GET /v1/keys/*': (request, key) => {
       allowOnly(request, [])
-      const copy = complete(key)
+      const copy = completeCopy(key)
       const stored = copy.stored(key)
       if (stored === undefined) return { status: 404, headers: copy.headers() }
       if (stored.collection !== undefined) {
@@ -34,15 +35,18 @@ export function keyRoutes(copies: Copies, further?: Copy): Routes {
     'GET /v1/keys': (request) => {
       allowOnly(request, ['prefix'])
       const prefix = request.query.get('prefix') ?? ''
-      const copy = complete(prefix)
-      return { headers: { 'Content-Type': LINES, ...copy.headers() }, body: listOf(copy, prefix) }
+      const copy = completeCopy(prefix)
+      return {
+        headers: { 'Content-Type': JSON_LINES, ...copy.headers() },
+        body: listOf(copy, prefix),
+      }
     },
     'GET /v1/watch': (request) => {
       allowOnly(request, ['prefix', 'values'])
       if (request.query.get('values') !== 'present') {
         throw new HttpError(400, 'an agent serves watches only with values=present')
       }
-      return watch(complete(request.query.get('prefix') ?? ''), request)
+      return watch(completeCopy(request.query.get('prefix') ?? ''), request)
     },
   }
 }
@@ -83,5 +87,5 @@ function watch(copy: Copy, { search, signal }: Request): Answer {
       yield `${JSON.stringify({ event: 'error', status: 503, detail })}\n`
     }
   }
-  return { headers: { 'Content-Type': LINES, ...copy.headers() }, body: body() }
+  return { headers: { 'Content-Type': JSON_LINES, ...copy.headers() }, body: body() }
 }

@@ -1,7 +1,7 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import { type Indexes, Topic } from './indexes'
 
-/** The most keys whose last read is remembered. Forgetting one only fails a `cas`. */
+/** The last read is remembered for this many keys. Forgetting one only fails a check-and-set. */
 const KEYS_MAX = 10_000
 
 export interface Version {

@@ -30,14 +30,14 @@ const NAME_BYTES_MAX = 255
 const CLASS_INTERNET = 1
 const OPT_BYTES = 11
 const PLAIN_DATAGRAM_BYTES = 512
-/** Datagrams stay on loopback, where they are not fragmented. HAProxy takes at most this size. */
+/** Large datagrams are safe, as loopback does not fragment them. This is HAProxy's limit. */
 const DATAGRAM_BYTES_MAX = 8_192
 const STREAM_BYTES_MAX = 65_535
 /** A pointer to the name of the question, which follows the header. */
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES])
 /**
- * The SOA record's refresh, retry and expiry in seconds, which are Consul's, and the time for which
- * a negative answer may be cached: none, so that a new service is found immediately.
+ * The SOA record's times, in seconds. Refresh, retry and expiry have Consul's values. The last is
+ * how long a negative answer may be cached. It is 0, so that a new service is found immediately.
  */
 const SOA_TIMES = [3_600, 600, 86_400, 0]
 /** The label of the zone's name server. */
@@ -58,7 +58,7 @@ export interface Query {
 }
 
 export interface ResourceRecord {
-  /** Text, or already in the wire format. Default: the name of the question. */
+  /** The record's name, as text or in the wire format. Default: the name of the question. */
   readonly name?: string | Buffer | undefined
   readonly type: number
   readonly data: Buffer
@@ -126,10 +126,10 @@ export function writeAnswer(
   let leftBytes = transport === 'tcp' ? STREAM_BYTES_MAX : udpBytes
   leftBytes -= HEADER_BYTES + question.length + (hasOpt ? OPT_BYTES : 0)
   const soa = authority === undefined ? [] : [writeRecord(authority)]
-  const { answers, last } = writeFitting(records, leftBytes - (soa[0]?.length ?? 0))
+  const { answers, last: additionals } = writeFitting(records, leftBytes - (soa[0]?.length ?? 0))
   if (hasOpt) {
     const opt = uint16s(RecordType.opt, DATAGRAM_BYTES_MAX, (code >> 4) << 8, 0, 0)
-    last.push(Buffer.concat([Buffer.alloc(1), opt]))
+    additionals.push(Buffer.concat([Buffer.alloc(1), opt]))
   }
   const isAuthoritative = code === ResultCode.ok || code === ResultCode.noSuchName
   const flags = 0x8000 | (query.flags & 0x7900) | (isAuthoritative ? 0x0400 : 0) | (code & 15)
@@ -139,15 +139,15 @@ export function writeAnswer(
     question.length > 0 ? 1 : 0,
     answers.length,
     soa.length,
-    last.length,
+    additionals.length,
   )
-  return Buffer.concat([header, question, ...answers, ...soa, ...last])
+  return Buffer.concat([header, question, ...answers, ...soa, ...additionals])
 }
 
-/** Encodes the answers that fit with all their target's addresses. The first may lack some. */
+/** Encodes each answer that fits with all its additional records. The first may lack some. */
 function writeFitting(records: Iterable<AnswerRecord>, bytesMax: number) {
   const answers: Buffer[] = []
-  const last: Buffer[] = []
+  const additionals: Buffer[] = []
   const targets = new Set<ResourceRecord['name']>()
   let leftBytes = bytesMax
   for (const { answer, additional = [] } of records) {
@@ -159,10 +159,10 @@ function writeFitting(records: Iterable<AnswerRecord>, bytesMax: number) {
     })
     if (leftBytes < 0 && answers.length > 0) break
     answers.push(...fitting.slice(0, 1))
-    last.push(...fitting.slice(1))
+    additionals.push(...fitting.slice(1))
     targets.add(target)
   }
-  return { answers, last }
+  return { answers, last: additionals }
 }
 
 /** All instances have the same priority. */
@@ -171,8 +171,8 @@ export function srvData(weight: number, port: number, target: string): Buffer {
 }
 
 /**
- * The SOA record of `domain`, in which the question must end. Its names point into the question, so
- * that it fits into a datagram with any domain.
+ * The SOA record of `domain`. The question's name must end in `domain`: the record's names are
+ * pointers into that name, so that the record fits into a datagram however long the domain is.
  */
 export function soaRecord({ question }: Query, domain: string, serial: number): ResourceRecord {
   const nameEnd = HEADER_BYTES + question.length - 4

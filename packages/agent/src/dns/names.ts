@@ -11,7 +11,7 @@ export interface Names {
   readonly serverAddress: string
 }
 
-/** An IP address or host name; or a service's healthy instances, in an array free to modify. */
+/** What a name stands for: an address, or healthy instances in an array that may be modified. */
 export type Meaning = { readonly address: string } | { readonly instances: Service[] }
 
 /**

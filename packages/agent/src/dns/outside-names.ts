@@ -16,9 +16,9 @@ export interface OutsidePorts extends Pick<Ports, 'clock' | 'timers' | 'random'>
 
 /** The system's resolver reports no time to live, so its answers are cached for this long. */
 const FRESH_MS = 5_000
-/** An answer waits this long for look-ups, then uses cached addresses. Clients wait 2 to 5 s. */
+/** An answer waits this long for look-ups, then uses the cache. DNS clients wait 2 to 5 s. */
 const WAIT_MS = 1_000
-/** Node.js runs only two look-ups at a time. One is left for connecting to the cluster. */
+/** Node.js runs only two look-ups at a time. The other is kept free for cluster connections. */
 const LOOK_UPS_AT_A_TIME = 1
 /** The most names that wait for a look-up, and the most answers that wait for names. */
 const WAITING_MAX = 256
@@ -44,7 +44,7 @@ export class OutsideNames {
   /** Answers immediately, unless a host name in the answer must be looked up first. */
   readonly answer: Answerer = (message, transport) => {
     const { random, timers } = this.ports
-    // The second attempt replays these random numbers, so that it picks the same instances.
+    // A second attempt follows any look-ups. It reuses these numbers to pick the same instances.
     const drawn: number[] = []
     const attempt = (onName?: (name: string) => void) => {
       let count = 0

@@ -19,11 +19,12 @@ import {
 import { datacenterLabelOf, type Meaning, meaningOf, type Names } from './names'
 
 /**
- * Answers DNS messages from the catalog. Pure.
+ * Answers DNS messages from the catalog of services and hosts. Pure.
  *
- * An address that is a host name becomes a CNAME record, followed by the records of that name. A
- * name can have only one CNAME, and no other records beside it. So, as in Consul, a CNAME is sent
- * only if no instance has an IP address of the wanted type, and for one random instance.
+ * The address of a service's instance may be a host name. Such an address becomes a CNAME record,
+ * followed by the records of that host name. A name can have only one CNAME, and no other records
+ * beside it. So, as in Consul, a CNAME is sent only if no instance has an IP address of the wanted
+ * type. It then points to one random instance.
  */
 
 export interface Zone extends Names {
@@ -35,7 +36,7 @@ export interface Zone extends Names {
   readonly random: Pick<Random, 'unit'>
   /** Finds the other datacenter that a label names. Its catalog may not be complete yet. */
   other?(label: string): Pick<Zone, 'datacenter' | 'catalog'> | undefined
-  /** The known IP addresses of a host name in another domain. */
+  /** Returns the known IP addresses of a host name in another domain. */
   outside(name: string): readonly string[]
 }
 
@@ -113,8 +114,8 @@ function follow(
 }
 
 /**
- * Yields the records of a type in random order. It is lazy, so only records that fit are built.
- * @returns one of the addresses that are host names, if there is any.
+ * Yields the records of a type in random order, lazily, since not all may fit into the message.
+ * @returns a host name for a CNAME, if one of the addresses is a host name.
  */
 function* recordsOf(
   meaning: Meaning,

@@ -5,7 +5,7 @@ export interface DnsPorts extends Pick<Ports, 'timers' | 'network'> {
   readonly datagrams: Datagrams
 }
 
-/** @returns undefined for a message that gets no answer. A promise never rejects. */
+/** @returns undefined for a message that gets no answer. A returned promise never rejects. */
 export type Answerer = (
   message: Buffer,
   transport: 'udp' | 'tcp',

@@ -27,7 +27,7 @@ export interface Answer {
 
 export type Handler = (request: Request) => Answer | Promise<Answer>
 
-/** A path that ends in `*` matches any suffix. The handler gets it, decoded, as `rest`. */
+/** Handlers by method and path. A final `*` matches any suffix, passed decoded as `rest`. */
 export type Routes = Readonly<
   Record<
     `${'GET' | 'PUT' | 'DELETE'} /${string}`,
@@ -61,7 +61,7 @@ export function json(value: unknown, headers: Answer['headers'] = {}, status = 2
   return { status, headers: { 'Content-Type': 'application/json', ...headers }, body }
 }
 
-/** Consul's clients show the body as text, and mirrors read `detail`. */
+/** Answers with the error as JSON. Consul's clients show it as text; mirrors read `detail`. */
 export function answerOfError(error: unknown): Answer {
   const { code, message } = error as CassioError
   const status = error instanceof HttpError ? error.status : (STATUS_OF_CODE[code] ?? 500)
@@ -71,7 +71,7 @@ export function answerOfError(error: unknown): Answer {
 
 /**
  * @param unknown Gives the error for a path without a route. Default: 404.
- * @throws HttpError 405 or 400 from the returned handler.
+ * @returns a handler, which may also throw HttpError 405 or 400.
  */
 export function router(routes: Routes, unknown?: (path: string) => Error | undefined): Handler {
   const table = Object.entries(routes).map(([route, handle]) => {
@@ -101,10 +101,11 @@ function unescaped(text: string): string {
 }
 
 /**
- * Refuses requests that a web page may have sent: the agent holds a credential, and serves no page
- * itself. Browsers mark such requests with `Origin` or `Sec-Fetch-Site`. A site can also point its
- * own name at this machine (DNS rebinding), so `Host` must be a loopback name.
- * @param hasToken A page cannot know the token, so a request with the token may have any `Host`.
+ * Refuses requests that a web page may have sent. The agent holds a credential that a page could
+ * misuse, and it has no pages of its own. Browsers mark such requests with `Origin` or
+ * `Sec-Fetch-Site`. A site can also point its own name at this machine (DNS rebinding), so `Host`
+ * must be a loopback name.
+ * @param hasToken Whether a token is required. A page cannot know it, so any `Host` is allowed.
  * @throws HttpError 403 or 421.
  */
 export function refuseWebPages(headers: Request['headers'], hasToken = false): void {

@@ -40,7 +40,7 @@ export interface KeyState {
   readonly stamp: string | undefined
   readonly record: KeyRecord | undefined
   readonly isHolderAlive: boolean
-  /** Whether a lock delay keeps out the session that wants to acquire the key. */
+  /** Whether the delay after the last holder's loss of the key still keeps out this session. */
   readonly isDelayed: boolean
 }
 
@@ -64,7 +64,7 @@ export interface Effect {
   readonly isReap?: true
 }
 
-/** An object, so that tests can plant bugs. */
+/** The rule is wrapped in an object, so that tests can replace it with a faulty one. */
 export const LockRule = {
   /** @returns undefined if the change is refused, or has nothing to do. */
   decide(state: KeyState, change: Change): Effect | undefined {

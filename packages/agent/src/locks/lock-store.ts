@@ -26,7 +26,7 @@ export interface Found {
 }
 
 const READ = { consistency: 'QUORUM', timeoutMs: CALL_MS } as const
-/** The most changes of one key that may wait in an agent. */
+/** The most changes of one key that may be queued in an agent. */
 const WAITING_MAX = 1_000
 /** The most sessions that may contend for one semaphore. Each listing reads all their keys. */
 const CONTENDERS_MAX = 1_000
@@ -41,9 +41,9 @@ export class LockStore {
   ) {}
 
   /**
-   * Reads a key and its record linearizably, without taking locks. Each change of a record also
-   * writes the value. So if the value has the same stamp before and after the record is read, the
-   * two belong together. Also frees the key if its holder's session has ended.
+   * Reads a key and its lock record linearizably, without taking locks. Each change of a record
+   * also writes the value. So if the value has the same stamp before and after the record is read,
+   * the two belong together. Also frees the key if its holder's session has ended.
    * @param untilMs The deadline for all attempts, on the monotonic clock.
    */
   read(key: string, untilMs: number): Promise<Found | undefined> {
@@ -60,7 +60,7 @@ export class LockStore {
     })
   }
 
-  /** A semaphore's contenders: the sessions that hold the key `folder` + their own id. */
+  /** Lists the contenders of the semaphore in `folder`: sessions that hold FOLDER/SESSION. */
   async contenders(folder: string, untilMs: number): Promise<string[]> {
     const read = () => this.getIfAllowed(contendersKey(folder))
     return listOf(await retrying(this.ports, untilMs, read))
@@ -91,23 +91,23 @@ export class LockStore {
   }
 
   private async commit(key: string, wanted: Wanted, value: unknown, untilMs: number) {
-    const name = this.ports.random.bytes(8).toString('hex')
+    const changeId = this.ports.random.bytes(8).toString('hex')
     /**
-     * The stamp that the last attempt tried to replace. `unknown` keeps it if the outcome of that
-     * attempt's commit is unknown.
+     * `tried` has the stamp that the last attempt tried to replace. If the outcome of that
+     * attempt's commit is unknown, `inDoubt` keeps the stamp.
      */
     let tried: { readonly stamp: string | undefined } | undefined
-    let unknown: typeof tried
+    let inDoubt: typeof tried
     const body = async (t: Transaction): Promise<boolean | 'again'> => {
       tried = undefined
       const [, stored] = await Promise.all([t.get(key), t.get(recordKey(key))])
       // The commit validates `t.get(key)`, which also proves that this entry is current.
       const entry = await this.entryOf(key)
       const [stamp, record] = [entry?.stamp, parseKeyRecord(stored)]
-      if (record?.change === name) return true
-      if (unknown !== undefined && unknown.stamp !== stamp) {
+      if (record?.change === changeId) return true
+      if (inDoubt !== undefined && inDoubt.stamp !== stamp) {
         if (wanted.do === 'delete' && stamp === undefined) return true
-        // Locks are safe to repeat, but a second put or delete could undo another client's change.
+        // Acquire and release are safe to repeat. A put or delete could undo another's change.
         if (wanted.do === 'put' || wanted.do === 'delete') {
           throw new HttpError(500, 'the cluster did not answer, and the write may have been made')
         }
@@ -122,7 +122,7 @@ export class LockStore {
       const isDelayed = delay !== undefined && !isOwnDelay
       const effect = LockRule.decide({ stamp, record, isHolderAlive, isDelayed }, change)
       if (effect === undefined) return false
-      const by = effect.isReap ? `${name}-reap` : name
+      const by = effect.isReap ? `${changeId}-reap` : changeId
       await apply(t, key, { entry, record }, effect, value, by)
       if (effect.isReap) return wanted.do === 'reap' || 'again'
       if (isOwnDelay) t.del(delayKey(key))
@@ -134,7 +134,7 @@ export class LockStore {
         throw new CassioError('CASSIO_TIMEOUT', `the cluster did not take the change of ${key}`)
       }
       const result = await this.client.transaction(body, { timeoutMs: CALL_MS }).catch((error) => {
-        if ((error as CassioError).applied === 'unknown') unknown ??= tried
+        if ((error as CassioError).applied === 'unknown') inDoubt ??= tried
         throw error
       })
       return result === 'again' ? attempt() : result

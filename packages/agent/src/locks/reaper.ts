@@ -9,9 +9,10 @@ const PAUSE_MS = 1_000
 const CHANGES_IN_FLIGHT_MAX = 16
 
 /**
- * Frees the keys of sessions that have ended, and removes the records of keys that other clients
- * have deleted. The mirrors only suggest candidates; a transaction on the cluster decides. A read
- * frees a key too, so the reaper only serves to wake waiters, and clients that bypass the agent.
+ * Frees the keys of sessions that have ended, and removes the lock records of keys that other
+ * clients have deleted. The mirrors only suggest candidates; a transaction on the cluster decides.
+ * A read through an agent also frees such a key. So the reaper is only needed to wake clients that
+ * wait for the key, and for clients that bypass the agent.
  */
 export class Reaper {
   private readonly suspects = new Set<string>()

@@ -3,7 +3,7 @@ import { isObject, KEY_KINDS } from '@cassiopeia/protocol'
 /**
  * The records of Consul's sessions and locks, and their keys. Pure.
  *
- * A record is stored under a key of its own, so that other clients see only the plain value.
+ * The lock record of a key is stored under a separate key, so the value itself stays plain.
  */
 
 export const LOCKS_PREFIX: string = KEY_KINDS.consul.prefix
@@ -30,7 +30,7 @@ export interface Session extends SessionTerms {
   readonly id: string
   readonly host: string
   readonly index: number
-  /** Counts the renewals that went through other agents than the session's owner. */
+  /** The number of renewals made through agents other than the one that created the session. */
   readonly renewals: number
 }
 
@@ -38,6 +38,7 @@ export interface Session extends SessionTerms {
 export interface KeyRecord {
   /** A number of 64 bits, in decimal digits. */
   readonly flags: string
+  /** How many times the key has been acquired. */
   readonly lockIndex: number
   readonly holder?: Holder | undefined
   /** A random id of the change that wrote this, so that a retry can recognize its own write. */

@@ -3,9 +3,9 @@ import { type CassioError, isMistake, isTransient } from '@cassiopeia/protocol'
 
 export type LockPorts = Pick<Ports, 'clock' | 'timers' | 'random' | 'logger'>
 
-/** A node that has died may never answer, so each call to the cluster has this limit. */
+/** A node that has died may never answer, so each call to the cluster has this time limit. */
 export const CALL_MS = 3_000
-/** A change is tried for this long. */
+/** A change of a key or of a session is retried for this long. */
 export const CHANGE_MS = 20_000
 
 const BACKOFF_MS_MIN = 20

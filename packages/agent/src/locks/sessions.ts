@@ -20,7 +20,7 @@ interface Own {
   readonly ttlMs: number
   readonly checks: readonly string[]
   readonly lease: Lease
-  /** The session's `renewals` (those through other agents) when the timer was last started. */
+  /** How many renewals other agents had made when the timer was last started. */
   renewals: number
   timer?: Timer | undefined
   /** alive → expiring → ending; or back to alive, if another agent has renewed the session. */
@@ -29,7 +29,7 @@ interface Own {
 
 /** Half of a lease's key limit, because deleted keys still count against it for 10 s. */
 const SESSIONS_MAX = 5_000
-/** Consul waits twice the TTL, and its clients rely on that margin. */
+/** Consul ends a session only after twice its TTL, and its clients rely on that margin. */
 const TTL_FACTOR = 2
 const CHECKS_EVERY_MS = 250
 const RETRY_MS = 1_000
@@ -53,7 +53,6 @@ export class Sessions {
     private readonly options: SessionsOptions,
   ) {}
 
-  /** How many sessions this agent owns. */
   get size(): number {
     return this.own.size
   }
@@ -152,7 +151,7 @@ export class Sessions {
 
   private takeLease(): Promise<Lease> {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the agent is stopping')
-    // Use a new lease name each time: reusing one would end sessions before their holders know.
+    // Each lease gets a new name: reusing one would end sessions before their clients know.
     const { host, ttlMs } = this.options
     const name = `${LOCKS_PREFIX}${host}/${this.ports.random.bytes(8).toString('hex')}`
     const onLost = ({ message: reason }: Error) => {
@@ -193,7 +192,7 @@ export class Sessions {
     this.startTimer(own)
   }
 
-  /** Deletes the session's key through the lease, even if it is gone, so the lease forgets it. */
+  /** Deletes the session's key through the lease. Even a key that is gone must leave the lease. */
   private async end(own: Own): Promise<void> {
     if (own.state === 'ending') return
     own.state = 'ending'
@@ -202,7 +201,7 @@ export class Sessions {
     if (this.own.delete(own.id)) this.options.onEnd(own.id)
   }
 
-  /** @returns the session, if it is kept. */
+  /** Deletes the session unless `keeps` returns true. @returns the session, if it is kept. */
   private deleteUnless(id: string, keeps: (session: Session) => boolean) {
     return this.client.transaction(async (t) => {
       const session = parseSession(await t.get(sessionKey(id)))

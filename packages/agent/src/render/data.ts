@@ -2,7 +2,8 @@ import { isUtf8 } from 'node:buffer'
 import { type Service, serviceKey } from '../catalog/records'
 
 /**
- * The data that a template has read, and how it differs from the data of the last good file. Pure.
+ * The data that a template has read, and how it differs from the data of the last *good* file, the
+ * last one that was installed successfully. Pure.
  *
  * In a *health change*, an instance enters or leaves a service's list. Anything else is a *value
  * change*. Only value changes are delayed, and only they can be blocked by a *verdict*: one host's
@@ -33,8 +34,9 @@ export function partsOf(source: Source): [kind: string, name: string] {
 }
 
 /**
- * Returns `good` with only the health changes of the current reading applied. Otherwise the next
- * server failure would carry a delayed, and possibly bad, value to all hosts at the same time.
+ * Returns the reading `good`, updated only with the health changes in `read()`. Health changes are
+ * never delayed. If they brought value changes along, the failure of one instance would carry a
+ * possibly bad value to all hosts at the same time.
  */
 export function withHealthOnly(source: Source, read: () => Reading, good?: Reading): Reading {
   if (good === undefined || source === 'names:') return read()

@@ -19,13 +19,13 @@ export interface RenderFailure extends RenderBlocker {
 }
 
 export interface HealthBasis {
-  /** The data of the last good file. */
+  /** The data of the last good file: the last one that was installed successfully. */
   readonly good: Data
   /** Whether this source may lose more than half of its entries. If not, it keeps the old ones. */
   mayShrink(source: Source): boolean
 }
 
-/** The most retries of `makeHealthDraft`. The last omits every instance with an unproven trait. */
+/** The most times that `makeHealthDraft` renders again. */
 const TRIALS_MAX = 3
 
 /** Renders the current data. */
@@ -38,9 +38,11 @@ export function makeDraft(
 }
 
 /**
- * Renders only the health changes since the last good file. It must omit instances with new traits
- * (tags or meta data, see `traits.ts`) if the template reads those. Only rendering shows what a
- * template reads, so if it has read new traits, it is rendered again without those instances.
+ * Renders the data of the last good file, changed only by the instances that have entered or left a
+ * service. An instance must be omitted if the template reads a trait of it (its tags or meta data)
+ * that is unproven: no good file has had that trait. Only rendering shows what a template reads. So
+ * if the template has read unproven traits, it is rendered again without those instances. The last
+ * trial omits every instance that has an unproven trait.
  */
 export function makeHealthDraft(
   template: Template,

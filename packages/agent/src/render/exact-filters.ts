@@ -10,7 +10,7 @@ type Filter = (this: unknown, value: unknown, ...rest: unknown[]) => unknown
 /** Marks a function of the engine that has been replaced. */
 const IS_EXACT = Symbol('exact')
 
-/** Each returns undefined if the result is not a whole number; the engine then computes it. */
+/** Exact filters of two operands. If one returns undefined, the engine computes the result. */
 const BINARY: Readonly<
   Record<string, (a: bigint, b: bigint, rest: unknown) => bigint | undefined>
 > = {
@@ -23,7 +23,7 @@ const BINARY: Readonly<
   divided_by(a, b, isWhole) {
     if (b === 0n) return undefined
     const floor = (a - modulo(a, b)) / b
-    // From 2^53 on, a `number` cannot hold a fraction either, and would be less exact.
+    // From 2^53 on, the engine's `number` has no fraction either, so the floor is more exact.
     return isWhole || a % b === 0n || !Number.isSafeInteger(Number(floor)) ? floor : undefined
   },
 }

@@ -3,15 +3,16 @@ import { RECHECK_MS } from './rollout'
 
 /** How often the renderer checks whether its file was changed or deleted. */
 export const LOOK_MS = 1_000
-/** The number of consecutive restores that happen without a pause. */
+/** How many times in a row a changed file is restored without a pause. */
 const QUICK_RESTORES = 5
 /** The count of consecutive restores is reset once the file has been intact for this long. */
 const INTACT_MS = 20_000
 const PAUSE_MS_MAX = 3_600_000
 
 /**
- * Decides when to restore a file that another program has changed or deleted. Pure. Some programs
- * rewrite their file at each reload, and each restore reloads them. So the pause keeps doubling.
+ * Decides when to restore a file that another program has changed or deleted. Pure. Each restore
+ * reloads the program that reads the file, and some programs rewrite their file at each reload. To
+ * slow down that loop, the pause before a restore keeps doubling.
  */
 export class FileGuard {
   /** When the file must be restored; undefined while it is intact. */

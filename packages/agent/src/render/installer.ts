@@ -5,7 +5,9 @@ import type { Change, Origin, Target } from './target'
 import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
 
 /**
- * Replaces a configuration file, and puts the old one back if the program rejects the new one.
+ * Replaces a configuration file, and puts the old one back if the program that reads the file
+ * rejects the new one. The user may give a *check*, which validates the new text, and a *probe*,
+ * which tests whether the running program is healthy.
  *
  *     prepare -> [checking] -> reloading -> done
  *                    |             |
@@ -24,11 +26,11 @@ import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
  * - restoring: the old text is put back, and the program reloads again.
  *
  * If the probe fails, the host may publish a *verdict*, which blocks the change on all hosts. It
- * does so only if the values are to blame: the template is unchanged, and the probe passed with the
- * old file, either before the change or after the restore.
+ * does so only if the data is to blame: the file's template is unchanged, and the probe passed with
+ * the old file, either before the change or after the restore.
  */
 export class Installer {
-  /** @param onVerdict Called when the state has a new verdict. */
+  /** @param onVerdict Called when a new verdict has been saved. */
   constructor(
     private readonly target: Target,
     private readonly program: Program,
@@ -69,7 +71,6 @@ export class Installer {
     return failure
   }
 
-  /** Repeats a reload that has failed. */
   async reloadAgain(): Promise<RenderBlocker | undefined> {
     const failure = await this.program.reload()
     if (failure === undefined) await this.target.save({ owesReload: false })
@@ -96,8 +97,9 @@ export class Installer {
     try {
       await target.advance()
     } catch (error) {
-      // The text may never fit, and must not block the next change. If it is still at `newPath`,
-      // the program has not reloaded, so the change is undone as if its check had failed.
+      // The write may fail for good, and must not block the next change. If the text is still at
+      // `newPath`, the program has not reloaded, so the change is undone as if its check had
+      // failed.
       const isPending = (await target.read(target.newPath)) !== undefined
       if (isPending) await target.save({ change: { ...change, step: 'checking' } })
       throw error

@@ -6,7 +6,7 @@
  * refuse one in JSON, and never find it equal to the same digits in quotes.
  */
 
-/** No ordinary field has a zero byte in its name. */
+/** The field name that `markInteger` uses. No ordinary field has a zero byte in its name. */
 const MARK = '\0integer'
 /** Bounds the time and memory of arithmetic, since each multiplication may double the digits. */
 const DIGITS_MAX = 1_000
@@ -76,7 +76,7 @@ export function fromInteger(value: bigint): number | WideInteger {
   return Number.isSafeInteger(Number(value)) ? Number(value) : new WideInteger(value)
 }
 
-/** Encodes a wide integer as a query parameter, since those are saved as JSON. */
+/** Encodes a wide integer as JSON data, because the parameters of queries are saved as JSON. */
 export function markInteger(value: WideInteger): object {
   return { [MARK]: String(value) }
 }
@@ -87,7 +87,7 @@ export function unmarkInteger(value: unknown): unknown {
   return typeof digits === 'string' && /^-?\d+$/.test(digits) ? BigInt(digits) : value
 }
 
-/** Copies parsed JSON for a template. Equal integers become the same object, so that they group. */
+/** Copies parsed JSON for a template. Equal integers share one object, so grouping works. */
 export function withWideIntegers(data: unknown): unknown {
   const made = new Map<bigint, WideInteger>()
   return mapValues(data, (value) => {

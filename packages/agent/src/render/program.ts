@@ -15,9 +15,10 @@ const PROBE_TIMEOUT_MS = 2_000
 const PROBE_FAILURES_MAX = 3
 
 /**
- * Runs the check, reload and probe of the program that reads the file. Each returns its failure, or
- * undefined. Commands are run exactly as the user typed them: they get the path only through the
- * variable FILE, and never get any data.
+ * Controls the program that reads a rendered file. The *check* validates the file, the *reload*
+ * makes the program read it, and the *probe* tests the program's health. Each returns its failure,
+ * or undefined. Commands are run exactly as the user typed them: they get the file's path only
+ * through the variable FILE, and never get any data.
  */
 export class Program {
   constructor(

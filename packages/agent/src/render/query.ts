@@ -7,15 +7,15 @@ export interface QueryPorts extends Pick<Ports, 'clock' | 'timers' | 'logger'> {
   readonly sql: Pick<CassioClient['sql'], 'queryValues' | 'subscribe'>
 }
 
-/** A subscription does not say how fresh it is, so the query is repeated this often. */
+/** A subscription does not show how stale a result is, so the query is also rerun this often. */
 const REPEAT_MS = 20_000
 /** The least time between two runs of a query whose tables keep changing. */
 const PAUSE_MS = 100
 const RETRY_MS = 2_000
 
 /**
- * The current result of a SELECT. A subscription only triggers a new run of the query, because the
- * changes that it delivers do not keep the order of an ORDER BY.
+ * The current result of a SELECT. It subscribes to the SELECT's changes, but uses them only as a
+ * signal to run the query again, because the changes do not keep the order of an ORDER BY.
  */
 export class Query {
   /** Undefined before the first result. */

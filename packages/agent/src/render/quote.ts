@@ -49,7 +49,7 @@ function textOf(value: unknown): string {
 
 function matching(value: unknown, pattern: RegExp, rule: string): string {
   const text = textOf(value)
-  // The value is left out: it may be a password, and the message is logged.
+  // The message omits the value, which may be a password: the message is logged.
   if (!pattern.test(text)) throw new Error(`the filter ${rule}`)
   return text
 }

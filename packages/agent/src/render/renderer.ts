@@ -25,7 +25,6 @@ import { VerdictBoard } from './verdict-board'
  * - `verdict-board`: shares verdicts (reports that a change broke the program) between hosts
  */
 
-/** The pause before a failed reload is retried. */
 const RELOAD_RETRY_MS = 30_000
 
 export interface RendererOptions {
@@ -36,12 +35,12 @@ export interface RendererOptions {
   /** Opens a mirror. The renderer closes it. */
   readonly mirror: (prefix: string) => SourceMirror
   readonly ports: RenderPorts
-  /** Writes the first text even if a verdict or a sharply shrunken list would block it. */
+  /** Writes the first text even if a verdict blocks it, or a list has lost most entries. */
   readonly accept?: boolean | undefined
   readonly onEvent?: ((event: RenderEvent) => void) | undefined
 }
 
-/** 'current' and 'kept' are reported only when they differ from the event before. */
+/** 'kept' means that an obstacle holds a change back. Only 'written' is reported repeatedly. */
 export type RenderEvent =
   | { readonly type: 'written'; readonly bytes: number }
   | { readonly type: 'current' }
@@ -52,7 +51,7 @@ export interface FileStatus {
   readonly file: string
   /** Why the file does not have the current data. Absent if it does. */
   readonly obstacle?: RenderBlocker
-  /** How many times since the start the file was replaced, and how many replacements failed. */
+  /** How many replacements of the file have succeeded and failed since the start. */
   readonly written: number
   readonly failed: number
   /** By the wall clock. */
@@ -142,8 +141,10 @@ export class Renderer {
         const text = `${settings.file} cannot be written: ${message}`
         const advice =
           'If only the file itself may be written, give --in-place, and --state with a directory.'
-        const isOfState = settings.state === undefined && message.includes('.cassio')
-        throw new CassioError('CASSIO_CONFIG', text, isOfState ? { advice } : {}, { cause })
+        const isAboutStateDirectory = settings.state === undefined && message.includes('.cassio')
+        throw new CassioError('CASSIO_CONFIG', text, isAboutStateDirectory ? { advice } : {}, {
+          cause,
+        })
       }
       throw new CassioError('CASSIO_LOCKED', `another process renders ${settings.file}`, {
         advice: 'Stop it first. To see the text without writing it, use --dry-run.',
@@ -177,7 +178,7 @@ export class Renderer {
     this.sleeper.wake()
   }
 
-  /** Waits for a running change, then releases the file. May be called twice. */
+  /** Waits for a change that is under way, then unlocks the file. May be called twice. */
   async close(): Promise<void> {
     this.stop()
     await this.running
@@ -297,7 +298,7 @@ export class Renderer {
     if (failure !== undefined) {
       this.rollout.failed(text, failure, ports.clock.monotonicMs())
       this.reloadFailure = { obstacle: failure, retryAtMs: ports.clock.monotonicMs() + RECHECK_MS }
-      // Decide again now: the draft with only health changes may still be installable.
+      // Decide again now: a text that only adds or removes servers may still be installable.
       this.retryAt(0)
       return this.countFailure(failure)
     }

@@ -4,14 +4,15 @@ import { type Data, partsOf, type Source, shrinkages } from './data'
 import { findVerdict, type Verdict } from './verdict'
 
 /**
- * Decides which text becomes the file, and when. Pure.
+ * Decides which text becomes a rendered configuration file, and when. Pure.
  *
- * There are two drafts. `full` has all current data. `health` has the values of the last good file,
- * with the current list of healthy servers. `full` must pass these gates, in this order:
+ * The *good* file is the last one that was installed successfully. There are two drafts of the
+ * next. `full` has all current data. `health` has the values of the good file, with the current
+ * list of healthy servers. `full` must pass these gates, in this order:
  *
  * 1. The template renders.
  * 2. No host has reported that this change broke its program (a `Verdict`).
- * 3. No list has lost more than half of its entries (a shrinkage), unless that has lasted.
+ * 3. No list has lost more than half of its entries (a shrinkage), unless the loss has lasted.
  * 4. The same text has not failed to install recently.
  * 5. A random delay of up to `spreadMs` has passed, so that hosts change one after the other.
  *
@@ -23,7 +24,7 @@ import { findVerdict, type Verdict } from './verdict'
  * hosts' delays would run out at the closed gate, and the next value would reach them together.
  */
 
-/** Staler data changes no file. A mirror of an older release's nodes can be 30 s stale. */
+/** Data staler than this changes no file. With older nodes, a mirror can be 30 s stale. */
 export const STALE_MS_MAX = 60_000
 /** How long a list must stay below half of its former size before that is believed. */
 export const SHRINK_DELAY_MS = 300_000
@@ -56,7 +57,6 @@ export const OBSTACLES = [
 export interface RenderBlocker {
   readonly kind: (typeof OBSTACLES)[number]
   readonly message: string
-  /** The exit code of the command that failed. */
   readonly exitCode?: number
 }
 
@@ -103,9 +103,9 @@ export function isDraft(each: Draft | RenderBlocker | undefined): each is Draft 
 
 export class Rollout {
   /**
-   * When the delayed values are due. The caller must call `decide` at this time even while it is
-   * debouncing changes. All hosts debounce at the same time, so if they waited for that to end,
-   * they would all install together.
+   * When the random delay ends. The caller must call `decide` at this time, even while it is
+   * debouncing changes. Debouncing ends at the same time on all hosts, so hosts that waited for it
+   * would all install together.
    */
   dueMs: number | undefined
   private isAccepting: boolean

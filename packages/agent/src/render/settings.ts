@@ -2,11 +2,11 @@ import { isObject, parseDuration } from '@cassiopeia/protocol'
 import { quoted } from '../catalog/records'
 import { PREFIXES_MAX } from './sources'
 
-/** The settings of one rendered file, from flags or from the agent's `files:`. Pure. */
+/** The settings of one file that is rendered from a template, from flags or `files:`. Pure. */
 export interface FileSettings {
   readonly template: string
   readonly file: string
-  /** Hosts that use the same name warn each other of changes that break the program. */
+  /** Hosts that use the same name warn each other of changes that break the configured program. */
   readonly name: string
   readonly check: string | undefined
   readonly run: string | undefined
@@ -14,8 +14,10 @@ export interface FileSettings {
   readonly timeoutMs: number
   readonly probe: string | undefined
   readonly probeMs: number
+  /** Changes are gathered until none has come for this long, but for `waitMaxMs` at most. */
   readonly waitMinMs: number
   readonly waitMaxMs: number
+  /** The longest random delay of new values, so that hosts change one after the other. */
   readonly spreadMs: number
   readonly follow: readonly string[]
   readonly state: string | undefined

@@ -13,19 +13,19 @@ import { fingerprint, partsOf, plainValue, type Reading, type Source } from './d
 import { unmarkInteger } from './integers'
 import { Query, type QueryPorts } from './query'
 
-/** A node accepts only 4,096 different watches, so each template may open only a few. */
+/** The most prefixes that a template may mirror. A node accepts only 4,096 different watches. */
 export const PREFIXES_MAX = 16
-/** Each query is a subscription at a node. */
+/** The most SQL queries of one template. Each query is a subscription at a node. */
 const QUERIES_MAX = 32
 
 export type SourceMirror = Pick<Mirror, 'changes' | 'getEntry' | 'keys' | 'staleMs' | 'close'>
 
 export interface SourcesOptions {
   readonly mirror: (prefix: string) => SourceMirror
-  /** Prefixes to mirror instead of the default, which is a key's part up to its first / or :. */
+  /** Prefixes to mirror. Other keys get a mirror of their part up to the first / or :. */
   readonly follow: readonly string[]
   readonly ports: QueryPorts
-  /** Called when something has changed that was read since `begin`. */
+  /** Called when a key or query changes, if it was read since `Sources.begin`. */
   readonly onChange: (key: string) => void
   /** Called when a mirror has become complete, or has failed. */
   readonly onSettled: () => void
@@ -53,7 +53,7 @@ interface Followed {
   failure?: Error
 }
 
-/** Reads sources from mirrors and queries, opens them on demand, and reports their changes. */
+/** Reads a template's data from mirrors and queries, opens them on demand, and reports changes. */
 export class Sources {
   private readonly followed = new Map<string, Followed>()
   private readonly queries = new Map<string, Query>()
@@ -108,7 +108,7 @@ export class Sources {
     const { catalog } = this.ready(SERVICES_PREFIX)
     if (kind === 'names') return { value: catalog.names(), versions: [] }
     const value = catalog.healthy(name)
-    // Stamps cannot serve as versions here, because they also change with the status.
+    // A version must ignore the instance's status, so the key's stamp cannot serve as one.
     const versionOf = (each: object) => fingerprint(JSON.stringify({ ...each, status: 0 }))
     return { value, versions: value.map((each) => [serviceKey(each), versionOf(each)]) }
   }
@@ -153,7 +153,7 @@ export class Sources {
     throw new Incomplete(`the rows of ${quoted(text)}`, query.failure)
   }
 
-  /** Returns the mirror for a key or prefix. By default it covers the name's first segment. */
+  /** Returns the mirror that covers a key or prefix. @throws Incomplete until it has loaded. */
   private ready(name: string): Followed {
     if (name === '') throw new Error('a key or prefix cannot be empty')
     const chosen = this.options.follow.find((each) => name.startsWith(each))

@@ -10,20 +10,20 @@ export interface Origin {
   readonly data: readonly (readonly [Source, Reading])[]
 }
 
-/** A change that has begun. `installer.ts` explains the steps. */
+/** A replacement of the file that has begun. `installer.ts` explains the steps. */
 export interface Change {
   readonly step: 'checking' | 'reloading' | 'restoring'
   readonly origin: Origin
   readonly hadFile: boolean
-  /** Whether the probe passed before the change. */
+  /** Whether the program that reads the file passed its health probe before the change. */
   readonly wasWell: boolean
 }
 
-/** The state that must survive a restart. `good` is the origin of the last good file. */
+/** The state that must survive a restart. `good` describes the last file that worked. */
 export interface State {
   readonly good?: Origin | undefined
   readonly change?: Change | undefined
-  /** Set while a reload has failed, and there is no older file to go back to. */
+  /** Set if the program has failed to reload the file as it is now, so a reload is still due. */
   readonly owesReload?: boolean | undefined
   /** This host's report of a harmful change, kept here until the cluster has stored it. */
   readonly verdict?: Verdict | undefined
@@ -36,8 +36,8 @@ const DENIED: ReadonlySet<unknown> = new Set(['EROFS', 'EACCES', 'EPERM'])
  * A rendered file on disk, with its new and old version and its saved state. Each operation is
  * atomic and durable. The extra files begin with a dot, so that `include conf.d/*` skips them.
  *
- * A file that is written in place, as a mounted file must be, is not replaced atomically. But the
- * source of the copy is deleted only afterwards, so the copy is repeated after a crash.
+ * A mounted file cannot be replaced by a rename, so the new version is copied over it, which is not
+ * atomic. But the new version is deleted only afterwards, so the copy is repeated after a crash.
  */
 export class Target {
   readonly stateDirectory: string
@@ -123,8 +123,8 @@ export class Target {
     const write = () => this.write(`${path}.new`, Buffer.from(JSON.stringify(state)), false)
     await write().catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
-      // The state directory was deleted. `resolve` fails if the file's directory is gone too:
-      // created here, it would get private permissions.
+      // The state directory was deleted. `resolve` throws if the file's directory is gone too. We
+      // must not recreate that one, because it would get private permissions.
       await this.files.resolve(this.path)
       await this.disk.makeDirectory(this.stateDirectory)
       await write()

@@ -146,7 +146,7 @@ function makeLiquid(): Liquid {
       render() {},
     })
   }
-  // With random values or the time in it, a file would differ, and be reloaded, at each rendering.
+  // The filter `sample` and the current time would change the file at each rendering.
   delete liquid.filters.sample
   for (const [name, filter] of Object.entries(filters)) {
     if (!name.startsWith('date') || typeof filter !== 'function') continue
@@ -161,8 +161,9 @@ function makeLiquid(): Liquid {
 }
 
 /**
- * A map whose entries are read only when a template names them. With `ownPropertyOnly`, LiquidJS
- * checks that a property exists before it reads it. Its internal reads, such as `then`, skip that.
+ * A map whose entries are read only when a template names them. An entry is loaded when LiquidJS
+ * checks that it exists, as it does with `ownPropertyOnly`. LiquidJS's internal reads, such as that
+ * of `then`, skip the check, and so load nothing.
  */
 function onDemand(read: (name: string) => unknown, list: () => string[]): object {
   return new Proxy(Object.create(null), {

@@ -13,7 +13,7 @@ import { type Data, fingerprint, partsOf, type Reading, type TraitField } from '
 export const TRAIT_FIELDS: readonly TraitField[] = ['tags', 'meta']
 /** How many traits of departed instances a service remembers, so they can return without delay. */
 const FORMER_TRAITS_MAX = 1_024
-/** How much of a trait its name shows. */
+/** The name of a trait (see `traitOf`) shows this many characters of its tags or meta data. */
 const SHOWN_CHARACTERS = 40
 
 /** Names each trait in this reading that the template has read. */
@@ -42,7 +42,7 @@ export function withoutNewTraits(
   return { ...reading, value, versions: reading.versions.filter(([key]) => keys.has(key)) }
 }
 
-/** Returns the data to save with a good file, adding the traits of departed instances. */
+/** Returns `data` plus the traits of departed instances. `good` is the last installed data. */
 export function withFormerTraits(data: Data, good: Data): Data {
   const remembering = new Map(data)
   for (const [source, reading] of data) {

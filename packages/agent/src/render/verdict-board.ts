@@ -9,7 +9,7 @@ import { parseVerdict, RENDERS_PREFIX, type Verdict } from './verdict'
 export interface BoardNames {
   readonly name: string
   readonly host: string
-  /** Whether rendering requires the verdicts. If not, it goes on without the grant to read them. */
+  /** Whether rendering must be able to read verdicts (other hosts' reports of bad changes). */
   readonly isNeeded: boolean
 }
 
@@ -34,7 +34,7 @@ export class VerdictBoard {
   }
 
   /**
-   * @param template Its fingerprint.
+   * @param template The fingerprint of the file's template.
    * @returns the verdicts on this template, or why they are not known.
    */
   read(template: string): Verdict[] | RenderFailure {
@@ -54,7 +54,7 @@ export class VerdictBoard {
     }
   }
 
-  /** Publishes this host's saved verdict until the cluster has it, then drops the saved copy. */
+  /** Publishes the verdict that is saved on disk. Once the cluster has it, drops it from disk. */
   async keepUp(): Promise<void> {
     const { verdict } = this.target.state
     if (verdict === undefined) return

@@ -3,7 +3,7 @@ import { isHostName } from '../catalog/records'
 import { type Data, partsOf } from './data'
 import { newTraits, traitsOf } from './traits'
 
-/** A host's report that some changed values broke its program. Other hosts then skip them. */
+/** A host's report that some changed values broke its program. Other hosts hold them back. */
 export interface Verdict {
   readonly host: string
   /** The fingerprint of the template. Another template may cope with the same values. */
@@ -14,11 +14,11 @@ export interface Verdict {
 
 export const RENDERS_PREFIX: string = KEY_KINDS.render.prefix
 
-/** Pseudo-versions: ABSENT for a missing key or trait, PRESENT for an existing trait. */
+/** Stand-in versions for a missing key, and for a trait (an instance's tags or meta data). */
 const ABSENT = 'absent'
 const PRESENT = 'present'
 
-/** Keeps a verdict small. Dropping keys is safe: the verdict then blocks more, never less. */
+/** Keeps a verdict small. Dropping keys is safe: it blocks data that matches all listed keys. */
 export const VERDICT_KEYS_MAX = 64
 
 export function parseVerdict(value: unknown): Verdict | undefined {
@@ -35,7 +35,7 @@ export function parseVerdict(value: unknown): Verdict | undefined {
   return isValid ? { host, template, changes, reason } : undefined
 }
 
-/** Maps each key or trait that differs from `good` to its new version. Ignores health changes. */
+/** Maps each changed key or trait to its new version. Ignores instances that just come or go. */
 export function valueChanges(data: Data, good: Data): Map<string, string> {
   const changes = new Map<string, string>()
   for (const [source, reading] of data) {
@@ -53,12 +53,12 @@ export function valueChanges(data: Data, good: Data): Map<string, string> {
 }
 
 /**
- * Finds a verdict that blocks `data`: all its changes are in `data`, and at least one of them is
- * not yet in the last good file.
+ * Finds a verdict that blocks `data`: all the verdict's changes are in `data`, and at least one of
+ * them is not yet in `good`, the data of the last file that worked.
  *
- * A hash of all data would not do: the next health change would alter the hash, and unblock the bad
- * value. Nor is one matching key enough: once the bad key is fixed, the other changes must be
- * rendered.
+ * A hash of all data would not do: the next change of a server's health would alter the hash, and
+ * unblock the bad value. Nor is one matching key enough: once the bad key is fixed, the other
+ * changes must be rendered.
  */
 export function findVerdict(
   verdicts: readonly Verdict[],

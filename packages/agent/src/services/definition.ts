@@ -11,7 +11,7 @@ import {
 /** A service of this host, as flags, settings or a request define it. Pure. */
 export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> {
   readonly checks: readonly Check[]
-  /** The service is not listed after it has been critical for this long. */
+  /** The service leaves the catalog once its checks have been critical for this long. */
   readonly removeAfterMs?: number | undefined
   /** Consul's EnableTagOverride. It is only shown, since no route overrides tags. */
   readonly allowsTagOverride?: boolean | undefined

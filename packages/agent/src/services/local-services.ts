@@ -35,7 +35,7 @@ export class LocalServices {
   /** Called after each report to a ttl check, with whether it changed the status. */
   onReport: ((isChange: boolean) => void) | undefined
   private readonly entries = new Map<string, Entry>()
-  /** Maintenance reasons, by lower-case service name, then by the name as its key spells it. */
+  /** Maintenance reasons, by lower-case service name, then by the exact spelling of the name. */
   private readonly reasonsByName = new Map<string, Map<string, string>>()
   private isOpen = false
   private isDraining = false
@@ -148,7 +148,7 @@ export class LocalServices {
     this.publishAll()
   }
 
-  /** Starts registering. Call it once maintenance is known, or a service could show as healthy. */
+  /** Starts registering. Call it after loading the maintenance keys, which override health. */
   open(): void {
     this.isOpen = true
     this.publishAll()

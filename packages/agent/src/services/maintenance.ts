@@ -8,7 +8,8 @@ import type { LocalServices } from './local-services'
 /**
  * A service is in maintenance on a host while the key `maintenance/NAME/HOST` exists. The key is
  * not under a lease, so it outlasts restarts. The process that registers the service watches the
- * whole prefix, because nodes accept only a limited number of different watches.
+ * whole prefix instead of its own key, because nodes accept only a limited number of different
+ * watches.
  */
 export const MAINTENANCE_PREFIX: string = KEY_KINDS.maintenance.prefix
 
@@ -26,7 +27,7 @@ export async function setMaintenance(
   if (reason !== undefined) return void (await client.set(key, reason, LASTING))
   await client.del(key)
   try {
-    // The maintenance may have begun under another spelling of the name.
+    // Service names ignore letter case, so also delete the keys that differ only in case.
     for await (const { key: other } of client.scan({ prefix: MAINTENANCE_PREFIX })) {
       const [, otherName = '', ...rest] = other.split('/')
       const isSame = otherName.toLowerCase() === name.toLowerCase() && rest.join('/') === host

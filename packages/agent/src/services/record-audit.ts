@@ -3,16 +3,17 @@ import { forEachLimited, type Ports, Sleeper, sleep } from '@cassiopeia/env'
 import { type CassioError, writeJson } from '@cassiopeia/protocol'
 
 /**
- * Detects that another client has deleted or overwritten a key that this process registered. The
- * lease cannot detect that: its heartbeats go on without its keys.
+ * Detects that another client has deleted or overwritten a key that this process registered under
+ * its lease. The lease cannot detect that: its heartbeats go on without its keys.
  *
  * Only a read at QUORUM proves the damage, because a mirror may lag behind our own writes. The
  * first read after a write learns the write's stamp. From then on, the key is not read while a
  * current mirror shows that stamp. Equal values are not enough: a plain write of the same value, as
  * by an import, takes the key out of the lease, and the key would outlive this process.
  *
- * A process without mirrors reads its keys in every round. Watching each key would be quicker, but
- * nodes accept few different watches, and a watch of all services would grow with the cluster.
+ * The audit runs in rounds. A process without mirrors reads all its keys in every round. Watching
+ * each key would be quicker, but nodes limit the number of different watches, and a watch of all
+ * services would grow with the cluster.
  */
 
 /** One successful write of a key. */
@@ -38,9 +39,9 @@ export interface AuditOptions {
 const ROUND_MS = 5_000
 /** The least time between two rounds. It bounds a fight with a program that keeps writing a key. */
 const PAUSE_MS = 250
-/** A staler mirror is cut off from its source, so its stamps prove nothing. */
+/** A mirror that is staler than this is cut off from its source, so it proves nothing. */
 const STALE_MS_MAX = 20_000
-/** How often an unreadable key is rewritten. Rarely, as each refused read is in the audit log. */
+/** How often a key that we may not read is rewritten. Each refused read adds to the audit log. */
 const UNREADABLE_MS = 60_000
 const READS_IN_FLIGHT_MAX = 16
 

@@ -16,7 +16,7 @@ const BACKOFF_MS_MIN = 250
 const BACKOFF_MS_MAX = 3_000
 /** The pause after a refusal. Grants rarely change, and each refusal is in the audit log. */
 const REFUSED_PAUSE_MS = 30_000
-/** A retaken lease must write its keys again within 5 s, or they vanish for a moment. */
+/** High enough that a retaken lease rewrites its keys within 5 s. Else they vanish briefly. */
 const WRITES_IN_FLIGHT_MAX = 32
 
 export function isRefusal(error: unknown): boolean {
@@ -32,9 +32,10 @@ function isForbidden(error: unknown): boolean {
  * changes, or when `RecordAudit` finds it deleted or overwritten, and retries after failures. A
  * failing key does not delay the others. A lost lease is retaken automatically.
  *
- * If a newer lease has written a key, our lease must be retaken to get a higher fence. The
- * registrar does that for a key that it has only just been given. For any other key it waits until
- * the key has no value: if two processes kept taking a key back, all hosts would see it flap.
+ * A key that a newer lease has written refuses our writes, because our lease's fencing token (its
+ * fence) is lower. Retaking our lease gives it a higher fence. The registrar does that for a key
+ * that it has never written. For any other key it waits until the key has no value: if two
+ * processes kept taking a key back, all hosts would see it flap.
  */
 export class Registrar {
   readonly failures = new Map<string, CassioError>()
@@ -95,7 +96,7 @@ export class Registrar {
     else if (!this.wanted.has(key)) this.claimed.add(key)
     if (value === undefined) this.wanted.delete(key)
     else this.wanted.set(key, value)
-    // Even a delete that will be refused must reach the lease, or the lease would rewrite the key.
+    // Even a delete that will be refused goes to the lease, or the lease would rewrite the key.
     if (value === undefined && this.lease === undefined) this.markDone(key)
     else this.markUnwritten(key)
     this.wake()
@@ -219,7 +220,7 @@ export class Registrar {
     this.loss = undefined
     this.needsHigherFence = false
     for (const key of this.wanted.keys()) this.markUnwritten(key)
-    // The release only stops the old session from retaking the lease; the new one has the keys.
+    // The new lease has taken over the keys. Releasing the old one only stops its retakes.
     if (before === undefined) void this.audit.run()
     else void before.release().catch(() => {})
   }
@@ -240,7 +241,7 @@ export class Registrar {
     } catch (caught) {
       const error = caught as CassioError
       const isFenced = error.code === 'CASSIO_FENCED' && !lease.signal.aborted
-      // The key belongs to another holder, or never was ours.
+      // Give up this delete: the key belongs to another lease, or was never ours.
       if (value === undefined && (isFenced || isForbidden(error)) && !this.wanted.has(key)) {
         this.markDone(key)
         return

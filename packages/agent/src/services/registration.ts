@@ -20,7 +20,7 @@ export interface RegistrationOptions extends Omit<RegistrarOptions, 'leaseName'>
   readonly identity: HostIdentity
 }
 
-/** The status that a program reports to a ttl check, by the last part of the route. */
+/** Maps the last part of a report's URL to the status that the program reports with it. */
 export const REPORTS: Readonly<Record<string, CheckStatus>> = Object.freeze({
   pass: 'passing',
   warn: 'warning',

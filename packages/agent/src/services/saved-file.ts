@@ -5,7 +5,7 @@ export interface SavedFilePorts {
   readonly logger: Logger
 }
 
-/** A JSON file that is replaced atomically. All saves during one write share the next write. */
+/** A JSON file that is replaced atomically. Saves during a write are combined into one write. */
 export class SavedFile {
   /** Resolves when all `save` calls so far have been written. It never rejects. */
   written: Promise<void> = Promise.resolve()

@@ -5,8 +5,9 @@ import type { Keyspace } from '@cassiopeia/protocol'
  * (a snapshot of the live nodes) and a *point* (one saved backup) implement this.
  *
  * Cells are as the replicas store them: with tombstones, expired values, transaction locks and
- * hidden keys. Locks are resolved only after a full backup and its increments are merged, because a
- * transaction's record and the keys that it has locked may be in different points.
+ * hidden keys. A locked key gets its value from the transaction's record. That is done only after a
+ * full backup and its increments are merged, because the record and the key may be in different
+ * points.
  *
  * Keys include their 18-byte keyspace prefix, and each keyspace has its own block of partitions.
  *
@@ -43,7 +44,6 @@ export interface CellsOptions {
 export interface CellPage {
   /** One cell after the other, as `CellPacker` writes them. Never empty. */
   readonly cells: Buffer
-  /** The partitions of the first and the last cell. */
   readonly firstPartition: number
   readonly lastPartition: number
 }
@@ -60,7 +60,7 @@ export interface Moment {
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** The keyspaces that were not read, because too many of their replicas were down. */
   readonly lacking?: readonly Keyspace[] | undefined
-  /** The name of the only keyspace that was read. Absent if all were, with keyspace 0. */
+  /** The name of the only keyspace that was read. Absent if the cut read all keyspaces. */
   readonly only?: string | undefined
 }
 
@@ -74,5 +74,6 @@ export interface SavedKeyspace extends Keyspace {
 export interface Lineage {
   /** The id and the address of each node that took part in the cut. */
   readonly nodes: readonly (readonly [id: string, address: string])[]
+  /** The ids of all members of the cluster, including those that did not take part. */
   readonly members: readonly string[]
 }

@@ -11,7 +11,7 @@ import {
 import { PageBuilder, partitionOfCell } from './cell-pages'
 import type { CellPage, CellSource, Moment } from './cell-source'
 
-/** Selects cells by keyspace id. The partition is not enough: keyspace numbers are reused. */
+/** Selects cells by keyspace id, since a new keyspace may reuse a dropped one's partitions. */
 
 function keyspaceIdOfCell(cells: Buffer, at: number): number {
   const from = at + CELL_HEADER_BYTES
@@ -36,9 +36,10 @@ export async function* pagesIn(
 }
 
 /**
- * Returns the records of the transactions that write keyspace `id`. A locked key without such a
- * record keeps its old value. An older version of a record is harmless: it names another
- * transaction.
+ * Returns the records of the transactions that write keyspace `id`. Leaving out the others is safe,
+ * because a locked key whose record is missing keeps its old value. If an earlier backup supplies
+ * an older version of an omitted record, that version names another transaction, with the same
+ * result.
  */
 export async function* recordsFor(
   id: number,

@@ -24,8 +24,8 @@ interface Outcome {
 
 /**
  * Resolves the keys that transactions had locked at the moment of a backup. Each key gets the value
- * that crash recovery (`KeyLocks` in the server) would give it. A lock names a transaction record,
- * which says whether the transaction committed:
+ * that crash recovery (`KeyLocks` in the server) would give it. A lock names its transaction and a
+ * transaction record. Records are reused, and each names the last transaction that committed in it:
  *
  * | the key's newest cell | the lock's record | the key gets |
  * | --- | --- | --- |
@@ -34,13 +34,13 @@ interface Outcome {
  * | is locked | has another transaction, or is missing | its old value |
  * | is a plain write above a lock | anything | that write, so it needs no resolving |
  *
- * Row 3 also holds if the record was reused. A committed transaction keeps its record until a
- * quorum has unlocked each of its keys. So if the record has moved on while a quorum's newest cell
- * is still locked, that transaction did not commit. Row 4 is `HeldLock.isOverwritten`: the write is
- * ordered after the transaction.
+ * Row 3 is safe, because a committed transaction keeps its record until a quorum has unlocked each
+ * of its keys. So if the record has moved on while a quorum's newest cell is still locked, that
+ * transaction did not commit. Row 4 is `HeldLock.isOverwritten`: the write is ordered after the
+ * transaction.
  *
- * The records are read at the first lock, and stay in memory. A node has at most 1,024 of them, and
- * empties those above 4 KiB after use.
+ * The records are loaded when the first lock is found, and stay in memory. A node has at most 1,024
+ * of them, and empties those above 4 KiB after use.
  */
 export class LockResolver {
   private records: Map<string, Buffer> | undefined

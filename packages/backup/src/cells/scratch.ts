@@ -60,7 +60,7 @@ export class ScratchFile {
     return { offset, bytes: buffer.length }
   }
 
-  /** Blocks the event loop, because collections are decoded by synchronous code. */
+  /** Reads synchronously, because its caller, the decoder of collections, is synchronous. */
   read({ offset, bytes }: Extent): Buffer {
     const buffer = Buffer.allocUnsafeSlow(bytes)
     try {

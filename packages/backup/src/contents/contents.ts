@@ -7,7 +7,7 @@ export type ContentPart = KeysPart | CollectionPart | FilesPart
 interface Part {
   /** Pass it as `ContentsOptions.after` to resume after this part, with the same source only. */
   readonly position: string
-  /** Roughly how much of the cells has been read, from 0 to 1. */
+  /** Roughly the fraction of the source that has been read, from 0 to 1. */
   readonly share: number
 }
 
@@ -50,7 +50,7 @@ export interface CollectionPart extends Part, KeyFacts {
   pages(): AsyncIterable<StoredValue>
 }
 
-/** Completely uploaded files. Their SHA-1 keys are left out, as the records determine them. */
+/** Completely uploaded files. Their SHA-1 index keys are omitted, as they can be rebuilt. */
 export interface FilesPart extends Part {
   readonly type: 'files'
   readonly files: readonly SavedFile[]

@@ -12,10 +12,10 @@ import {
 } from '@cassiopeia/protocol'
 import { controlOf } from '../common/control'
 
-/** The clocks of one cluster's nodes differ by at most this much: see `clockAheadMaxMs`. */
+/** The most that the clocks of a cluster's nodes can differ: see `clockAheadMaxMs`. */
 const CLOCKS_APART_MS_MAX = 3_600_000
 const POLL_MS = 200
-/** The nodes agree on their new stamp time within seconds. */
+/** How many times we ask whether the nodes have moved their stamps ahead. It takes seconds. */
 const POLLS_MAX = 150
 /** How many times a write is tried while another client keeps creating and deleting the key. */
 const ATTEMPTS_MAX = 16
@@ -32,8 +32,9 @@ export interface SavedFence {
  * 1. The key refuses every token that it refused when it was saved, or before this write.
  * 2. The cluster's locks and leases issue tokens above the saved fence, whatever its clocks show.
  *
- * A token begins with the time at which it was issued, so 2 may move the cluster's stamps ahead. A
- * fence far ahead of its key's stamp must be the user's own number, and does not move them.
+ * A token begins with the time at which it was issued. So rule 2 may require moving the cluster's
+ * stamps ahead of that time. If a fence is far ahead of its key's stamp, it is no token but a
+ * number that the user chose, and the stamps are not moved.
  *
  * Every method may be repeated after an error.
  */
@@ -41,7 +42,7 @@ export class FenceWriter {
   /** The cluster is known to issue only stamps later than this. */
   private passedMs = 0
   private passing: Promise<void> | undefined
-  /** The nodes run an earlier release, which cannot report or advance the time of its stamps. */
+  /** Whether the nodes run an earlier release, which cannot report or advance its stamp time. */
   private isEarlier = false
 
   constructor(
@@ -74,7 +75,7 @@ export class FenceWriter {
     const { client } = this
     const tokenMs = timeOfToken(saved)
     if (options.timestamp !== undefined) {
-      // An atomic write cannot set a stamp, and a plain one drops the fence: so raise it
+      // Only a plain write can set the stamp, but it drops the fence. So the fence is raised
       // afterwards.
       this.checkMayRaise()
       await this.passTime(tokenMs)
@@ -94,8 +95,8 @@ export class FenceWriter {
   }
 
   /**
-   * Raises a key's fence, and changes neither its value nor its stamp. The commit of a staged
-   * collection keeps the fence that its key has.
+   * Raises a key's fence, and changes neither its value nor its stamp. This also serves a large
+   * collection that is staged in pages, because its commit keeps the key's fence.
    */
   async raise(
     key: string | Buffer,

@@ -10,8 +10,9 @@ const SKIPPED_PAGES_MAX = 64
 export type CellRuns = AsyncIterable<Buffer>
 
 /**
- * Finds the elements of large collections in one pass over a source. A collection's elements share
- * a key prefix, its *generation*. Deleted, expired and staged generations are skipped.
+ * Finds the elements of large collections in one pass over a source. The elements of one version of
+ * a collection share a key prefix, its *generation*. Generations that the caller does not ask for
+ * (deleted, expired or uncommitted ones) are skipped.
  */
 export class GenerationCursor {
   private cursor: CellCursor | undefined
@@ -24,7 +25,7 @@ export class GenerationCursor {
     private readonly isSelective: boolean,
   ) {}
 
-  /** Unless the source is selective, call this in ascending order: a step back reopens it. */
+  /** Yields the cells with this prefix. A step back to a lower prefix reopens the source. */
   async *cellsOf(prefix: Buffer): CellRuns {
     const partition = partitionOfKey(prefix, this.source.partitionBits)
     const { last } = this

@@ -3,7 +3,7 @@ import { CassioError, cellKey, cellSize, compareKeyOf } from '@cassiopeia/protoc
 import { partitionOfCell } from '../cells/cell-pages'
 import type { CellPage } from '../cells/cell-source'
 
-/** Where `readContents` resumes: the pass, and the last key that was read in that pass. */
+/** Where `readContents` resumes: which of its two passes, and the last key read in it. */
 export interface Position {
   readonly pass: 1 | 2
   readonly key: Buffer

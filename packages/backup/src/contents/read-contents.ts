@@ -118,7 +118,7 @@ class ContentsReader {
     return this.share
   }
 
-  /** Defers a cell or leaves it out. @returns true if it is a plain key instead. */
+  /** Defers a cell or leaves it out. @returns true for a plain key, which needs neither. */
   private sortOut(cells: Buffer, at: number): boolean {
     const { prefix, nowMs, leftOut, withoutFiles, isExport } = this.options
     const { restores, isExported } = kindOfCell(cells, at)
@@ -215,7 +215,7 @@ function hasFence(cells: Buffer, at: number): boolean {
   return isSerial(cells, at) && serialStateOf(cells, at).fence !== NEVER
 }
 
-/** The sort key. The hash separates headers that name the same elements, as after data loss. */
+/** A header's sort key. Its hash separates headers that share elements, as after data loss. */
 function orderOfHeader(cells: Buffer, at: number): Buffer {
   const key = cellKey(cells, at)
   const hash = Buffer.from(keyHash(key, 0, key.length).toString(16))

@@ -34,7 +34,8 @@ export interface KeysOptions {
  * Returns the keys that a scan would return, in the same order, including the keys of leases. It
  * makes one pass, but asks the source for each large collection separately. That is cheap for live
  * nodes, which filter the cells; for a saved backup use `readContents`. Only a collection above 16
- * MiB needs a scratch file. The lease records are read only if `hasInheritedFence` finds a key.
+ * MiB needs a scratch file. The lease records are read only if a key has an *inherited* fence: a
+ * fencing token left by a former value of the key.
  *
  * @throws CassioError as `readContents`.
  */
@@ -47,7 +48,7 @@ export async function* readKeys(
   const source = keyspaceCells(all, keyspaceId)
   const whole = (key: Buffer | undefined) => key && inKeyspace(keyspaceId, key)
   const afterKey = whole(options.afterKey)
-  // The elements of collections lie outside their keyspace's prefix, and are not needed here.
+  // This prefix also skips the elements of collections, which are read separately.
   const wholePrefix = whole(prefix ?? (keyspaceId === 0 ? undefined : Buffer.alloc(0)))
   const { partitionBits } = source
   const locks = new LockResolver(source)
@@ -83,8 +84,8 @@ export async function* readKeys(
         }
         const isInherited = hasInheritedFence(each, 0)
         if (isInherited) sessions ??= await readSessions(source, keyspaceId, locks)
-        // Only a fence left by a former value is lowered. A lease's own key must end with its
-        // lease.
+        // `CellKey` lowers a fence that is in `avoided`, to detach the key from that lease. Only an
+        // inherited fence is lowered: a lease's own key must end with its lease.
         const avoided = isInherited ? sessions : undefined
         const place = placeOf(cellKey(each, 0))
         if (isHeaderCell(each, 0)) {

@@ -52,8 +52,8 @@ export class SavedCollection {
   async whole(): Promise<StoredValue | undefined> {
     if (this.bytes + this.count > DATA_TYPE_BYTES_MAX) return undefined
     await this.load()
-    // The header does not count a stream's groups, so the page still needs a size limit. The limit
-    // is doubled, because the code that builds a page only estimates its size.
+    // `this.bytes` omits a stream's consumer groups, so the page still needs a size limit. The
+    // limit is doubled, because the code that builds a page only estimates its size.
     const { value, next } = this.page(undefined, Number.POSITIVE_INFINITY, 2 * DATA_TYPE_BYTES_MAX)
     if (next !== undefined) return undefined
     if (value === undefined) throw this.damaged('it has no elements')
@@ -107,7 +107,7 @@ export class SavedCollection {
         if (isListed || isTombstone(cells, at)) continue
         if (add(name, cellValue(cells, at))) await elements.flush()
       }
-      // Flush now: pending elements would keep their whole page in memory.
+      // Flush now: pending elements are views that keep the whole buffer of `cells` in memory.
       await elements.flush()
     }
     for (const { name, value } of listed.reverse()) if (add(name, value)) await elements.flush()

@@ -3,12 +3,12 @@ import { cellKey, cellValue, colocatedKey, FILE_KEY_PREFIX } from '@cassiopeia/p
 import type { SavedFile } from './contents'
 
 /**
- * Joins each file's record with the other cells of its upload. The cells of an unfinished upload,
- * or of a deleted file, have no record and are dropped.
+ * Joins the record of each stored file with the other cells of the upload that stored it. The cells
+ * of an unfinished upload, or of a deleted file, have no record and are dropped.
  * @see docs/internals/formats/files.md
  */
 
-/** The offset of the letter that gives a key's kind. A file's hash or an upload id follows. */
+/** The offset, in a key, of the letter for its kind. A file's hash or an upload id follows. */
 const LETTER_AT = FILE_KEY_PREFIX.length
 const UPLOAD_END = LETTER_AT + 1 + ID_BYTES
 const RECORD = 'f'.charCodeAt(0)

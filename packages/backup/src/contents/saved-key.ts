@@ -24,9 +24,10 @@ import type { Sessions } from './sessions'
 const KINDS = Object.keys(ValueKind) as StoredKind[]
 
 /**
- * A key may still carry the fence of a lease that wrote an earlier value. Restored with that fence,
- * the key would belong to the lease, and end with it. So the fence is lowered by one: that odd
- * number belongs to no lease, and still refuses all earlier ones.
+ * A key may still carry the fence (fencing token) of a lease that wrote an earlier value. Restored
+ * with that fence, the key would belong to the lease, and end with it. So the fence is lowered by
+ * one. Leases have even fences, so the odd result belongs to no lease, and still refuses all
+ * earlier leases.
  */
 function fenceToWrite(fence: string, sessions: Sessions | undefined): bigint {
   return BigInt(`0x${fence}`) - (sessions?.has(fence) ? 1n : 0n)
@@ -54,7 +55,7 @@ class CellFacts implements KeyFacts {
 
   get stamp(): string {
     const [cells, at] = [this.#cells, this.#at]
-    // A cell written by an atomic operation has the stamp of its last change in its record.
+    // An atomic operation stores the stamp of the last change in a record at the cell's end.
     const recordAt = at + cellSize(cells, at) - cellRecordBytes(cells, at)
     return formatStamp(cells, isSerial(cells, at) ? recordAt : at + CELL_STAMP_AT)
   }

@@ -11,7 +11,7 @@ import type { CellSource } from '../cells/cell-source'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 
-/** Maps the fence (in hex) of each session of a lease to the keys that it lists (as latin1). */
+/** A session is one holding of a lease. Maps its fencing token (hex) to its keys (latin1). */
 export type Sessions = Map<string, Set<string>>
 
 export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
@@ -25,7 +25,7 @@ export function addSessions(sessions: Sessions, record: Buffer): void {
       sessions.set(session.fence, keys)
     }
   } catch (error) {
-    // The nodes cannot end a lease with a corrupt record either, so its keys are restored.
+    // Skip a corrupt record. The nodes cannot end its lease either, so its keys are restored.
     if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
   }
 }

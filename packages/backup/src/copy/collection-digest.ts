@@ -34,7 +34,7 @@ export class CollectionDigest {
     const end = items.count - groupsIn(items)
     for (let i = type === DataType.stream ? 1 : 0; i < end; i += step) {
       const hash = keyHash(page, items.startOf(i), items.startOf(i + step))
-      // Mixing in the name's length distinguishes the field 'ab' = 'c' from 'a' = 'bc'.
+      // The salt is the first item's size: it tells the field 'ab' = 'c' from 'a' = 'bc'.
       this.mixIn(hash, type === DataType.list ? this.count : items.sizeOf(i, i + 1))
       this.count += 1
     }

@@ -9,11 +9,11 @@ import type { RetryPolicy } from '@cassiopeia/env'
 import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
 
-/** A page has at most this many items, so that a node adds it in some tens of milliseconds. */
+/** The items in a page of a collection. A node adds that many in some tens of milliseconds. */
 export const PAGE_ITEMS = 2_000
 /** A page is closed as soon as it reaches this size. */
 export const PAGE_BYTES: number = 1024 * 1024
-/** The timeout for discarding staged pages. It is short, as they expire by themselves. */
+/** The timeout for discarding uncommitted pages. It is short, as they expire by themselves. */
 const DISCARD_MS = 2_000
 
 export interface TransferRequest {
@@ -22,7 +22,7 @@ export interface TransferRequest {
   readonly signal?: AbortSignal
 }
 
-/** Returns values as `StoredValue`. */
+/** A request that asks for values in their stored form, as `StoredValue`. */
 export interface StoredRequest extends TransferRequest {
   readonly valueEncoding?: 'stored'
 }
@@ -38,7 +38,7 @@ export interface KeyReader {
   itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
 }
 
-/** Splits items into page-sized groups. An item that would overfill a group starts the next. */
+/** Splits items into groups of up to two pages. An item that does not fit starts a new one. */
 export function* groupsOf<Item>(
   items: readonly Item[],
   bytesOf: (item: Item) => number,

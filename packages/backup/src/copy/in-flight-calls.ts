@@ -3,11 +3,11 @@ import type { RetryPolicy } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
 
 /**
- * Concurrent calls. More calls make larger frames, but also more work for the garbage collectors on
- * both sides. Measured with `npm run bench:transfer`.
+ * The most concurrent calls. More calls make larger network frames, but also more work for the
+ * garbage collectors of client and node. Measured with `npm run bench:transfer`.
  */
 const CALLS_MAX = 2_048
-/** Bounds the keys and values of the concurrent calls. One larger value is always allowed. */
+/** The most bytes of keys and values in concurrent calls. The last call may exceed it. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 interface Call {
@@ -33,7 +33,7 @@ export class InFlightCalls {
     private readonly callsMax: number = CALLS_MAX,
   ) {}
 
-  /** All calls with a `number` up to this one are done. */
+  /** The caller numbers its calls (see `start`). All calls up to this number are done. */
   get doneUpTo(): number {
     for (const { number } of this.calls.values()) return number - 1
     return this.lastNumber

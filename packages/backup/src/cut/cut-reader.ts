@@ -10,7 +10,7 @@ import { type MergedPage, mergeRuns, PageCollector } from './merge-runs'
 import type { PinnedNodes } from './pinned-nodes'
 import { ReplicaCursor } from './replica-cursor'
 
-/** The memory budget of one `read`, shared by all nodes. Each node needs two pages of it. */
+/** The memory budget of one `read`. It is split among the nodes, with two pages for each. */
 const READ_BYTES = 32 * 1024 * 1024
 const PAGE_BYTES_MAX = 1024 * 1024
 const PAGE_BYTES_MIN = 32 * 1024
@@ -113,7 +113,7 @@ export class CutReader {
       nodes.onAnswer(node)
       return page
     } catch (error) {
-      // An error that concerns the caller is not the node's fault: other nodes would give it too.
+      // A refused login or an abort is not the node's fault: other nodes would give it too.
       const isOfNode = error instanceof CassioError && !isOfKind(error.code, 'access', 'aborted')
       throw isOfNode ? new NodeFailure(node, error) : error
     }

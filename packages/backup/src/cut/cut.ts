@@ -10,7 +10,7 @@ export interface Cut extends CellSource, Moment {
   readonly isIncrement: boolean
   /** Why the cut has all cells although `since` was given, as a sentence for the user. */
   readonly fullBecause?: string | undefined
-  /** All cells of the moment, also those that an increment leaves out. */
+  /** All cells at the cut's moment, including those that an increment leaves out. */
   readonly whole: CellSource
   /** The `since` of the next increment. It is opaque, and is saved with the backup. */
   readonly next: Buffer
@@ -33,7 +33,7 @@ export interface CutOptions {
   readonly continued?: readonly Pick<SavedKeyspace, 'id'>[] | undefined
   /** Reads only the keyspace with this name, and no users. */
   readonly only?: string | undefined
-  /** Leaves out keyspaces that lack a quorum (never the default or `only`). See `Cut.lacking`. */
+  /** Allows omitting keyspaces without a quorum, except the default keyspace and `only`. */
   readonly mayLackKeyspaces?: boolean | undefined
   /**
    * Makes the cluster keep its tombstones until the next increment for the repository at this

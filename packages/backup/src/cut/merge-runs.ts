@@ -4,12 +4,13 @@ import type { CellPage } from '../cells/cell-source'
 import type { CellRun } from './replica-cursor'
 
 /**
- * Merges the replicas' cells into `pages`, keeping the newest cell of each key. Pure. It stops as
- * soon as one run is empty, because that node's next page may have keys that sort before the
- * remaining cells of the other runs.
+ * Merges the replicas' cells into `pages`, keeping the newest cell of each key. Pure. A *run* is
+ * the unread cells of one partition in one replica's page. The merge stops as soon as one run is
+ * empty, because that replica's next page may have keys that sort before the remaining cells of the
+ * other runs.
  *
- * A plain write above a transaction's lock wins like any newer cell. It does so in a cluster too,
- * where it is ordered after the transaction.
+ * A plain write that is newer than a transaction's lock wins like any newer cell. It wins in the
+ * cluster too, where it is ordered after the transaction.
  *
  * @param runs One per replica, all of the same partition; at least one, and none empty.
  */

@@ -5,7 +5,7 @@ export const FAILURES_MAX = 8
 /** This many partitions in a row are read from the same nodes, which saves them seeks. */
 const SAME_NODES_PARTITIONS = 16
 
-/** Too few nodes still have a cut's snapshot pinned. A new cut may succeed. */
+/** Too few nodes still hold their part of a cut (a cluster snapshot). A new cut may succeed. */
 export class LostCut extends CassioError {}
 
 /** Tracks the failures of a cut's nodes, and chooses the nodes to read for a partition. Pure. */
@@ -53,7 +53,7 @@ export class PinnedNodes {
   onFailure(node: number, { code, message }: CassioError): number {
     const before = this.failures[node]!
     if (before >= FAILURES_MAX) return 0
-    // A node whose pin is gone or damaged is given up immediately.
+    // A node whose snapshot is gone or damaged is given up immediately.
     const hasLostPin = code === 'CASSIO_REFUSED' || code === 'CASSIO_CORRUPT'
     this.failures[node] = hasLostPin ? FAILURES_MAX : before + 1
     this.causes.set(node, { node: this.all[node]!.address, code, message })

@@ -6,7 +6,7 @@ export type FetchPage = (partitions: number[], afterKey: Buffer | undefined) => 
 
 /** A call names at most this many partitions. Most pages end within the first few. */
 const PARTITIONS_PER_CALL = 1_024
-const END_BYTES = 8
+const END_PAIR_BYTES = 8
 const NOTHING: Buffer = Buffer.alloc(0)
 
 /** The unread cells of one partition in one node's page: `cells[at..end)`. */
@@ -22,7 +22,7 @@ export class ReplicaCursor implements CellRun {
   end = 0
   partition = 0
   private ends = NOTHING
-  /** `ends` has a (partition, end offset) pair per partition. This is the next pair's offset. */
+  /** The next pair's offset in `ends`, which has a (partition, end offset) pair per partition. */
   private endsAt = 0
   /** No later page has cells of the partitions below this one. */
   private completeBelow = 0
@@ -54,7 +54,7 @@ export class ReplicaCursor implements CellRun {
       return partition < this.completeBelow
     }
     this.end = ends.readUInt32BE(endsAt + 4)
-    this.endsAt += END_BYTES
+    this.endsAt += END_PAIR_BYTES
     this.partition = partition
     return true
   }

@@ -26,7 +26,7 @@ import { PinnedNodes } from './pinned-nodes'
 
 /** Taking a cut (a snapshot of the cluster) fails after this many attempts: about ten seconds. */
 export const CUT_ATTEMPTS_MAX = 12
-/** A keyspace is left out only after this many attempts, since its nodes may just be busy. */
+/** A keyspace without a quorum is left out only after this many attempts: it may be busy. */
 const COMPLETE_ATTEMPTS = 4
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
@@ -34,7 +34,7 @@ const PAUSE_MS_MAX = 2_000
 const CUT_TIMEOUT_MS = 30_000
 const PAGE_TIMEOUT_MS = 15_000
 const KEEP_TIMEOUT_MS = 5_000
-/** The keepalive interval. The nodes' pins survive five lost keepalives in a row. */
+/** Nodes drop an idle snapshot (a pin). At this interval it survives five lost keepalives. */
 const KEEP_EVERY_MS = PIN_IDLE_MS / 6
 
 export type CutPorts = Pick<Ports, 'timers' | 'random'>
@@ -63,7 +63,8 @@ export async function takeCut(
         return new PinnedCut(await calls.call('cut', params, CUT_TIMEOUT_MS), calls, options)
       } catch (error) {
         const { code, message } = error as CassioError
-        if (code === 'CASSIO_INVALID' && message.startsWith('there is no method')) throw tooEarly()
+        if (code === 'CASSIO_INVALID' && message.startsWith('there is no method'))
+          throw nodeTooOld()
         if (!mayPass(code) || attempt === CUT_ATTEMPTS_MAX) throw error
       }
       await calls.pause(attempt - 1)
@@ -235,7 +236,7 @@ class PinnedCut implements Cut {
     }
   }
 
-  /** Keeps the pins alive. Reads would not: the reader may pause, and skips spare replicas. */
+  /** Keeps the pins alive. Reads are not enough: the reader may pause, and skips some nodes. */
   private keepLater(): void {
     const { calls, id } = this
     if (calls.ended.aborted) return
@@ -271,7 +272,7 @@ function aborted(): CassioError {
   return new CassioError('CASSIO_ABORTED', 'the cut was closed or aborted')
 }
 
-function tooEarly(): CassioError {
+function nodeTooOld(): CassioError {
   const advice = 'Run this version on all members.'
   return new CassioError('CASSIO_REFUSED', 'a node is too old for backups', { advice })
 }

@@ -23,7 +23,7 @@ export async function forEach<Item>(
 
 /**
  * A full backup and its increments (each a *point*), with their manifests. An increment names its
- * parent. That is usually the previous point, but two backup runs may have continued the same one.
+ * parent. That is usually the previous point, but two increments may have the same parent.
  */
 export class Chain {
   private constructor(
@@ -51,7 +51,7 @@ export class Chain {
     return new Chain(listing, read)
   }
 
-  /** Returns a point, or an error if its manifest is unreadable or one of its packs is missing. */
+  /** Returns a point, or an error if its manifest is unreadable or a data object is missing. */
   point(name: string): Point | CassioError {
     return this.read.get(name) ?? damaged(manifestName(name), 'is missing')
   }
@@ -99,7 +99,7 @@ export function addFiles(files: Map<string, SavedFile>, later: readonly SavedFil
   }
 }
 
-/** @throws CassioError CASSIO_CORRUPT if a segment is missing, or has another size. */
+/** @throws CassioError CASSIO_CORRUPT if a part of a large file is missing or of a wrong size. */
 export function checkSegments(line: string, file: SavedFile, sizes: Sizes): void {
   for (const { name, bytes } of segmentsOf(line, file)) checkSize(name, bytes, sizes)
 }

@@ -27,8 +27,9 @@ export async function choosePoint(
 }
 
 /**
- * Returns the latest point of a line, or the last one up to `atMs`. Then only the times count, not
- * the order: a point taken after a clock was set back must not hide the earlier ones.
+ * Returns the latest point of a line, or the last one up to `atMs`. With `atMs`, points are
+ * compared by their times, not by their order in the line: a point taken after a clock was set back
+ * must not hide the earlier ones.
  * @throws CassioError CASSIO_INVALID.
  */
 export async function pointIn(

@@ -10,7 +10,7 @@ import type { Repository } from './repository'
  * has a wrong time. A *line* is the series of one cluster's points.
  */
 
-/** The most manifests that `lastPointByBothClocks` reads: five days of one per five minutes. */
+/** The most points that `lastPointByBothClocks` tries: five days of five-minute backups. */
 const DATED_POINTS_MAX = 1_440
 
 /**
@@ -25,7 +25,7 @@ export async function lastIntactPoint(
 ): Promise<PointName | undefined> {
   const opens = (point: Point) => openPoint(repository, point, scratch).catch(undefinedIfUnreadable)
   for await (const points of earlierChains(repository, before, without)) {
-    // A point inherits the damage of its parent, so a binary search finds the last intact one.
+    // An increment inherits its parent's damage, so a binary search finds the last intact one.
     let [intact, damaged] = [-1, points.length]
     for (let at = damaged - 1; intact + 1 < damaged; at = (intact + damaged) >> 1) {
       if (await opens(points[at]!)) intact = at
@@ -74,7 +74,7 @@ export async function lastPointWith(
   return undefined
 }
 
-/** Yields for each chain, from the newest, the points that have all their manifests and packs. */
+/** Yields the complete points of each chain (a full backup with increments), newest chain first. */
 async function* earlierChains(
   repository: Repository,
   before: PointName,

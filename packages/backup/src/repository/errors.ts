@@ -40,7 +40,7 @@ export function isUnreadable(error: unknown): error is CassioError {
   return isOutOfReach(error) || error instanceof WrongKey
 }
 
-/** For `catch`. @throws any other error. */
+/** A `catch` handler that turns the errors of `isUnreadable` into undefined. Rethrows others. */
 export function undefinedIfUnreadable(error: unknown): undefined {
   if (isUnreadable(error)) return undefined
   throw error

@@ -15,8 +15,8 @@ import { REQUESTS_MAX } from './repository'
 import { isSaved, type SavedFile } from './saved-files'
 
 /**
- * Checks the files that a backup did not copy, but left in place in the cluster's own bucket. Only
- * the nodes can decrypt their content, so the check is that each object exists.
+ * Checks the users' files that a backup did not copy, but left in place in the cluster's own
+ * bucket. Only the nodes can decrypt their content, so this only checks that each object exists.
  */
 
 export interface InPlaceReport {

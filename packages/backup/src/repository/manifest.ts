@@ -17,14 +17,14 @@ export interface Manifest extends Moment {
   /** The size of the cells before compression. */
   readonly cellBytes: number
   readonly valueBytesMax: number
-  /** The large files that this point adds to its chain, and their size. */
+  /** The large files that this point saves and its parents do not have, and their size. */
   readonly fileCount: number
   readonly fileBytes: number
   /** The number of files that `--files-in-place` has left in the cluster's own bucket. */
   readonly inPlaceCount: number
   /** The files that the point lacks, because they were damaged in the cluster. Absent if none. */
   readonly damagedFileCount?: number | undefined
-  /** Present if the point was recorded in the cluster's own data: see `runner/lineage.ts`. */
+  /** Set if the cluster has a record of this point in its own data: see `runner/lineage.ts`. */
   readonly lineage?: Lineage | undefined
   /** Without a `lineage`: the full name of the last earlier point that was recorded, if any. */
   readonly lastNoted?: string | undefined
@@ -33,9 +33,10 @@ export interface Manifest extends Moment {
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
 }
 
+/** Describes a pack: one of the objects that hold the point's data, as a series of blocks. */
 export interface PackEntry {
   readonly salt: Buffer
-  /** The size of the object, and the offset of its last block, which is its index. */
+  /** The size of the pack, and the offset of the pack's index, which is its last block. */
   readonly bytes: number
   readonly indexAt: number
   readonly lastPartition: number

@@ -36,7 +36,7 @@ export interface PointName extends Label {
   readonly chain: string
 }
 
-/** A point's data has these three streams. Each is stored as a sequence of objects, or packs. */
+/** A point's data has these three streams. Each is stored as a series of objects called packs. */
 export const STREAMS = Object.freeze(['records', 'cells', 'uploads'] as const)
 export type Stream = (typeof STREAMS)[number]
 
@@ -102,7 +102,7 @@ export function uploadsFolder(line: string): string {
   return `${line}/uploads/`
 }
 
-/** A part of a large file. `upload` and `copy` are hexadecimal. */
+/** Names a part of a large file. `upload` and `copy` are ids, in hexadecimal. */
 export interface SegmentName {
   readonly upload: string
   readonly number: number

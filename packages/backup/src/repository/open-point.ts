@@ -14,11 +14,11 @@ import { readChunks } from './saved-files'
 import type { SavedPoint } from './saved-point'
 
 /**
- * Opens a point (one backup) for reading. Checks the encryption key, all manifests that the point
- * needs, and that each of their objects exists with the right size. An object's bytes are checked
- * when it is read.
+ * Opens a point (one backup) for reading. Checks the encryption key, and the manifests of the
+ * point's full backup and increments. Also checks that each object they list exists with the right
+ * size. An object's bytes are checked when it is read.
  *
- * @param scratch Holds merged increments if the chain is long.
+ * @param scratch Holds merged increments if there are many.
  * @throws CassioError CASSIO_CORRUPT; CASSIO_CONFIG for a wrong key; the bucket's errors.
  */
 export async function openPoint(

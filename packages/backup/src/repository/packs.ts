@@ -5,8 +5,9 @@ import type { Repository } from './repository'
 import { expand, SALT_BYTES, type Seal } from './seal'
 
 /**
- * A backup stores each stream of data as a sequence of objects, called packs. A pack has sealed
- * blocks (see `Seal`), and ends with an index block. So a ranged request can fetch some partitions.
+ * A backup stores each stream of data as a sequence of objects, called packs. A pack has blocks
+ * that are each sealed: compressed, and protected against changes (see `Seal`). The last block is
+ * an index of the others, so a ranged request can fetch only the wanted partitions.
  *
  * @see docs/internals/formats/backup.md
  */
@@ -70,7 +71,7 @@ export class PackWriter {
     if (pack.bytes >= this.packBytes) await this.store(pack)
   }
 
-  /** Resolves once all packs are stored and read back. */
+  /** Resolves once all packs are stored, and have been read back to verify them. */
   async finish(): Promise<PackEntry[]> {
     if (this.open !== undefined) await this.store(this.open)
     await this.storing

@@ -5,8 +5,9 @@ import type { Repository } from './repository'
 
 /**
  * Keeps retention (`--keep`) from deleting a chain of backups that is being restored. The restore
- * may run in another cluster than the backups, so the two can communicate only through the
- * repository: the reader stores a mark, an empty object named by the time, in the chain's folder.
+ * and the backup job may run in different clusters, so they can communicate only through the
+ * repository. The restore stores a mark in the chain's folder: an empty object whose name has the
+ * time.
  */
 
 /** A mark outlasts its reader for this long, so that an interrupted restore can be continued. */
@@ -15,13 +16,13 @@ const RENEW_EVERY_MS = 3_600_000
 /** The timeout for writing or deleting a mark, so that the bucket cannot stall a restore. */
 const REQUEST_MS = 10_000
 
-/** Pure. A mark from a clock that is far ahead must not keep its chain for years. */
+/** Whether a mark still protects its chain. A mark dated far in the future does not. Pure. */
 export function isMarkValid({ writtenAtMs }: MarkName, nowMs: number): boolean {
   return Math.abs(nowMs - writtenAtMs) < MARK_LIFE_MS
 }
 
 export class ReaderMark {
-  /** Why the chain is not protected, as with credentials that may only read. */
+  /** Why the mark could not be written, for example because the credentials may only read. */
   problem: CassioError | undefined
   private name: string | undefined
   private timer: Timer | undefined

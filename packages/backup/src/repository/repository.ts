@@ -32,7 +32,7 @@ export interface RepositoryOptions {
 export type Sizes = ReadonlyMap<string, number>
 
 export interface ChainListing {
-  /** The points that have a manifest, from the oldest. */
+  /** The points (backups) whose manifest exists, and which are thus complete, from the oldest. */
   readonly points: readonly PointName[]
   /** The points without a manifest. They are being written, or their process was killed. */
   readonly unfinished: readonly PointName[]
@@ -134,7 +134,7 @@ export class Repository {
     return chains.flat()
   }
 
-  /** The point of a line that was taken last, whatever the clocks said. */
+  /** The last point of a line by sequence number, even if a clock was set back. */
   async latestPoint(line: string): Promise<PointName | undefined> {
     return (await this.latestPoints(line)).at(-1)
   }
@@ -183,7 +183,7 @@ export class Repository {
     }
   }
 
-  /** Seals an object, and writes it as `write` does. @returns its size. */
+  /** Seals an object (see `Seal`), and stores it with `write`. @returns its stored size. */
   async writeObject(object: WholeObject, bytes: Buffer): Promise<number> {
     const sealed = sealObject(this.options.key, this.random.bytes(SALT_BYTES), object, bytes)
     await this.write(object.name, sealed)

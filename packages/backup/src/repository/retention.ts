@@ -9,20 +9,23 @@ import { readSavedFiles, segmentsOf } from './saved-files'
 /**
  * Deletes expired backups. A *point* is one backup, a *chain* is a full backup with its increments,
  * and *segments* are the copies of large files, which chains share. Only one cluster's backups (one
- * *line*) are considered. Age counts from the newest full backup, not from today, and the cluster's
- * clock and that of the backup process (the *runner*) must both agree on it.
+ * *line*) are considered. The backup process is the *runner*; a lock lets only one run at a time.
+ *
+ * Age counts from the newest full backup, not from today. That backup has a time by the cluster's
+ * clock and one by the runner's, and the earlier one is used.
  *
  * 1. A chain expires when the next one began at least `keepMs` ago. So a point remains for each
  *    time within `keepMs`, even after weeks without backups. Manifests are deleted first, newest
- *    first, so the listed points are complete wherever the deletion stops. A chain stays while it
- *    has a `reader-mark`, or the last copy of a keyspace that later chains lack.
- * 2. The packs of an unfinished point go once its runner has been without the lock for an hour.
- * 3. Segments go if no remaining point names them.
+ *    first, so the listed points are complete wherever the deletion stops. A chain stays while a
+ *    restore has marked it (`reader-mark`), or while it has the last copy of a keyspace.
+ * 2. An unfinished point is deleted once its runner has been without the lock for an hour.
+ * 3. Segments are deleted if no remaining point names them.
  *
  * The runner may lose its lock at any step, and must not delete what its successor needs. The
  * successor continues the newest chain, and writes points after ours; neither is touched. Step 3
- * deletes only segments that were listed before our snapshot. Their files were stored before the
- * snapshot, so a file that the snapshot lacks was deleted, and no later point has it.
+ * deletes only segments that were listed before this run's snapshot of the cluster. Their files
+ * were stored before the snapshot, so a file that the snapshot lacks was deleted, and no later
+ * point has it.
  *
  * Retention runs after a full backup, and after a run that could not write, since the repository
  * may be full. In that case step 3 deletes only segments that the expired chains name. Any other
@@ -66,9 +69,10 @@ export function planRetention(
     const next = complete[i + 1]?.points[0]
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
-  // The runner of any point before `settled` had lost the lock when `settled` was taken.
+  // `settled` is the last point that is an hour old. The runners of all earlier points had lost the
+  // lock when it was taken.
   const settled = points.filter((point) => isOld(point, newestMs - LEFTOVER_MS)).at(-1)
-  // A full repository gets no later point, so count from the failed run's own snapshot.
+  // A repository that is out of space gets no new point, so count the hour from the failed run.
   const isGivenUp = ({ name, takenAtMs }: PointName) =>
     failed !== undefined &&
     (name === failed.name || takenAtMs <= Math.min(failed.takenAtMs, cutAtMs) - LEFTOVER_MS)
@@ -136,7 +140,7 @@ export async function applyRetention(
     for (const { name } of await repository.chains(newest.line)) {
       chains.push(await repository.listChain(name))
     }
-    // Some servers list new objects late. The copies of files would then look unused.
+    // Some buckets list new objects late. The new point's segments would then look unused.
     if (!chains.some(({ points }) => points.some(({ name }) => name === newest.name))) {
       const message = `${repository.address} does not list the new point yet`
       throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', message)
@@ -146,7 +150,8 @@ export async function applyRetention(
     const segments = failed
       ? await namedBy(repository, plan.expired)
       : (segmentsBefore ?? new Map())
-    // Keep the chains while their segments must stay: later only a full backup could free those.
+    // After a failed run, segments are found through the expired chains. So while the segments must
+    // stay, keep those chains too. Otherwise only a full backup could free the segments.
     const waits = failed !== undefined && plan.mayBeWriting && segments.size > 0
     for (const { points, sizes } of waits ? [] : plan.expired) {
       const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
@@ -162,7 +167,7 @@ export async function applyRetention(
     await remove(await unnamed(repository, plan.kept, segments), segments)
   } catch (error) {
     if (!(error instanceof CassioError)) throw error
-    deleted.problem = isUnreadable(error) ? filesStay(error) : error
+    deleted.problem = isUnreadable(error) ? segmentsKeptError(error) : error
   }
   return deleted
 }
@@ -235,7 +240,7 @@ async function unnamed(
   return names
 }
 
-function filesStay({ code, message }: CassioError): CassioError {
+function segmentsKeptError({ code, message }: CassioError): CassioError {
   const advice = 'They are deleted once its chain has expired.'
   return new CassioError(code, `an older point may need the copies of files: ${message}`, {
     advice,

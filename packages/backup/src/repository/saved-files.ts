@@ -7,13 +7,14 @@ import type { Repository } from './repository'
 import type { WholeObject } from './seal'
 
 /**
- * Large files are saved outside the backup chains, as *segments* under the id of their upload. In
- * each point (backup), the stream `uploads` lists the segments of the files that the point adds.
+ * Large files are saved outside the chains of backups. Each is split into objects called
+ * *segments*, which are stored under the id of the file's upload. In each point (backup), the
+ * stream `uploads` lists the segments of the files that the point adds.
  *
  * @see docs/internals/formats/backup.md
  */
 
-/** Half the size of a pack, because four files are copied at a time. */
+/** Half the size of a backup's other objects (packs), as four files are copied at a time. */
 const SEGMENT_BYTES_MAX = 8 * 1024 * 1024
 
 /** Identifies the content of a large file. `upload` and `sha256` are hexadecimal. */
@@ -25,7 +26,7 @@ export interface FileContent {
 }
 
 export interface SavedFile extends FileContent {
-  /** Empty if the file stays in place, is damaged in the cluster, or was not in the snapshot. */
+  /** Empty if the file is `isInPlace`, is damaged in the cluster, or was not in the snapshot. */
   readonly segments: readonly Segment[]
   /** Whether the content was left in the bucket in which the cluster keeps its files. */
   readonly isInPlace: boolean
@@ -43,7 +44,7 @@ export function segmentBytesOf({ chunkBytes }: FileContent): number {
   return Math.max(1, Math.floor(SEGMENT_BYTES_MAX / chunkBytes)) * chunkBytes
 }
 
-/** Binds a segment to its file's hash, because a client may choose an upload id and reuse it. */
+/** Names a segment's object, and binds it to the file's hash: clients may reuse upload ids. */
 export function segmentObject(
   line: string,
   { upload, sha256, chunkBytes }: FileContent,

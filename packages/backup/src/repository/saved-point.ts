@@ -19,11 +19,11 @@ export interface SavedPoint extends CellSource, Moment, Pick<Manifest, 'clockAhe
    */
   readonly valueBytesMax: number
   /**
-   * Whether `chunksOf` has this large file. If not, and it is not in place either, the file was
-   * damaged in the cluster.
+   * Whether `chunksOf` has this large file. If not, the file was either left in the cluster's own
+   * bucket (`isInPlace`) or damaged in the cluster.
    */
   hasFile(upload: Buffer): boolean
-  /** Whether `isInPlace` holds for any file of the chain. */
+  /** Whether `isInPlace` holds for any file of the merged backups. */
   readonly hasFilesInPlace: boolean
   /** Whether the content of this file was left in the cluster's own bucket. */
   isInPlace(upload: Buffer): boolean

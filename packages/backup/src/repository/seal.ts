@@ -59,7 +59,7 @@ export class Seal {
     return Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()])
   }
 
-  /** @returns the input of `expand`; undefined unless this block was sealed at this offset. */
+  /** Verifies and decrypts a block, for `expand`. Undefined unless it was sealed at `offset`. */
   open(block: Buffer, offset: number): Buffer | undefined {
     if (block.length < BLOCK_HEAD_BYTES + TAG_BYTES) return undefined
     const body = block.subarray(0, -TAG_BYTES)
@@ -151,7 +151,7 @@ export function openObject(
   return expand(opened, name)
 }
 
-/** With a key, an unencrypted object is refused: it could be a forgery. */
+/** The error for a key mismatch. Given a key, an unencrypted object counts: it may be forged. */
 function wrongKey(hasKey: boolean, isEncrypted: boolean): WrongKey {
   if (!isEncrypted) {
     const advice = 'If it was made with --unencrypted, give that option in place of the key.'

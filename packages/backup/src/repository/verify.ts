@@ -12,9 +12,9 @@ import { readSavedFiles, segmentsOf } from './saved-files'
 const SEGMENT_READS_MAX = 4
 
 export interface CheckedPoint extends PointName {
-  /** Absent if the manifest cannot be read. */
+  /** Describes the point (backup). Absent if it cannot be read. */
   readonly manifest?: Manifest | undefined
-  /** The size of the point's packs in the bucket. */
+  /** The size of the point's data objects in the bucket, without the copies of large files. */
   readonly packBytes: number
   /** Why the point cannot be restored. The cause may lie in an earlier point of its chain. */
   readonly problem?: CassioError | undefined
@@ -24,8 +24,8 @@ export interface CheckedPoint extends PointName {
 
 export interface CheckOptions {
   /**
-   * Reads every byte. Without it, only the manifests and the sizes of packs are checked, and in the
-   * last chain the sizes of the copies of files.
+   * Reads every byte. Otherwise only the manifests and the sizes of the data objects are checked.
+   * The sizes of the copies of large files are then checked only for the latest chain of backups.
    */
   readonly readsAll?: boolean | undefined
   /** With `readsAll`: checks the files that were left in the cluster's own bucket. */
@@ -81,7 +81,7 @@ class PointReader {
     private readonly onRead: (bytes: number) => void,
   ) {}
 
-  /** Checks that a point's segments exist. They are listed once, so newer points would fail. */
+  /** Checks that a point's segments exist. The listing is cached, so it lacks any newer ones. */
   async findSegments({ name, line, manifest }: Point): Promise<void> {
     for await (const file of readSavedFiles(this.repository, name, manifest)) {
       this.segments ??= await this.repository.listSegments(line)

@@ -19,7 +19,7 @@ export interface Changes {
     expired: number
     /** Keys that belonged to a lease. */
     leased: number
-    /** Keys that a lease holds in the cluster. They stay as they are. */
+    /** Keys that a lease now holds in the target cluster. They stay as they are. */
     held: number
     /** Files whose content no longer exists. */
     files: number
@@ -27,11 +27,11 @@ export interface Changes {
     readonly collections: { readonly keyspace: string; readonly key: string }[]
     /** Keyspaces whose keys the backup lacks. If the cluster has them, their keys are kept. */
     readonly keyspaces: string[]
-    /** Users that a new cluster has already. They keep their passwords and grants. */
+    /** Users that the target cluster has already. They keep their passwords and grants. */
     readonly users: string[]
     /** Keyspaces that keep an SQL schema other than the backup's. */
     readonly sqlSchemas: string[]
-    /** The `gapCount` of the earlier runs of this restore. */
+    /** How many files and collections earlier runs of this restore left out: see `gapCount`. */
     earlier: number
   }
 }
@@ -73,12 +73,12 @@ export interface Mode {
   readonly isBlind: boolean
   /** Whatever the cluster has stays as it is. */
   readonly onlyMissing: boolean
-  /** Present in a test of a backup. */
+  /** Set if this restore only tests a backup. */
   readonly trial?: TestRestore | undefined
 }
 
 /** A test restores into a node that has neither the secret nor the bucket of the saved cluster. */
 export interface TestRestore {
-  /** Called instead of restoring a file that was left in the bucket, with its objects' record. */
+  /** Replaces the restore of a file that was left in that bucket. `copy` locates its objects. */
   onFileInPlace(copy: Buffer | undefined): void
 }

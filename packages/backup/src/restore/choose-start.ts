@@ -6,14 +6,15 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * How long an interrupted partial restore can be continued. After that, the user means another
- * backup by `--at 10m`, and the keys that were already restored may be gone again.
+ * How long an interrupted partial restore can be continued. After that, a relative time such as
+ * `--at 10m` means a different backup, and the keys that were already restored may be gone again.
  */
 const PARTIAL_KEPT_MS = 3_600_000
 /**
- * How long the saved position of a full restore is trusted. By then programs may be using the
- * cluster, so a later run compares everything again. A job with `--once` retries within minutes; a
- * later run must be a new job, as after an upgrade. It cannot ask the user, so it is refused.
+ * How long the saved position of an interrupted full restore is trusted. After that, programs may
+ * be using the cluster, so the restore starts over and compares everything. With `--once`, such a
+ * late run is refused if the cluster has data. An automated job retries within minutes, so the run
+ * must be a new job, as after an upgrade, and a job cannot ask the user.
  */
 const FULL_KEPT_MS = 2 * 3_600_000
 
@@ -32,10 +33,10 @@ export type Start =
   /** With `--once`: a restore has already ended in this cluster. */
   | { readonly do: 'nothing'; readonly ended: RestoreRecord }
   | { readonly do: 'continue'; readonly record: RestoreRecord }
-  /** Like 'continue', but starts the record's backup from its beginning. */
+  /** Resumes the recorded restore, but reads its backup again from the beginning. */
   | { readonly do: 'repeat'; readonly record: RestoreRecord }
   | { readonly do: 'begin' }
-  /** Another partial restore is running, and occupies the only record for partial restores. */
+  /** Begins without a record: the cluster has one for partial restores, and it is in use. */
   | { readonly do: 'begin-unrecorded' }
 
 /**

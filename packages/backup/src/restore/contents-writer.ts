@@ -9,13 +9,13 @@ import { KeyRestorer } from './key-restorer'
 import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { Target } from './target'
 
-/** Calls that read a key, or decide on it by Paxos, cost the nodes more than blind writes. */
+/** The most concurrent calls if they read or use Paxos, which costs more than a plain write. */
 const COMPARING_CALLS_MAX = 256
-/** The most parts with calls in progress. Each keeps its page of cells in memory. */
+/** A backup is read in parts. At most this many have calls in progress, to bound memory. */
 const OPEN_PARTS_MAX = 32
-/** The fewest bytes that a file counts for in `InFlightCalls`, since it needs a transaction. */
+/** The least weight of a file in the byte budget of `InFlightCalls`: it needs a transaction. */
 const FILE_WEIGHT_MIN = 128 * 1024
-/** The most bytes that a file counts for: an upload has only a few chunks in progress. */
+/** The greatest weight of a file: an upload has only a few chunks in progress. */
 const FILE_WEIGHT_MAX = 4 * 1024 * 1024
 
 /** A position in a backup's contents. Everything up to it is in the cluster. */
@@ -116,7 +116,7 @@ export class ContentsWriter {
     this.share = 1
   }
 
-  /** Skips a damaged collection: every backup since the damage has it, so it must not be fatal. */
+  /** Restores a collection. A damaged one is skipped, since all later backups have it too. */
   private async takeCollection(part: CollectionPart): Promise<void> {
     try {
       const whole = await part.whole()
@@ -161,7 +161,7 @@ export class ContentsWriter {
     this.inFlight.start(String(this.number), this.number, bytes, call)
   }
 
-  /** A key may expire while a test compares, and is then rightly missing. */
+  /** Counts a key. If it has expired while a backup test compares, it is rightly missing. */
   private countKey(
     { expiresAtMs = Infinity }: KeyFacts,
     change: Change | 'held',

@@ -81,7 +81,7 @@ export class FileRestorer {
     return found === undefined ? 'added' : 'changed'
   }
 
-  /** Removes this many references to a file; by default all, which deletes the file. */
+  /** Removes `uploads` references to a file; by default all, which deletes the file. */
   async remove(sha256: Buffer, uploads = Number.POSITIVE_INFINITY): Promise<void> {
     const key = fileKey(sha256)
     await this.store.change([key], ([found]) => {
@@ -94,7 +94,7 @@ export class FileRestorer {
     await this.files.remove({ hash: 'sha256', digest: sha256 })
   }
 
-  /** After a loss of replicas, a file may have its record and lack chunks. */
+  /** Reads the whole file: after a loss of replicas, it may have its record but lack chunks. */
   private async isIntact(file: Parameters<Files['read']>[0]): Promise<boolean> {
     try {
       for await (const _ of this.files.read(file)) {
@@ -135,7 +135,7 @@ export class FileRestorer {
     const digits = sha256Hex(`${this.restoreId} ${sha256.toString('hex')}`)
     const id = Buffer.from(digits, 'hex').subarray(0, ID_BYTES)
     const resumed = await files.resumeOrBegin(id, { name, type, size })
-    // An upload that has ended cannot be continued. Its file was deleted or damaged since.
+    // A Buffer means the upload has ended. Its file was since deleted or damaged: start anew.
     const writer = Buffer.isBuffer(resumed) ? files.writer({ name, type, size }) : resumed
     try {
       for await (const chunk of this.point.chunksOf(record.upload)) {
@@ -177,8 +177,9 @@ export class FileRestorer {
   }
 
   /**
-   * Reads the file's first chunk: if the saved cluster has deleted the file's objects, that one
-   * went first. A bucket that does not answer proves nothing, and must not hold up the restore.
+   * Tests whether a file's content is still in the bucket. Reading the first chunk is enough,
+   * because the saved cluster deletes that one first. A bucket that does not answer proves nothing,
+   * and must not hold up the restore.
    * @returns whether the content is there; undefined if that is unknown.
    */
   private async probe({ upload }: FileRecord): Promise<boolean | undefined> {

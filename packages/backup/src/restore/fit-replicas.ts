@@ -30,7 +30,8 @@ export interface ReplicaFit {
  *
  * - There are never more replicas than nodes.
  * - In a cluster without datacenters, a keyspace gets as many replicas as its largest home had.
- * - A missing datacenter maps to one that is not in the backup, homes first, or else is dropped.
+ * - A saved datacenter that the cluster lacks is mapped to one that the backup does not name. Homes
+ *   are mapped first. If none is left, the saved datacenter is dropped.
  */
 export function fitReplicas(
   keyspaces: readonly Saved[],
@@ -137,7 +138,7 @@ function sizesOf(cluster: Cluster): [datacenter: string, nodes: number][] {
   return (cluster.scheme ?? []).map(({ datacenter }) => [datacenter, nodesIn(cluster, datacenter)])
 }
 
-/** The highest single factor. With datacenters, that factor applies to each of them. */
+/** The highest replication factor that fits into the cluster, and into each datacenter. */
 function factorMax(cluster: Cluster): number {
   return Math.min(cluster.members.length, ...sizesOf(cluster).map(([, nodes]) => nodes))
 }

@@ -17,10 +17,10 @@ import type { Change, Mode } from './changes'
 import type { Destination } from './restored-keyspaces'
 import type { Target } from './target'
 
-/** 'held': a lease holds the key in the cluster, so it stays as it is. */
+/** The result of restoring a key. 'held': a lease holds the key, so it stays as it is. */
 export type KeyOutcome = Change | 'held'
 
-/** A large collection is staged at most this often, if its key changes just before each commit. */
+/** The most uploads of a large collection. One is repeated if its key changes meanwhile. */
 const STAGINGS_MAX = 3
 
 interface Comparison {
@@ -31,8 +31,9 @@ interface Comparison {
 
 /**
  * Restores single keys of one keyspace. A key that equals the backup is not written again, so it
- * keeps its stamp and wakes no watch. With `onlyMissing` the write itself is conditional; the read
- * before it only saves a round of Paxos. All other changes go through the `LeaseGuard`.
+ * keeps its stamp and wakes no watch. With `onlyMissing`, the write is conditional on the key being
+ * absent; the read before it only saves a round of Paxos. All other changes go through the
+ * `LeaseGuard`, which skips the keys that a lease holds.
  */
 export class KeyRestorer {
   /** The options of a write without expiry. They override the keyspace's time to live. */
@@ -79,7 +80,7 @@ export class KeyRestorer {
     throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
-  /** The commit is 'superseded' if the key has changed since it was checked for a lease. */
+  /** Uploads and commits the pages. 'superseded': the key changed after its check for a lease. */
   private async stage(saved: CollectionPart): Promise<'committed' | 'superseded' | 'held'> {
     const { target } = this
     const { client, guard } = this.destination
@@ -124,7 +125,7 @@ export class KeyRestorer {
       : fences.set(key, value, { fence, stamp: saved.stamp }, options)
   }
 
-  /** Like `set`. A key whose fence is above the saved one keeps it. */
+  /** Like `set`, under a condition. A key whose fencing token is above the saved one keeps it. */
   private async setAtomically(saved: KeyFacts, stored: StoredValue, when: SerialCondition) {
     const { fences, guard } = this.destination
     const { key, fence, expiresAtMs = 0 } = saved
@@ -191,7 +192,7 @@ export class KeyRestorer {
     return true
   }
 
-  /** A key may have the saved value, and have lost its fence to a plain write. */
+  /** Restores the fencing token of an unchanged key. A plain write may have dropped it. */
   private async keepFence(saved: KeyFacts): Promise<'unchanged'> {
     if (!this.mode.isDry && !this.mode.onlyMissing) await this.raiseFence(saved)
     return 'unchanged'

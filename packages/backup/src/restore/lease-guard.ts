@@ -16,13 +16,13 @@ import type { Target } from './target'
 
 /**
  * Keeps a restore from overwriting the keys that leases hold in one keyspace, including keys that
- * they take during the restore. A change is made in the first of these ways that succeeds:
+ * they take during the restore. Each lease keeps a *list* of its keys, which only root can read. A
+ * change is made in the first of these ways that succeeds:
  *
- * 1. As a plain write with an early stamp. The guard asks for a time that all nodes have passed,
- *    and then reads the leases' lists of keys. A lease lists a key before it stamps its first
- *    write. So if the key is not listed, any write of a lease has a later stamp, and wins. This
- *    fails if the key has changed since that time, or if repair no longer admits so old a stamp.
- *    Only root can read the lists.
+ * 1. As a plain write with an *early stamp*: a time that all nodes had passed before the guard read
+ *    the lists. A lease lists a key before it stamps its first write. So if the key is not listed,
+ *    any write of a lease has a later stamp, and wins. This way fails if the key has changed since
+ *    that time, or if the nodes refuse so old a stamp.
  * 2. As an atomic operation with the condition `unlessLeased`. It costs a round of Paxos.
  * 3. Below `FeatureLevel.leaseOwners`, as a plain write after reading the lists again. A lease can
  *    still take the key between the read and the write.
@@ -30,7 +30,7 @@ import type { Target } from './target'
  * Every method makes one attempt, which may be repeated.
  */
 
-/** A margin that is subtracted from the early stamp, for a silent node with a slow clock. */
+/** The early stamp is set back by this much, in case an unreachable node has a slow clock. */
 const EARLY_MS = 5_000
 /** The lists are read again after this time. That takes a scan of all partitions. */
 const LISTS_MS = 30_000
@@ -43,7 +43,7 @@ interface Lists {
   readonly beganMs: number
   /** The early stamp. If a lease writes a key that is not listed here, its stamp is later. */
   readonly timestamp: number
-  /** Maps each key (as latin1) to the fences of the lease sessions that list it. */
+  /** Maps each key (as latin1) to the fencing tokens of the leases that list it. */
   readonly sessions: ReadonlyMap<string, readonly Moment[]>
 }
 
@@ -103,7 +103,7 @@ export class LeaseGuard {
     })
   }
 
-  /** Only for counting: it checks only listed keys, so it misses keys that were just leased. */
+  /** For dry runs. It checks only the listed keys, so it misses keys that were just leased. */
   async isLeased(key: Buffer): Promise<boolean> {
     const isListed = sessionsOf(await this.recentLists(), key).length > 0
     return isListed && (await this.inspect(key)).isLeased
@@ -129,8 +129,8 @@ export class LeaseGuard {
   }
 
   /**
-   * Atomic operations involve only the home datacenters. A read at EACH_QUORUM repairs the
-   * replicas, so it brings other datacenters' writes to the home, and the home's decisions to them.
+   * Atomic operations involve only the keyspace's *home* datacenters. A read at EACH_QUORUM repairs
+   * the replicas, so it copies writes in both directions between those and the other datacenters.
    */
   private async syncDatacenters(key: Buffer): Promise<void> {
     if (this.target.request.consistency === 'EACH_QUORUM') await this.hasValue(key)

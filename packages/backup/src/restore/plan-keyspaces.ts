@@ -25,7 +25,7 @@ export interface Route {
   readonly isLacking?: boolean
 }
 
-/** Identifies the keyspaces into which a run writes. It is saved with the run's position. */
+/** Identifies the keyspaces that a restore writes. It is saved with the restore's position. */
 export interface KeyspacesMark {
   /** A hash of their ids. If a keyspace was recreated since, the saved position is void. */
   readonly ids: string

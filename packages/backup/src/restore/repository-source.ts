@@ -19,20 +19,20 @@ import { type LineFacts, proposeLine, type TargetFacts } from './propose-line'
 import type { RestoreSource } from './restore'
 import type { LabeledPoint, Proposal } from './restore-plan'
 
-/** A larger point (backup) is assumed to have data, and is not read to find that out. */
+/** A point (backup) above this size is assumed to have user data, without being read. */
 const EMPTY_BYTES_MAX = 4 * 1024 * 1024
 
 export interface SourceOptions {
   readonly ports: Pick<Ports, 'clock' | 'timers'>
   readonly scratch: Scratch
-  /** See `PointChoice`. */
+  /** The user's `--cluster` and `--at`: see `PointChoice`. */
   readonly cluster?: string | undefined
   readonly atMs?: number | undefined
-  /** See `RestoreSource`. */
+  /** How the user has specified the point: see `RestoreSource`. */
   readonly choice: string
   /** Ignores the target cluster's own backups, unless `cluster` names them. */
   readonly skipsOwn?: boolean | undefined
-  /** Writes no `ReaderMark` to the repository. */
+  /** Does not mark the point in the repository, so retention may delete it meanwhile. */
   readonly isReadOnly?: boolean | undefined
   /** Asked to choose if there are several lines (clusters' backups), and none is obvious. */
   chooseLine(lines: readonly LineFacts[]): Promise<LineFacts>
@@ -43,7 +43,7 @@ export class RepositorySource implements RestoreSource {
   readonly address: string
   readonly choice: string
   readonly proposals: Proposal[] = []
-  /** Whether the point is that of an unfinished restore. */
+  /** Whether the opened point is the one that an unfinished restore was using. */
   isContinued = false
   private opened: { readonly name: PointName; readonly point: SavedPoint } | undefined
   private mark: ReaderMark | undefined
@@ -106,7 +106,7 @@ export class RepositorySource implements RestoreSource {
     else await this.mark?.remove()
   }
 
-  /** Adds the `--cluster` value for advice, as the target may soon have backups here too. */
+  /** Adds the point's `--cluster` value, which is needed once the target has backups here too. */
   private async labeled(point: PointName | undefined): Promise<LabeledPoint | undefined> {
     return point && { ...point, label: labelOf(point.line, await this.repository.lines(), 8) }
   }

@@ -57,7 +57,7 @@ export class RestorePass {
     const [first, ...others] = keyspaces.all.keys()
     const keyspaceId = others.length === 0 ? first : undefined
     const options = { nowMs, prefix, keyspaceId, withoutFiles: !withFiles }
-    // The dry pass collects the names for both passes. It needs all, even if the restore resumes.
+    // The dry pass collects `names` for the real pass too. It needs all, even when resuming.
     const collecting = mode.isDry ? names : undefined
     const { after } = start
     if (collecting !== undefined && after !== undefined) {

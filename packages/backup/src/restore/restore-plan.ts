@@ -10,7 +10,7 @@ import type { LineFacts } from './propose-line'
  */
 
 export type Proposal =
-  /** The repository has the backups of several clusters, or lines. */
+  /** The repository has several lines. A line is the series of one cluster's backups. */
   | { readonly about: 'line'; readonly lines: readonly LineFacts[]; readonly proposed: LineFacts }
   /** By the backup process's clock, the chosen point (backup) is from after the requested time. */
   | {

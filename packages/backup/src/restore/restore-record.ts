@@ -18,7 +18,7 @@ export interface Position extends Checkpoint, Pick<Mode, 'isBlind'> {
   readonly restoreId: string
   /** Absent if only the default keyspace is written. */
   readonly keyspaces?: KeyspacesMark | undefined
-  /** The `gapCount` so far. Absent if it is 0. */
+  /** How many files and collections were left out so far (`gapCount`). Absent if it is 0. */
   readonly gaps?: number | undefined
 }
 
@@ -66,8 +66,9 @@ export function sendReport(target: Target, report: RestoreReport): Promise<Resto
 }
 
 /**
- * Saves the progress of one run in the cluster map. A failed report only means that the next run
- * repeats some work. A refused report ends this run, because another run has taken over.
+ * Saves the progress of one run of a restore in the cluster map. A failed report only means that
+ * the next run repeats some work. A refused report ends this run, because another run has taken
+ * over.
  */
 export class ProgressReporter {
   private timer: Timer | undefined

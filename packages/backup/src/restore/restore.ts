@@ -83,7 +83,7 @@ export interface RestoreSource {
 export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isHomeOnly'> {
   readonly ports: RestorePorts
   readonly scratch: Scratch
-  /** Restores only these keys of `keyspace` or the default one, and neither files nor users. */
+  /** Restores only the keys with this prefix, of one keyspace, and neither files nor users. */
   readonly prefix?: Buffer | undefined
   /** Only adds what is missing; changes and deletes nothing. */
   readonly onlyMissing?: boolean | undefined
@@ -96,7 +96,7 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly trial?: TestRestore | undefined
   /** Decides whether to go on. It is called only if there is something to decide. */
   confirm(plan: RestorePlan): Promise<boolean>
-  /** Called when the point is open. @param done How much an earlier run has restored, if any. */
+  /** Called when the point is open. @param done The fraction that an earlier run has restored. */
   onPoint?(point: SavedPoint, done: number | undefined, proposals: readonly Proposal[]): void
   /** Called when a pass begins. Its progress can be read at any time. */
   onPass?(kind: 'compare' | 'write', pass: Pick<RestorePass, 'changes' | 'progress'>): void
@@ -125,7 +125,7 @@ export type RestoreResult =
 
 /** The timeout for saving the last position after a failure. */
 const LAST_REPORT_MS = 2_000
-/** How many keys are checked for a lease at a time, in the search for one that counts as data. */
+/** How many keys are checked at a time in the search for a key that no lease holds. */
 const INSPECTED_KEYS_MAX = 128
 const NO_PREFIX = Buffer.alloc(0)
 
@@ -158,7 +158,7 @@ class RestoreRun {
   private readonly prefix: Buffer
   private readonly onlyMissing: boolean
   private readonly isFull: boolean
-  /** The only keyspace that is restored, by its names in the point and in the cluster. */
+  /** Set if only one keyspace is restored: its name in the point, and its name in the cluster. */
   private readonly only: { readonly keyspace: string; readonly as: string } | undefined
   private readonly withFiles: boolean
   private readonly request: string
@@ -189,7 +189,7 @@ class RestoreRun {
     const caller = await this.askCaller()
     const { permissions } = caller
     if (withFiles || only?.as === DEFAULT_KEYSPACE) checkGrants(caller, prefix)
-    // A user limited to a prefix cannot keep a record, so such a restore always starts over.
+    // A user limited to a prefix may not use the record, so that restore always starts over.
     const known =
       permissions.write.isAll && permissions.read.isAll
         ? await sendReport(target, { action: 'read' })
@@ -275,7 +275,7 @@ class RestoreRun {
     if ((changes || proposals.length > 0) && !(await options.confirm({ proposals, changes }))) {
       return { outcome: 'declined', changes: plan ?? noChanges(), ...facts }
     }
-    // New fencing tokens must also exceed those that were issued, but not yet written to a key.
+    // Move the stamps past the backup's time: fencing tokens issued by then may be in no key.
     const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
     await keyspaces.create()
@@ -421,7 +421,7 @@ class RestoreRun {
       throw error
     }
     reporter.close()
-    // Record the gaps, so that a repeated job does not take an incomplete restore for a success.
+    // Record what was left out, so that a repeated job does not report a complete restore.
     const { restoreId, isBlind, gaps: count = 0 } = pass.progress.position
     const gaps = count + pass.changes.leftOut.keyspaces.length
     const last = { restoreId, isBlind, fileBytes: 0, after: undefined, gaps }

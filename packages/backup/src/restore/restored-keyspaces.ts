@@ -21,7 +21,7 @@ import type { Target } from './target'
 export interface Destination extends Route {
   /** Bound to the keyspace's id: it fails if the keyspace is dropped and created again. */
   readonly client: CassioClient
-  /** Undefined if the fences are left out. */
+  /** Restores the keys' fencing tokens. Undefined if the user skips them. */
   readonly fences: FenceWriter | undefined
   readonly guard: LeaseGuard
   /** The keyspace as the run has found it; undefined if the run creates it. */
@@ -47,14 +47,14 @@ const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes
  *
  * 1. `create` adds the missing keyspaces, without their quotas.
  * 2. `liftQuotas` removes the quotas of the others, since a quota would refuse restored keys.
- * 3. After the keys are written, `finish` restores level, time to live and quota.
+ * 3. After the keys are written, `finish` restores consistency level, time to live and quota.
  *
  * The replicas and hash tags of an existing keyspace never change. Each step may be repeated.
  */
 export class RestoredKeyspaces {
   /** By the keyspace's id in the backup. */
   readonly all: Map<number, Destination> = new Map()
-  /** The replicas of the missing keyspaces, unless the user has chosen them. */
+  /** The replication chosen for each missing keyspace. Empty if the user has given one. */
   readonly fits: readonly ReplicaFit[]
 
   /** @param serving The cluster's keyspaces. */
@@ -133,7 +133,7 @@ export class RestoredKeyspaces {
     for (const { name } of this.withQuota) await this.change(name, { quotaBytes: null })
   }
 
-  /** @throws CassioError CASSIO_NO_KEYSPACE if a keyspace was replaced, and has lost keys. */
+  /** Restores the settings. @throws CassioError CASSIO_NO_KEYSPACE if a keyspace was dropped. */
   async finish(): Promise<void> {
     const { others } = this
     if (others.length === 0) return

@@ -10,7 +10,8 @@ const NO_VALUE = Buffer.alloc(0)
 
 /**
  * The keys of a backup, including those of its files' records. They are sorted on disk into the
- * target cluster's scan order. One merge with a scan then finds the keys that the backup lacks.
+ * target cluster's scan order. A merge with a scan of that cluster then finds the keys that the
+ * backup lacks.
  */
 export class SavedNames {
   private readonly sorter: CellSorter

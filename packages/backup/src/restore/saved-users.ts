@@ -78,8 +78,9 @@ export async function knownUsers(target: Target, point: Moment): Promise<User[]>
 }
 
 /**
- * Gives the `kept` users their saved grants in the keyspaces that the restore has created. These
- * grants cannot have been revoked on purpose: they ended when the keyspace was dropped.
+ * Gives the `kept` users (those that the restore does not reset) their saved grants in the
+ * keyspaces that the restore has created. These grants cannot have been revoked on purpose: they
+ * ended when the keyspace was dropped.
  * @param created The names of these keyspaces, by their ids in the backup.
  */
 export async function grantCreated(

@@ -41,7 +41,7 @@ export class Target {
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
-    // Reset the retry timer: time spent on the repository, or on a question, is not a failure.
+    // Reset the retry timer: time spent reading the backup or asking the user is no failure.
     this.retryPolicy.succeeded()
     return this.retryPolicy.run(call)
   }
@@ -69,8 +69,8 @@ export class Target {
   }
 
   /**
-   * Returns the earlier of our time and the cluster's. With a clock that is ahead, a restore would
-   * leave out keys that have not expired, and delete them in the cluster.
+   * Returns the time against which expiry is judged: the earlier of ours and the cluster's. With a
+   * clock that is ahead, a restore would leave out keys that have not expired, and delete them.
    */
   async passedMs(): Promise<number> {
     return Math.min(await this.retried(() => this.stampTimeMs()), this.ports.clock.wallMs())

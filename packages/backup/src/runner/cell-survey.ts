@@ -33,10 +33,10 @@ export class CellSurvey {
   valueBytesMax = 0
   /** The large files, by the id of their upload. */
   readonly files: Map<string, FileContent> = new Map()
-  /** By upload: each version seen of the record of its copy in a bucket. Undefined is a delete. */
+  /** By upload id: each version of the record of a file's bucket copy. Undefined: a delete. */
   readonly copies: Map<string, (CopyRecord | undefined)[]> = new Map()
 
-  /** Whether the cluster's bucket has the file, whatever the outcome of open transactions. */
+  /** Whether the cluster's own bucket has the file, however open transactions end. */
   isInBucket(file: FileContent): boolean {
     const [upload, sha256] = [Buffer.from(file.upload, 'hex'), Buffer.from(file.sha256, 'hex')]
     const hasFile = (copy: CopyRecord | undefined) =>
@@ -44,7 +44,7 @@ export class CellSurvey {
     return this.copies.get(file.upload)?.every(hasFile) === true
   }
 
-  /** Scans transaction records: a committed one may hold a file whose key is still locked. */
+  /** Scans transaction records: a file's record may be committed there, but not yet applied. */
   addRecords({ cells }: CellPage): void {
     this.cellBytes += cells.length
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {

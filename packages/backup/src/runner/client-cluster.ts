@@ -9,7 +9,7 @@ import { type ReportedBackup, reportBackup } from '../state/backup-state'
 import { hasNoted, letExpire, note } from './history'
 import type { LiveCluster, RunLock } from './live-cluster'
 
-/** After a backup process was killed, the next one waits this long for the lock. */
+/** The time to live of the lock that allows one backup at a time. A successor waits this long. */
 const LOCK_TTL_MS = 30_000
 
 /** The `LiveCluster` that backups reach through an SDK client. It needs the grant `backup`. */
@@ -33,8 +33,8 @@ export class ClientCluster implements LiveCluster {
   }
 
   /**
-   * The lock is a lease, so no restore brings it back. Taking a lease displaces its holder: if two
-   * backup processes find it free at the same time, the later one goes on.
+   * The lock is a lease, because a restore does not bring leases back. Taking a lease displaces its
+   * holder: if two backup processes find it free at the same time, the later one goes on.
    */
   async tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined> {
     const { client } = this
@@ -82,6 +82,7 @@ export class ClientCluster implements LiveCluster {
     return this.hasHistory && this.patiently(() => hasNoted(this.client, point))
   }
 
+  /** Records a point (backup) in the cluster's own data. @returns false if it cannot. */
   async note(point: PointName): Promise<boolean> {
     if (!this.hasHistory) return false
     const attempt = () =>

@@ -13,7 +13,7 @@ import {
 import type { LiveCluster } from './live-cluster'
 import type { NoContent, PinnedFiles } from './pinned-files'
 
-/** From this size on, `LARGE_COPIES_MAX` limits the concurrency: a copy needs up to 32 MiB. */
+/** A file of this size or more takes up to 32 MiB to copy, so `LARGE_COPIES_MAX` applies. */
 const LARGE_BYTES = 1024 * 1024
 const LARGE_COPIES_MAX = 4
 
@@ -101,9 +101,9 @@ export class FileCopier {
   }
 
   /**
-   * Tries an ordinary read before the snapshot: it needs one replica, reaches the nodes' bucket,
-   * and outlasts the snapshot. It goes by SHA-256, so a later upload of the same content serves
-   * too.
+   * Reads a range of a file from the live cluster, or else from the backup's snapshot. A live read
+   * needs only one replica, reaches the nodes' bucket, and works after the snapshot is gone. It
+   * finds the file by SHA-256, so a later upload of the same content serves too.
    */
   private async read(file: FileContent, start: number, end: number): Promise<Buffer> {
     const live = await this.readLive(file, start, end)

@@ -4,16 +4,17 @@ import type { PointName } from '../repository/names'
 
 /**
  * Notes each point (backup) in the cluster's own data, so that a cluster recognizes its backups:
- * see `lineage.ts`. Each chain has a key, whose value lists the random suffixes of the names of its
- * last points. Each call makes one attempt, and may be repeated.
+ * see `lineage.ts`. Each chain (a full backup with its increments) has a key. Its value lists the
+ * ids of the chain's last points. An id is the random suffix of a point's name. Each call makes one
+ * attempt, and may be repeated.
  *
  * @see docs/internals/formats/backup.md
  */
 
 const ID_DIGITS = 8
 /**
- * The points that a key lists. Only the repository's last point is looked up, but that may be an
- * older one: if runs failed after their note, or if the repository was put back from a copy.
+ * The most points that a key lists. Only the repository's last point is looked up, but later ones
+ * may have been noted: by runs that then failed, or before the repository was reset to a copy.
  */
 const POINTS_MAX = 64
 /** The key of a chain stays for this long after a point of a later chain was noted. */
@@ -36,7 +37,7 @@ export async function letExpire(client: CassioClient, chain: string): Promise<vo
   await client.touch(keyOf(chain), { ttlMs: KEPT_MS })
 }
 
-/** The key omits the line's folder, so a repository may be moved or its lines renamed. */
+/** The key omits the folder above the chain, so that folder may be moved or renamed. */
 function keyOf(chain: string): Buffer {
   return Buffer.concat([HISTORY_KEY_PREFIX, Buffer.from(chain.slice(chain.indexOf('/') + 1))])
 }

@@ -6,7 +6,10 @@ import type { PointName } from '../repository/names'
 import type { Repository } from '../repository/repository'
 import type { SavedFile } from '../repository/saved-files'
 
-/** A chain (a full backup and its increments) lasts just under a day, so nightly runs are full. */
+/**
+ * A chain (a full backup and its increments) lasts just under a day. So a backup that runs every
+ * night always begins a new chain, even if it starts a little early.
+ */
 export const CHAIN_MS = (24 * 60 - 10) * 60_000
 /** One day of points (backups) at one per minute. A restore has to merge them all. */
 export const CHAIN_POINTS_MAX = 1_440
@@ -26,7 +29,7 @@ export interface BaseOptions {
   readonly nowMs: number
   readonly isFull: boolean
   readonly leavesFilesInPlace: boolean
-  /** The name of the only keyspace to back up, if there is just one. */
+  /** If set, only the keyspace with this name is backed up. */
   readonly only?: string | undefined
 }
 
@@ -42,7 +45,7 @@ export class LatestChain {
   async find(repository: Repository, line: string, options: BaseOptions): Promise<Base> {
     const chains = await repository.chains(line)
     const chainNumber = (chains.at(-1)?.number ?? 0) + 1
-    const asked = options.isFull ? { chainNumber, path: 'it was asked for' } : undefined
+    const forcedFull = options.isFull ? { chainNumber, path: 'it was asked for' } : undefined
     for (const { name } of chains.reverse()) {
       const chain = await Chain.load(repository, name, this.chain)
       const latest = chain.listing.points.at(-1)
@@ -54,16 +57,16 @@ export class LatestChain {
       try {
         const path = chain.pathTo(latest.name)
         return {
-          ...(asked ?? { ...base, path: whyNewChain(path, options) ?? path }),
+          ...(forcedFull ?? { ...base, path: whyNewChain(path, options) ?? path }),
           intactFull: path[0],
         }
       } catch (error) {
-        if (asked !== undefined && isUnreadable(error)) return asked
+        if (forcedFull !== undefined && isUnreadable(error)) return forcedFull
         if (!isOutOfReach(error)) throw error
         return { ...base, path: error.message }
       }
     }
-    return asked ?? { chainNumber, path: 'it is the first of this cluster at this address' }
+    return forcedFull ?? { chainNumber, path: 'it is the first of this cluster at this address' }
   }
 
   /** The large files of these points. */
@@ -78,7 +81,8 @@ export class LatestChain {
 }
 
 /**
- * All chains must cover the same keyspaces, since retention lets a later one replace the rest.
+ * Checks that a new backup covers the same keyspaces as the saved backups. It must, because
+ * retention deletes old chains once a later chain exists.
  * @throws CassioError CASSIO_CONFIG.
  */
 function checkSameKeyspaces(saved: string | undefined, wanted: string | undefined): void {

@@ -42,13 +42,14 @@ export interface PointFacts {
   readonly manifest: Pick<Manifest, 'lineage'> | undefined
   /** Whether the history lacks the point that the manifest names as `lastNoted`. */
   readonly followsUnknown?: boolean
-  /** Whether the cluster's last reported backup at this address has the point's time. */
+  /** Whether the point has the time of the last backup reported to the cluster for this address. */
   readonly isReported: boolean
 }
 
 /**
  * Whether a point that is not noted is still the cluster's own. Pure. A manifest has no `lineage`
- * if noting was impossible: in 0.4.0, below the feature level, or with full disks.
+ * if its point could not be noted: the runner was version 0.4.0, the cluster's feature level was
+ * too low, or the cluster's disks were full.
  */
 export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts): boolean {
   return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
@@ -60,7 +61,7 @@ export interface OwnLine {
   readonly latest: readonly PointName[]
   /** The line's last point that the cluster has noted, if that is known. */
   readonly lastNoted?: PointName | undefined
-  /** Set if the line is new because the existing lines belong to twins: their last point. */
+  /** The last point of any twin. Set only if all existing lines belong to twins. */
   readonly twin?: PointName | undefined
 }
 
@@ -86,7 +87,8 @@ export class LineFinder {
       const latest = await repository.latestPoints(name)
       if (latest.length > 0) used.unshift({ name, latest })
     }
-    // Noted points first: a 0.4.0 runner writes to line 1 even after its cluster has left it.
+    // Prefer a line that ends with a noted point. A runner of version 0.4.0 notes nothing, and
+    // writes to line 1 even after its cluster has moved to another line.
     for (const line of used) {
       const last = line.latest.at(-1)!
       if (await cluster.hasNoted(last)) return { ...line, lastNoted: last }
@@ -104,8 +106,8 @@ export class LineFinder {
   }
 
   /**
-   * Returns the time of the cluster's last reported point if its line lacks that point, which means
-   * that the volume was replaced, or put back from a copy. Undefined if a twin may have it.
+   * Returns the time of the cluster's last reported point if its line lacks that point. The backup
+   * volume was then replaced, or put back from a copy. Undefined if a twin may have the point.
    */
   async vanishedAtMs({ name, latest, twin }: OwnLine): Promise<number | undefined> {
     const { reportedAtMs = -1 } = this

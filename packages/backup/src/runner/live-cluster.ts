@@ -10,7 +10,7 @@ export interface LiveCluster {
    * @throws CassioError CASSIO_NO_KEYSPACE if the cluster lacks the given keyspace.
    */
   connect(keyspace?: string): Promise<string>
-  /** Takes the lock of a repository. @returns undefined while another runner has it. */
+  /** Takes a repository's lock. @returns undefined while another runner holds the lock. */
   tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined>
   /** Whether a full restore has begun, and not ended. */
   isRestoring(): Promise<boolean>
@@ -23,11 +23,11 @@ export interface LiveCluster {
   report(backup: ReportedBackup): Promise<void>
   /** The time of the last point that was reported for an address, if any. */
   reportedAtMs(address: string): Promise<number | undefined>
-  /** Whether the cluster's history has the point: see `lineage.ts`. */
+  /** Whether the point is in the cluster's history of its own backups: see `lineage.ts`. */
   hasNoted(point: PointName): Promise<boolean>
-  /** Notes a point in the history. @returns false below the feature level, or with full disks. */
+  /** Adds a point to the history. @returns false if disks are full or the feature level too low. */
   note(point: PointName): Promise<boolean>
-  /** Lets the history of a chain expire, after a point of a later one was noted. Never rejects. */
+  /** Lets a chain's notes expire, once a point of a later chain is noted. Never rejects. */
   letExpire(chain: string): Promise<void>
 }
 

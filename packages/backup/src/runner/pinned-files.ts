@@ -18,7 +18,8 @@ import type { FileContent } from '../repository/saved-files'
 
 /**
  * Why a cut (the snapshot that a backup reads) has no content for a file:
- * - absent: the cut has no such file. Only an ended transaction, or a value under a lock, names it.
+ * - absent: the file does not exist in the cut. It is named only by a transaction that has ended,
+ *   or by a value under a transaction's lock.
  * - inBucket: the nodes had moved the content to their bucket.
  * - damaged: a part is missing, or has a wrong hash.
  */

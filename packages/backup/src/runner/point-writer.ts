@@ -32,15 +32,15 @@ export interface BackupProgress {
 
 export interface PointWriterOptions {
   readonly onProgress?: ((progress: BackupProgress) => void) | undefined
-  /** Does not copy files whose content the cluster has moved to a bucket. */
+  /** Leaves a file "in place", uncopied, if the cluster has moved its content to a bucket. */
   readonly leavesFilesInPlace?: boolean | undefined
-  /** The size of packs. Tests make it small. */
+  /** The size of packs, the objects that hold a backup's cells. Tests make it small. */
   readonly packBytes?: number | undefined
 }
 
 /** The files whose content a point (one backup) lacks, each by its SHA-256. */
 export interface LeftOut {
-  /** Deleted after the snapshot, when only the nodes' bucket had them. They count as in place. */
+  /** Files deleted after the snapshot that only the nodes' bucket had. They count as in place. */
   readonly inBucket: string[]
   readonly damaged: string[]
 }
@@ -84,7 +84,7 @@ export class PointWriter {
     })
   }
 
-  /** The cut may be closed afterwards. */
+  /** Copies the new large files. After this step the cut (the snapshot) may be closed. */
   async saveFiles(cluster: Pick<LiveCluster, 'readFile'>, earlier: EarlierFiles): Promise<void> {
     const { repository, survey, files, point } = this
     const wanted: FileContent[] = []
@@ -142,7 +142,7 @@ export class PointWriter {
     return manifest
   }
 
-  /** The files to copy: those the chain lacks, and those left in a bucket but no longer there. */
+  /** Returns the files to copy: new files, and files left in place that are no longer there. */
   private async newFiles(earlier: EarlierFiles): Promise<FileContent[]> {
     const { survey } = this
     const inChain = await earlier.inChain()

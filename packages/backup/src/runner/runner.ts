@@ -44,16 +44,16 @@ import { withAny } from './with-any'
  */
 
 const LOCK_POLL_MS = 2_000
-/** Runs that cron starts must not pile up behind one that hangs. */
+/** Limits the wait for the lock, so that runs from cron do not pile up behind a run that hangs. */
 const LOCK_WAIT_MS_MAX = 3_600_000
 /**
  * A run takes at most this many cuts. A single restart can make a cut unreadable, if another
  * replica was too busy to take part in it.
  */
 const CUTS_MAX = 3
-/** How long a failed run tries to delete its packs. */
+/** How long a failed run tries to delete the packs (objects with cells) that it has written. */
 const CLEAN_UP_MS = 5_000
-/** Clocks that differ by less do little harm to backups. */
+/** The cluster's clock and this machine's may differ by this much with little harm to backups. */
 export const CLOCKS_AGREE_MS = 600_000
 
 export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
@@ -61,7 +61,7 @@ export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
 export interface RunnerOptions extends PointWriterOptions {
   /** Saves only the keyspace with this name, and no users. */
   readonly only?: string | undefined
-  /** Points remain for at least this time before the newest one. Default: for ever. */
+  /** Keeps the points within this time before the newest point. By default all points are kept. */
   readonly keepMs?: number | undefined
   /** The interval of the schedule, if there is one. */
   readonly everyMs?: number | undefined
@@ -91,6 +91,7 @@ export interface SavedBackup {
   readonly lacksVoters: boolean
   /** How far the cluster's clock was ahead of this machine's at the cut. */
   readonly clockAheadMs: number
+  /** The longest time for which a node paused its writes for the cut. */
   readonly heldMs: number
   readonly elapsedMs: number
   /** Absent unless retention has run. */
@@ -188,14 +189,14 @@ export class Runner {
 
   /**
    * Tells the cluster about the schedule, so that it notices if no backup ever succeeds. Call it
-   * only after the repository was first tried: a mistyped address should not be overdue for ever.
+   * only after trying the repository, or the cluster would expect backups at a mistyped address.
    */
   async announce(): Promise<void> {
     if (this.isAnnounced || this.options.everyMs === undefined) return
     this.isAnnounced = (await this.report()) === undefined
   }
 
-  /** @returns the error, if the report has failed. */
+  /** Reports a point or the schedule to the cluster. @returns the error, if that fails. */
   private async report(takenAtMs?: number, gaps?: PointGaps): Promise<CassioError | undefined> {
     const { everyMs } = this.options
     try {
@@ -226,7 +227,8 @@ export class Runner {
     const { repository, line, base, signal } = run
     const startMs = this.ports.clock.monotonicMs()
     const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
-    // Retention needs a listing from before the cut. An increment that turns out full has none.
+    // Retention deletes only copies of files (segments) that were listed before the cut. They are
+    // listed only if a full backup is planned, not if an increment turns out to be full.
     const segmentsBefore =
       reason === undefined ? undefined : await repository.listSegments(line.name)
     await this.refuseWhileRestoring()
@@ -272,7 +274,7 @@ export class Runner {
     }
   }
 
-  /** Steps 3 and 4. It closes the cut. */
+  /** Performs steps 3 and 4 of the list at the top of this file, and closes the cut. */
   private async write(
     run: Run,
     cut: Cut,
@@ -342,7 +344,7 @@ export class Runner {
     return new CassioError(error.code, error.message, { advice })
   }
 
-  /** @returns undefined if points are kept for ever. */
+  /** Applies retention. @returns undefined if points are kept for ever. */
   private async deleteExpired(
     repository: Repository,
     options: Omit<RetentionOptions, 'keepMs' | 'nowMs'>,
@@ -404,8 +406,8 @@ async function repeated(
       const done = await attempt()
       return 'point' in done ? { ...done, deleted: sumOf(freed, done.deleted) } : done
     } catch (error) {
-      const mayPass = [LostCut, LineTaken, SpaceFreed].some((kind) => error instanceof kind)
-      if (!mayPass || cuts === CUTS_MAX) throw error
+      const mayRetry = [LostCut, LineTaken, SpaceFreed].some((kind) => error instanceof kind)
+      if (!mayRetry || cuts === CUTS_MAX) throw error
       if (error instanceof SpaceFreed) freed = sumOf(freed, error.deleted)
     }
   }

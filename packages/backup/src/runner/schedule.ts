@@ -2,12 +2,12 @@ import { backoffMs, pause } from '@cassiopeia/env'
 import { CassioError, isMistake, refusesConnection } from '@cassiopeia/protocol'
 import type { RecentPoint, Runner, RunnerPorts, RunOptions, SavedBackup } from './runner'
 
-/** The pauses after failures. They never exceed the interval. */
+/** The shortest and longest pause after a failed backup. No pause exceeds the backup interval. */
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 600_000
 /** A backup is skipped if another process has taken one within this share of the interval. */
 const RECENT_SHARE = 0.9
-/** A timer cannot wait for more than 24 days. */
+/** Long pauses are split into steps of this length, as a timer can wait at most 24 days. */
 const PAUSE_MS_MAX = 86_400_000
 
 export interface Schedule {
@@ -18,7 +18,7 @@ export interface Schedule {
   readonly startsOver?: boolean | undefined
   readonly signal: AbortSignal
   onSaved(backup: SavedBackup): Promise<void> | void
-  /** Called if another process, or an earlier one, has just taken a backup, at `recentAtMs`. */
+  /** Called instead of a backup if another process has just taken one, at `recentAtMs`. */
   onSkipped(recentAtMs: number, nextInMs: number): void
   onFailure(error: CassioError, nextInMs: number): void
 }

@@ -3,7 +3,7 @@ export async function withAny<Result>(
   signals: readonly (AbortSignal | undefined)[],
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  // Not `AbortSignal.any`: it leaks each new signal while its sources live, maybe for years.
+  // `AbortSignal.any` would leak the combined signal while its sources live, maybe for years.
   const any = new AbortController()
   const abort = (): void => any.abort(signals.find((signal) => signal?.aborted)?.reason)
   for (const signal of signals) signal?.addEventListener('abort', abort)

@@ -2,11 +2,11 @@ import type { CassioClient } from '@cassiopeia/client'
 import type { BackupReport, PointGaps } from '@cassiopeia/protocol'
 import { controlOf } from '../common/control'
 
-/** A report needs a Raft leader, whose election may take some seconds. */
+/** Call options for reports. A report needs a Raft leader, whose election may take seconds. */
 export const REPORT = Object.freeze({ timeoutMs: 15_000 })
 
 export interface ReportedBackup {
-  /** The repository's address, as `status` is to show it. */
+  /** The address of the backup repository, as `cassio status` will show it. */
   readonly to: string
   /** The time of a new backup. */
   readonly takenAtMs?: number | undefined
@@ -36,7 +36,7 @@ export async function reportBackup(
 
 /**
  * Reports that a backup was test-restored, and that this took `ms`.
- * @throws CassioError CASSIO_REFUSED for an unknown address, or below the feature level.
+ * @throws CassioError CASSIO_REFUSED for an unknown address, or if the feature level is too low.
  */
 export async function reportTest(client: CassioClient, to: string, ms: number): Promise<void> {
   const report: BackupReport = { action: 'tested', to, restoreMs: Math.max(1, Math.round(ms)) }

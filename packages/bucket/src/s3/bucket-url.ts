@@ -3,15 +3,16 @@ import type { ServerSettings } from './settings'
 
 export const DEFAULT_REGION = 'us-east-1'
 
-/** Any Amazon host. Customers' machines have such names too, so a redirect needs `AMAZON_S3`. */
+/** Matches all Amazon hosts, even customers' machines. A redirect must match `AMAZON_S3`. */
 const AMAZON = /\.amazonaws\.com(\.cn)?$/
 const AMAZON_S3 = /(^|\.)s3[.-]([\w-]+\.){0,2}amazonaws\.com(\.cn)?$/
 /** The usual domains in which anyone may register a name, such as `com` and `co.uk`. */
 const PUBLIC_DOMAIN = /^([^.]*|(ac|com?|edu|gov?|net?|org?)\.[a-z]{2})$/
 
 /**
- * Returns the bucket's URL. By default the bucket's name is in the host name for Amazon, unless its
- * certificates cannot cover that name, and in the path for other servers and all IP addresses.
+ * Returns the bucket's URL. By default, for Amazon, the bucket's name goes into the host name if
+ * Amazon's certificates cover that name. Otherwise it goes into the path, as it always does if the
+ * server is an IP address.
  */
 export function bucketUrl(bucket: string, settings: ServerSettings): URL {
   const { endpoint, region = DEFAULT_REGION, addressing = 'auto' } = settings

@@ -6,7 +6,10 @@ import { type HttpClientResponse, messageOf, systemCode } from '@cassiopeia/env'
 import { isRegion } from './settings'
 import { textOf } from './xml'
 
-/** What to do next about a failed request. `reason` completes an error message for the user. */
+/**
+ * What to do next about a failed request. `reason` completes an error message for the user.
+ * 'expect-nothing' means to retry without the HTTP header `Expect`.
+ */
 export type Failure = { readonly reason: string } & (
   | { readonly next: 'retry'; readonly isUnreachable?: boolean; readonly isStall?: boolean }
   | {
@@ -31,7 +34,12 @@ const TRANSIENT = [
   'TemporaryRedirect',
   'XAmzContentSHA256Mismatch',
 ]
-const CREDENTIALS = ['ExpiredToken', 'InvalidAccessKeyId', 'InvalidToken', 'TokenRefreshRequired']
+const STALE_CREDENTIALS = [
+  'ExpiredToken',
+  'InvalidAccessKeyId',
+  'InvalidToken',
+  'TokenRefreshRequired',
+]
 /** Errors of servers that need the bucket in the host name. Each vendor has its own wording. */
 const WANTS_HOST =
   /SecondLevelDomainForbidden|PathStyleDomainForbidden|virtual.host(ed)?.(style|domain)/i
@@ -60,15 +68,20 @@ export function errorCodeOf({ body }: HttpClientResponse): string {
   return textOf(body.toString(), 'Code') ?? ''
 }
 
-/** @param region The region for which the request was signed. */
+/** Judges an error response. @param region The region for which the request was signed. */
 export function judgeResponse(response: HttpClientResponse, region: string): Failure {
   const { status, headers } = response
   const [code, xml] = [errorCodeOf(response), response.body.toString()]
   const text = [code, textOf(xml, 'Message')].filter(Boolean).join(': ')
   const reason = `the server answered ${status}${text && ` (${printable(text)})`}`
-  const right = headers['x-amz-bucket-region'] ?? textOf(xml, 'Region')
-  if (status < 500 && right !== undefined && right !== region && isRegion(right)) {
-    return { next: 'set-region', region: right, reason, advice: CHECK_SERVER }
+  const bucketRegion = headers['x-amz-bucket-region'] ?? textOf(xml, 'Region')
+  if (
+    status < 500 &&
+    bucketRegion !== undefined &&
+    bucketRegion !== region &&
+    isRegion(bucketRegion)
+  ) {
+    return { next: 'set-region', region: bucketRegion, reason, advice: CHECK_SERVER }
   }
   const { location } = headers
   if (status < 400 && location !== undefined) {
@@ -89,7 +102,8 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
   if (status === 407) return { next: 'refuse', reason, advice: CHECK_PROXY }
   const isBusy = status === 408 || status === 429 || (status >= 500 && status !== 501)
   if (isBusy || TRANSIENT.includes(code)) return { next: 'retry', reason }
-  if (CREDENTIALS.includes(code)) return { next: 'renew-credentials', reason, advice: CHECK_KEYS }
+  if (STALE_CREDENTIALS.includes(code))
+    return { next: 'renew-credentials', reason, advice: CHECK_KEYS }
   if (code === 'InvalidObjectState') {
     const advice = 'The object is archived. Restore it, and change the lifecycle rule.'
     return { next: 'archived', reason, advice }

@@ -18,7 +18,7 @@ type Line = IniLine & Given
  * AWS's own tools. The profile's access keys are left to AWS's credential provider chain.
  *
  * @throws CassioError CASSIO_CONFIG if a setting that would be used is malformed, or if the profile
- * may name a server and cannot be read. Requests would go to Amazon otherwise.
+ * cannot be read. An unread profile may name another server, and requests would then go to Amazon.
  */
 export async function withProfile(
   settings: ServerSettings,
@@ -35,7 +35,7 @@ export async function withProfile(
       const lines = parseIni(await files.read(path))
       return lines.map((line) => ({ ...line, source: `line ${line.number} of ${path}` }))
     } catch (error) {
-      // A service often runs with another user's unreadable home directory, and needs no profile.
+      // A service often needs no profile, and its home directory may be unreadable.
       const matters = needsEndpoint && (given ?? chosen) !== undefined
       if (!matters || ['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return []
       const advice = 'Let this user read it, or set AWS_ENDPOINT_URL.'
@@ -45,7 +45,7 @@ export async function withProfile(
   const config = await read('AWS_CONFIG_FILE', '~/.aws/config')
   const credentials = await read('AWS_SHARED_CREDENTIALS_FILE', '~/.aws/credentials')
   const name = chosen ?? 'default'
-  // Later lines win. `[name]` for `[profile name]` is a common mistake in `config`: accept it.
+  // Later lines win. Users often write `[name]` for `[profile name]` in `config`, so accept both.
   const profile = [
     ...inSection(config, name),
     ...inSection(config, `profile ${name}`),

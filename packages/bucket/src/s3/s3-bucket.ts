@@ -16,7 +16,7 @@ import { elementsOf, textOf } from './xml'
 
 /** A page of a listing has at most 1,000 keys of 1,024 bytes each, which XML escaping inflates. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
-const DONE = Object.freeze({ result: undefined })
+const NO_RESULT = Object.freeze({ result: undefined })
 
 /** Uses four requests of S3: PutObject, GetObject, ListObjectsV2 and DeleteObject. */
 export class S3Bucket implements Bucket {
@@ -34,7 +34,7 @@ export class S3Bucket implements Bucket {
     checkObject(name, body)
     // S3 always sends an ETag. A 200 without it comes from some other web server.
     const accept = ({ status, headers }: HttpClientResponse) =>
-      status === 200 && headers.etag !== undefined ? DONE : undefined
+      status === 200 && headers.etag !== undefined ? NO_RESULT : undefined
     await this.requests.send(
       { method: 'PUT', ...this.about('write', name), bytesMax: 0, body, accept },
       options,
@@ -77,7 +77,9 @@ export class S3Bucket implements Bucket {
   async delete(name: string, options: BucketCallOptions = {}): Promise<void> {
     checkName(name)
     const accept = (response: HttpClientResponse) =>
-      response.status === 204 || response.status === 200 || isMissing(response) ? DONE : undefined
+      response.status === 204 || response.status === 200 || isMissing(response)
+        ? NO_RESULT
+        : undefined
     await this.requests.send(
       { method: 'DELETE', ...this.about('delete', name), bytesMax: 0, accept },
       options,
@@ -127,7 +129,7 @@ function acceptObject(
   range: GetOptions['range'],
 ): { result: Buffer | undefined } | undefined {
   const { status, headers, body } = response
-  if (isMissing(response)) return DONE
+  if (isMissing(response)) return NO_RESULT
   if (range === undefined) return status === 200 ? { result: body } : undefined
   const { offset, length } = range
   if (status === 416) return { result: Buffer.alloc(0) }

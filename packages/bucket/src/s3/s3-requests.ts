@@ -18,7 +18,7 @@ import { type Failure, judgeError, judgeResponse } from './failures'
 import { S3Route } from './s3-route'
 import { readSettings, type S3Settings, type Variables } from './settings'
 
-/** A call fails once its stalls and its backoff pauses add up to this time. */
+/** A call fails once it has spent this long in stalls (no bytes move) and in backoff pauses. */
 const IDLE_MS_MAX = 300_000
 /** With the backoff below, a server that fails immediately is retried for about a minute. */
 const ATTEMPTS_MAX = 11
@@ -26,7 +26,7 @@ const ATTEMPTS_MAX = 11
 const FIRST_ATTEMPTS_MAX = 4
 const PAUSE_MIN_MS = 200
 const PAUSE_MAX_MS = 20_000
-/** An attempt ends when no byte has moved for this long. Each stall of a call doubles the time. */
+/** An attempt has stalled, and ends, if no byte moves for this long. Each stall doubles it. */
 const STALL_MS = 20_000
 /**
  * We see no progress while the end of an upload drains from the socket's send buffer. So an upload
@@ -48,7 +48,7 @@ export type S3Ports = Pick<
 
 export interface S3Request<Result> {
   readonly method: 'GET' | 'PUT' | 'DELETE'
-  /** Empty for a listing. */
+  /** The object's key. It is empty for a listing. */
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
@@ -63,7 +63,7 @@ export interface S3Request<Result> {
 
 type Outcome<Result> = { readonly result: Result } | Failure
 
-/** The state of a call that its attempts share. */
+/** The state that all attempts of one call share. */
 interface Call<Result> {
   readonly request: S3Request<Result>
   readonly route: S3Route
@@ -147,7 +147,7 @@ export class S3Requests {
         mended.add(outcome.next)
         continue
       }
-      const isNew = outcome.isUnreachable && !this.hasAnswered
+      const wasNeverReached = outcome.isUnreachable && !this.hasAnswered
       const pauseMs = jitteredBackoffMs(attempt - 1, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
       idleMs += pauseMs
       if (outcome.isStall) {
@@ -155,7 +155,7 @@ export class S3Requests {
         call.stallMs = Math.min(2 * call.stallMs, IDLE_MS_MAX)
       }
       const isLate = idleMs >= IDLE_MS_MAX || clock.monotonicMs() + pauseMs >= call.deadlineMs
-      if (isLate || attempt >= (isNew ? FIRST_ATTEMPTS_MAX : ATTEMPTS_MAX)) {
+      if (isLate || attempt >= (wasNeverReached ? FIRST_ATTEMPTS_MAX : ATTEMPTS_MAX)) {
         const tries = `${attempt} attempt${attempt === 1 ? '' : 's'} at ${route.url.origin}`
         const advice = `Check the bucket's server, and try again.${adviceOnProxy(route)}`
         const details = { applied, advice } as const
@@ -167,8 +167,8 @@ export class S3Requests {
   }
 
   /**
-   * Returns the headers of an upload. Object Lock requires Content-MD5, and every server supports
-   * it. That header is signed, so over TLS the body needs no SHA-256 as well.
+   * Returns the headers of an upload. S3's Object Lock requires Content-MD5, and every server
+   * supports that header. The header is signed, so over TLS the body needs no SHA-256 as well.
    */
   private async headersOf(body: Buffer, url: URL): Promise<Record<string, string>> {
     const { timers } = this.ports
@@ -256,7 +256,8 @@ export class S3Requests {
       return found ?? { next: 'retry', reason: 'the search for credentials takes too long' }
     } catch (error) {
       const reason = `no credentials (${messageOf(error).split('\n')[0]})`
-      // The credential service may be down for a moment, or a credentials file half written.
+      // If the server has answered before, credentials were found then, so retry: their service may
+      // be down for a moment, or their file half written.
       return this.hasAnswered ? { next: 'retry', reason } : { next: 'refuse', reason, advice }
     }
   }

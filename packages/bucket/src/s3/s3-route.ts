@@ -3,7 +3,7 @@ import { bucketUrl, DEFAULT_REGION } from './bucket-url'
 import { withProfile } from './profile'
 import { refuse, type ServerSettings, type Variables } from './settings'
 
-/** How requests reach a bucket: the user's settings, and what the server has corrected since. */
+/** How requests reach a bucket: the user's settings, with corrections learned from the server. */
 export class S3Route {
   /** The server's clock minus ours. */
   clockOffsetMs = 0

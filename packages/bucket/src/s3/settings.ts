@@ -9,7 +9,7 @@ export interface Given {
   readonly source: string
 }
 
-/** Where a request names the bucket: in the path, in the host name, or as the server asks. */
+/** Where a request names the bucket: in the path, in the host name ('virtual'), or as needed. */
 export type Addressing = (typeof ADDRESSINGS)[number]
 
 /** The settings that may come from environment variables or from an AWS profile. */
@@ -74,8 +74,8 @@ export function parseAddressing(given: Given | undefined): Addressing | undefine
 }
 
 /**
- * Validates a region. It becomes part of a host name, so a server that reports a region must not be
- * able to name another host with it.
+ * Validates a region. The region becomes part of a host name. Without this check, a server could
+ * report a crafted region and so send our requests to another host.
  */
 export function isRegion(text: string): boolean {
   return /^[\w-]{1,40}$/.test(text)
@@ -95,7 +95,7 @@ function credentialsOf(read: (name: string) => string | undefined): AwsCredentia
   return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) }
 }
 
-/** Each server has its own storage classes, so there is no list to check the name against. */
+/** Returns the storage class header. Servers have their own classes, so unknown names pass. */
 function storageHeaders(given: Given | undefined): Record<string, string> {
   if (given === undefined) return {}
   const { text, source } = given

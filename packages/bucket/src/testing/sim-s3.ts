@@ -15,9 +15,9 @@ export interface S3Faults {
   delayMsMax?: number
   /** Answers 503 SlowDown or 500 InternalError. A write may have its effect all the same. */
   errors?: number
-  /** The request has its effect, and the connection breaks. */
+  /** The share of requests that take effect, but whose connection breaks before the answer. */
   lostAnswers?: number
-  /** A write stores one wrong byte, or a read returns one. */
+  /** The shares of writes that store one wrong byte, and of reads that return one. */
   wrongWrites?: number
   wrongReads?: number
   /** The speed of a link that all requests share. */
@@ -54,7 +54,7 @@ export class SimS3 {
   region = 'us-east-1'
   /** Called and awaited before a request takes effect. */
   onRequest: ((request: SimS3Request) => void | Promise<void>) | undefined
-  /** The environment variables that lead to this server. */
+  /** The environment variables that point a client at this server. */
   readonly variables: Readonly<Record<string, string>>
   private readonly random: KeyedRandom
   private transfers = 0

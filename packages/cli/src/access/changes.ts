@@ -34,7 +34,7 @@ export function parseAction({ input }: VerbCall): string | undefined {
 }
 
 /**
- * Refuses options that the verb has only for its other actions.
+ * Refuses every given option that is not in `allowed`, the options of the chosen action.
  * @throws CassioError CASSIO_INVALID
  */
 export function allowOptions({ input }: VerbCall, allowed: readonly string[]): void {

@@ -31,7 +31,7 @@ export async function runGrant(call: VerbCall): Promise<VerbOutcome> {
 export async function runRevoke(call: VerbCall): Promise<VerbOutcome> {
   const { name, grant } = parseGrant(call)
   const { access } = await call.connect()
-  // List the grants first: if the revoke is retried, its answer wrongly reports no change.
+  // List the grants first: a retried revoke may report no change although it removed the grant.
   const user = (await access.users(call.request)).users.find((each) => each.name === name)
   const answer = await access.revoke(name, grant, call.request)
   const kept = user?.grants.filter((each) => !isSame(each, grant)) ?? []

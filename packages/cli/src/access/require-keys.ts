@@ -9,6 +9,7 @@ import type { VerbCall } from '../verbs/verb'
  * limit a scan to the readable keys, so an export would otherwise be silently incomplete.
  *
  * @param kind 'write' includes reading.
+ * @param given The prefix.
  * @param what The command or option, for the error.
  * @returns what the user may do.
  * @throws CassioError CASSIO_FORBIDDEN

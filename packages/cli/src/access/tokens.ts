@@ -7,7 +7,7 @@ import { allowOptions, parseAction, reportChange } from './changes'
 
 const LIFE_MS_DEFAULT = 30 * 86_400_000
 const LIFE_MS_MIN = 1_000
-/** A clock that is behind by less than this is not worth a warning. */
+/** No warning is given if this machine's clock lags the token issuer's by less than this. */
 const CLOCK_SLACK_MS = 5_000
 /** The options that restrict a token. */
 const LIMITS = Object.freeze(['expires', 'read-only', 'prefix', 'keyspace', 'from', 'certificate'])
@@ -86,7 +86,7 @@ async function revoke(call: VerbCall): Promise<VerbOutcome> {
 
 function limitsOf({ input }: VerbCall): TokenLimits {
   const prefix = input.data('prefix')
-  // An empty variable in a script must not leave all keys open.
+  // An empty prefix, as from an unset variable in a script, must not silently allow all keys.
   if (prefix?.length === 0) throw invalid('--prefix is empty; leave it out to allow all keys')
   return {
     readOnly: input.flag('read-only'),

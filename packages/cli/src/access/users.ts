@@ -26,7 +26,7 @@ export async function runUsers(call: VerbCall): Promise<VerbOutcome> {
   if (name === undefined) throw invalid(`users ${action} needs the NAME of a user`)
   if (action === 'add') return add(call, name)
   if (action === 'password') return setPassword(call, name)
-  if (action === 'limit') return limit(call, name)
+  if (action === 'limit') return setLimits(call, name)
   const { access } = await call.connect()
   if (action === 'enable') {
     return reportChange(call, `${name} is enabled`, await access.enableUser(name, request))
@@ -95,7 +95,7 @@ async function setPassword(call: VerbCall, name: string): Promise<VerbOutcome> {
   return 'found'
 }
 
-async function limit(call: VerbCall, name: string): Promise<VerbOutcome> {
+async function setLimits(call: VerbCall, name: string): Promise<VerbOutcome> {
   const limits = readLimits(call)
   if (limits === undefined) {
     throw invalid('users limit needs --connections or --requests-per-second; 0 removes a limit')
@@ -105,7 +105,6 @@ async function limit(call: VerbCall, name: string): Promise<VerbOutcome> {
   return reportChange(call, `the limits of ${name} on each node: ${renderLimits(limits)}`, answer)
 }
 
-/** @returns undefined if no limit is given. */
 function readLimits({ input }: VerbCall): UserLimits | undefined {
   const given = Object.entries(LIMIT_OPTIONS).filter(([option]) => input.flag(option))
   if (given.length === 0) return undefined
@@ -114,7 +113,7 @@ function readLimits({ input }: VerbCall): UserLimits | undefined {
   )
 }
 
-/** If the outcome is unknown, says how to get a new password: a generated one would be lost. */
+/** Rethrows the error. If the change may have applied, first says how to get a new password. */
 function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): never {
   if (error.applied === 'unknown') {
     note(`The change may have been made. For a new password, type: cassio users password ${name}`)
@@ -124,7 +123,7 @@ function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): n
 
 async function remove(call: VerbCall, name: string): Promise<VerbOutcome> {
   const { access } = await call.connect()
-  // List the users first: if the removal is retried, its answer wrongly reports no change.
+  // List the users first: a retried removal may report no change although it removed the user.
   const existed = (await access.users(call.request)).users.some((user) => user.name === name)
   const answer = await access.removeUser(name, call.request)
   if (existed || answer.changed > 0) return reportChange(call, `${name} was removed`, answer)

@@ -32,7 +32,7 @@ export interface CreateFlags {
   readonly dir: string
   readonly days: string
   readonly caKey?: string
-  /** The name of the files, without their extensions. */
+  /** The name of the certificate file and the key file, without the extension. */
   readonly name?: string
   readonly json?: boolean
 }
@@ -40,7 +40,7 @@ export interface CreateFlags {
 /** A hundred years. */
 const DAYS_MAX = 36_500
 
-/** `cassio cert ca`: prints the CA of each secret. It contacts no node. */
+/** `cassio cert ca`: prints the CA that is derived from each cluster secret. Contacts no node. */
 export async function printAuthorities(flags: CaFlags, io: Io): Promise<number> {
   const nearby =
     flags.secretFile === undefined ? await findCluster(flags, io.environment) : undefined
@@ -90,7 +90,7 @@ export async function createClient(user: string, flags: CreateFlags, io: Io): Pr
   })
 }
 
-/** Certificates name hosts without ports. */
+/** Strips the port from an address, because certificates name only hosts. */
 function hostOf(address: string): string {
   const hasPort = /^(\[.*\]|[^:]*):\d+$/.test(address)
   return hasPort ? parseAddress(address).host : address.replace(/^\[(.*)\]$/, '$1')

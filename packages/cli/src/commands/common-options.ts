@@ -31,8 +31,9 @@ export function addToList(text: string, before: string | undefined): string {
 }
 
 /**
- * Leaves options out of the command's `--help`, and adds `--help-all`, which prints them too. They
- * are hidden only when the help is printed, so that commander still suggests them after a typo.
+ * Leaves `rareOptions` out of `--help`, and adds `--help-all`, which prints them too. They are
+ * hidden only while help is printed, so that the library commander still suggests them after a
+ * typo.
  */
 export function addHelpAll(command: Command, rareOptions: readonly Option[]): void {
   command

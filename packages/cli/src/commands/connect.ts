@@ -24,7 +24,7 @@ const NO_CLUSTER_ADVICE =
 
 /** Long enough for a cluster that is starting, and short enough to report an error quickly. */
 const CONNECT_TIMEOUT_MS = 2_000
-/** With --failover a request must outlast the 5 s after which the client leaves its datacenter. */
+/** The request timeout with --failover. It outlasts the 5 s after which the client fails over. */
 const FAILOVER_TIMEOUT_MS = 12_000
 
 export interface ConnectFlags extends LoginFlags {
@@ -87,11 +87,11 @@ export async function findConnection(
   askPassword?: AskPassword,
 ): Promise<ConnectSettings> {
   const nearby = flags.contact === undefined ? await findCluster(flags, environment) : undefined
-  const needsMore =
+  const hasLoginSettings =
     flags.subject !== undefined ||
     LOGIN_OPTIONS.some(({ name }) => flags[attributeName(name) as 'user'] !== undefined) ||
     Object.keys(environment).some((name) => LOGIN_VARIABLE.test(name))
-  if (!needsMore) return readConnectFlags(flags, environment, () => nearby)
+  if (!hasLoginSettings) return readConnectFlags(flags, environment, () => nearby)
   const withoutSecret = nearby && { addresses: nearby.addresses, secretFile: undefined }
   const settings = readConnectFlags({ ...flags, secretFile: undefined }, {}, () => withoutSecret)
   const { readCredentials } = require('./credentials') as typeof import('./credentials')
@@ -140,7 +140,7 @@ export function openClient(settings: ConnectSettings, more: ClientOptions = {}):
     const connected = client.connect().catch((error: unknown) => {
       throw advice === undefined ? error : withAdvice(error, advice)
     })
-    // Not every caller awaits it.
+    // Prevent an unhandled rejection: not every caller awaits `connected`.
     connected.catch(() => {})
     return connected
   }

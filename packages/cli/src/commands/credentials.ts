@@ -27,7 +27,7 @@ export interface LoginFlags {
   readonly tlsCert?: string | undefined
   readonly tlsKey?: string | undefined
   readonly tlsServername?: string | undefined
-  /** The user whose tokens `cassio token` manages. Also the login, if no other is given. */
+  /** The user whose tokens `cassio token` manages. Without another login, this user logs in. */
   readonly subject?: string | undefined
 }
 
@@ -35,7 +35,7 @@ export interface Credentials extends Pick<ClientOptions, 'secret' | 'user'> {
   readonly password?: string | undefined
   readonly token?: string | undefined
   readonly tls?: boolean | ClientTlsOptions | undefined
-  /** Functions that read the above from their files again. A client gets these instead. */
+  /** Functions that reread the fields above from their files. The client gets these functions. */
   readonly fromFiles?: Pick<ClientOptions, 'password' | 'token' | 'tls'> | undefined
 }
 
@@ -95,8 +95,8 @@ function tlsFromFiles(
 }
 
 /**
- * Returns a function that gives `first` once, and then reads the files again at each call. They are
- * opened by their paths, so a file may be replaced by a rename or a new symbolic link.
+ * Returns a function that gives `first` at its first call, and calls `read` at each later one. The
+ * files are opened anew each time, so a file may be replaced by a rename or a new symbolic link.
  * @returns undefined unless the paths can be read again: see `areFiles`.
  */
 export function readingAgain<Value>(
@@ -174,7 +174,7 @@ function tlsPaths(flags: LoginFlags, environment: Environment): (string | undefi
   return [tlsCa, tlsCert, tlsKey]
 }
 
-/** The values of CASSIO_TLS, which are also those of a node's `--tls`. */
+/** Maps each value of CASSIO_TLS to the client's `tls` option. A node's `--tls` has these too. */
 const MODES: ReadonlyMap<string, boolean | undefined> = new Map([
   ['auto', undefined],
   ['optional', undefined],
@@ -215,8 +215,9 @@ export async function readTlsFile(
 }
 
 /**
- * Finds the cluster's CAs without `--tls-ca`: from its CA file, or derived from a readable secret.
- * @returns undefined if there is neither. The public CAs then apply.
+ * Finds the cluster's CAs if `--tls-ca` is not given: reads its CA file, or derives them from its
+ * secret.
+ * @returns undefined if neither is available. The public CAs then apply.
  */
 async function findAuthorities(
   flags: LoginFlags,

@@ -7,8 +7,8 @@ import { renderBytes } from '../output/value'
  * so two different keys would become one. Pure.
  *
  * @param args The last arguments of the process, as Node.js decoded them.
- * @param commandLine All arguments of the process, each followed by a zero byte; undefined where
- *   the system does not provide them.
+ * @param commandLine The raw bytes of all arguments, each followed by a zero byte. Undefined if the
+ * operating system does not provide them.
  * @throws CassioError CASSIO_INVALID saying how to write such an argument.
  */
 export function refuseDamaged(args: readonly string[], commandLine: Buffer | undefined): void {

@@ -4,7 +4,7 @@ import { type Io, write } from '../process/io'
 
 const SECRET_BYTES = 32
 
-/** Hexadecimal digits need no quotes in a URL, a header, YAML or a shell. */
+/** Returns a random secret in hex, which needs no quotes in a URL, a header, YAML or a shell. */
 export function newSecret(): string {
   return randomBytes(SECRET_BYTES).toString('hex')
 }

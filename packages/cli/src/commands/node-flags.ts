@@ -9,7 +9,7 @@ export type NodeOptionTable = typeof NODE_OPTION_TABLE
  * new option is also a flag and an environment variable. Pure.
  */
 export interface NodeFlag {
-  /** Without the dashes. */
+  /** The flag's name, without the leading dashes. */
   readonly name: string
   /** The placeholder for the value in help texts. */
   readonly value: string
@@ -70,7 +70,7 @@ const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join',
 /** Options that name files. In a settings file these are relative to its directory. */
 const PATHS: readonly string[] = Object.freeze(['auditLog', 'tlsCert', 'tlsKey', 'tlsCa'])
 
-/** The ways in which a node finds its cluster. One is required; `found` excludes the others. */
+/** The flags that say how a node finds its cluster. One is required; `found` must stand alone. */
 const WAYS = Object.freeze(['members', 'join', 'found'] as const)
 
 export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
@@ -82,7 +82,7 @@ export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
   })
 }
 
-/** The name that earlier releases gave a flag. It works as a flag, a variable and a setting. */
+/** The flag's name in earlier releases. It still works as a flag, a variable and a setting. */
 export function formerNameOf({ row }: Pick<NodeFlag, 'row'>): string | undefined {
   return row.formerName && kebabCase(row.formerName)
 }
@@ -96,7 +96,7 @@ export function environmentName(flag: string): string {
   return `CASSIO_${flag.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** `--sync-interval-ms` becomes `syncIntervalMs`, as commander names it. */
+/** `--sync-interval-ms` becomes `syncIntervalMs`, its name in the parser library commander. */
 export function attributeName(flag: string): string {
   return flag.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
 }

@@ -20,11 +20,11 @@ export interface NodeLog {
    */
   readonly isElsewhere: boolean
   /**
-   * How standard output announces that the node listens and that its cluster has formed; 'none' if
-   * the log on the terminal says so already.
+   * How standard output announces that the node listens and that its cluster has formed. It is
+   * 'none' if the log on the terminal already shows these events.
    */
   readonly announcements: 'json' | 'sentences' | 'none'
-  /** Continues in a new file if the log goes to a file, and logs that. Called on SIGHUP. */
+  /** Reopens the log file, if there is one, and logs the outcome. Called on SIGHUP. */
   reopen(): void
 }
 

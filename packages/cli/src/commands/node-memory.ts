@@ -14,12 +14,13 @@ import { splitList } from './node-flags'
 export type Total = Pick<Node['context']['settings']['memory'], 'totalBytes' | 'source'>
 type Flags = Readonly<Record<string, string | undefined>>
 
-/** A node with less memory cannot afford the garbage that V8 and glibc would keep. */
+/** A node with less memory than this cannot afford the garbage that V8 and glibc would keep. */
 const TIGHT_BYTES = 2 ** 30
 /** The environment that fixes glibc's mmap threshold at its initial value. */
 export const MMAP_THRESHOLD = Object.freeze({
   MALLOC_MMAP_THRESHOLD_: '131072',
-  // Prevents a restart loop: glibc may remove its own variable for a privileged program.
+  // Marks a restarted process, to prevent a restart loop. The variable above cannot serve as the
+  // mark, because glibc may remove it for a privileged program.
   CASSIO_HAS_THRESHOLD: '1',
 })
 
@@ -28,14 +29,14 @@ export function tuneMemory(total: Total): void {
   if (total.totalBytes < TIGHT_BYTES) keepHeapTight()
 }
 
-/** Whether a node needs `MMAP_THRESHOLD`. Not if its total is only a share of the machine's RAM. */
+/** Whether a node needs `MMAP_THRESHOLD`: only if an option or a container limits its memory. */
 export function needsMmapThreshold(total: Total, environment: Io['environment']): boolean {
   if (total.totalBytes >= TIGHT_BYTES || total.source === 'machine') return false
   const { MALLOC_MMAP_THRESHOLD_: threshold, GLIBC_TUNABLES: tunables = '' } = environment
   return !threshold && !tunables.includes('glibc.malloc.mmap_threshold=')
 }
 
-/** Whether this process must restart with `MMAP_THRESHOLD`. Warns if it should, but cannot. */
+/** Whether this process must restart with `MMAP_THRESHOLD`. If it cannot restart, it only warns. */
 export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger): boolean {
   if (!needsMmapThreshold(total, io.environment) || !usesGlibc()) return false
   const isFirst = io.environment.CASSIO_HAS_THRESHOLD === undefined

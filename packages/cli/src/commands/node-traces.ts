@@ -2,15 +2,16 @@ import type { Logger } from '@cassiopeia/env'
 import { type TraceOptions, traceViolations } from '@cassiopeia/server'
 import type { Io } from '../process/io'
 
-/** The longest that a timer can wait. OpenTelemetry allows capping longer timeouts to it. */
+/** The longest that a timer can wait. OpenTelemetry lets us cut longer timeouts to this value. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** Matches the standard variables that affect traces, so that unsupported ones get a warning. */
-const OF_TRACES =
+const TRACE_VARIABLE =
   /^OTEL_(EXPORTER_OTLP_(?!METRICS_|LOGS_|PROFILES_)|TRACES_|BSP_|SPAN_|ATTRIBUTE_|PROPAGATORS$)/
 
 /**
- * Reads OpenTelemetry's environment variables. As its specification asks, an empty one counts as
- * absent, and an invalid one only causes a warning: platforms set them for all their programs.
+ * Reads OpenTelemetry's environment variables. As its specification asks, an empty variable counts
+ * as absent. An invalid variable only causes a warning, because platforms set these variables for
+ * all their programs.
  *
  * @returns undefined if the node exports no traces.
  * @see https://opentelemetry.io/docs/specs/otel/protocol/exporter/
@@ -38,7 +39,7 @@ export function readTraceOptions(
   }
   const headersName = variables.ofExporter('HEADERS')
   const headers = parsePairs(variables.read(headersName))
-  if (headers === undefined) return off(`OTEL_${headersName} ${NO_PAIRS}`)
+  if (headers === undefined) return off(`OTEL_${headersName} ${NOT_PAIRS_TEXT}`)
   const resource = readResource(variables)
   const options = { endpoint, headers, resource, ...readTransport(variables, endpoint) }
   const violations = traceViolations(options)
@@ -49,7 +50,7 @@ export function readTraceOptions(
 
 function readResource(variables: Variables): Record<string, string> {
   const attributes = parsePairs(variables.read('RESOURCE_ATTRIBUTES'))
-  if (attributes === undefined) variables.ignore('RESOURCE_ATTRIBUTES', `it ${NO_PAIRS}`)
+  if (attributes === undefined) variables.ignore('RESOURCE_ATTRIBUTES', `it ${NOT_PAIRS_TEXT}`)
   const service = variables.read('SERVICE_NAME')
   return { ...attributes, ...(service !== undefined && { 'service.name': service }) }
 }
@@ -72,7 +73,7 @@ function readTransport(variables: Variables, endpoint: string): Omit<TraceOption
   }
 }
 
-/** Reads variables by their names without `OTEL_`, and notes which. It never logs a value. */
+/** Reads variables by their names without `OTEL_`, and tracks which were read. Logs no value. */
 class Variables {
   private readonly asked = new Set<string>()
 
@@ -86,7 +87,7 @@ class Variables {
     return this.environment[`OTEL_${name}`]?.trim() || undefined
   }
 
-  /** The variable for an exporter option. The one specific to traces wins, if it is set. */
+  /** Returns the name of the variable for an exporter option: the one for traces, if it is set. */
   ofExporter(option: string): string {
     const [own, common] = [`EXPORTER_OTLP_TRACES_${option}`, `EXPORTER_OTLP_${option}`]
     this.asked.add(`OTEL_${common}`)
@@ -111,13 +112,14 @@ class Variables {
 
   warnOfUnread(): void {
     for (const [name, value] of Object.entries(this.environment)) {
-      if (!OF_TRACES.test(name) || this.asked.has(name) || !value?.trim()) continue
+      if (!TRACE_VARIABLE.test(name) || this.asked.has(name) || !value?.trim()) continue
       this.ignore(name.slice('OTEL_'.length), 'a node has no such setting')
     }
   }
 }
 
-const NO_PAIRS = 'is not a list of NAME=VALUE with commas between, and % only before two hex digits'
+const NOT_PAIRS_TEXT =
+  'is not a list of NAME=VALUE with commas between, and % only before two hex digits'
 
 /** Parses `a=1,b=x%20y`. @returns undefined if the text is not such a list. */
 function parsePairs(text = ''): Record<string, string> | undefined {

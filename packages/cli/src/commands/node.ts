@@ -32,7 +32,7 @@ const PROGRESS_LOG_EVERY_MS = 5_000
 /**
  * Runs one node until a signal stops it. The log goes to standard error or to a file. Standard
  * output gets one line when the node listens, and one when the cluster has formed. A parent process
- * with an IPC channel gets the same as messages.
+ * with an IPC channel also gets these two events as messages.
  *
  * The node is crash-only: an error that it cannot handle is logged and ends the process with
  * `ExitCode.fatal`, and the next start recovers.
@@ -85,7 +85,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     if (node === undefined) return ExitCode.ok
     void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
     if (isFirst) tuneMemory(memory)
-    // Rejected if the node is closed before the cluster has formed.
+    // `formed` rejects if the node is closed before the cluster has formed.
     node.formed.then(
       ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),
       () => {},
@@ -104,7 +104,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   }
 }
 
-/** @returns undefined if the node is asked to stop first. */
+/** Starts the node. @returns undefined if a stop is requested before the start has finished. */
 async function start(
   options: NodeOptions,
   logger: Logger,
@@ -261,7 +261,7 @@ function warnOfWriters(directory: string, logger: Logger): void {
   })
 }
 
-/** Group write access is fine if this process is in the group, as with a container's volume. */
+/** Whether others may write. This process's own groups do not count: container volumes use them. */
 function othersMayWrite({ mode, gid }: Stats): boolean {
   // Windows has other permissions, which `mode` does not show.
   if (process.getgroups === undefined) return false

@@ -18,6 +18,7 @@ const REPLICAS_MAX = 1_000
 export interface ScalerFlags extends ConnectFlags, LogFlags {
   readonly replicas: string
   readonly statefulset: string
+  /** The datacenter of the StatefulSet's pods. */
   readonly place?: string
   readonly rf?: string
   readonly leave?: boolean
@@ -37,7 +38,7 @@ export async function runScaler(flags: ScalerFlags, io: Io): Promise<number> {
   const newClient = () => openClient(settings).client
   const { logger } = openNodeLog({ ...flags, ...(flags.json && { logFormat: 'json' }) }, io)
   const ports = nodePortsWithHttp({ logger })
-  // Not a `Disk`, which would try to make the service account's files private.
+  // Read files directly: the `Disk` port would try to make the service account's files private.
   const setPorts = { http: ports.http!, clock: ports.clock, files: { readFile } }
   const set = new StatefulSet(flags.statefulset, server, setPorts)
   const scaler = new Scaler({ replicas, site, set, newClient }, ports)

@@ -15,14 +15,13 @@ export function readSecret(
 ): string | undefined {
   if (secretFile !== undefined) return readSecretFile(secretFile)
   const secret = environment.CASSIO_SECRET
-  // Node.js replaces bytes that are not UTF-8 with this character, so different secrets would
-  // become equal.
+  // Node.js replaces bytes that are not UTF-8 with U+FFFD, so different secrets could become equal.
   if (secret?.includes('\ufffd')) throw configError('CASSIO_SECRET is not valid UTF-8')
   return secret === '' ? undefined : secret
 }
 
 /**
- * The options of a node that contain secrets.
+ * Reads the node options `secret` and `secretsAlso`.
  * @throws CassioError CASSIO_CONFIG
  */
 export function readNodeSecrets(
@@ -42,7 +41,7 @@ export interface SecretFlags {
   readonly secretFileAlso?: string | undefined
 }
 
-const PRIVATE = 'Use sudo, or join the group that may read the file.'
+const NO_ACCESS_ADVICE = 'Use sudo, or join the group that may read the file.'
 
 /**
  * Reads a file that contains one line.
@@ -57,7 +56,7 @@ export function readSecretFile(path: string, what = 'the secret file'): string {
   } catch (error) {
     const message = `${what} cannot be read: ${(error as Error).message}`
     const isPrivate = (error as NodeJS.ErrnoException).code === 'EACCES'
-    throw new CassioError('CASSIO_CONFIG', message, isPrivate ? { advice: PRIVATE } : {}, {
+    throw new CassioError('CASSIO_CONFIG', message, isPrivate ? { advice: NO_ACCESS_ADVICE } : {}, {
       cause: error,
     })
   }

@@ -12,6 +12,7 @@ import { runScript } from '../shell/script'
 import { Session } from '../shell/session'
 import { type ConnectFlags, type ConnectSettings, findConnection, openClient } from './connect'
 
+/** The signal's number. It is part of the exit code when the output pipe has closed. */
 const SIGPIPE = 13
 
 interface ShellKeyspace {
@@ -25,11 +26,11 @@ interface ShellKeyspace {
  */
 export async function runShell(
   { keyspace, ...flags }: ConnectFlags & ShellKeyspace,
-  own: Io,
+  processIo: Io,
   file?: string,
 ): Promise<number> {
-  const io = file === undefined ? own : { ...own, input: await openScript(file) }
-  const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(own))
+  const io = file === undefined ? processIo : { ...processIo, input: await openScript(file) }
+  const settings = await findConnection(flags, io.environment, askHiddenOnTerminal(processIo))
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   try {
     return stop.exitCode(await openShell({ ...settings, keyspace }, io, stop.signal))
@@ -67,7 +68,7 @@ export async function openShell(
   const session = new Session({
     client,
     get connected() {
-      // The cluster may have formed by now.
+      // If the cluster had not formed at first, connect again: it may have formed by now.
       return hasFormed ? connected : reconnect()
     },
     io,
@@ -101,7 +102,7 @@ export async function openShell(
       return ExitCode.ok
     }
     const failed = await runScript(session, io, signal)
-    // The rest of the script was not run. Other tools report a closed pipe in the same way.
+    // The output was closed before the script ended. Exit as if by SIGPIPE, as other tools do.
     if (io.outputLost.aborted) return ExitCode.signal + SIGPIPE
     return failed === 0 ? ExitCode.ok : ExitCode.error
   } finally {

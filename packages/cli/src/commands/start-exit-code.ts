@@ -21,8 +21,8 @@ const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ])
 
 /**
- * Like `PERMANENT`, for system errors. If an error has both kinds of code, the system's code
- * decides, as it is more specific.
+ * Like `PERMANENT`, for errors of the operating system. If an error has both kinds of code, the
+ * operating system's code decides, as it is more specific.
  */
 const PERMANENT_SYSTEM_CODES: ReadonlySet<string> = new Set([
   // The user may not read the data, or not listen on a port below 1024.
@@ -59,7 +59,7 @@ export function startExitCode(error: unknown): number {
   return isPermanent ? ExitCode.error : ExitCode.fatal
 }
 
-/** The system's error code, if an error of the system is the cause. */
+/** Returns the operating system's error code, if the error or one of its causes has such a code. */
 function systemCodeIn(error: unknown): string | undefined {
   for (let each = error; each instanceof Error; each = each.cause) {
     const { code } = each as NodeJS.ErrnoException

@@ -12,10 +12,10 @@ export interface TokenFlags extends VerbFlags {
   readonly json?: boolean
 }
 
-/** Ten years. For a longer time use the secret itself. */
+/** A token lasts at most ten years. A program that needs longer can use the secret itself. */
 const EXPIRES_MS_MAX = 3_650 * 86_400_000
 
-/** Limits that only the tokens of users can have. */
+/** The options that restrict a user's token. A token made from the secret cannot have them. */
 const USER_TOKEN_LIMITS = Object.freeze(['prefix', 'from', 'certificate'])
 
 /** `cassio token`. Without an action or a user, it prints an HTTP token made from the secret. */

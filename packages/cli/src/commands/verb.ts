@@ -33,8 +33,8 @@ const COMMAND_OPTIONS: readonly VerbOption[] = Object.freeze([
 ])
 
 /**
- * Runs a verb as a command: `cassio get ryan`. Operands are taken literally, as the system's shell
- * passes them; with --escapes, \xNN and \n in them are decoded.
+ * Runs a verb (a request to the cluster) as a command: `cassio get ryan`. Operands are taken
+ * literally, as the system's shell passes them; with --escapes, \xNN and \n in them are decoded.
  *
  * @param given All arguments after the verb's name, in order.
  */
@@ -130,7 +130,7 @@ export function sortSharedFlags(
   const hasUser = (user ?? environment.CASSIO_USER) !== undefined
   const withoutPassword = { ...flags, passwordFile: undefined }
   if (verb === 'import') {
-    // Without a user, or for a Redis source, the password is that of the import's source.
+    // The password is for the import's source if no user is named, or if the source is Redis.
     const isOfSource = !hasUser || /^rediss?:/i.test(first)
     return isOfSource
       ? { ofVerb: flags, ofLogin: withoutPassword }

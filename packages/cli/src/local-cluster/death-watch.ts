@@ -32,7 +32,7 @@ export class DeathWatch {
       return wasStopped
     })
     this.allEnded = Promise.all(ends).then(async (stopped) => {
-      // Nodes that were added later are not children of this process.
+      // Also wait for nodes that were added later, which are not children of this process.
       while (readState(plan.directory)?.nodes.some(isNodeRunning)) await pause(POLL_EVERY_MS)
       return stopped.every(Boolean) ? ExitCode.ok : ExitCode.error
     })

@@ -7,7 +7,7 @@ import { nodeDirectory } from './state-file'
 
 /** A cluster that was created in a local directory, as reconstructed from its nodes' data. */
 export interface Founding {
-  /** Ports of the members, in ascending order. Members outside the directory are left out. */
+  /** The members' ports, in ascending order. Members with data elsewhere are left out. */
   readonly ports: readonly number[]
   readonly replicationFactor: number
   /** Whether the nodes ever formed a cluster. Before that they accept no data. */
@@ -17,16 +17,16 @@ export interface Founding {
    * that it has never seen.
    */
   readonly lostPorts: readonly number[]
-  /** By port: the founding settings of each node whose data belongs to this cluster. */
+  /** By port: the settings that each node with data of this cluster was first started with. */
   readonly known: ReadonlyMap<number, FoundedWith>
-  /** By port: the datacenter of each member. Absent while the cluster uses only one. */
+  /** By port: the datacenter of each member. Absent while the cluster has only one datacenter. */
   readonly sites?: ReadonlyMap<number, string>
 }
 
-/** The founding settings that a node needs again at every start. */
+/** The settings of a node's first start that it needs again at every later start. */
 export type FoundedWith = Pick<FoundedNode, 'members' | 'replicationFactor'>
 
-/** The nodes found in DIR/PORT, by port; null if the data cannot be read. */
+/** The nodes in a cluster's directory, by port. A node is null if its data cannot be read. */
 export type FoundAt = ReadonlyMap<number, FoundedNode | null>
 
 /**
@@ -50,7 +50,7 @@ export async function findFoundings(
   return foundingsOf(found, listed)
 }
 
-/** Finds the cluster that has any of the `listed` ports, since its members may have changed. */
+/** Finds the formed cluster with any of the `listed` ports. One suffices, as members change. */
 export function foundingOf(
   foundings: readonly Founding[],
   listed: readonly number[] | undefined,
@@ -106,9 +106,9 @@ function formedCluster(
   const { replicationFactor } = map
   const known = knownOf(nodes.filter(({ address }) => members.has(portOf(address))))
   const sites = new Map(map.members.map(({ address, datacenter }) => [portOf(address), datacenter]))
-  const named = map.scheme !== undefined || new Set(sites.values()).size > 1 ? { sites } : {}
+  const withSites = map.scheme !== undefined || new Set(sites.values()).size > 1 ? { sites } : {}
   const lostPorts = ports.filter(isLost)
-  return { ports, replicationFactor, hasFormed: true, lostPorts, known, ...named }
+  return { ports, replicationFactor, hasFormed: true, lostPorts, known, ...withSites }
 }
 
 function unformedCluster(nodes: readonly FoundedNode[]): Founding {

@@ -16,8 +16,8 @@ const LOG_TAIL_LINES = 8
 
 export interface LaunchOptions {
   /**
-   * Whether the nodes have formed a cluster before. If so, each can serve without the others, and a
-   * node that fails does not stop the rest.
+   * Whether the nodes have formed a cluster before. If so, each node can start without the others,
+   * and a node that fails to start does not stop the rest.
    */
   readonly hasFormed: boolean
   readonly environment: Readonly<Record<string, string | undefined>>
@@ -51,7 +51,7 @@ export async function launch(
 ): Promise<Launched> {
   const processes: NodeProcess[] = []
   try {
-    // The nodes share the machine's memory. Tell them their number, unless the user has set it.
+    // The nodes share the machine's memory. Tell them how many they are, unless the user has.
     const environment = nodeEnvironment(options.environment)
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
     // Without these malloc settings, a node with little memory would restart itself to get them, as
@@ -152,7 +152,8 @@ function joinTimeoutError(
 }
 
 /**
- * Returns the report with the highest epoch, as a node that was down may have an older map.
+ * Returns the report with the highest epoch (version of the cluster map), as a node that was down
+ * may have an older map.
  * @throws CassioError if the nodes report different clusters.
  */
 function requireSameCluster(formed: ReadonlyMap<NodeProcess, Formed>): Formed {

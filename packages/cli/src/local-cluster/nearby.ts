@@ -32,7 +32,7 @@ export function findNearbyCluster(directory: string): NearbyCluster | undefined 
   return first === undefined || second !== undefined ? undefined : runningIn(first)
 }
 
-/** Returns a "did you mean" hint with the clusters running in subfolders, or '' if none is. */
+/** Returns a "did you mean" hint that names the clusters running in subfolders, or ''. */
 export function hintAtNearby(verb: string): string {
   const commands = foldersWithClusters('.').map((folder) => {
     return `cassio cluster ${verb} --data ${shellWord(folder)}`

@@ -20,7 +20,7 @@ export interface ClusterPlan {
   readonly sites?: ReadonlyMap<number, string>
   /** The nodes' `--replicas` for a new cluster, such as `east=3,west=3`. */
   readonly replicas?: string
-  /** The delay of each message between datacenters. */
+  /** A simulated delay, added to each message between datacenters. */
   readonly latencyMs?: number
   /** Flags that every node gets, such as `--sync periodic`. */
   readonly nodeFlags: readonly string[]
@@ -60,7 +60,8 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
   const founded = known === undefined ? undefined : known.get(port)
   if (known !== undefined && !founded?.members.length) {
     const others = [...known.keys()].filter((each) => each !== port)
-    // With no other node to name, a node names itself: its data tells it its cluster.
+    // If --join has no other node to name, the node names itself, and finds its cluster in its
+    // data.
     return ['--join', (others.length === 0 ? [port] : others).map(addressOf).join(',')]
   }
   const members = founded?.members ?? ports.map(addressOf)
@@ -69,7 +70,7 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
     members.join(','),
     '--rf',
     String(founded?.replicationFactor ?? replicationFactor),
-    // The cluster is new, so the nodes need not first wait for calls from an existing cluster.
+    // The cluster is new, so its nodes need not wait to see if an existing cluster calls them.
     ...(known === undefined ? ['--found-immediately'] : []),
   ]
 }

@@ -23,7 +23,7 @@ export function describePorts(ports: readonly number[]): string {
   return `ports ${isConsecutive ? `${ports[0]} to ${ports.at(-1)}` : ports.join(', ')}`
 }
 
-/** The ports on which another process listens, or on which this user may not listen. */
+/** Returns those of `ports` that another process uses, or that this user may not listen on. */
 export async function takenPorts(ports: readonly number[]): Promise<number[]> {
   const free = await Promise.all(ports.map(isFree))
   return ports.filter((_, i) => !free[i])

@@ -17,8 +17,8 @@ import { CassioError } from '@cassiopeia/protocol'
 const BLOCK_BYTES = 512
 
 /**
- * DIR/cluster.json: the nodes of a local cluster and their processes, so that later commands find
- * them. When the cluster stops the file remains, without the processes.
+ * The file `cluster.json` in a local cluster's directory. It lists the nodes and their processes,
+ * so that later commands find them. When the cluster stops, the file remains without the processes.
  */
 export interface ClusterState {
   readonly version: 1
@@ -30,11 +30,11 @@ export interface ClusterState {
   readonly replicationFactor: number
   /** The absolute path of the secret file. The secret itself is not stored here. */
   readonly secretFile: string | null
-  /** Whether `secretFile` is DIR/secret, and so moves with the directory. */
+  /** Whether `secretFile` is the file `secret` in this directory, and so moves with it. */
   readonly hasOwnSecret?: boolean
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
-  /** The delay of each message between datacenters. */
+  /** A simulated delay, added to each message between datacenters. */
   readonly latencyMs?: number
   readonly nodes: readonly NodeState[]
 }
@@ -101,8 +101,8 @@ export function readState(directory: string): ClusterState | undefined {
 }
 
 /**
- * Replaces the state file atomically. If the disk is full, the file is overwritten in place
- * instead, provided that the new text fits its blocks, so that a cluster can still start and stop.
+ * Replaces the state file atomically. On a full disk a cluster must still start and stop, so the
+ * file is then overwritten in place, provided that the new text fits into the file's blocks.
  */
 export function writeState(directory: string, state: ClusterState): void {
   makePrivateDirectory(directory)

@@ -10,10 +10,10 @@ const KILL_GRACE_MS = 5_000
 const POLL_EVERY_MS = 20
 
 /**
- * Asks processes to exit, kills those that exceed `graceMs`, and waits for them.
+ * Asks processes to exit, kills those that still run after `graceMs`, and waits for them.
  *
  * @param warn Called with the processes that are about to be killed.
- * @returns the processes that are still running even so.
+ * @returns the processes that have survived even the kill.
  */
 export async function stopProcesses(
   identities: readonly ProcessIdentity[],
@@ -30,16 +30,16 @@ export async function stopProcesses(
   return waitForEnd(stubborn, KILL_GRACE_MS)
 }
 
-/** @param beforePause Called before each pause, for each process that still runs. */
+/** Polls until the processes have ended or `limitMs` is over. @returns those that still run. */
 async function waitForEnd(
   identities: readonly ProcessIdentity[],
   limitMs: number,
-  beforePause: (identity: ProcessIdentity) => void = () => {},
+  onStillRunning: (identity: ProcessIdentity) => void = () => {},
 ): Promise<readonly ProcessIdentity[]> {
   const deadlineMs = performance.now() + limitMs
   let left = identities.filter(isRunning)
   while (left.length > 0) {
-    for (const identity of left) beforePause(identity)
+    for (const identity of left) onStillRunning(identity)
     await pause(POLL_EVERY_MS)
     left = left.filter(isRunning)
     if (performance.now() >= deadlineMs) break

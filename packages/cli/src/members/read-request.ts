@@ -7,12 +7,12 @@ import {
 import { splitList } from '../commands/node-flags'
 import type { VerbInput } from '../verbs/verb'
 
-/** The largest replication factor or weight that fits a cluster map. Nodes check the rest. */
+/** The largest replication factor or weight in a cluster map. The nodes check other limits. */
 const NUMBER_MAX = 255
-const PLACE = 'NODE=DATACENTER/RACK'
+const PLACE_SYNTAX = 'NODE=DATACENTER/RACK'
 
 /**
- * Parses the options of `members` into a change; undefined if they ask for none. Pure.
+ * Parses the options of `cassio members` into a change, or undefined if they ask for none. Pure.
  *
  * @throws CassioError CASSIO_INVALID
  */
@@ -26,7 +26,7 @@ export function parseRequest(input: VerbInput): MembersRequest | undefined {
     ...readReplicas(input),
     ...listed('home', names(input, 'home', 'datacenter')),
     ...listed('lost', names(input, 'lost', 'datacenter')),
-    ...listed('place', pairs(input, 'place', PLACE).map(asPlace)),
+    ...listed('place', pairs(input, 'place', PLACE_SYNTAX).map(asPlace)),
   }
   const isEmpty = Object.keys(requested).length === 0
   if (isEmpty && !input.flag('accept-loss')) return undefined
@@ -108,7 +108,7 @@ function asReplacement([old, by]: [string, string]): { old: string; by: string }
 function asPlace([node, text]: [string, string]): NonNullable<MembersRequest['place']>[number] {
   const [datacenter = '', rack, ...more] = text.split('/')
   if (datacenter === '' || rack === '' || more.length > 0) {
-    throw invalid(`--place: expected ${PLACE}, not ${JSON.stringify(`${node}=${text}`)}`)
+    throw invalid(`--place: expected ${PLACE_SYNTAX}, not ${JSON.stringify(`${node}=${text}`)}`)
   }
   return { node, datacenter, ...(rack !== undefined && { rack }) }
 }

@@ -3,6 +3,7 @@ import type { Style } from './style'
 import { type Column, renderTable } from './table'
 import { formatBytes } from './units'
 
+/** On a narrow terminal, the column with the highest `spare` is dropped first. */
 const COLUMNS: readonly Column[] = [
   { title: 'DATACENTER' },
   { title: 'REPLICAS' },

@@ -18,7 +18,7 @@ export function toCassioError(error: unknown): CassioError {
   return new CassioError(code, message, details, { cause: error })
 }
 
-/** Advice for errors that arose in this process. The codes' standard advice is about nodes. */
+/** Advice for errors that arose in this process. A code's standard advice is meant for nodes. */
 const ADVICE_HERE: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_STORAGE:
     'The system refused an operation of this command. Check the file or directory in the message.',
@@ -32,7 +32,7 @@ function codeFor(error: unknown): ErrorCode {
   return isSystem ? 'CASSIO_STORAGE' : 'CASSIO_INTERNAL'
 }
 
-/** The general advice of these codes adds nothing to the message. */
+/** The standard advice texts that are not printed, because they add nothing to the message. */
 const SAYS_NOTHING_MORE: ReadonlySet<string> = new Set([
   ERROR_CODES.CASSIO_INVALID,
   ERROR_CODES.CASSIO_CONFIG,
@@ -40,7 +40,7 @@ const SAYS_NOTHING_MORE: ReadonlySet<string> = new Set([
   ERROR_CODES.CASSIO_REFUSED,
 ])
 
-/** Errors that are a single node's answer, so that their cause may repeat their message. */
+/** These errors are one node's answer, so the entry in `causes` may repeat the error's message. */
 const REFUSALS: readonly ErrorCode[] = Object.freeze(['CASSIO_REFUSED', 'CASSIO_FORBIDDEN'])
 
 /** Returns the error's advice, with the names of SDK options replaced by command-line flags. */
@@ -73,7 +73,7 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
     const reason = message.startsWith(`${node}: `) ? message.slice(node.length + 2) : message
     lines.push(`  ${node}: ${code}: ${renderMessage(reason)}`)
   }
-  // Only writes get this hint. Other calls bring their own advice on how to check the outcome.
+  // Print the hint below only for writes. Other calls have their own advice for this case.
   const isWrite = error.stamp !== undefined || error.advice === ERROR_CODES[error.code]
   if (error.applied === 'unknown' && isWrite) {
     const repeat =

@@ -84,15 +84,13 @@ function renderExpiry(expiryMs: number, wallMs: number): string {
   return leftMs > 0 ? `in ${formatDuration(leftMs)}` : `${formatDuration(-leftMs)} ago`
 }
 
-/** A stamp, followed by its time. */
+/** Formats a stamp (the version of a value), followed by the time that it contains. */
 export function renderStamp(stamp: string): string {
   const ms = Number(/^\d+/.exec(stamp)?.[0])
   return isTime(ms) ? `${stamp} (${new Date(ms).toISOString()})` : stamp
 }
 
-/**
- * 8.64e15 ms is the latest time that a Date can hold. Stamps never reach it, but other text may.
- */
+/** Whether a Date can hold this time. A valid stamp always fits, but other text may not. */
 function isTime(ms: number): boolean {
   return ms <= 8.64e15
 }

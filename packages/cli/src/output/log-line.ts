@@ -47,7 +47,7 @@ function framesOf(stack: string): string[] {
   return frames.map(oneLine)
 }
 
-/** Simple words are written without quotes, so that they are easier to read and copy. */
+/** Formats a field. Simple words get no quotes, so that they are easier to read and copy. */
 function renderField(value: unknown): string {
   if (Array.isArray(value) && value.length > 0 && value.every(isWord)) return value.join(',')
   return isWord(value) ? value : renderJson(value ?? null)

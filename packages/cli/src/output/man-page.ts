@@ -130,7 +130,7 @@ export function notesOf(command: Command): Note[] {
   const write = (part: string) => {
     text += part
   }
-  // Commander emits this event when it prints the help.
+  // Collect the text by emitting the event that the library commander emits when it prints help.
   const events = command as unknown as EventEmitter
   events.emit('afterHelp', { command, error: false, write })
   const parts = text.split(/\n\s*\n/).map((part) => part.replace(/^\n+|\s+$/g, ''))

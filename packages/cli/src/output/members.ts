@@ -62,8 +62,9 @@ export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStat
   const advice: string[] = []
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
-  // If the members with data name several datacenters, but no `scheme` sets replicas per
-  // datacenter, then the names are only labels, and another name is not a new datacenter.
+  // The cluster's `scheme` sets the replicas per datacenter. Without a scheme, if the members with
+  // data already name several datacenters, the names are only labels. A new name is then no new
+  // datacenter.
   const named = new Set(holders.map(({ datacenter }) => datacenter))
   const isNew = (name: string) => !named.has(name) && (scheme !== undefined || named.size === 1)
   for (const { address, datacenter } of [...joined].sort((a, b) =>
@@ -169,7 +170,7 @@ function renderExcess(replicas: number, least: number): string {
   return more > 0 ? `${more}% more than the least possible` : 'the least possible'
 }
 
-/** Shows a move's progress in one line, most important first in case it is cut off. Pure. */
+/** Shows the progress of moving data, in one line. The end matters least, as it may be cut off. */
 export function renderMoveProgress(move: MoveProgress): string {
   const share = move.total === 0 ? 1 : move.done / move.total
   return [renderBar(share), ...partsOf(move)].join('  ')

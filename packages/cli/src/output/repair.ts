@@ -43,7 +43,7 @@ function renderCopied({ differed, cells, bytes }: RepairSummary): string {
   )
 }
 
-/** Sorted by node; a node's most frequent reason comes first. */
+/** Renders a table of the failures, sorted by node, with a node's most frequent reason first. */
 function renderFailures(failures: RepairSummary['failures'], style: Style): string {
   const sorted = [...failures].sort(
     (a, b) => a.node.localeCompare(b.node, 'en', { numeric: true }) || b.partitions - a.partitions,

@@ -145,7 +145,7 @@ function renderFeatureLevel(status: NodeStatus): string {
   return [`${level}, held back:`, ...sorted.map(describeBlocker)].join('\n  ')
 }
 
-/** Ranks columns for a narrow terminal: the last in this list is dropped first. */
+/** Returns a column's `spare` rank. A narrow terminal drops the last title in this list first. */
 function spareOf(title: string): number {
   return ['LATENCY', 'PHI', 'RACK', 'PARTITIONS', 'HEARTBEAT'].indexOf(title) + 1
 }
@@ -154,7 +154,7 @@ function renderHints({ load }: MemberStatus): string {
   return load === null || load.hintBytes === 0 ? '-' : formatBytes(load.hintBytes)
 }
 
-/** Whether the member leads repairs. If it is down, other members have taken them over. */
+/** Whether the member is alive, and so leads repairs. Others take over when it is down. */
 function leads(member: MemberStatus): member is MemberStatus & { load: NodeLoad } {
   return member.load !== null && member.state === 'alive'
 }

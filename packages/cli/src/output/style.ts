@@ -21,7 +21,7 @@ export const plainStyle: Style = Object.freeze({
   yellow: same,
 })
 
-/** SGR sequences that every current terminal supports. @see ECMA-48, 8.3.117 */
+/** The terminal's colour codes (SGR) that all current terminals support. @see ECMA-48, 8.3.117 */
 export const ansiStyle: Style = Object.freeze({
   width: Number.POSITIVE_INFINITY,
   bold: sgr(1, 22),

@@ -68,7 +68,7 @@ const NO_RULES = Object.freeze({
   middle: '  ',
 })
 
-/** Sorts ports by number: 9000 before 10000. */
+/** Compares addresses so that ports sort by number: 9000 before 10000. */
 export function compareAddresses(a: string, b: string): number {
   return a.localeCompare(b, 'en', { numeric: true })
 }

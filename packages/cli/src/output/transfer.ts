@@ -16,7 +16,7 @@ export function renderTransfer(
 ): string {
   const parts = share === undefined ? [] : [renderBar(share)]
   parts.push(renderCount(keys))
-  if (leftMs !== undefined) parts.push(`${formatDuration(roundUp(leftMs))} left`)
+  if (leftMs !== undefined) parts.push(`${formatDuration(toWholeSeconds(leftMs))} left`)
   if (rate > 0) parts.push(`${wholeNumber(rate)}/s`)
   parts.push(formatBytes(bytes))
   return parts.join('  ')
@@ -30,13 +30,13 @@ export function renderFileProgress(
 ): string {
   const parts = share === undefined ? [] : [renderBar(share)]
   parts.push(formatBytes(bytes))
-  if (leftMs !== undefined) parts.push(`${formatDuration(roundUp(leftMs))} left`)
+  if (leftMs !== undefined) parts.push(`${formatDuration(toWholeSeconds(leftMs))} left`)
   if (rate > 0) parts.push(`${formatBytes(Math.round(rate))}/s`)
   return parts.join('  ')
 }
 
-/** Rounds to whole seconds, at least one. */
-function roundUp(ms: number): number {
+/** Rounds to the nearest whole second, but to at least one. The result is in milliseconds. */
+function toWholeSeconds(ms: number): number {
   return Math.max(1, Math.round(ms / 1_000)) * 1_000
 }
 

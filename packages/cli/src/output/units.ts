@@ -14,7 +14,7 @@ export function parseBytes(text: string): number {
   )
 }
 
-/** Formats a size so that `parseBytes` returns exactly it: `1.5GiB`, `1558MiB` or `1000001`. */
+/** Formats a size without rounding, for `parseBytes`: `1.5GiB`, `1558MiB` or `1000001`. */
 export function exactBytes(bytes: number): string {
   if (bytes < 2 ** 10) return `${bytes}B`
   const unit = (['GiB', 'MiB', 'KiB'] as const).find(

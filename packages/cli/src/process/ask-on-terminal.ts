@@ -26,12 +26,12 @@ export function askOnTerminal(io: Io): Ask {
   }
 }
 
-/** Asks for a password without showing what is typed; undefined if there is no terminal. */
+/** Returns a function that asks for a password without echo, or undefined without a terminal. */
 export function askHiddenOnTerminal(io: Io): ((question: string) => Promise<string>) | undefined {
   if (!io.input.isTTY || !io.errors.isTTY) return undefined
   return (question) => {
-    // Readline turns the terminal's echo off, and without an output stream it echoes nothing
-    // itself.
+    // Readline turns off the terminal's echo. It gets no output stream, so it prints nothing
+    // either.
     const readline = createInterface({ input: io.input, terminal: true, historySize: 0 })
     io.errors.write(question)
     return new Promise<string>((resolve) => {

@@ -2,7 +2,7 @@ export const ExitCode = Object.freeze({
   ok: 0,
   /** The answer is no: for example the key has no value, or not all nodes run. */
   no: 1,
-  /** An error. It was printed with its code. */
+  /** The command has failed, and has printed the error with its CASSIO_* code. */
   error: 2,
   /** A node failed or cannot start right now. Starting it again may help. */
   fatal: 3,

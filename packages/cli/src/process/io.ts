@@ -31,7 +31,7 @@ export function makeIo(
 ): Io {
   const outputLost = new AbortController()
   streams.output.on('error', (error) => outputLost.abort(error))
-  // If standard error is closed, there is nowhere to report it.
+  // If standard error is closed, there is nowhere to report that failure.
   streams.errors.on('error', () => {})
   return {
     ...streams,

@@ -1,6 +1,6 @@
 import { parseDuration } from '../output/units'
 
-/** The default for `cassio service`. Other commands that run a program default to `never`. */
+/** The default `--kill-after` of `cassio service`. Other commands default to `never`. */
 export const SERVICE_KILL_AFTER = '30s'
 
 /** Defines `--kill-after`, which all commands that run a program have. */

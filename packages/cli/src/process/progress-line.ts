@@ -4,7 +4,7 @@ import type { Io } from './io'
 const LINE_EVERY_MS = 5_000
 /** Used if the terminal does not report its width. */
 const COLUMNS_DEFAULT = 80
-/** Pressing Ctrl-C makes the terminal write `^C` after the line. */
+/** Space that is kept free after the line, because the terminal writes `^C` there at Ctrl-C. */
 const ECHO_COLUMNS = 2
 
 /**
@@ -34,7 +34,7 @@ export class ProgressLine {
     this.lastLineAtMs = undefined
   }
 
-  /** Uses only spaces and carriage returns, which every terminal understands. */
+  /** Overwrites the line, using only spaces and carriage returns, which every terminal knows. */
   private rewrite(text: string): void {
     // Keep the line short enough not to wrap: \r returns only to the start of the last row.
     const columns = this.errors.columns || COLUMNS_DEFAULT

@@ -10,8 +10,9 @@ type Execve = (file: string, args: readonly string[], environment: NodeJS.Proces
  * Runs this process's `cassio node` command again, with more environment variables.
  *
  * If possible, `execve` replaces this process and keeps its pid. But older Node.js lacks `execve`,
- * and it would close an IPC channel to our parent. In those cases the node runs as a child process:
- * we relay signals to it and its messages to our parent, and it stops if this process is killed.
+ * and `execve` would close an IPC channel to our parent. In those cases the node runs as a child
+ * process. We pass signals on to the child, and the child's messages on to our parent. The child
+ * stops if this process is killed.
  *
  * @param stopping Resolves when the node should stop.
  * @returns the child's exit code.
@@ -32,7 +33,7 @@ export async function restartNode(
     if (!process.connected) return
     relayed = new Promise((resolve) => process.send!(message, () => resolve()))
   })
-  // Forward SIGHUP only once the child is up: without its listener, the signal would kill it.
+  // Forward SIGHUP only after the child's first message. Before that, the signal could kill it.
   child.once('message', () => process.on('SIGHUP', () => child.kill('SIGHUP')))
   void stopping.then(() => child.kill('SIGTERM'))
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]

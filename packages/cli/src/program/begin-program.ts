@@ -10,7 +10,7 @@ export type Finish = (exitCode: number) => void
 
 /** Creates the `cassio` program with its global options. The caller adds the commands. */
 export function beginProgram(args: readonly string[], io: Io): Command {
-  // With --json, commander's error output is muted, and `runCommandLine` prints JSON.
+  // With --json, mute the errors of the parser (commander). `runCommandLine` prints them as JSON.
   const asJson = args.includes('--json')
   return (
     new Command('cassio')

@@ -8,7 +8,7 @@ import {
 import type { Io } from '../process/io'
 import type { Finish } from './begin-program'
 
-const code = () => require('../commands/cert') as typeof import('../commands/cert')
+const loadCommands = () => require('../commands/cert') as typeof import('../commands/cert')
 
 export function addCert(program: Command, io: Io, finish: Finish): void {
   const cert = program
@@ -32,7 +32,7 @@ export function addCert(program: Command, io: Io, finish: Finish): void {
     )
     .addOption(configOption('settings file of a node, for its secrets'))
     .option('--json', 'print one line of JSON')
-    .action(async (flags) => finish(await code().printAuthorities(flags, io)))
+    .action(async (flags) => finish(await loadCommands().printAuthorities(flags, io)))
   const create = (name: string, summary: string, days: string) =>
     cert
       .command(name)
@@ -42,16 +42,18 @@ export function addCert(program: Command, io: Io, finish: Finish): void {
       .option('--days <N>', 'how long the certificate is valid', days)
       .option('--json', 'print one line of JSON')
   create('create-ca', 'make a CA: ca.crt and ca.key', '3650').action(async (flags) => {
-    finish(await code().createCa(flags, io))
+    finish(await loadCommands().createCa(flags, io))
   })
   create('create-node', 'make the certificate and key of a node', '365')
     .argument('<ADDRESS...>', 'host names and IP addresses by which the node is reached')
     .option('--name <NAME>', 'name of the files (default node-ADDRESS)')
     .action(async (addresses: string[], flags) => {
-      finish(await code().createNode(addresses, flags, io))
+      finish(await loadCommands().createNode(addresses, flags, io))
     })
   create('create-client', 'make the certificate and key of a user', '365')
     .argument('<USER>', 'the user that it logs in')
     .option('--name <NAME>', 'name of the files (default client-USER)')
-    .action(async (user: string, flags) => finish(await code().createClient(user, flags, io)))
+    .action(async (user: string, flags) =>
+      finish(await loadCommands().createClient(user, flags, io)),
+    )
 }

@@ -10,7 +10,7 @@ export interface CommandLine {
   makeProgram(args: readonly string[], io: Io, finish: Finish): Command
   /** Puts the arguments into the order that the program expects. Pure. */
   arrange?(args: readonly string[]): readonly string[]
-  /** A hint for a command line that commander cannot parse; undefined if there is none. Pure. */
+  /** A hint for a command line that the parser (commander) rejects, or undefined. Pure. */
   hintFor(error: CommanderError, args: readonly string[]): string | undefined
 }
 
@@ -55,7 +55,7 @@ function asksVersion(args: readonly string[]): boolean {
   return args.length === 1 && (args[0] === 'version' || args[0] === '-v')
 }
 
-/** Without --json, commander has already printed the error, and only the hint is added. */
+/** Prints a usage error. Without --json, commander has printed it already, so only add the hint. */
 function sayUsageError(
   error: CommanderError,
   hint: string | undefined,

@@ -17,7 +17,7 @@ export function makeNodeProgram(args: readonly string[], io: Io, finish: Finish)
   return program
 }
 
-/** @param withFlags Whether to define the flags of `node`, which loads the server's code. */
+/** @param withFlags Whether to define the flags of `node`. Doing so loads the server's code. */
 export function addNode(program: Command, io: Io, finish: Finish, withFlags: boolean): void {
   const command = program
     .command('node')
@@ -110,8 +110,8 @@ const REPEATABLE: readonly string[] = Object.freeze([
 const SWITCHES: readonly string[] = Object.freeze(['checkConfig', 'json'])
 
 /**
- * Converts the options to text, so `--found` becomes `--found true`. A typed --members, --join or
- * --found overrides the environment variables of all three.
+ * Converts the options to text, so `--found` becomes `--found true`. If the command line has
+ * --members, --join or --found, the environment variables of all three are ignored.
  */
 function nodeTexts(
   given: Readonly<Record<string, unknown>>,

@@ -324,8 +324,8 @@ function addConnectOptions(command: Command): void {
       ),
     )
     .addOption(secretFileOption())
-  // Skip the agent, whose --datacenter means something else. The variable is
-  // CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER is a node's setting.
+  // The agent already has a --datacenter, with another meaning. For other commands the flag's
+  // variable is CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER is a node's setting.
   if (!command.options.some(({ long }) => long === '--datacenter')) {
     const own = 'the datacenter whose nodes to use; LOCAL levels need it if there are several'
     const others = 'the datacenters for LOCAL levels after its own has been silent for 5 s'

@@ -1,6 +1,6 @@
 import type { MemberRole, MembersRequest, Scheme } from '@cassiopeia/protocol'
 
-/** Settings for a StatefulSet that is one of several datacenters of a cluster. */
+/** Settings for a Kubernetes StatefulSet that is one of several datacenters of a cluster. */
 export interface Site {
   /** The pods' DNS domain, which distinguishes them from pods of the same name elsewhere. */
   readonly domain?: string | undefined
@@ -12,7 +12,7 @@ export interface Site {
   readonly leave?: boolean | undefined
 }
 
-/** The scaler's input for one round. */
+/** What the scaler observes before it decides on a step. It adjusts pods and cluster members. */
 export interface Observation extends Site {
   /** The name of the StatefulSet. Its pods are NAME-0, NAME-1 and so on. */
   readonly name: string
@@ -20,7 +20,7 @@ export interface Observation extends Site {
   readonly replicas: number
   /** The StatefulSet's current `spec.replicas`. */
   readonly pods: number
-  /** Undefined if no contact point answers. The Helm chart lists the founding members. */
+  /** Undefined if no contact point answers. In the Helm chart these are the cluster's founders. */
   readonly cluster: ObservedCluster | undefined
   /** The time since the number of pods, the members or their liveness last changed. */
   readonly unchangedMs: number
@@ -116,7 +116,7 @@ export function nextStep(observation: Observation): Step {
   )
   const waiting: Step = { kind: patience, text: `waiting for ${podNames(name, absent)} to join` }
   const isWaiting = absent.length > 0 && patience === 'wait'
-  // A drain of a wanted pod is cancelled without waiting, since it moves data the wrong way.
+  // A wanted pod that is being drained is added back without waiting, to cancel its drain.
   const added = wanted.filter(
     ({ role, isAlive }) => role === 'draining' || (role === 'joined' && isAlive && !isWaiting),
   )
@@ -158,13 +158,13 @@ export function nextStep(observation: Observation): Step {
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
   if (pods > replicas) return { kind: patience, text: 'waiting for the voters to change' }
-  // After 'done' the Helm release may be uninstalled, and no scaler would remove these members.
+  // Not 'done' yet: Helm may then uninstall the scaler, and these members would stay for ever.
   if (leave && own.length > 0) return { kind: patience, text: 'waiting for the pods to stop' }
   const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
 }
 
-/** The replication factor of the datacenters that the StatefulSet's members are in. */
+/** The sum of the replication factors of the datacenters that the StatefulSet's members are in. */
 function factorOf({ replicationFactor, scheme }: ObservedCluster, own: readonly Member[]): number {
   if (scheme === undefined) return replicationFactor
   const parts = scheme.filter((part) => own.some((each) => each.datacenter === part.datacenter))
@@ -261,7 +261,7 @@ function removeGone(members: readonly Member[], pods: number): Step | undefined 
   return change({ remove: ids(gone) }, `removing ${count(gone.length, 'member')} without data`)
 }
 
-/** Stops the surplus pods that no majority of voters needs; undefined if all must stay. */
+/** Stops as many surplus pods as a live majority of voters allows. Undefined if all must stay. */
 function scaleDown(
   members: readonly Member[],
   needed: number,

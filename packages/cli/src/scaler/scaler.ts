@@ -5,9 +5,9 @@ import { nextStep, type ObservedCluster, type Site, type Step } from './next-ste
 import type { Scale, StatefulSet, StatefulSetEvent } from './stateful-set'
 
 const ROUND_MS = 2_000
-/** A failure is a warning once it has lasted this long. Elections and restarts take less. */
+/** Failures cause a warning once they have lasted this long. Elections and restarts are shorter. */
 const FAILING_MS = 30_000
-/** Kubernetes forgets an event after an hour, so a warning is repeated while it holds. */
+/** The interval at which a lasting warning is repeated: Kubernetes drops events after an hour. */
 const REPEAT_MS = 600_000
 
 const REASONS: Readonly<Record<Step['kind'], string>> = {
@@ -27,6 +27,7 @@ export interface ScalerOptions {
   readonly newClient: () => ScalerClient
 }
 
+/** What one round has seen of the cluster, and the client through which it was seen. */
 interface Sighting {
   readonly client: ScalerClient
   readonly status: NodeStatus
@@ -125,7 +126,8 @@ export class Scaler {
       const cluster = { replicationFactor, scheme, members, isMoving: Boolean(move) }
       return { client, status, cluster }
     } catch (error) {
-      // A client is bound to one cluster id, but pods that lose all volumes form a new cluster.
+      // Use a new client next time. A client is bound to one cluster id, and the id changes if the
+      // pods lose all volumes and form a new cluster.
       await this.dropClient()
       throw error
     }
@@ -141,7 +143,7 @@ export class Scaler {
     return nowMs - this.seen.sinceMs
   }
 
-  /** Carries out a step. Returns its plan's notes, or undefined if the observation was stale. */
+  /** Carries out a step. Returns the cluster's notes on it, or undefined if the input was stale. */
   private async take(
     step: Step,
     scale: Scale,
@@ -149,7 +151,8 @@ export class Scaler {
   ): Promise<readonly string[] | undefined> {
     if (step.kind === 'scale') {
       if (step.pods < scale.pods) {
-        // Check the epoch with the leader: a cut-off node may not know that a pod now has data.
+        // Before stopping pods, ask the Raft leader whether the cluster map is still the same. The
+        // node that we observed may be cut off, and not know that a pod now has data.
         const { epoch } = await sighting!.client.members()
         if (epoch !== sighting!.status.epoch) return undefined
       }
@@ -191,8 +194,8 @@ export class Scaler {
     const isWarning = event.type === 'Warning'
     const [text, atMs] = [`${event.type} ${subject}`, clock.monotonicMs()]
     // Actions are reported even if they repeat, as they do after each manual `kubectl scale`.
-    const isStep = event.reason === REASONS.scale || event.reason === REASONS.change
-    const isDue = isStep || (isWarning && atMs >= this.reported.atMs + REPEAT_MS)
+    const isAction = event.reason === REASONS.scale || event.reason === REASONS.change
+    const isDue = isAction || (isWarning && atMs >= this.reported.atMs + REPEAT_MS)
     if (text === this.reported.text && !isDue) return
     this.reported = { text, atMs }
     logger[isWarning ? 'warn' : 'info'](event.message)

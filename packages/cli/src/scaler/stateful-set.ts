@@ -54,7 +54,7 @@ export class StatefulSet {
     return { pods, uid: String(metadata.uid), version: String(metadata.resourceVersion) }
   }
 
-  /** @returns false, without a change, if the StatefulSet has changed since `from` was read. */
+  /** Sets the number of pods. @returns false, and does nothing, if `from` is out of date. */
   async scale(from: Scale, pods: number): Promise<boolean> {
     const patch = { metadata: { resourceVersion: from.version }, spec: { replicas: pods } }
     const answer = await this.request('PATCH', await this.scalePath(), patch)

@@ -17,7 +17,7 @@ import { type Io, say } from '../process/io'
 import { allFlags, type Texts } from './node-settings'
 import { type CheckedSettings, readSettings } from './read-settings'
 
-/** Tells where commander got an option's value from. */
+/** Returns an option's source, such as 'cli' or 'env', from the argument parser (commander). */
 export type ValueSource = (attribute: string) => string | undefined
 
 interface Effective {
@@ -42,7 +42,7 @@ export async function checkConfig(given: Texts, sourceOf: ValueSource, io: Io): 
   for (const note of misspeltVariables(io.environment)) say(io, note)
   const file = given.config ?? null
   if (given.json) {
-    // Programs may look for a setting by its former name.
+    // List each setting under its former name too, since programs may still look for that name.
     const settings = found.flatMap(({ flag, setting }) =>
       namesOf(flag).map((name) => ({ ...setting, name })),
     )
@@ -117,7 +117,10 @@ function renderSource({ name, from, line }: Effective, file: string | null): str
   return from === 'file' ? `${file}:${line}` : from
 }
 
-/** Warns about CASSIO_* variables that resemble a known name. Kubernetes may set others. */
+/**
+ * Returns a warning for each unknown CASSIO_* variable that resembles a known one. Other unknown
+ * variables cause no warning, because Kubernetes may set them.
+ */
 function misspeltVariables(environment: Texts): string[] {
   const flags = allFlags(NODE_OPTION_TABLE)
   const known = flags.map(({ name }) => environmentName(name))

@@ -32,7 +32,7 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
   throw configError(`${path} names no node: listen, members and join are all missing`)
 }
 
-/** Maps a wildcard address to loopback. `::` also gets 127.0.0.1, as `::1` may be missing. */
+/** Maps a wildcard address to loopback. `::` maps to `::1` and 127.0.0.1, as IPv6 may be off. */
 function fromHere(listen: string): string[] {
   const { host, port } = parseAddress(listen)
   const hosts = host === '::' ? ['::1', '127.0.0.1'] : [host === '0.0.0.0' ? '127.0.0.1' : host]

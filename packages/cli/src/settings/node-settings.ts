@@ -46,7 +46,7 @@ export async function withSettingsFile<Given extends Texts>(
   return { texts: texts as Given, inFile }
 }
 
-/** The node settings that `cluster start` also needs for itself. */
+/** The settings that `cluster start` itself reads from the nodes' settings file. */
 const OF_CLUSTER = Object.freeze(['rf', 'secretFile', 'secretFileAlso', 'tlsCa'])
 
 /**

@@ -40,7 +40,7 @@ const EXAMPLE = '`listen: 127.0.0.1:9000`'
 /** Only this many unknown names get a "did you mean", because finding one is slow. */
 const SUGGESTIONS_MAX = 100
 
-/** Limits the depth of the YAML parser's stack. A valid settings file needs about 5. */
+/** Limits the depth of the YAML parser's stack. A valid settings file needs a depth of about 5. */
 const OPEN_TOKENS_MAX = 100
 
 /**
@@ -52,8 +52,8 @@ const OPEN_TOKENS_MAX = 100
  * @throws NoSettings
  */
 export function parseSettings(given: string, flags: readonly NodeFlag[]): ParsedSettings {
-  // Text copied from a web page may contain non-breaking spaces. A value that needs one can use
-  // "\_".
+  // Replace non-breaking spaces, which text copied from a web page may contain. A value that needs
+  // such a space can use the YAML escape "\_".
   const text = given.replaceAll('\u00a0', ' ')
   if (isTooDeep(text)) throw noSettings()
   const whole = new SettingsReader(flags)
@@ -107,7 +107,7 @@ class SettingsReader {
   hasSyntaxError = false
   hasPairs = false
   isEmpty = true
-  /** Whether any key is a setting, or resembles one. */
+  /** Whether any key is a setting or resembles one. If not, the text is no settings file. */
   knowsAnything = false
   private lines = new LineCounter()
   private text = ''
@@ -295,7 +295,7 @@ function clip(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`
 }
 
-/** Returns where an error begins. The parser reports an unclosed quote at the text's end. */
+/** Returns where an error begins. The parser places an unclosed quote's error at the text's end. */
 function startOf(
   { code, pos: [at] }: YAMLError,
   pairs: readonly Pair<Node | null, Node | null>[],

@@ -13,7 +13,7 @@ import {
   parseSettings,
 } from './parse-settings'
 
-/** Ample for settings with comments, but refuses a log or a dump that was given by mistake. */
+/** Limits a settings file. It is ample for settings, but refuses a log or dump given by mistake. */
 const FILE_BYTES_MAX = 64 * 1024
 
 /** An error lists this many mistakes, and only counts the rest. */
@@ -75,7 +75,7 @@ export async function readFileText(path: string): Promise<string> {
   return lines.join('\n')
 }
 
-/** Reads up to the limit without asking for the size, which pipes and devices do not have. */
+/** Reads at most `FILE_BYTES_MAX`. It does not ask for the size, which pipes and devices lack. */
 function readBounded(path: string): Buffer {
   const bytes = Buffer.allocUnsafe(FILE_BYTES_MAX + 1)
   let length = 0

@@ -40,7 +40,7 @@ function candidatesFor(
   return options.map((option) => `--${option.name}`).filter((each) => !before.includes(each))
 }
 
-/** Ignores case, as levels may be typed in lower case. */
+/** Ignores case, as consistency levels such as QUORUM may be typed in lower case. */
 function startsWith(candidate: string, typed: string): boolean {
   return candidate.toLowerCase().startsWith(typed.toLowerCase())
 }

@@ -1,6 +1,7 @@
 /**
- * Maps our commands to their names in redis-cli, cqlsh, etcdctl and Unix, for the hint after an
- * unknown verb. Going by spelling alone, `nearest` would suggest verbs that do something else.
+ * Maps our commands to their names in redis-cli, cqlsh, etcdctl and Unix. It provides the hint when
+ * a user types such a name. A hint based on similar spelling would name a command that does
+ * something else.
  */
 const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze({
   'set KEY VALUE': ['insert', 'update', 'hset'],
@@ -24,7 +25,7 @@ const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze
   quit: ['\\q', 'q', 'bye', 'logout'],
 })
 
-/** The equivalent of another tool's command; undefined for an unknown word. */
+/** Returns our equivalent of another tool's command, or undefined for an unknown word. */
 export function foreignWord(name: string): string | undefined {
   const word = name.toLowerCase()
   return Object.keys(FOREIGN_WORDS).find((ours) => FOREIGN_WORDS[ours]!.includes(word))

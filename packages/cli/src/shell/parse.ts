@@ -32,7 +32,7 @@ export class ShellSyntaxError extends Error {
   constructor(
     message: string,
     readonly at: number,
-    /** Advice, if the message has none. */
+    /** What the user should do, unless the message already says so. */
     readonly advice?: string,
     /** The quote character that was left open. A following line may close it. */
     readonly openQuote?: string,
@@ -41,7 +41,7 @@ export class ShellSyntaxError extends Error {
   }
 }
 
-const QUOTE_ALL =
+const QUOTING_ADVICE =
   'Put quotes around the whole word. Single quotes keep it literally: \'{"name":"Ada"}\' or "it\'s".'
 
 /** @throws ShellSyntaxError for an open quote or an unknown escape. */
@@ -121,18 +121,19 @@ function checkBare(run: string, at: number, isWordStart: boolean): void {
   throw new ShellSyntaxError(`a word begins with the quote ${run[0]}`, at, advice)
 }
 
-/** @param at The offset after a closing `quote`. */
+/** Checks what follows a closing `quote`. @param at The offset after that quote. */
 function checkAfterQuotes(line: string, at: number, quote: string): void {
   const next = line[at]
   if (next === undefined || isBlank(next)) return
   if (next !== quote && (next === "'" || next === '"')) return
   const message = `a quote ends in the middle of a word, before ${JSON.stringify(next)}`
-  throw new ShellSyntaxError(message, at - 1, QUOTE_ALL)
+  throw new ShellSyntaxError(message, at - 1, QUOTING_ADVICE)
 }
 
 function readSingleQuotes(line: string, open: number, bytes: WordBytes): number {
   const close = line.indexOf("'", open + 1)
-  if (close === -1) throw new ShellSyntaxError('a single quote is not closed', open, QUOTE_ALL, "'")
+  if (close === -1)
+    throw new ShellSyntaxError('a single quote is not closed', open, QUOTING_ADVICE, "'")
   bytes.addText(line.slice(open + 1, close))
   return close + 1
 }
@@ -150,7 +151,7 @@ function readDoubleQuotes(line: string, open: number, bytes: WordBytes): number 
       at += run.length
     }
   }
-  throw new ShellSyntaxError('a double quote is not closed', open, QUOTE_ALL, '"')
+  throw new ShellSyntaxError('a double quote is not closed', open, QUOTING_ADVICE, '"')
 }
 
 const SIMPLE_ESCAPES: Readonly<Record<string, string>> = Object.freeze({
@@ -215,7 +216,7 @@ class WordBytes {
 
   finish(asBytes: boolean): TextOrBytes {
     if (this.chunks.length === 0 && !asBytes) {
-      checkPairs(this.text, this.start)
+      checkSurrogates(this.text, this.start)
       return this.text
     }
     this.flushText()
@@ -225,7 +226,7 @@ class WordBytes {
 
   private flushText(): void {
     if (this.text === '') return
-    checkPairs(this.text, this.start)
+    checkSurrogates(this.text, this.start)
     this.chunks.push(Buffer.from(this.text, 'utf8'))
     this.text = ''
   }
@@ -239,14 +240,17 @@ export function textOrBytes(bytes: Buffer): TextOrBytes {
   return bytes
 }
 
-function checkPairs(text: string, start: number): void {
+function checkSurrogates(text: string, start: number): void {
   const at = text.search(/\p{Surrogate}/u)
   if (at === -1) return
   const half = text.charCodeAt(at).toString(16)
   throw new ShellSyntaxError(`\\u${half} is half of a pair of surrogates`, start)
 }
 
-/** Runs of ordinary characters: outside quotes, inside double quotes, and for `decodeEscapes`. */
+/**
+ * These match a stretch of ordinary characters: BARE outside quotes, PLAIN inside double quotes,
+ * and UNESCAPED in `decodeEscapes`.
+ */
 const BARE = /[^ \t\r\n'"]+/y
 const PLAIN = /[^"\\]+/y
 const UNESCAPED = /[^\\]+/y

@@ -3,7 +3,7 @@ import { type Io, say } from '../process/io'
 import { readLines, type TextLine } from '../text-input/text-input'
 import type { Session } from './session'
 
-const BYTES_ARE = 'write bytes that are not text as "\\xNN"'
+const NOT_UTF8_ADVICE = 'write bytes that are not text as "\\xNN"'
 
 /**
  * Runs the lines of standard input until it ends, or until `quit`. Only answers go to standard
@@ -19,7 +19,7 @@ export async function runScript(session: Session, io: Io, stop: AbortSignal): Pr
   const onAbort = () => io.input.destroy()
   end.addEventListener('abort', onAbort, { once: true })
   try {
-    for await (const line of readLines(io.input, { otherwise: BYTES_ARE })) {
+    for await (const line of readLines(io.input, { otherwise: NOT_UTF8_ADVICE })) {
       const text = textOf(line, io)
       const script = { line: line.number, end }
       const outcome = text === undefined ? 'failed' : await session.runLine(text, stop, script)

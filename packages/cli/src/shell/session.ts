@@ -96,8 +96,8 @@ export class Session {
 
   async checkKeyspace(name: string, signal: AbortSignal): Promise<void> {
     const { client, timeoutMs, interactive } = this.options
-    // A script continues after an error, so switch before the check: if the name is wrong, the next
-    // lines must fail rather than use the previous keyspace.
+    // A script continues after an error. So switch to the keyspace before checking its name: if the
+    // name is wrong, the next lines must fail rather than use the previous keyspace.
     if (!interactive) this.keyspace = name
     if (name === '') throw invalid('the name of the keyspace is empty')
     if (name === DEFAULT_KEYSPACE) return
@@ -152,7 +152,7 @@ export class Session {
  * @throws ShellSyntaxError
  */
 function checkTyped(line: string, last: Word): void {
-  // Readline replaces bytes that it cannot decode with this character.
+  // Readline replaces bytes that it cannot decode with U+FFFD.
   const at = line.indexOf('\ufffd')
   if (at !== -1) {
     const advice =

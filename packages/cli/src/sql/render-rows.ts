@@ -36,7 +36,7 @@ export function cellText(value: SqlValue): string {
   return isEscaped || /^$|^NULL$|^["\s]|^x'|\s$/.test(value) ? quoted : value
 }
 
-/** Formats a CSV line. An apostrophe keeps a spreadsheet from running text as a formula. */
+/** Formats a CSV line. Text that a spreadsheet would run as a formula gets a leading apostrophe. */
 export function csvLine(values: readonly SqlValue[]): string {
   const cells = values.map((value) => {
     if (typeof value !== 'string') return value === null ? '' : plainText(value)

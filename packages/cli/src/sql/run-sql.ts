@@ -11,7 +11,7 @@ import { cellText, csvLine, rowJson, tableLines } from './render-rows'
 import { runSqlImport } from './run-import'
 import { parameterOf, type Statement, splitStatements } from './statements'
 
-/** A long default: a node may first have to load the tables, and the user can press Ctrl-C. */
+/** The default time limit. It is long, because a node may first have to load the tables. */
 const TIMEOUT_MS = 60_000
 /** Rows are printed in blocks of this many. */
 const BLOCK_ROWS = 1_000
@@ -218,12 +218,12 @@ async function printState(call: VerbCall, limits: SqlOptions): Promise<void> {
   await call.print(lines.join('\n'), state)
 }
 
-/** The byte-order mark makes Excel recognise UTF-8. */
+/** Formats the CSV header. It begins with a byte-order mark, so that Excel recognises UTF-8. */
 function csvHeader(columns: readonly string[]): string {
   return `\ufeff${csvLine(columns)}`
 }
 
-/** Line ends become LF, so that a schema is the same however its file was saved. */
+/** Reads SQL, and turns CRLF into LF, so that a schema is the same however its file was saved. */
 async function readSql(call: VerbCall, path: string): Promise<string> {
   return readText(await call.readFile(path), path).replaceAll('\r\n', '\n')
 }

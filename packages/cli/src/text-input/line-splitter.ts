@@ -8,7 +8,7 @@ const NOTHING = Buffer.alloc(0)
  */
 export class LineSplitter {
   private newline = NEWLINE
-  /** Whether the kind of line end is known. Until then \r may be part of a value. */
+  /** Whether the kind of line end is known. Until it is, a \r does not end a line. */
   private isSettled = false
   private parts: Buffer[] = []
   private length = 0

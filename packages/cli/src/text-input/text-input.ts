@@ -1,7 +1,7 @@
 import { CassioError, checkedText, ToUtf8 } from '@cassiopeia/protocol'
 import { LineSplitter } from './line-splitter'
 
-/** Enough for a value of 16 MiB with every byte written as \xNN, and the rest of the line. */
+/** Limits a line. It fits a value of 16 MiB with every byte written as \xNN, plus other words. */
 const LINE_BYTES_MAX = 80 * 1024 * 1024
 
 export interface TextOptions {
@@ -23,9 +23,9 @@ export interface TextLine {
 }
 
 /**
- * Reads the lines of a file or a pipe, as editors, Windows and PowerShell save them: UTF-8 with or
- * without a byte-order mark, UTF-16 with one, and any line ends. It streams, so the text may be
- * larger than memory.
+ * Reads the lines of a file or a pipe, as editors, Windows and PowerShell save them. It accepts
+ * UTF-8 with or without a byte-order mark, UTF-16 with that mark, and any line ends. It streams, so
+ * the text may be larger than memory.
  *
  * A line in another encoding is never changed silently: its `text()` throws, and the lines after it
  * can still be read.

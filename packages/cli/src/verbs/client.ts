@@ -81,7 +81,7 @@ export interface DeleteFoundRequest extends RequestOptions {
 /** Options for calls without a consistency level. */
 export type CallRequest = Omit<RequestOptions, 'consistency'>
 
-/** The methods of `CassioClient` that verbs need. Tests use an in-memory fake. */
+/** The methods of `CassioClient` that verbs (commands such as `get`) need. Tests use a fake. */
 export interface VerbClient {
   set(key: TextOrBytes, value: unknown, options: WriteRequest): Promise<WriteReceipt>
   del(key: TextOrBytes, options: WriteRequest): Promise<WriteReceipt>

@@ -2,7 +2,7 @@ import { DEFAULT_KEYSPACE, type Keyspace, keyspaceByName } from '@cassiopeia/pro
 import type { VerbClient } from './client'
 import type { VerbCall } from './verb'
 
-/** Wraps a client so that its key operations use the keyspace `name`. Others are unchanged. */
+/** Wraps a client so that its key operations use the keyspace `name`. Nothing else changes. */
 export function clientInKeyspace(client: VerbClient, name: string): VerbClient {
   if (name === DEFAULT_KEYSPACE) return client
   const keys = client.keyspace(name)
@@ -15,7 +15,7 @@ export function clientInKeyspace(client: VerbClient, name: string): VerbClient {
   })
 }
 
-/** Identifies the cluster and keyspace, so that saved state is not resumed against another. */
+/** Returns an id of the cluster and keyspace, so that saved work is not resumed elsewhere. */
 export function placeOf({ client, keyspace }: Pick<VerbCall, 'client' | 'keyspace'>): string {
   const map = client.clusterMap()
   return keyspace === undefined

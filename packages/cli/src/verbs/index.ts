@@ -27,8 +27,9 @@ import { importVerb } from './transfer/import-verb'
 import type { Verb } from './verb'
 
 /**
- * All verbs, in the order of the help. `verb.ts` defines what a verb is, and `run.ts` runs one.
- * Each subfolder has the verbs of one subject.
+ * All verbs (commands that send requests to a cluster), in the order in which the help lists them.
+ * `verb.ts` defines what a verb is, and `run.ts` runs one. Each subfolder has the verbs of a
+ * subject.
  */
 export const VERBS: readonly Verb[] = Object.freeze([
   set,

@@ -13,19 +13,20 @@ import type { VerbCall, VerbInput, VerbOutcome } from './verb'
 /** Asks the user a question, unless `signal` aborts. End of input counts as an empty answer. */
 export type Ask = (question: string, signal: AbortSignal) => Promise<string>
 
-/** What a verb runs in: either the shell, or a one-off command such as `cassio get`. */
+/** What a verb (such as `get`) runs in: either the shell, or a one-off `cassio` command. */
 export interface VerbHost {
   readonly client: VerbClient
   readonly connected: Promise<void>
   readonly style: Style
   readonly environment?: VerbCall['environment']
   readonly progress: Pick<ProgressLine, 'show' | 'clear'>
-  /** Resolves to the user's answer; absent if there is no user to ask. */
+  /** Asks the user a question. This field is absent if there is no user to ask. */
   readonly ask?: Ask | undefined
-  /** Defaults for calls that do not set a keyspace, a level or a time limit. */
+  /** The next three fields are defaults, for calls that do not set them with options. */
   readonly keyspace?: string | undefined
   readonly consistency?: ConsistencyLevel
   readonly timeoutMs?: number
+  /** Whether standard error is a terminal. */
   readonly isWatched?: boolean
   standardInput?(): Readable
   /** Resolves when more can be written. */
@@ -39,8 +40,8 @@ export interface VerbHost {
 export const TIMEOUT_MS_MAX = 600_000
 
 /**
- * Runs one verb. When `stop` aborts, this rejects immediately even if the verb ignores the signal,
- * unless the verb has `endsInOrder`.
+ * Runs one verb. When `stop` aborts, this rejects immediately even if the verb ignores the signal.
+ * Only a verb with `endsInOrder` is waited for, so that it can clean up.
  *
  * @param end Aborts with `stop`, and also when standard output fails. It stops verbs that only
  * read, whose remaining answers could not be printed.
@@ -113,7 +114,7 @@ export async function runVerb(
 function keyspaceOf(input: VerbInput, host: VerbHost): string | undefined {
   if (!input.verb.takesKeyspace) return undefined
   const name = input.text('keyspace') ?? host.keyspace
-  // An unset variable in a script must not make a verb act on the default keyspace.
+  // An empty name, as from an unset variable in a script, must not select the default keyspace.
   if (name === '') throw invalid(`--keyspace needs a name; ${DEFAULT_KEYSPACE} is the usual one`)
   return name === DEFAULT_KEYSPACE ? undefined : name
 }

@@ -35,7 +35,7 @@ export interface Verb {
   readonly takesConsistency: boolean
   /** Whether the verb uses the keyspace given by `--keyspace` or selected in the shell. */
   readonly takesKeyspace?: boolean
-  /** Whether the verb changes data. If so, it is completed even after its output was closed. */
+  /** Whether the verb changes data. If so, it runs to its end even if its output is closed. */
   readonly isWrite?: boolean
   /** Whether the verb cleans up after an interruption, so `runVerb` must wait for it to end. */
   readonly endsInOrder?: boolean
@@ -49,9 +49,9 @@ export interface Verb {
 export interface Operand {
   readonly name: string
   readonly optional?: boolean
-  /** Only the last operand may be repeated. */
+  /** Whether the operand may be repeated. Only the last operand may be. */
   readonly many?: boolean
-  /** The allowed words, for completion. Those of a first operand are the verb's subcommands. */
+  /** The allowed words, for completion. For a first operand, these are the verb's subcommands. */
   readonly choices?: readonly string[]
 }
 
@@ -96,7 +96,7 @@ export interface VerbCall {
   print(text: string, json: unknown): Promise<void>
   /** Writes a line to standard error. With `--json` it writes `json` instead, if there is any. */
   note(text: string, json?: unknown): void
-  /** Resolves to the user's answer; undefined if there is no user to ask. */
+  /** Asks the user a question. This field is undefined if there is no user to ask. */
   readonly ask: ((question: string) => Promise<string>) | undefined
   /** Shows progress to a waiting user. The line disappears when something is printed. */
   showProgress(text: string): void

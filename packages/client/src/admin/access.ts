@@ -87,7 +87,7 @@ export interface TokenInfo {
   readonly user: string
   /** When it was issued, in milliseconds since the Unix epoch. */
   readonly issuedMs: number
-  /** The earliest expiry of the token and its `limits`. */
+  /** When the token expires: at its own expiry, or earlier if one of its `limits` says so. */
   readonly expiresAtMs: number
   /** The restrictions that `narrowToken` has added. All of them apply. */
   readonly limits: readonly TokenLimits[]
@@ -108,9 +108,9 @@ const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix', 'keyspace'])
 /**
  * Users, their permissions and their tokens: `client.access`.
  *
- * A change needs a majority of the voters, and then waits for all members; `pending` names those
- * that have not confirmed it. A change is sent again if its answer is lost. It takes effect
- * once, and `changed` may then be 0 although this call has made it.
+ * A change needs a majority of the Raft voters, and then waits for all members. In the answer,
+ * `pending` names the members that have not confirmed it. If the answer is lost, the change is sent
+ * again. It takes effect once, but the new answer may say `changed: 0`.
  *
  * Calls fail with CASSIO_FORBIDDEN without the permission, which is 'users' unless a method names
  * another; with CASSIO_REFUSED for a missing user; and with CASSIO_INVALID on an older node.
@@ -239,8 +239,8 @@ export class ClientAccess {
   }
 
   /**
-   * Revokes a token, given as text or by its id, and all tokens that share that id. Users may
-   * revoke their own; after a login with a token, only that one, and only if it is not narrowed.
+   * Revokes a token (its text or id) and all tokens with that id. Users may revoke their own. A
+   * client that logged in with a token may revoke only that token, and only if it is not narrowed.
    */
   async revokeToken(tokenOrId: string, options?: CallOptions): Promise<AccessAnswer> {
     const id = isTokenId(tokenOrId) ? tokenOrId : inspectToken(tokenOrId).id
@@ -326,7 +326,7 @@ export function inspectToken(text: string): TokenInfo {
   return { id, user, issuedMs, expiresAtMs: endOfToken(token), limits }
 }
 
-/** A password never begins with a hyphen, which commands would take for an option. */
+/** Makes a password that does not begin with a hyphen, which commands would take for an option. */
 function newPassword(draw: () => Buffer): string {
   for (;;) {
     const password = draw().toString('base64url')

@@ -18,15 +18,15 @@ export interface LogLevelOptions extends CallOptions, LogLevelParams {}
 export interface ProfileOptions extends CallOptions {
   /** How long the node is sampled, in milliseconds. 1 s to 5 minutes; default 30 s. */
   readonly durationMs?: number | undefined
-  /** Called twice a second with the milliseconds that the sampling still takes. */
+  /** Called twice a second with the remaining time of the sampling, in milliseconds. */
   readonly onProgress?: ((leftMs: number) => void) | undefined
 }
 
 const PROFILE_MS = 30_000
 const POLL_EVERY_MS = 500
-/** A profiled node may be too busy to answer, so this many reads in a row may fail. */
+/** The profile is fetched by polling. A busy node may fail this many polls in a row. */
 const READ_FAILURES_MAX = 10
-/** Short, because a node that misses the 'end' request drops the profile by itself. */
+/** The timeout of a profile's last request. It is short, as nodes drop old profiles anyway. */
 const END_TIMEOUT_MS = 1_000
 
 export async function callLogLevel(

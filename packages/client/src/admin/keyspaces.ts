@@ -16,8 +16,8 @@ export interface ChangeKeyspaceOptions extends KeyspaceSettings, CallOptions {}
 /** Options of `keyspaces.create`. */
 export interface CreateKeyspaceOptions extends ChangeKeyspaceOptions {
   /**
-   * Whether the text between a key's first braces chooses its partition, so that a scan of
-   * `{cart/42}` asks only its replicas. It cannot be changed later. Default false.
+   * Whether the text between a key's first braces chooses its partition. A scan of `{cart/42}` then
+   * asks only that partition's replicas. It cannot be changed later. Default false.
    */
   readonly hashTags?: boolean | undefined
 }
@@ -40,7 +40,7 @@ export interface ListKeyspacesOptions extends CallOptions {
   readonly sizes?: boolean | undefined
 }
 
-const MAP_MS = 2_000
+const MAP_FETCH_TIMEOUT_MS = 2_000
 const SETTINGS = ['replicationFactor', 'factors', 'home', 'level', 'ttlMs', 'quotaBytes']
 const NAMES = {
   list: ['sizes'],
@@ -54,10 +54,10 @@ const NAMES = {
 /**
  * Creates and removes keyspaces: `client.keyspaces`. To use one, call `client.keyspace(name)`.
  *
- * A change needs the permission 'members' and a majority of the voters. It resolves once the live
- * members have it; `pending` names the others. After an error with `applied: 'unknown'` it may have
- * been made. A mistyped name fails with CASSIO_NO_KEYSPACE, and an impossible change with
- * CASSIO_REFUSED.
+ * A change needs the permission 'members' and a majority of the Raft voters. It resolves once the
+ * live members have it; the answer's `pending` names the others. After an error with `applied:
+ * 'unknown'` the change may have been made. A mistyped name fails with CASSIO_NO_KEYSPACE, and an
+ * impossible change with CASSIO_REFUSED.
  */
 export class ClientKeyspaces {
   /** @internal */
@@ -110,8 +110,10 @@ export class ClientKeyspaces {
   private async edit(edit: KeyspaceEdit, options: CallOptions): Promise<KeyspaceAnswer> {
     if (typeof edit.name !== 'string') throw new TypeError("a keyspace's name must be a string")
     const answer = await this.call<KeyspaceAnswer>(edit, options)
-    // Fetch the map so that later calls use the new settings. If this fails, the next poll will.
-    const fetching = async () => this.caller.session.maps().fetchLatest(MAP_MS, options.signal)
+    // Fetch the cluster map, so that later calls use the new settings. If this fails, the client's
+    // next poll fetches the map.
+    const fetching = async () =>
+      this.caller.session.maps().fetchLatest(MAP_FETCH_TIMEOUT_MS, options.signal)
     await fetching().catch(() => {})
     return answer
   }

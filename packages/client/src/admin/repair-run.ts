@@ -30,9 +30,7 @@ import {
   unreportedFailures,
 } from './repair-summary'
 
-/**
- * The bounds of the pause between two polls of a node. It doubles from the minimum to the maximum.
- */
+/** The pause between two polls of a node's progress doubles from this minimum to the maximum. */
 const POLL_MS_MIN = 50
 const POLL_MS_MAX = 1_000
 /** A node counts as lost after this many polls in a row without an answer. */
@@ -179,7 +177,8 @@ export class RepairRun {
       node.isWaiting = false
       node.isOurs = true
       const begun = await this.ask(node, params)
-      // Another client's run may have started first.
+      // Another client's run may have started first. Accept the run that the node reports only if
+      // it could be ours: it has just begun, is not too large, and is full if we asked for that.
       const isEnough = !full || begun.full !== false
       if (begun.done === 0 && begun.total <= wanted && isEnough) return begun
       node.isOurs = false
@@ -221,7 +220,7 @@ export class RepairRun {
     return parseProgress(await this.ports.ask(address, params, timeoutMs, this.aborter.signal))
   }
 
-  /** @throws when the repair is ended meanwhile. */
+  /** Sleeps for `delayMs`. Rejects if the repair is ended meanwhile. */
   private pause(delayMs: number): Promise<void> {
     if (this.failure !== undefined) return Promise.reject(this.failure.error)
     return new Promise((resolve, reject) => {

@@ -18,10 +18,7 @@ export interface RepairFailure {
 
 /** The result of a repair over all nodes. All replicas are equal when `verified` equals `total`. */
 export interface RepairSummary {
-  /**
-   * How many partitions were requested. A partition counts twice if nodes disagreed on who leads
-   * it.
-   */
+  /** How many partitions were requested. One that two nodes both claimed to lead counts twice. */
   readonly total: number
   /** How many of them are now equal on all their replicas. */
   readonly verified: number
@@ -40,8 +37,8 @@ export interface RepairReport extends RepairSummary {
   /** How many partitions are verified or given up. */
   readonly done: number
   /**
-   * How many versions of keys the replicas have examined, added up; absent while there are none. It
-   * also rises while a large partition is compared.
+   * How many versions of keys all replicas have examined so far; absent while that is 0. Unlike
+   * `done`, it rises while a large partition is still being compared.
    */
   readonly examined?: number
   /** Addresses of the nodes that are still finishing an earlier run. */
@@ -55,6 +52,7 @@ export interface RepairShare {
   progress: RepairProgress
   /** Whether no more reports are expected. */
   isOver: boolean
+  /** Whether the node is still finishing an earlier run. */
   isWaiting: boolean
   /** Failures that the node itself does not report, such as that it cannot be reached. */
   failures: readonly RepairFailure[]
@@ -71,7 +69,7 @@ export const NO_PROGRESS: RepairProgress = Object.freeze({
   failures: [],
 })
 
-/** @param wanted How many partitions were asked for. */
+/** Adds up the nodes' progress. `wanted` is the number of partitions that were asked for. */
 export function reportOf(shares: readonly RepairShare[], wanted: number): RepairReport {
   const sum = (count: (share: RepairShare) => number) =>
     shares.reduce((total, share) => total + count(share), 0)
@@ -97,12 +95,15 @@ export function reportOf(shares: readonly RepairShare[], wanted: number): Repair
 /** The final result, once every node has finished or was lost. */
 export function summaryOf(shares: readonly RepairShare[], wanted: number): RepairSummary {
   const { done: _, waiting: __, examined: ___, failures, ...counts } = reportOf(shares, wanted)
-  const led = shares.reduce((sum, { progress }) => sum + progress.total, 0)
-  if (led >= wanted) return { ...counts, failures }
+  const ledPartitions = shares.reduce((sum, { progress }) => sum + progress.total, 0)
+  if (ledPartitions >= wanted) return { ...counts, failures }
   const absent = shares.filter((share) => share.failures.length > 0)
   const node = absent.map(({ address }) => address).join(', ') || 'no node'
   const reason = 'no node that was reached leads the partition now'
-  return { ...counts, failures: [...failures, { node, reason, partitions: wanted - led }] }
+  return {
+    ...counts,
+    failures: [...failures, { node, reason, partitions: wanted - ledPartitions }],
+  }
 }
 
 export function failureOf(

@@ -94,7 +94,7 @@ export class AtomicCalls {
     return increment(this, encodeKey(key), by, options, this.timeFor(options))
   }
 
-  /** @param isLasting If true, a new key never expires, whatever its keyspace's default TTL. */
+  /** @param isLasting If true, a new key never expires, even if its keyspace has a default TTL. */
   async update<T>(
     key: Key,
     change: (value: T | undefined) => unknown,
@@ -130,12 +130,12 @@ export class AtomicCalls {
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {
     this.ignored.note('outcome', options, OptionNames.call)
     const { key, token } = parseOperationName(operation)
-    // The operation's key already includes its keyspace, so the root caller sends it.
+    // The operation's key already includes its keyspace, so use the root caller, which adds none.
     const params = { key, command: { do: 'outcome', token }, token: '' } as const
     return outcomeOf(await this.send(params, options, this.caller.root))
   }
 
-  /** @throws CassioError before `connect`. */
+  /** Whether all connected nodes know the command 'count'. @throws CassioError before `connect`. */
   get knowsCount(): boolean {
     return this.caller.session.dispatcher().pool.knowsCount
   }
@@ -148,7 +148,7 @@ export class AtomicCalls {
     return this.send({ key, command, token: '' }, options)
   }
 
-  /** @param params Its `token`, which identifies the operation, is set at the first send. */
+  /** Sends an atomic command. `params.token`, the operation's id, is set at the first send. */
   async send(
     params: SerialParams,
     { timeoutMs, signal, consistency }: CallOptions & { readonly consistency?: unknown },
@@ -179,7 +179,7 @@ export function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes
   return { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
 }
 
-/** The level's code; 0 for SERIAL and for unknown levels, which atomic operations ignore. */
+/** The consistency level's code; 0 for SERIAL and unknown levels, which are ignored here. */
 function codeOf(consistency: unknown): number {
   return ConsistencyLevel[String(consistency).toUpperCase() as ConsistencyLevel] ?? 0
 }

@@ -25,7 +25,10 @@ export interface ChangeCalls {
 
 type Found = Pick<SerialAnswer, 'found' | 'stamp'>
 
-/** A change whose async function exceeds `FUNCTION_WAIT_MS`. It leaves the queue and runs alone. */
+/**
+ * A change is a call such as `update`, whose function computes a key's new value. It is slow if
+ * that function is async and exceeds `FUNCTION_WAIT_MS`. It then leaves the queue and runs alone.
+ */
 interface Slow {
   readonly change: PendingChange
   readonly decision: Promise<Decision>
@@ -38,6 +41,7 @@ interface Decided {
 
 /** The result of applying several changes to a value, one after the other. */
 interface Round {
+  /** The changes whose functions were called, with what they returned or threw. */
   readonly asked: Decided[]
   /** The value to write; undefined when no change has changed it. */
   next: GivenValue | undefined
@@ -134,7 +138,8 @@ class ChangeQueue {
         continue
       }
       const { applied, stamp } = written
-      // If the value has a time to live, only the node knows when it expires.
+      // The slow change can build on the written value only if that has no time to live. Otherwise
+      // only the node knows when the value expires.
       const isKnown = applied && next.ttlMs === undefined
       const basis = isKnown && stamp !== undefined ? { found: next, stamp } : undefined
       if (slow !== undefined) void this.runAlone(slow.change, basis, slow.decision)
@@ -218,7 +223,7 @@ class ChangeQueue {
     error: CassioError,
   ): Promise<PendingChange[]> {
     const writers = asked.filter(isWriter)
-    // One change may be the cause, such as by too large a value, so retry each change alone.
+    // A single change may have caused the failure, say with too large a value. So retry each alone.
     const mayBeCausedByOne = writers.length > 1 && error.applied === 'none'
     for (const { change } of writers) {
       if (mayBeCausedByOne && change.time.ms > 0) await this.runAlone(change)
@@ -263,7 +268,7 @@ class ChangeQueue {
     }
   }
 
-  /** Returns the other client's value, or, every second time, backs off and returns undefined. */
+  /** Returns the value to retry with. Every second time it backs off instead, to read again. */
   private async afterConflict(attempt: number, answer: SerialAnswer): Promise<Found | undefined> {
     if (attempt % 2 === 0) return answer
     await this.calls.backOff(attempt)

@@ -46,7 +46,7 @@ export function conditionalReceipt({ applied, stamp, found }: SerialAnswer): Wri
   return { stamp: text, acknowledged: 0, required: 0, superseded: false, applied, ...current }
 }
 
-/** Leaves out a collection that is too large to return, so that the receipt does not fail. */
+/** Returns the entry for a receipt. A collection that is too large is left out, without error. */
 function currentOf(found: GivenValue, stamp: string): Entry {
   const { kind, bytes, expiryMs } = found
   if (omittedIn(kind, bytes) === undefined) return entryOf(found, stamp, false)
@@ -66,8 +66,8 @@ export function publicStamp(stamp: string | undefined): string {
 }
 
 /**
- * The fencing token of the lock holder that was admitted by the write with this stamp: the stamp's
- * time and counter. It rises from holder to holder.
+ * Returns a lock holder's fencing token, given the stamp of the write that admitted the holder. The
+ * token is the stamp's time and counter, so it rises from holder to holder.
  * @throws RangeError when `stamp` is not a stamp.
  */
 export function fenceOf(stamp: string): bigint {

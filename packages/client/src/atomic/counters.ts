@@ -18,8 +18,8 @@ import type { Step } from './pending-change'
 /** Options of `increment`. */
 export interface IncrementOptions extends CallOptions {
   /**
-   * The level of this key's plain reads and writes, if not the client's. The addition is atomic at
-   * any level; at LOCAL_QUORUM it is also ordered with those reads and writes.
+   * The consistency level at which you read and write this key, if not the client's. The addition
+   * is atomic at any level; at LOCAL_QUORUM it is also ordered with those reads and writes.
    */
   readonly consistency?: ConsistencyLevel | undefined
   /** Add only if the sum is at least this whole number; otherwise nothing is changed. */
@@ -27,13 +27,11 @@ export interface IncrementOptions extends CallOptions {
   /** Add only if the sum is at most this whole number; otherwise nothing is changed. */
   readonly max?: number | undefined
   /**
-   * Milliseconds until the number expires, 1 to 2^47. They count from the increment that creates
-   * it; later increments keep its expiry. A number without an expiry gets this one.
+   * Milliseconds until the number expires, 1 to 2^47. It applies only if the number is new or has
+   * no expiry yet; later increments keep the expiry.
    */
   readonly ttlMs?: number | undefined
-  /**
-   * When the number expires, instead of `ttlMs`: milliseconds since the Unix epoch, 1 to 2^48 - 1.
-   */
+  /** An alternative to `ttlMs`: the expiry in milliseconds since the Unix epoch, 1 to 2^48 - 1. */
   readonly expiresAtMs?: number | undefined
 }
 
@@ -56,7 +54,7 @@ export interface CounterCalls {
   run(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   outcome(operation: string, options: CallOptions): Promise<OperationOutcome>
   readonly changes: ChangeQueues
-  /** Whether all connected nodes know the command 'count'. */
+  /** Whether all connected nodes know 'count', the increment command with bounds and expiry. */
   readonly knowsCount: boolean
   readonly isInKeyspace: boolean
 }

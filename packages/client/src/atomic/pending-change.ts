@@ -11,7 +11,7 @@ import { operationName } from '../dispatch/operation-name'
 import { abortedError } from '../failures'
 import type { CallTrace } from '../tracing/call-trace'
 
-/** The result of applying a change to the current value. */
+/** What a change (a call such as `update`) computes from a key's current value. */
 export interface Step {
   /** The new value; undefined to keep the current one. */
   readonly next: GivenValue | undefined
@@ -22,8 +22,8 @@ export interface Step {
 export type Decide = (found: GivenValue | undefined) => Step | Promise<Step>
 
 /**
- * The outcome of a change's function. An error is reported to the caller only if the value that the
- * function saw was really stored.
+ * What a change's function returned or threw. The function may have seen another change's unwritten
+ * result, so its error is reported only once that value has really been stored.
  */
 export type Decision = Step | { readonly error: unknown }
 

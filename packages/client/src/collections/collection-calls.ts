@@ -28,7 +28,7 @@ import { parseReply, type Reply } from './replies'
 
 const FEATURE = 'handles for collections'
 
-/** Sends the commands of a handle, and decodes the items in their replies. */
+/** Sends the commands of a handle (such as `HashHandle`), and decodes the items in the replies. */
 export class CollectionCalls<Item> {
   /** @param isBinary Whether all items are returned as bytes. */
   constructor(
@@ -99,7 +99,7 @@ export class CollectionCalls<Item> {
   }
 }
 
-/** Returns a copy, because a retry may send the bytes later. @throws TypeError. */
+/** Encodes an item. Bytes are copied, because a retry may send them later. @throws TypeError. */
 export function bytesOf(item: unknown): Buffer {
   if (typeof item === 'string') return encodeText(item, 'value')
   if (item instanceof Uint8Array) return Buffer.from(item)
@@ -126,7 +126,10 @@ export function integerBytes(name: string, number: number): Buffer {
   throw new RangeError(`${name} must be a whole number, not ${String(number)}`)
 }
 
-/** Keeps the `applied` of `cause`, because an earlier attempt may have reached a newer node. */
+/**
+ * The error for a node that is too old. It keeps `cause.applied`, because an earlier attempt may
+ * have taken effect on a newer node.
+ */
 function unsupported(cause: CassioError): CassioError {
   const message = `a node has an older version, which has no ${FEATURE}: upgrade it`
   const { operation } = cause

@@ -85,8 +85,8 @@ export class HashHandle<Item extends string | Buffer = string> {
   }
 
   /**
-   * Adds to the whole number in a field, which is 0 at first, and returns the sum. A sum beyond
-   * 2^53 is stored exactly, but returned rounded.
+   * Adds to the whole number in a field, and returns the sum. A missing field counts as 0. A sum
+   * beyond 2^53 is stored exactly, but returned rounded.
    */
   async increment(field: string | Uint8Array, by = 1, options?: CallOptions): Promise<number> {
     return this.calls.count('hincrby', [bytesOf(field), integerBytes('by', by)], options)

@@ -22,7 +22,7 @@ export class ListHandle<Item extends string | Buffer = string> {
     return this.calls.optionalItemOf(await this.calls.read('lindex', args, options))
   }
 
-  /** The items from `first` to `last`, both included. They may have 4 MiB together. */
+  /** The items from `first` to `last`, both included. Their total size is limited to 4 MiB. */
   async range(first = 0, last = -1, options?: ReadOptions): Promise<Item[]> {
     const args = [integerBytes('first', first), integerBytes('last', last)]
     const items = (await this.calls.read('lrange', args, options)) as Reply[]

@@ -49,7 +49,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
 
   /**
    * The members with the ranks from `first` to `last`, both included, and their scores. Negative
-   * ranks count from the end. The answer may have 4 MiB.
+   * ranks count from the end. The answer is limited to 4 MiB.
    */
   async range(first = 0, last = -1, options: RankOptions = {}): Promise<[Item, number][]> {
     const { reverse, ...read } = options
@@ -102,7 +102,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
     return this.calls.count('zadd', args, options)
   }
 
-  /** Adds to a member's score, which is 0 at first, and returns the sum. */
+  /** Adds to a member's score, and returns the sum. A new member starts at 0. */
   async increment(member: Item, by = 1, options?: CallOptions): Promise<number> {
     const args = [scoreBytes('by', by), bytesOf(member)]
     return numberOf(await this.calls.change('zincrby', args, options))

@@ -1,6 +1,6 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
-/** A burst begins when the calls in flight rise from at most `CALM_CALLS` to this number. */
+/** A burst begins when the number of calls in flight rises from `CALM_CALLS` or less to this. */
 const BURST_CALLS = 128
 const CALM_CALLS = 32
 /**

@@ -23,11 +23,11 @@ export interface KeyLocation {
   readonly replicas: readonly ClusterMember[]
   /** The name of the key's keyspace. Absent for the default one. */
   readonly keyspace?: string
-  /** The datacenters of the key's home. Absent until replicas are given by datacenter. */
+  /** The datacenters that decide on QUORUM. Absent unless replicas are set per datacenter. */
   readonly home?: readonly string[]
 }
 
-/** How many replicas a keyspace has, and where. The default keyspace's are in the map itself. */
+/** How many replicas a keyspace has, and where. The cluster map has these for the default one. */
 export type Replication = Pick<Keyspace, 'replicationFactor' | 'scheme'>
 
 interface Table {
@@ -40,7 +40,7 @@ interface Table {
 export class ClusterView {
   /** The names of the members' datacenters, sorted. */
   readonly datacenters: readonly string[]
-  /** Whether replicas are given per datacenter (a scheme). If not, all members count as one. */
+  /** Whether there is a scheme: replica counts per datacenter. If not, datacenters are ignored. */
   readonly hasDatacenters: boolean
   /** The placement table of each datacenter. Without a scheme there is one, with the key ''. */
   private readonly tables = new Map<string, Table>()
@@ -93,7 +93,8 @@ export class ClusterView {
   }
 
   /**
-   * A datacenter that was lost or removed is accepted, so that its clients can start and fail over.
+   * Checks that the names are datacenters of this cluster. A lost or removed datacenter is
+   * accepted, so that its clients can start and fail over.
    * @throws CassioError CASSIO_CONFIG for a name that no member has or had.
    */
   checkDatacenters(names: readonly string[]): void {
@@ -116,7 +117,7 @@ export class ClusterView {
     return scheme.find((each) => each.datacenter === datacenter)?.factor ?? 0
   }
 
-  /** The first `factor` replicas in a datacenter of the partition at `position`. */
+  /** The first `factor` replicas that the partition at `position` has in `datacenter`. */
   replicasOf(position: number, datacenter: string, factor: number): ClusterMember[] {
     const table = this.tables.get(datacenter)
     const replicas: ClusterMember[] = []

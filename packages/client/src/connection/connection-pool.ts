@@ -35,7 +35,7 @@ export interface PoolOwner
   > {
   /** No node of the old cluster is left: the cluster was founded anew at the same addresses. */
   onClusterGone(): void
-  /** A node is connected, and can be asked. */
+  /** A node has completed its handshake, and can take requests. */
   onNodeReady(welcome: Welcome): void
   /** A connection was lost. `lost` are the requests without an answer. */
   onNodeLost(error: CassioError, lost: Attempt[], wasReady: boolean): void
@@ -88,7 +88,7 @@ export class ConnectionPool implements ConnectionOwner {
   private isWaking = false
   private readonly duplicate = closedError('another address leads to the same node')
   private readonly unneeded = closedError('the node is in another datacenter')
-  /** Exactly one of these two is set. */
+  /** Credentials are either fixed or come from functions. Exactly one of these two is set. */
   private readonly fixed: Security | undefined
   private readonly source: CredentialSource | undefined
   private onEmpty: (() => void) | undefined
@@ -183,7 +183,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.near = ready.filter(({ datacenter }) => datacenter === locality.current)
   }
 
-  /** The node that is connected to this member by any address, or else the one at its address. */
+  /** The pool's node that is connected to this member, or else the one at the member's address. */
   nodeOfMember(member: ClusterMember): PoolNode | undefined {
     return (
       this.ready.find((node) => node.connection?.nodeId === member.id) ??
@@ -219,7 +219,7 @@ export class ConnectionPool implements ConnectionOwner {
     return Math.min(VALUE_BYTES_DEFAULT, ...limits)
   }
 
-  /** Whether all connected nodes know the SERIAL command 'count'. */
+  /** Whether all connected nodes know the atomic command 'count'. */
   get knowsCount(): boolean {
     return this.ready.every(({ connection }) => connection?.knowsCount === true)
   }
@@ -305,7 +305,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
 
-  /** An upper bound of the time in any stamp that the nodes have assigned so far. */
+  /** An upper bound of the time in any stamp assigned so far, and so a floor for a new stamp. */
   stampFloor(nowMs: number): number {
     const readings = [...this.nodes.values()].map(({ hybrid }) => hybrid)
     return stampFloor(
@@ -424,7 +424,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.regroup()
   }
 
-  /** Replaces the node's connection by one that has logged in with newer credentials. */
+  /** Replaces the node's connection by its successor, which has newer credentials. */
   private succeed(node: PoolNode, successor: NodeConnection): void {
     const { connection } = node
     if (!node.isReady || connection!.nodeId !== successor.nodeId) {
@@ -522,7 +522,7 @@ export class ConnectionPool implements ConnectionOwner {
     return [...this.nodes.values()].filter((node) => this.isInUse(node))
   }
 
-  /** Connects to the datacenters that are needed now, and leaves the others. */
+  /** Connects to the datacenters that are needed now, and disconnects from the others. */
   private tickLocality(locality: Locality, nowMs: number): void {
     locality.tick(nowMs)
     for (const node of this.nodes.values()) {
@@ -552,7 +552,7 @@ export class ConnectionPool implements ConnectionOwner {
     return this.ready.some((node) => node.connection?.nodeId === nodeId)
   }
 
-  /** @returns undefined while there are no credentials. `onAsked` dials again. */
+  /** Returns undefined while there are no credentials. `onAsked` dials again when they come. */
   private dial(node: PoolNode): NodeConnection | undefined {
     const security = this.fixed ?? this.source!.current
     if (security === undefined) return undefined

@@ -9,7 +9,7 @@ import {
 } from './security'
 
 export interface CredentialOwner {
-  /** The credential functions have returned, failed or timed out. `isNew`: `current` changed. */
+  /** The application's credential functions have finished. `isNew`: they gave new credentials. */
   onAsked(isNew: boolean): void
   onFailure(error: CassioError): void
 }
@@ -23,7 +23,7 @@ export interface Credentials {
   readonly endMs: number
 }
 
-/** A credential function fails after this time, and is called again. A late result is used. */
+/** A credential function that takes longer has failed, and is retried. A late result is used. */
 export const ANSWER_MS_MAX = 10_000
 /** Credentials are renewed when this share of their remaining lifetime has passed. */
 const RENEW_SHARE = 2 / 3
@@ -31,7 +31,7 @@ const RENEW_SHARE = 2 / 3
 const TICK_MS = 1_000
 /** After a failed renewal of expiring credentials, the next try comes within this time. */
 const RETRY_MS = 30_000
-/** Backoff while nodes refuse the login: up to `loggedOut` if all refuse, `max` if only some. */
+/** Backoff after refused logins: from `min` up to `max`, or to `loggedOut` if all nodes refuse. */
 const PAUSE_MS = { min: 250, loggedOut: 5_000, max: 60_000 }
 
 /**
@@ -40,14 +40,14 @@ const PAUSE_MS = { min: 250, loggedOut: 5_000, max: 60_000 }
  *
  * - before the first connection;
  * - after two thirds of the time that the token or certificate has left, by the nodes' clocks. If
- *   they return the same values, the rule applies again, so the calls get more frequent;
+ *   the functions return the same values, the rule applies again, so the calls get more frequent;
  * - immediately when a login ends, and with growing pauses while nodes refuse the login.
  *
  * New credentials are on trial until a node accepts them. If a node refuses them first, for example
  * because their file was read half written, the client returns to the credentials that still work.
  *
- * Rejected: calling the functions for each connection, or at a fixed interval. A function may issue
- * a new token each time.
+ * The functions are not called for each connection, or at a fixed interval, because a function may
+ * issue a new token each time.
  */
 export class CredentialSource {
   private credentials: Credentials | undefined
@@ -63,6 +63,7 @@ export class CredentialSource {
   private renewAtMs: number | undefined
   private pausedAtMs = Number.NEGATIVE_INFINITY
   private pauses = 0
+  /** Calls of the functions are numbered: the latest that began, and the latest that succeeded. */
   private asked = 0
   private answered = 0
 
@@ -161,7 +162,7 @@ export class CredentialSource {
     } else this.askAfterPause(isConnected)
   }
 
-  /** The last dial with the current credentials has failed, but not because of them. */
+  /** The last dial with the current credentials has failed, but the node did not refuse them. */
   onUnreachable(): void {
     if (this.phase === 'trying') this.phase = 'settled'
   }

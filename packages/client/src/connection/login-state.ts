@@ -56,7 +56,7 @@ export class LoginState {
     return this.source?.isRenewing ?? false
   }
 
-  /** Whether some credentials are functions. */
+  /** Whether any credential comes from a function of the application, and so can be renewed. */
   get isRenewable(): boolean {
     return this.source !== undefined
   }
@@ -74,7 +74,7 @@ export class LoginState {
     )
   }
 
-  /** Whether new credentials have replaced this connection's credentials, or are about to. */
+  /** Whether this connection's credentials have been replaced, or are about to be. */
   isRenewed(connection: NodeConnection | undefined): boolean {
     if (this.source === undefined || this.error !== undefined) return false
     return (

@@ -16,7 +16,7 @@ import { ClusterView } from './cluster-view'
 const REFRESH_TIMEOUT_MS = 5_000
 /** A client that is in use polls for a newer map this often. */
 const POLL_EVERY_MS = 10_000
-/** Backoff starts at this round, for pauses of about 100 ms while the cluster has no map. */
+/** The backoff skips its first rounds, so the first pause before a retry is about 100 ms. */
 const FIRST_ROUND = 4
 
 /**
@@ -26,8 +26,8 @@ const FIRST_ROUND = 4
  */
 export class MapRefresher {
   /**
-   * How many fetches `askLatest` has begun, and the number of the last successful one. Such a fetch
-   * finds every map change that was complete when it began, if the voters can be reached.
+   * How many fetches `askLatest` has begun, and the number of the last that succeeded. Such a fetch
+   * finds every map change that was complete when it began, if the Raft voters can be reached.
    */
   latestBegun = 0
   latestDone = 0
@@ -104,7 +104,7 @@ export class MapRefresher {
     this.fetchLatest(REFRESH_TIMEOUT_MS, undefined).then(end(true), end(false))
   }
 
-  /** Fetches the map from a node that has first caught up with the voters. */
+  /** Fetches the map from a node, which first catches up with the Raft voters. */
   fetchLatest(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
     return this.fetch(timeoutMs, signal, true)
   }

@@ -41,13 +41,13 @@ import { RequestTable } from './request-table'
 import type { Destination, Security } from './security'
 import { type HybridReading, NO_READING, nextReading } from './stamp-floor'
 
-/** The time allowed from dialling to WELCOME. */
+/** The time allowed from dialling until the node's WELCOME message ends the handshake. */
 const HANDSHAKE_TIMEOUT_MS = 5_000
 /** A connection is closed when the node owes an answer and has been silent for this long. */
 const SILENCE_MAX_MS = 10_000
 /** A frame must be complete within this time. */
 const FRAME_ASSEMBLY_MAX_MS = 10_000
-/** A slower PONG may have waited in this process's own socket while the process was busy. */
+/** A PONG that takes longer is doubted: it may have lain unread while this process was busy. */
 const PONG_DOUBT_MS = 100
 const ANSWER_ID_BYTES = 4
 /** This much output is sent before the event-loop turn ends, so the node can start early. */
@@ -59,15 +59,15 @@ export interface ConnectionOwner {
   onAlive(connection: NodeConnection): void
   /** The node has reported its clocks again after this process slept. */
   onReadingRenewed(): void
-  /** There is output for `flush`. Called once for each flush. */
+  /** There is output to send with `flush`. It is not called again until after that flush. */
   onOutput(connection: NodeConnection): void
   /** There is so much output that it should be sent before the turn ends. */
   onMuchOutput(connection: NodeConnection): void
   /** Sets the attempt's `deadlineMs`, right before it is sent. */
   onSend(attempt: OutgoingRequest, nowMs: number): void
-  /** Called for FOUND, NOT_FOUND, WRITTEN, RESULT and FAULT. An exception closes the connection. */
+  /** Called for each message that ends a request. An exception closes the connection. */
   onAnswer(attempt: OutgoingRequest, type: number, buffer: Buffer, from: number, to: number): void
-  /** Called for OVERDUE. The attempt stays in flight. */
+  /** The node reports that it still awaits replicas. The attempt stays in flight. */
   onOverdue(attempt: OutgoingRequest, error: CassioError): void
   /** Called once. `lost` are the requests without an answer, sent or not. */
   onClosed(connection: NodeConnection, error: CassioError, lost: OutgoingRequest[]): void
@@ -96,10 +96,11 @@ export class NodeConnection implements NodeHealth {
   dataTypeBytesMax = VALUE_BYTES_MAX
   /** Whether the node refuses writes. */
   isReadOnly = false
+  /** Whether the node knows the atomic command 'count'. */
   knowsCount = false
   /** Whether the node knows LOCAL_ONE, LOCAL_QUORUM and EACH_QUORUM. */
   knowsDatacenters = false
-  /** Whether the node knows TRACE. An older node would close the connection on receiving it. */
+  /** Whether the node knows the TRACE message. An older node would close the connection on it. */
   takesTraces = false
   /** Whether the node reads a `tracestate` in TRACE. */
   takesTraceStates = false
@@ -115,6 +116,7 @@ export class NodeConnection implements NodeHealth {
   awaitsReading = false
   readLatencyMs = 0
   writeLatencyMs = 0
+  // `NodeHealth` describes the next five fields.
   caughtUpMs = Number.NEGATIVE_INFINITY
   wroteMs = Number.NEGATIVE_INFINITY
   wroteSentMs = Number.NEGATIVE_INFINITY
@@ -143,8 +145,9 @@ export class NodeConnection implements NodeHealth {
    * after them. Infinity if it owes none.
    */
   private owedSinceMs = Number.POSITIVE_INFINITY
-  /** How many of the requests in flight are long polls. The node owes no answer to these. */
+  /** How many requests in flight are long polls. The node may stay silent while they wait. */
   private longPolls = 0
+  /** The number of the latest PING, which the node's PONG repeats. */
   private pingToken = 0
   /** The token of the last PING that was sent before this process slept. */
   private sleepToken = -1
@@ -158,6 +161,7 @@ export class NodeConnection implements NodeHealth {
   /** The round trip of the last PING. `roundTripMs` is the shorter of the last two. */
   private lastPingMs = Number.POSITIVE_INFINITY
   private roundTripMs = 0
+  /** Since when a frame has been incomplete, and how many frames had been read before it. */
   private assembling = { frames: 0, sinceMs: Number.POSITIVE_INFINITY }
   private failure: CassioError | undefined
 
@@ -288,9 +292,7 @@ export class NodeConnection implements NodeHealth {
     }
   }
 
-  /**
-   * Called for answers only: the silence of a stopped node says nothing about its usual latency.
-   */
+  /** Records the latency of an answer. Silence is not measured, as the node may have stopped. */
   observeLatency(attempt: OutgoingRequest, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
     this.capacity.onAnswered(measuredMs)
@@ -396,7 +398,7 @@ export class NodeConnection implements NodeHealth {
     if (this.state === 'closed') return
     this.receivedMs = this.ports.clock.monotonicMs()
     if (!this.isResponsive(this.receivedMs)) this.recoveredMs = this.receivedMs
-    // These answers may cause retries, which must not find the node marked as silent.
+    // The node is no longer silent. Note that first: the answers in this chunk may cause retries.
     this.owedSinceMs = this.receivedMs
     try {
       this.reader.push(chunk)
@@ -469,7 +471,8 @@ export class NodeConnection implements NodeHealth {
     this.observeHybrid(hybridMs, this.openedMs)
     // This process slept during the handshake, so the WELCOME's clock readings may be old.
     if (this.awaitsReading) this.onWake()
-    // The handshake took at least one round trip, so it caps a first PING that is delayed.
+    // The handshake took at least one round trip. Count it as a PING, so that it limits
+    // `roundTripMs` if the first real PING is delayed.
     this.lastPingMs = this.receivedMs - this.openedMs
     this.owner.onReady(this, welcome)
     this.ping()
@@ -554,7 +557,7 @@ export class NodeConnection implements NodeHealth {
     else this.remoteClock.observe(remoteMs, this.receivedMs)
   }
 
-  /** @param askedMs When the message was sent that the node has answered. */
+  /** Records the node's hybrid clock. `askedMs` is when the HELLO or PING was sent. */
   private observeHybrid(hybridMs: number, askedMs: number): void {
     const { hybrid, receivedMs, roundTripMs } = this
     this.hybrid = nextReading(hybrid, hybridMs, receivedMs - askedMs, receivedMs, roundTripMs)

@@ -3,7 +3,7 @@ import { CassioError, isOfKind } from '@cassiopeia/protocol'
 import type { ClientPorts } from '../options'
 
 const TICK_MS = 1_000
-/** A timer this late means a paused process: a merely busy event loop is never so late. */
+/** If a timer fires this late, the process was paused. A busy event loop is never so late. */
 const LATE_MS = 2_000
 
 /**

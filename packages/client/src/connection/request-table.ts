@@ -61,8 +61,8 @@ export class RequestTable<T> {
   }
 
   /**
-   * Entries cannot collide in the larger table: ids that differ in their low bits still differ with
-   * one bit more.
+   * Doubles the table. Entries cannot collide in it: ids that differ in their low bits still differ
+   * with one bit more.
    */
   private grow(): void {
     const { ids, entries } = this

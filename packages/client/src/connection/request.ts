@@ -31,11 +31,11 @@ export interface OutgoingRequest {
   sentMs: number
   /** The epoch of the cluster map by which the node was chosen. */
   epoch: number
-  /** By this process's clock. The node drops a request that it has not begun by then. */
+  /** The deadline, by this process's clock. The node drops a request not begun by then. */
   deadlineMs: number
   /** Whether the request has ended or was given up. A later answer is ignored. */
   isOver: boolean
-  /** Whether the node has reported (OVERDUE) that it still awaits replicas at the deadline. */
+  /** Whether the node has sent an OVERDUE message: at the deadline, it still awaited replicas. */
   isOverdue: boolean
   readonly operation: {
     readonly body: Body

@@ -20,7 +20,7 @@ import {
 export interface ClientTlsOptions {
   /** The CAs that may have signed the nodes' certificates. `cassio cert ca` prints a cluster's. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
-  /** The client's certificate. Without other credentials it logs in the user that it names. */
+  /** The client's certificate. If it is the only credential, it logs in the user that it names. */
   readonly cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined

@@ -9,6 +9,7 @@ import type { ClusterView } from './cluster-view'
 import { isStillForming, MapRefresher } from './map-refresher'
 import type { PoolNode } from './pool-node'
 
+/** The parts that `connect` builds. If it fails, the next `connect` builds a new link. */
 interface Link {
   readonly dispatcher: Dispatcher
   readonly maps: MapRefresher
@@ -153,8 +154,8 @@ export class Session {
 
   private async fetchMap(link: Link): Promise<void> {
     const { dispatcher, maps } = link
-    // If the first `connect` fails, the calls that wait for it fail too. A later `connect` is
-    // repeated as long as calls are in flight.
+    // If the first `connect` fails, the calls that wait for it fail too. After that, calls
+    // themselves trigger a `connect`, and it keeps trying in the background while any of them wait.
     const hasFailedBefore = this.hasFailed
     try {
       await maps.fetchFirst(this.settings.connectTimeoutMs, this.aborter.signal)
@@ -210,7 +211,7 @@ async function closeLink({ dispatcher, maps, stopWatching }: Link): Promise<void
   await dispatcher.close()
 }
 
-/** Waits for `work`, or until a simulation stops, after which connections never close. */
+/** Waits for `work`, or until a simulation's time stops, as `work` could then never finish. */
 async function settledOrStill(
   work: Promise<unknown>,
   onStandstill: NonNullable<ClientPorts['onStandstill']>,

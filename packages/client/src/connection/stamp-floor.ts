@@ -10,14 +10,14 @@ import {
 import type { Body } from './request'
 
 /**
- * An upper bound of a node's hybrid logical clock, from which the node takes its stamps: the time
- * that the node reported, plus the time that the report may have travelled.
+ * A reading of a node's hybrid logical clock, from which the node takes its stamps. `ceilingMs` is
+ * an upper bound: the time that the node reported, plus the report's possible travel time.
  */
 export interface HybridReading {
   readonly ceilingMs: number
   /** When the report arrived, by this process's monotonic clock. */
   readonly atMs: number
-  /** The travel time included in `ceilingMs`, if it is more than `TRAVEL_MS.near`. */
+  /** The travel time included in `ceilingMs`. Absent if it is at most `TRAVEL_MS.near`. */
   readonly travelMs?: number
   /** Whether this process has slept since: see `WakeDetector`. */
   readonly isOutdated?: true
@@ -26,13 +26,13 @@ export interface HybridReading {
 export const NO_READING: HybridReading = Object.freeze({ ceilingMs: 0, atMs: 0 })
 
 /**
- * Caps the travel time that is added to a reading. The cap is `near`, or a little more than the
- * usual round trip of a distant node, and at most `far`, which is enough for any link on earth. A
- * slower answer was delayed, and it is unknown how much of the delay came after the node read its
- * clock.
+ * Caps the travel time that is added to a reading. The cap is a little more than the node's usual
+ * round trip, but at least `near` and at most `far`, which is enough for any link on earth. An
+ * answer that takes longer was delayed, and it is unknown how much of the delay came after the node
+ * read its clock.
  */
 const TRAVEL_MS = Object.freeze({ near: 100, far: 1_000 })
-const USUAL_MARGIN = 1.25
+const ROUND_TRIP_FACTOR = 1.25
 /** Readings this far above the lowest are ignored: a node with such a clock assigns no stamps. */
 const SPREAD_MAX_MS = 5_000
 /** How much faster than ours a node's clock may run. */
@@ -49,7 +49,7 @@ export function nextReading(
   nowMs: number,
   usualMs = 0,
 ): HybridReading {
-  const travelMsMax = Math.min(Math.max(TRAVEL_MS.near, usualMs * USUAL_MARGIN), TRAVEL_MS.far)
+  const travelMsMax = Math.min(Math.max(TRAVEL_MS.near, usualMs * ROUND_TRIP_FACTOR), TRAVEL_MS.far)
   const travelMs = Math.min(tookMs, travelMsMax)
   const ceilingMs = hybridMs + travelMs
   if (tookMs > travelMsMax && ceilingMs < ceilingAt(previous, nowMs)) {
@@ -61,7 +61,7 @@ export function nextReading(
   return { ceilingMs, atMs: nowMs, ...(travelMs > TRAVEL_MS.near && { travelMs }) }
 }
 
-/** A lower bound of the node's hybrid time at the report. */
+/** A lower bound of the node's hybrid time when it made the report. */
 export function hybridSince({ ceilingMs, travelMs = TRAVEL_MS.near }: HybridReading): number {
   return Math.floor(ceilingMs - travelMs)
 }
@@ -71,8 +71,8 @@ function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
 }
 
 /**
- * An upper bound of the time in any stamp assigned so far, computed from the readings of the nodes'
- * hybrid clocks. Pure.
+ * Returns the time that a repeated write's stamp must exceed (its floor). This is an upper bound of
+ * the time in any stamp assigned so far, computed from the readings of the nodes' clocks. Pure.
  *
  * An attempt of a write with unknown outcome may survive on a few replicas, under a stamp that the
  * client does not know. The next attempt must get a higher stamp. Otherwise the first attempt could

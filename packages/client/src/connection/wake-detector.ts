@@ -1,19 +1,21 @@
 import type { Clock } from '@cassiopeia/env'
 
 /**
- * The pool checks every second, so a longer gap counts as a sleep. `stampFloor` adds clock drift
- * over the gap, which would soon put the ids of atomic operations ahead of the nodes' clocks.
+ * A longer gap between two checks, which normally come every second, counts as a sleep. The client
+ * estimates the nodes' clocks from its last readings, and adds possible drift for the gap. After a
+ * long gap, that would put the ids of atomic operations ahead of the nodes' clocks.
  */
 const GAP_MAX_MS = 10_000
-/** How much further than the monotonic clock the wall clock may advance between two checks. */
+/** If the wall clock gains more than this on the monotonic clock, the process has slept. */
 const UNCOUNTED_MAX_MS = 1_000
 
 /**
  * Notices that this process has slept, so that its readings of the nodes' clocks are outdated.
  *
- * On macOS and Windows, and at a breakpoint, the monotonic clock counts the sleep. The readings
- * then give too high a time, which nodes refuse. While Linux sleeps only the wall clock advances.
- * The readings then give too low a time, so a repeated write could lose to its first attempt.
+ * On macOS and Windows, and at a breakpoint, the monotonic clock counts the sleep. The client then
+ * overestimates the nodes' time, and nodes refuse such times. While Linux sleeps, only the wall
+ * clock advances. The client then underestimates the nodes' time, so a repeated write could get a
+ * lower stamp than its first attempt.
  */
 export class WakeDetector {
   private monotonicMs: number

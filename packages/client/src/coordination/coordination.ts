@@ -24,8 +24,8 @@ export interface OnceOptions extends Omit<HoldOptions, 'ttlMs'> {
    */
   readonly ttlMs?: number | undefined
   /**
-   * A caller that does the work and sends no heartbeat for this many milliseconds is replaced by
-   * the next one. 1,000 to 3,600,000. Default: 30,000, or `ttlMs` if that is shorter.
+   * The caller that does the work is replaced by the next one if it sends no heartbeat for this
+   * many milliseconds. 1,000 to 3,600,000. Default: 30,000, or `ttlMs` if that is shorter.
    */
   readonly leaseMs?: number | undefined
 }
@@ -48,7 +48,7 @@ export class Coordination {
   constructor(
     private readonly client: CoordinationClient,
     private readonly ports: () => LinePorts,
-    // Shared by all keyspaces of a client.
+    // The locks and the like that are held now. All keyspaces of a client share this set.
     private readonly held = new Set<LineMembership>(),
   ) {}
 
@@ -228,8 +228,8 @@ function siblingKey(key: Key, name: string): Key {
 }
 
 /**
- * Waits until `parties` members have arrived. The first member that sees them all begins the next
- * round and removes their entries, which lets them continue.
+ * Waits until `parties` callers have joined the barrier's queue (its line). The first caller that
+ * sees them all begins the next round and removes their entries, which lets them continue.
  */
 async function waitAtBarrier(member: LineMembership, parties: number): Promise<void> {
   let joinedRound = 0

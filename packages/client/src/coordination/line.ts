@@ -27,7 +27,7 @@ export function isAdmitted({ entries }: LockLine, id: string): boolean {
   return entries.slice(0, index + 1).every(({ kind }) => kind === 'shared')
 }
 
-/** Finds the entries that have sent no heartbeat for too long, by the observer's clock alone. */
+/** Finds entries whose heartbeat has stopped for their `ttlMs`. It uses only the local clock. */
 export class DeadEntryDetector {
   private readonly seen = new Map<string, { readonly beat: number; readonly sinceMs: number }>()
 

@@ -44,7 +44,7 @@ export interface Held {
   /** Fires when the lock is lost. */
   readonly signal: AbortSignal
   /**
-   * Releases the lock. Call it again if it fails; otherwise the next holder has to wait for
+   * Releases the lock. If this fails, call it again, or else the next holder has to wait for
    * `ttlMs`. May be called twice.
    */
   release(): Promise<void>
@@ -58,7 +58,7 @@ export interface LinePorts extends WaitPorts {
   loginError(): CassioError | undefined
 }
 
-/** The fields of a new entry that its member chooses. */
+/** The fields that a program chooses for its entry in a line, which is a lock's queue. */
 export type OwnFields = Pick<LockLineEntry, 'kind' | 'data' | 'seats'>
 /** The entry's fields, or a function that derives them from the line. */
 type Own = OwnFields | ((line: LockLine) => OwnFields)
@@ -66,7 +66,7 @@ type Own = OwnFields | ((line: LockLine) => OwnFields)
 const HOLD_NAMES = new Set(['ttlMs', 'waitMs', 'signal', 'onLost', 'onProblem'])
 export const TTL_MS = { min: 1_000, standard: 30_000, max: 3_600_000 }
 /** How many heartbeats are sent within `ttlMs`. */
-const BEATS = 3
+const BEATS_PER_TTL = 3
 const POLL_MS = { min: 20, max: 500 }
 
 /**
@@ -142,7 +142,7 @@ export class LineMembership implements Held {
         signal?.throwIfAborted()
         const isRefused = await poll(() => this.refresh())
         if (isIn(this.line.latest ?? EMPTY, this.id)) break
-        // While this process was paused, other members removed its entry.
+        // The entry is gone if other members removed it while this process was paused. Join again.
         if (this.own === undefined) await join()
         else if (this.nowMs >= this.beatAtMs) {
           await retryAfterProcessPause(this.ports, () => this.beat())
@@ -240,12 +240,12 @@ export class LineMembership implements Held {
 
   private noteBeat(beganMs: number): void {
     this.safeUntilMs = beganMs + this.ttlMs
-    this.beatAtMs = beganMs + this.ttlMs / BEATS
+    this.beatAtMs = beganMs + this.ttlMs / BEATS_PER_TTL
   }
 
   /**
-   * Called once the member is admitted. Writes heartbeats from now on, and reports the loss when
-   * they do not get through.
+   * Called once the member is admitted. Writes heartbeats from now on, and reports the lock as lost
+   * when they do not get through.
    */
   private keepAlive(): void {
     if (this.hasLeft || this.signal.aborted) return

@@ -15,8 +15,8 @@ import { isLine, keptForMs, type LockLine } from './line'
 import { SharedValue } from './shared-value'
 
 /**
- * A lock's queue of holders and waiters. A node applies each member's edit of its own entry, so
- * edits never conflict with other members' edits, and take effect in the order of their arrival.
+ * A line is a lock's queue of holders and waiters (its members). Each member edits only its own
+ * entry, and a node applies the edit. So edits never conflict, and take effect in arrival order.
  */
 export class SharedLine extends SharedValue<LockLine> {
   private lacksLineCommand = false
@@ -36,7 +36,8 @@ export class SharedLine extends SharedValue<LockLine> {
    */
   async edit(edit: LineEdit): Promise<string | undefined> {
     const command = { do: 'line', edit: encodeValue(edit).bytes } as const
-    // Only a join needs a read after an unknown outcome: a heartbeat or leave is safe to repeat.
+    // Let a node apply the edit, unless the last write's outcome is unknown and this is a join. A
+    // join must then read the line first, whereas a heartbeat or leave is safe to repeat.
     if (!this.lacksLineCommand && !(this.isUnsure && 'join' in edit)) {
       if (!this.isUnsure && editLine(this.latest, edit) === this.latest) return undefined
       let answer: SerialAnswer | undefined

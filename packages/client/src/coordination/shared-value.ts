@@ -66,7 +66,7 @@ export class SharedValue<Value> {
     throw new CassioError('CASSIO_OVERLOADED', message)
   }
 
-  /** @throws CassioError as `checkOwnValue` does. */
+  /** Remembers an entry as the latest version. @throws CassioError as `checkOwnValue` does. */
   protected see(entry: Entry<Value> | undefined): void {
     checkOwnValue(entry?.value, this.isOwn)
     this.known = entry

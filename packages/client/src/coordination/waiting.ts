@@ -49,7 +49,7 @@ export async function waitFor<Found>(
 /** The result of a poll that a node has refused because the user is over a limit. */
 export const ABOVE_RATE: unique symbol = Symbol('above the rate')
 
-/** Polls once. A refusal for a user limit gives `ABOVE_RATE`, or is thrown after `untilMs`. */
+/** Polls once. If a user limit refuses the poll, returns `ABOVE_RATE`; after `untilMs`, throws. */
 export async function pollUntil<Found>(
   ports: WaitPorts,
   untilMs: number,

@@ -59,8 +59,8 @@ export class Workers {
   }
 
   /**
-   * Asks the current workers to end: the oldest first, and each of the others when the one before
-   * has left. Workers that join meanwhile stay.
+   * Asks the current workers to end, one at a time and the oldest first. Each is asked when the one
+   * before has left. Workers that join meanwhile stay.
    * @returns how many have left.
    * @throws CassioError as all calls do. Workers that were already asked still end.
    */
@@ -69,7 +69,7 @@ export class Workers {
     const line = new SharedValue<LockLine>(this.client, this.key, keptForMs, isLine)
     const entries = (await line.read())?.entries ?? []
     const observer = new LineMembership(this.client, this.key, this.ports, {})
-    let left = 0
+    let endedCount = 0
     for (const { id, data } of entries) {
       await line.change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
       await waitFor(this.ports, options, async () => {
@@ -77,9 +77,9 @@ export class Workers {
         await observer.refresh()
         return observer.entries.every((each) => each.id !== id) || undefined
       })
-      left += 1
-      onLeft?.(data, entries.length - left)
+      endedCount += 1
+      onLeft?.(data, entries.length - endedCount)
     }
-    return left
+    return endedCount
   }
 }

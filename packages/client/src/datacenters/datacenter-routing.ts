@@ -10,7 +10,7 @@ import { type GivenLevels, noDatacenterError, settleLevel } from './request-leve
 
 /** Connections to other datacenters stay for this many ticks (seconds) after their last use. */
 const FAR_TICKS = 60
-/** How many ticks `stampFloor` applies after a switch of datacenter: twice the clock skew limit. */
+/** How many ticks `stampFloor` stays on after a change of datacenter: twice the max clock skew. */
 const FLOOR_TICKS = 10
 
 export type DatacenterSettings = GivenLevels & Pick<ClientSettings, 'datacenter' | 'failover'>
@@ -18,17 +18,18 @@ export type DatacenterSettings = GivenLevels & Pick<ClientSettings, 'datacenter'
 /**
  * Keeps a client's requests in its datacenter. Loaded only if the cluster has datacenters.
  *
- * - A request at a LOCAL level goes only to the current datacenter, even when it is hedged or
- *   repeated. `FailoverPolicy` decides which datacenter is current.
+ * - A request at a LOCAL consistency level goes only to the current datacenter, even when it is
+ *   hedged or repeated. `FailoverPolicy` decides which datacenter is current.
  * - Any other level gives the same guarantee in every datacenter. Such a request leaves the current
  *   datacenter only if no node there can serve it.
- * - Other datacenters are dialled when a request or the policy needs them, and left a minute later.
+ * - Other datacenters are dialled when a request or the policy needs them. Their connections are
+ *   closed after a minute without use.
  */
 export class DatacenterRouting implements Locality {
   private policy: FailoverPolicy
   private ticks = 0
   private tickedMs = Number.NEGATIVE_INFINITY
-  /** All datacenters are wanted until this tick. */
+  /** The client wants connections to all datacenters until this tick. */
   private farUntil = 0
   /** Nodes of other datacenters that calls have targeted, and the tick until which each is kept. */
   private readonly targets = new Map<PoolNode, number>()
@@ -58,7 +59,10 @@ export class DatacenterRouting implements Locality {
     return !this.view.datacenters.includes(this.current)
   }
 
-  /** A client without `datacenter` keeps the one it chose first, as long as that has members. */
+  /**
+   * Applies a new map. Without the option `datacenter`, the client keeps the datacenter that it
+   * chose first, as long as that has members.
+   */
   install(view: ClusterView): void {
     this.view = view
     if (this.settings.datacenter !== undefined || view.datacenters.includes(this.current)) return
@@ -125,13 +129,14 @@ export class DatacenterRouting implements Locality {
   }
 
   /**
-   * After a switch, the new datacenter's clocks may be behind, and its replicas may lack the
-   * client's last writes.
-   * @returns a time above the stamps of those writes; 0 if none is needed.
+   * Returns a time that new stamps must exceed, or 0 if none is needed. After a switch, the new
+   * datacenter's clocks may be behind, and its replicas may lack the client's last writes. The time
+   * is above the stamps of those writes.
    */
   stampFloor(nowMs: number): number {
     if (this.ticks >= this.floorUntil) return 0
-    // Raise the floor only after a write elsewhere: doing it always would drive clocks ahead.
+    // Raise the floor only after another datacenter has acknowledged a write. Raising it for every
+    // write would drive the nodes' clocks ahead.
     const hasWritten = ({ datacenter, connection }: PoolNode) =>
       datacenter !== this.current && connection!.wroteMs > this.floorAtMs
     if (this.pool.ready.some(hasWritten)) this.readFloor(nowMs)

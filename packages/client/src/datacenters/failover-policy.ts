@@ -1,8 +1,8 @@
 /**
- * Decides which datacenter gets a client's requests at LOCAL levels. Pure.
+ * Decides which datacenter gets a client's requests at LOCAL consistency levels. Pure.
  *
- * Time is counted in ticks of a second, at each of which the client pings its nodes. A clock would
- * be wrong here: after a pause of the process all nodes would seem to have been silent.
+ * Time is counted in ticks: once a second, the client pings its nodes. A clock would be wrong here:
+ * after a pause of the process all nodes would seem to have been silent.
  *
  *   own ── 5 silent ticks ──▶ the first of `failover` that answers
  *    ▲                                      │
@@ -14,8 +14,9 @@ export const SILENT_TICKS_MAX = 5
 /** The client returns to a preferred datacenter after this many ticks with answers. */
 export const STEADY_TICKS_MIN = 30
 /**
- * A single silent tick may be a lost packet. After this many, a datacenter loses its steady ticks.
- * If it is the current one, the others are dialled, so that failover can follow their order.
+ * A single silent tick may be a lost packet. After this many, a datacenter's count of ticks with
+ * answers restarts. If it is the current datacenter, the others are dialled now, so that the first
+ * of `failover` that works can be chosen.
  */
 const DOUBT_TICKS = 2
 

@@ -21,8 +21,9 @@ export type GivenLevels = Pick<ClientSettings, 'readLevelGiven' | 'writeLevelGiv
 const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
 
 /**
- * Returns a request's level; 0 for a control call that has none. For an atomic operation, this sets
- * `params.level` to the level of plain requests on its keys, whose guarantees the node must keep.
+ * Returns a request's level; 0 for a control call that has none. For an atomic operation it also
+ * sets `params.level` to the level at which the client normally reads and writes those keys,
+ * because the node must keep that level's guarantees.
  */
 export function settleLevel(operation: Operation, view: ClusterView, given: GivenLevels): number {
   const { body, level } = operation
@@ -56,7 +57,7 @@ function keysOf(params: SerialParams | TransactionParams): Buffer[] {
   return 'key' in params ? [params.key] : [...params.reads, ...params.writes].map(({ key }) => key)
 }
 
-/** The level of plain requests on these keys. If they differ, LOCAL_QUORUM wins, then LOCAL_ONE. */
+/** The default level for these keys. If there are several, LOCAL_QUORUM wins, then LOCAL_ONE. */
 function atomicLevel(keys: readonly Buffer[], view: ClusterView, given: GivenLevels): number {
   const levels = keys.flatMap((key) => {
     const id = keyspaceIdOfKey(key, 0, key.length)

@@ -4,14 +4,14 @@ import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
 import type { Operation } from './operation'
 
-/** Atomic operations in flight per replica. A node refuses over 256 calls on one connection. */
+/** The most atomic operations in flight per replica. A node refuses over 256 on one connection. */
 const ATOMIC_MAX = 200
 /**
- * The weight of an atomic operation in `atomicWindow`, divided by the number of replicas that share
- * the load.
+ * An atomic operation takes this much of `atomicWindow`, divided by the number of replicas that
+ * share the load. So more replicas allow more operations in flight.
  */
 const ATOMIC_WEIGHT = 60
-/** A backlog up to this size is no overload: a few busy callers only get slower. */
+/** Up to this many waiting calls do not count as an overload: they only slow a few busy callers. */
 const BACKLOG_MIN = 128
 
 export interface AdmissionSettings {
@@ -28,7 +28,7 @@ export class Admission {
    */
   private mapCalls = 0
   private readonly window: ByteWindow<Operation>
-  /** Separate, so that reads continue while atomic operations wait for a majority. */
+  /** A separate limit, so that reads continue while atomic operations wait for a majority. */
   private readonly atomicWindow: ByteWindow<Operation>
   private readonly operations: Set<Operation> | undefined
   private onIdle: (() => void) | undefined
@@ -89,9 +89,9 @@ export class Admission {
   }
 
   /**
-   * Whether the backlog of this operation's window means an overload. Reads and writes that queue
-   * behind a burst (see `BurstDetector`) do not: they come from the burst's own callers, as in a
-   * `Promise.all` of tasks that read and then write.
+   * Whether so many calls wait for this operation's window that the cluster is overloaded. Reads
+   * and writes that queue behind a burst (see `BurstDetector`) are no overload: they come from the
+   * burst's own callers, as in a `Promise.all` of tasks that read and then write.
    */
   isCrowded({ isSerial }: Operation): boolean {
     if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN

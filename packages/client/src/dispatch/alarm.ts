@@ -1,7 +1,7 @@
 import type { Ports, Timer } from '@cassiopeia/env'
 import { DeadlineQueue, type Sleeper } from './deadline-queue'
 
-/** Wakes any number of sleepers with one timer. */
+/** Wakes any number of sleepers (objects that each wait for a time) with a single timer. */
 export class Alarm<T extends Sleeper> {
   private readonly queue = new DeadlineQueue<T>()
   private timer: Timer | undefined

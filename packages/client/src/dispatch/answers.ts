@@ -36,7 +36,7 @@ export const AnswerShape = Object.freeze({
   presence: 2,
   receipt: 3,
   result: 4,
-  /** Like `value` and `entry`, but with a StoredValue. */
+  /** Like `value` and `entry`, but the value is not decoded: it comes as a `StoredValue`. */
   storedValue: 5,
   storedEntry: 6,
   /** A copy of the cell. */
@@ -124,8 +124,8 @@ export function readAnswer(
 }
 
 /**
- * @throws CassioError CASSIO_PROTOCOL when the message is damaged: the outcome of the request is
- *   unknown then.
+ * Decodes a node's error message (FAULT).
+ * @throws CassioError CASSIO_PROTOCOL if it is damaged. The request's outcome is then unknown.
  */
 export function readFault(body: Buffer): CassioError {
   const fault = decodeFault(body)

@@ -1,9 +1,9 @@
 export interface SizedCall {
-  /** Bytes sent, or expected in the answer; 0 for calls that never wait. Set by `enter`. */
+  /** The bytes that the call sends or expects back; 0 for calls that never wait. Set by `enter`. */
   weight: number
 }
 
-/** The weight of the newest answer in the moving average of answer sizes. */
+/** How much the newest answer counts in the moving average of answer sizes. */
 const SIZE_WEIGHT = 1 / 8
 /** The assumed answer size before the first answer. Large, so that few reads are sent at first. */
 const FIRST_ANSWER_BYTES = 1024 * 1024
@@ -46,7 +46,7 @@ export class ByteWindow<Call extends SizedCall> {
   }
 
   observeAnswer(bytes: number): void {
-    // Whole numbers are faster. Rounding up keeps the average above 0.
+    // The average is kept as a whole number, which is faster. Rounding up keeps it above 0.
     const share = this.hasAnswer ? SIZE_WEIGHT : 1
     if (bytes !== this.answerBytes) {
       this.answerBytes = Math.ceil(this.answerBytes + share * (bytes - this.answerBytes))

@@ -27,7 +27,7 @@ export interface RoutingOptions {
   readonly target?: PoolNode | undefined
   /** Never send this call twice. */
   readonly isOnce?: boolean
-  /** The level that the program has given to an atomic operation. */
+  /** The consistency level that the program has given to an atomic operation. */
   readonly level?: number
 }
 
@@ -40,7 +40,7 @@ export class Caller {
     readonly tracing?: CallTracing,
   ) {}
 
-  /** The caller that adds no keyspace prefix. `KeyspaceCaller` overrides this and what follows. */
+  /** The caller that adds no keyspace prefix. The subclass for other keyspaces overrides this. */
   get root(): Caller {
     return this
   }

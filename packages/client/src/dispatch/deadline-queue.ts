@@ -1,4 +1,4 @@
-/** Times are rounded up to this, so that one timer serves any number of calls. */
+/** The length of a tick. Wake times are rounded up to ticks, so one timer serves many calls. */
 export const TICK_MS = 10
 const NOT_QUEUED = -1
 
@@ -6,7 +6,7 @@ const NOT_QUEUED = -1
 export interface Sleeper {
   /** When to wake the sleeper, rounded up to whole ticks; Infinity once it was woken. */
   wakeMs: number
-  /** Its index in the queue. */
+  /** The sleeper's index in the queue. */
   index: number
 }
 
@@ -20,10 +20,11 @@ export const NOT_SLEEPING: Sleeper = Object.freeze({
  * Holds the time at which each sleeper is to be woken: an unsorted list, searched at most once a
  * tick.
  *
- * Hundreds of thousands of calls may begin in a second, but seldom are thousands in flight. A timer
- * wheel would keep each call until its slot comes up, tens of milliseconds later. By then the call
- * has left the garbage collector's young generation. Here a finished call is removed immediately,
- * and scanning the others costs a nanosecond each.
+ * Hundreds of thousands of calls may begin in a second, but rarely are even thousands in flight at
+ * the same time. A timer wheel would keep each call until its slot comes up, tens of milliseconds
+ * later. By then the call has left the garbage collector's young generation, and costs more to
+ * collect. Here a finished call is removed immediately, and scanning the others costs a nanosecond
+ * each.
  *
  * Pure: the queue has no timer, but says when `collect` should be called.
  */

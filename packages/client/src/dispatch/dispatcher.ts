@@ -52,12 +52,12 @@ import { chooseNode, isFirstRate } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
 
 /**
- * An atomic operation's name (its unique id) contains a time this much before the estimate of the
- * nodes' hybrid clocks. Nodes advance their clocks to that time, and an estimate that is too high
- * must not put them ahead.
+ * An atomic operation's name (its unique id) contains a time: the client's estimate of the nodes'
+ * hybrid clocks, minus this margin. Nodes advance their clocks to that time, so without the margin
+ * an estimate that is too high would put the clocks ahead.
  */
 const NAMED_BEFORE_MS = 200
-/** How often a write that awaits clock readings checks whether those nodes have gone silent. */
+/** After this process has slept, writes wait for new clock readings. They recheck this often. */
 const READING_POLL_MS = 50
 
 export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
@@ -119,11 +119,13 @@ export class Dispatcher implements PoolOwner {
   private datacenters: DatacenterRouting | undefined
   /** When a call last succeeded. */
   private answeredAtMs = Number.NEGATIVE_INFINITY
+  /** Rises with each choice of a node, so that equally good nodes take turns. */
   private turn = 0
+  /** The newest promise's functions, which `capture` stores here for `submit`. */
   private resolve!: (answer: unknown) => void
   private reject!: (error: unknown) => void
 
-  /** @param onMapWanted Called when a node knows another cluster map. `install` may follow. */
+  /** @param onMapWanted Called when a newer cluster map may exist, so that one is fetched. */
   constructor(
     private readonly settings: DispatcherSettings,
     private readonly ports: DispatcherPorts,
@@ -275,8 +277,8 @@ export class Dispatcher implements PoolOwner {
     const { writeLatencyMs, inFlightBytes } = connection
     const leftMs = deadlineMs - nowMs
     const travelMs = travelTime(inFlightBytes)
-    // A node may be unable to tell whether an atomic operation that is repeated late was done. So
-    // such operations get fewer, longer attempts.
+    // If an atomic operation is repeated late, a node may be unable to tell whether it was already
+    // done. So such operations get fewer, longer attempts.
     const lifeMs = operation.isSerial ? Math.max(attemptTimeoutMs, leftMs / 4) : attemptTimeoutMs
     attempt.deadlineMs = operation.hasOneAttempt
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
@@ -440,7 +442,7 @@ export class Dispatcher implements PoolOwner {
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
-    // Nodes forward such a call to the key's first live replica, so another choice costs a hop.
+    // Nodes forward atomic writes to the key's first live replica, so another choice costs a hop.
     const leader = replicas.length > 1 && operation.hasLeader ? replicas[0]! : undefined
     const near =
       leader !== undefined && isFirstRate(leader, operation, nowMs)
@@ -506,7 +508,8 @@ export class Dispatcher implements PoolOwner {
     // The login of this connection has ended, but the next one may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
-    // The node's map or the client's is old. Transactions have no `binding` to renew.
+    // If the node lacks the keyspace, its map or the client's is old. A call with a `binding`
+    // pauses and looks the keyspace up again. Transactions have none, so they ask another node.
     const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.namesKeyspace
     const retry = lacksKeyspace && operation.binding === undefined ? 'askAnother' : usual
     const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
@@ -597,8 +600,9 @@ export class Dispatcher implements PoolOwner {
   }
 
   /**
-   * Sends a call whose pause is over. A call that still waits in a crowded window is refused: it
-   * would be sent when its time is nearly up, and so would all calls after it.
+   * Sends a call whose pause is over. A call that still waits behind a long backlog in its window
+   * is refused instead: it would be sent when its time is nearly up, and so would all calls after
+   * it.
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
     if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
@@ -637,7 +641,7 @@ export class Dispatcher implements PoolOwner {
     return givesUp(attempt, connection, others, this.settings.attemptTimeoutMs, nowMs)
   }
 
-  /** Hedges a slow read on another node. Spends retry budget unless the first node is silent. */
+  /** Sends a slow read to a second node too. This costs retry budget unless the first is silent. */
   private wakeRead(operation: Operation, newest: Attempt, nowMs: number): void {
     const { connection, sentMs } = newest
     if (nowMs - sentMs < answerWaitMs(newest, this.settings.hedgeAfterMs)) return

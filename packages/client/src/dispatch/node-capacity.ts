@@ -1,6 +1,6 @@
-/** The lowest limit. A node that refuses with fewer calls in flight has other load. */
+/** The floor of the limit on calls in flight. A node that refuses below it is busy with others. */
 const LIMIT_MIN = 16
-/** An answer within this time has hardly queued: nodes refuse only after twice this wait. */
+/** A faster answer has hardly waited in a queue. Nodes refuse calls only after twice this wait. */
 const QUICK_MS = 250
 /** How much an answer raises the limit. Quick answers double it in one round trip. */
 const GROWTH = { quick: 1, slow: 1 / 16 }
@@ -40,8 +40,8 @@ export class NodeCapacity {
   }
 
   /**
-   * Whether the node can take over another node's calls. A slow node without a limit cannot: it
-   * merely has not refused any call yet.
+   * Whether the node can take over another node's calls. A node that answers slowly and has no
+   * limit yet cannot: it may be overloaded too, and merely has not refused a call so far.
    */
   hasSpare(inFlight: number, nowMs: number): boolean {
     if (this.isReached(inFlight, nowMs)) return false

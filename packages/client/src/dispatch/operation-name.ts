@@ -24,9 +24,9 @@ export interface OperationOutcome {
 }
 
 /**
- * Gives an atomic operation its name, a unique `token`, when it is first sent. The name contains a
- * time before the operation began, so that a node that gets a repeat can find out whether the
- * operation was done.
+ * Gives an atomic operation a unique `token` when it is first sent. The token contains a time
+ * before the operation began, so that a node that gets a repeat can find out whether the operation
+ * was done.
  * @param momentMs The nodes' hybrid time, as far as the client knows it.
  * @param isRepeat Whether an earlier attempt may have been carried out.
  */
@@ -47,7 +47,7 @@ export function nameOperation(
   params.token = stampText(token, 0)
 }
 
-/** The name of an operation, for `CassioClient.outcome`. */
+/** The name by which `CassioClient.outcome` finds an operation: its token, followed by its key. */
 export function operationName(key: Buffer, token: StampText): string {
   return `${token}${key.toString('base64url')}`
 }

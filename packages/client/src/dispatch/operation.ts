@@ -24,7 +24,7 @@ import { Avoidance, type RoutableRequest } from './routing-policy'
 /** A call's error lists at most this many causes. Later causes are dropped. */
 const CAUSES_MAX = 16
 
-/** One request of an operation to one node. */
+/** One request to one node, sent for an `Operation` (an API call). */
 export class Attempt implements OutgoingRequest {
   isSent = false
   id = 0
@@ -64,9 +64,7 @@ export interface CallPromise {
   readonly signal: AbortSignal | undefined
 }
 
-/**
- * What an operation without a request in flight waits for. 'window' is space in the byte window.
- */
+/** What an operation without a request in flight waits for. 'window': too much is in flight. */
 export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
 
 /** Control calls that write, and may be sent twice. */
@@ -79,7 +77,10 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
   'lease-write',
   'lease-release',
 ])
-/** Atomic calls. Nodes recognise a repeat by its name, a unique id. Two attempts would compete. */
+/**
+ * Atomic calls. Each has a unique name, by which nodes recognise a repeat. Two attempts must not be
+ * in flight together, because they would compete.
+ */
 const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** Calls that a node holds until it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
@@ -113,9 +114,9 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   mayBeApplied = false
   /** The last CASSIO_TIMEOUT answer, which says how many replicas have the write. */
   timeout: CassioError | undefined
-  /** The refusal to report when no node is left to ask. Missing replicas win over later ones. */
+  /** The refusal to report if no node is left to ask. One for missing replicas is not replaced. */
   refusal: CassioError | undefined
-  /** Whether an attempt has had its full time since the last refusal. */
+  /** Whether an attempt has been given its full timeout since the last refusal. */
   hasFullAttempt = false
   /** Whether the call is part of a burst (`BurstDetector`), and so waits out an overload. */
   isOfBurst = false
@@ -128,7 +129,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   keyspace: Keyspace | undefined
   /** Whether the operation must stay in the client's current datacenter. */
   isLocal = false
-  /** The level that is sent. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
+  /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
   level: number
   private refusedBy: PoolNode[] | undefined
   private hasForgiven = false
@@ -216,8 +217,8 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   /**
-   * Whether the call is held back when its node is at its capacity. A lock's edits ('line') are
-   * not, or the client's other calls could make it lose the lock.
+   * Whether the call is held back when its node is at its capacity. Edits of a lock (the command
+   * 'line') are never held back, because the client's other calls could then make it lose the lock.
    */
   get yields(): boolean {
     const { body } = this
@@ -323,6 +324,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     this.refusedBy = undefined
   }
 
+  /** Records a node's error as a cause, which the call's final error will list. */
   note(node: string, error: CassioError): void {
     const { code, message } = error
     if (error.causes.length === 0) this.addCause({ node, code, message })
@@ -399,7 +401,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 }
 
-/** Nodes word the loss of a connection differently, so one such cause for each node is enough. */
+/** Whether two causes are the same. All connection errors of a node are, whatever their texts. */
 function isSameCause({ node, code, message }: NodeCause, other: NodeCause): boolean {
   if (node !== other.node) return false
   return message === other.message || (code === 'CASSIO_CONNECTION' && code === other.code)

@@ -7,8 +7,9 @@ import { ATTEMPT_GRACE_MS } from './retry-policy'
  * The attempt may be given up at any time after its deadline. But its outcome is then unknown, so
  * the repeat must run as an atomic operation, which costs the cluster many times as much. That pays
  * off only if another node does better. So the client keeps waiting for a node that is merely slow,
- * and for any node while the others are in the same trouble. The node's answer then says that the
- * write is done, or that it was never begun and can be sent like a new write.
+ * and for any node while the others are in the same trouble. If the client waits, the node will
+ * answer either that the write is done, or that it was never begun and can be sent like a new
+ * write.
  */
 
 /** What a connection has observed about its node. Times are by this process's monotonic clock. */
@@ -25,7 +26,7 @@ export interface NodeHealth {
   /** When the node last acknowledged a write, and when that write had been sent. */
   readonly wroteMs: number
   readonly wroteSentMs: number
-  /** How many writes the node has reported as overdue, and not answered yet. */
+  /** How many writes the node has reported as overdue: past their deadline, awaiting replicas. */
   readonly overdue: number
   /** When the node last ended a silence, or answered an overdue write. */
   readonly recoveredMs: number
@@ -42,9 +43,10 @@ export interface OverdueAttempt {
 
 /**
  * Whether to give the attempt up. Sets its `silentAloneSinceMs`.
+ * @param own The node that has the attempt.
  * @param others The other nodes that could get the write.
- * @param steadyMs How long another node must have been healthy to count as better. After a stall,
- * nodes come back one after the other.
+ * @param steadyMs How long another node must have been healthy to count as better. After a stall of
+ * all nodes, the first to come back is not better: the rest soon follow.
  */
 export function givesUp(
   attempt: OverdueAttempt,
@@ -64,7 +66,8 @@ export function givesUp(
     attempt.silentAloneSinceMs = Math.min(attempt.silentAloneSinceMs, nowMs)
     return responding.some(isHealthy) || nowMs - attempt.silentAloneSinceMs >= steadyMs
   }
-  // A node answers every request by its deadline, so the request or its answer was lost.
+  // A node answers, or reports the request as overdue, by the deadline. If it has caught up with
+  // that time and done neither, the request or its answer was lost.
   if (!attempt.isOverdue) return own.caughtUpMs >= attempt.deadlineMs + ATTEMPT_GRACE_MS
   // A slow node acknowledges writes in order. If later writes overtake this one, it is stuck.
   const isOvertaken = own.wroteSentMs > (attempt.sentMs + attempt.deadlineMs) / 2

@@ -19,7 +19,7 @@ export const ATTEMPT_MIN_MS = 5
 export const RETRY_TOKENS = 100
 /** How many nodes may work on one read at the same time. */
 export const READ_ATTEMPTS_MAX = 3
-/** An answer is late after this many times the usual latency. */
+/** A read, and an attempt of a write, are late after this many times the usual latency. */
 const HEDGE_LATENCIES = 4
 const ATTEMPT_LATENCIES = 10
 /** Up to this many bytes get no extra travel time. Further bytes are assumed to move at 1 MB/s. */
@@ -31,14 +31,15 @@ const PAUSE_MIN_MS = 10
 const PAUSE_MAX_MS = 500
 
 /**
- * How long to wait, once, when every node says that its clock may be wrong. Nodes that share a
- * machine all say so after its clock was set or it was suspended, until they have compared clocks.
+ * How long to wait, once, when every node refuses a call because its clock may be wrong. Nodes that
+ * share a machine all do so after the machine's clock was set or the machine was suspended, until
+ * they have compared their clocks.
  */
 export const CLOCKS_SETTLE_MS = 500
 
 /** A cluster that has answered nothing for this long is stalled, not overloaded. */
 export const STALL_MS = 250
-/** Retries in a burst cost no budget if the cluster has answered any call within this time. */
+/** Retries for a burst of calls are free if the cluster has answered any call within this time. */
 export const SERVING_MS = 1_000
 /** A call may queue behind a backlog for this share of its timeout, at least `WINDOW_MIN_MS`. */
 const WINDOW_SHARE = 1 / 10

@@ -27,13 +27,13 @@ export class RouteTable {
     this.refresh()
   }
 
-  /** Call this when a node has connected or was lost, and when the datacenter has changed. */
+  /** Discards the routes. Call it when a node connects or is lost, or the datacenter changes. */
   refresh(): void {
     this.routes = []
     this.byFactor = []
   }
 
-  /** The key's replicas. With `hash` -1, or before there is a map: all nodes of `pool.near`. */
+  /** The key's replicas. With `hash` -1, or without a map: the datacenter's connected nodes. */
   nodesFor(hash: number, keyspace: Replication | undefined): readonly PoolNode[] {
     const view = this.currentView
     if (view === undefined || hash < 0) return this.pool.near

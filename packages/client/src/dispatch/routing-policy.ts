@@ -76,7 +76,7 @@ function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: n
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
 
-/** Half of a node's 256 calls per connection. The rest is left to requests without a choice. */
+/** A node takes 256 calls per connection. Half are kept for requests that have no other choice. */
 const PREFERRED_IN_FLIGHT_MAX = 128
 
 /** Whether the node is ready, responsive, not too busy, and not avoided by this request. */

@@ -23,7 +23,7 @@ export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: nu
   if (!newest.isSent) return endMs
   const waitMs = answerWaitMs(newest, hedgeAfterMs)
   const slowAtMs = newest.sentMs + waitMs
-  // One ping shows that the node has the long poll. More would wake it 20 times a second.
+  // A long poll is checked once, by a ping. More checks would wake the node 20 times a second.
   if (operation.isLongPoll && slowAtMs <= nowMs) return endMs
   if (!hasOneAttempt) return Math.min(endMs, slowAtMs > nowMs ? slowAtMs : nowMs + waitMs)
   const attemptEndMs = Math.max(newest.deadlineMs + ATTEMPT_GRACE_MS, nowMs + 1)

@@ -142,7 +142,7 @@ export class ClientFiles {
       return infoOf({ sha256, record })
     } catch (error) {
       store.signal = undefined
-      // Remove the parts of an upload that filled the disks now, rather than after a day.
+      // A named upload normally keeps its parts for a day. If it filled the disks, remove them now.
       await abandonUpload(
         writer,
         id !== undefined && !areReplicasFull(error),
@@ -187,7 +187,7 @@ export class ClientFiles {
   }
 
   /**
-   * Takes back one upload of a file. The file is deleted with the last one.
+   * Undoes one upload of a file. Undoing its last upload deletes the file.
    * @returns how many uploads are left; undefined when there is no such file.
    */
   delete(key: string): Promise<number | undefined> {
@@ -211,8 +211,8 @@ export class ClientFiles {
   }
 
   /**
-   * The upload was already complete, but its answer may have been lost. Checks that `parts` are the
-   * same file.
+   * Handles a repeat of an upload that is already complete, as when its answer was lost. Checks
+   * that `parts` are the same file.
    */
   private async verifyRepeatedUpload(
     files: Files,
@@ -236,15 +236,15 @@ interface PutSettings {
 }
 
 /**
- * Ends an interrupted upload. A named upload keeps its parts, so that it can be continued;
- * otherwise they are removed. If that fails, the nodes remove them after a day.
+ * Ends an interrupted upload. With `keepsParts`, the upload can be continued later. Otherwise its
+ * parts are removed. If that fails, the nodes remove them after a day.
  */
 async function abandonUpload(
   writer: FileWriter,
-  isNamed: boolean,
+  keepsParts: boolean,
   isAborted: boolean,
 ): Promise<void> {
-  const left = !isNamed ? writer.cancel() : isAborted ? writer.suspend() : writer.leave()
+  const left = !keepsParts ? writer.cancel() : isAborted ? writer.suspend() : writer.leave()
   await left.catch(() => {})
 }
 

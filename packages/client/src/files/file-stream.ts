@@ -15,7 +15,7 @@ export interface FileStream extends Readable, AsyncGenerator<Buffer, void> {
 
 const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined })
 
-/** Reads one portion ahead. The source determines the size of the portions. */
+/** A `FileStream` over a generator. It reads one of the generator's Buffers ahead. */
 class GeneratorStream extends Readable implements FileStream {
   /** Created when the stream is first iterated. */
   private portions: AsyncGenerator<Buffer, void> | undefined

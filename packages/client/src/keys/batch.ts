@@ -88,7 +88,7 @@ export interface DeletionReport {
   readonly deleted: number
 }
 
-/** How many keys are deleted between two reports. */
+/** How many keys are deleted between two calls of `onProgress`. */
 const REPORT_KEYS = 1_000
 
 /**

@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Replication } from '../connection/cluster-view'
 
-/** The level at which keys are found and deleted: high enough to see every quorum write. */
+/** The consistency level for deleting by prefix: high enough to find every quorum write. */
 export function deletionLevel(asked: ConsistencyCode, keyspace: Replication): ConsistencyCode {
   if (asked === ConsistencyLevel.LOCAL_ONE) return ConsistencyLevel.LOCAL_QUORUM
   if (keyspace.scheme === undefined) return atLeastQuorum(asked, keyspace.replicationFactor)
@@ -29,7 +29,7 @@ export async function checkDeletable(
   keyspaceId?: number,
 ): Promise<void> {
   const whoami = await asked.catch((error: CassioError) => {
-    // The node is too old to have users.
+    // CASSIO_INVALID means that the node is too old to have users, so there is nothing to check.
     if (error.code !== 'CASSIO_INVALID') throw error
   })
   if (whoami === undefined || whoami.isRoot) return

@@ -31,15 +31,15 @@ export interface ItemsOptions extends ReadOptions {
    * collection that is stored as one value is one page.
    */
   readonly pageSize?: number | undefined
-  /** Continue after the page that had this `cursor`, even if another client got it. */
+  /** Continue after the page that had this `cursor`. The page may come from another client. */
   readonly from?: string | undefined
 }
 
 /** A part of a hash, list, set, sorted set or stream. */
 export interface ItemsPage<Item = unknown> {
   /**
-   * The whole collection when this page was read. Absent in the last page if the collection was
-   * deleted or replaced meanwhile.
+   * Describes the whole collection at the time this page was read. Absent in the last page if the
+   * collection was deleted or replaced meanwhile.
    */
   readonly collection?: CollectionInfo
   /** The stamp of the collection's last change. Absent if `collection` is. */

@@ -41,7 +41,10 @@ function describe(value: unknown): string {
   return value === null ? 'null' : typeof value
 }
 
-/** @throws CassioError CASSIO_INVALID unless the bytes are UTF-8: lossy text names another key. */
+/**
+ * Decodes a key as UTF-8. Other bytes are refused, as lossy text would name another key.
+ * @throws CassioError CASSIO_INVALID.
+ */
 export function decodeTextKey(bytes: Buffer): string {
   const text = bytes.toString('utf8')
   if (!text.includes('\ufffd') || isUtf8(bytes)) return text

@@ -196,7 +196,7 @@ function countValues(cells: Buffer): number {
   return count
 }
 
-/** Closes the source when the consumer stops early. */
+/** Maps each item of `source`. Closes the source when the consumer stops early. */
 export async function* mapEach<T, U>(
   source: AsyncGenerator<T, void>,
   map: (item: T) => U,
@@ -260,7 +260,7 @@ function packCellList(cells: readonly unknown[], params: ScanParams): Buffer {
   return packer.finish()
 }
 
-/** Each page must begin after the one before, or the scan would never end. */
+/** Whether the next page begins after this one. If not, the scan would never end. */
 function advances(from: ScanParams, next: ScanCursor): boolean {
   if (next.partition !== from.partition) return next.partition > from.partition
   if (next.afterKey === undefined) return false

@@ -19,11 +19,11 @@ import { StoredValue } from './stored-value'
 export interface StagedCommitOptions extends CallOptions {
   /** Milliseconds from now until the key expires, as for `client.set`. */
   readonly ttlMs?: number | undefined
-  /** When the key expires, instead of `ttlMs`: milliseconds since the Unix epoch. */
+  /** An alternative to `ttlMs`: the expiry in milliseconds since the Unix epoch. */
   readonly expiresAtMs?: number | undefined
-  /** A stamp. If the key was changed after it, the key stays as it is. */
+  /** A stamp. If the key has changed since that stamp, the commit leaves the key as it is. */
   readonly unlessNewerThan?: string | undefined
-  /** If the key has a value, it stays as it is. It needs feature level 4. Default false. */
+  /** Commit only if the key has no value. This needs feature level 4. Default false. */
   readonly ifAbsent?: boolean | undefined
 }
 

@@ -1,8 +1,8 @@
 import { recognizeCopies, ValueKind } from '@cassiopeia/protocol'
 
 /**
- * How to read a stored value's bytes. 'text' is UTF-8. Redis clients write 'untyped', which is text
- * if it is UTF-8 and bytes otherwise, and 'dataType': a hash, list, set, sorted set or stream.
+ * How to read a stored value's bytes. 'text' is UTF-8. Redis clients write two kinds: 'untyped'
+ * (text if it is UTF-8, otherwise bytes) and 'dataType' (a hash, list, set, sorted set or stream).
  */
 export type StoredKind = 'bytes' | 'text' | 'messagePack' | 'untyped' | 'dataType'
 

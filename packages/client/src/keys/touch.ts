@@ -5,9 +5,7 @@ import { checkNames, expiresAtOf, levelOf, type ReadOptions, ttlOf } from '../ca
 export interface TouchOptions extends ReadOptions {
   /** Milliseconds from now until the value expires, 1 to 2^47, or `Infinity` for never. */
   readonly ttlMs?: number | undefined
-  /**
-   * When the value expires, instead of `ttlMs`: milliseconds since the Unix epoch, 1 to 2^48 - 1.
-   */
+  /** An alternative to `ttlMs`: the expiry in milliseconds since the Unix epoch, 1 to 2^48 - 1. */
   readonly expiresAtMs?: number | undefined
 }
 

@@ -27,7 +27,7 @@ const NO_VALUE = Buffer.alloc(0)
 export interface CellOptions {
   /** Milliseconds to live. The coordinator turns them into an absolute time. */
   readonly ttlMs: number | undefined
-  /** When the value expires, instead of `ttlMs`: milliseconds since the Unix epoch. */
+  /** An alternative to `ttlMs`: the expiry in milliseconds since the Unix epoch. */
   readonly expiresAtMs?: number | undefined
   /** 16 bytes, when the caller chooses the stamp. */
   readonly stamp: Buffer | undefined
@@ -87,11 +87,11 @@ export function valueBytesMaxOf(
   body: Body,
   node: { readonly maxValueBytes: number; readonly dataTypeBytesMax: number },
 ): number {
-  const kind = body.type === MessageType.PUT ? cellKind(body.bytes, 0) : kindSet(body)
+  const kind = body.type === MessageType.PUT ? cellKind(body.bytes, 0) : kindOfAtomicSet(body)
   return kind === ValueKind.dataType ? node.dataTypeBytesMax : node.maxValueBytes
 }
 
-function kindSet(body: Body): number | undefined {
+function kindOfAtomicSet(body: Body): number | undefined {
   if (body.type !== MessageType.CALL || body.method !== 'serial') return undefined
   const { command } = body.params as SerialParams
   return command.do === 'set' ? command.value.kind : undefined

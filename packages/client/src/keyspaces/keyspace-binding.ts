@@ -29,9 +29,9 @@ import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 export class KeyspaceBinding implements Binding {
   /** The id under which the request was last prepared. */
   id: number | undefined
-  /** The value of `maps.latestDone` that the request waits for; 0 if it has never had to wait. */
+  /** The request waits until the map fetch with this number has succeeded; 0 if it never waited. */
   private round = 0
-  /** The request without the keyspace. */
+  /** The request as it was submitted, without the keyspace's prefix. */
   private readonly plain: Body
 
   /** @param requiredId The only id that the request may use, because related requests used it. */
@@ -65,6 +65,7 @@ export class KeyspaceBinding implements Binding {
     return true
   }
 
+  /** Makes the request wait for a fetch of the latest map that begins after now. */
   doubt(): void {
     this.round = this.maps.latestBegun + 1
   }

@@ -10,7 +10,10 @@ import { cellsWithoutKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests
 
 /** Sends requests for one keyspace. Callers see keys without the keyspace prefix. */
 export class KeyspaceCaller extends Caller {
-  /** @param pinnedId If pinned, the only keyspace id to use. Default: the first that succeeds. */
+  /**
+   * @param isPinned Whether all requests must use the same keyspace id.
+   * @param pinnedId That id. Default: the id of the first request that succeeds.
+   */
   constructor(
     private readonly base: Caller,
     private readonly name: string,
@@ -68,8 +71,8 @@ export class KeyspaceCaller extends Caller {
 }
 
 /**
- * Copies the params, because a binding changes them in place and callers reuse them for the next
- * page. An atomic operation's caller must see the change: its errors name the full key.
+ * Copies the params, because a binding adds the keyspace to them in place, and callers reuse them
+ * for the next page. Atomic operations are not copied: their errors must name the prefixed key.
  */
 function withOwnParams(body: Body): Body {
   if (body.type !== MessageType.CALL || body.method === 'serial') return body

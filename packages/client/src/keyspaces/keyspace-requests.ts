@@ -31,6 +31,7 @@ type Params = Readonly<Record<string, unknown>>
 interface KeyedCall {
   /** Returns the parameters that must be replaced to address the keyspace. */
   enter(params: never, keyspace: Keyspace, partitionBits: number): Params
+  /** Removes the keyspace's prefix from the keys in the answer. */
   leave?(answer: never): unknown
 }
 
@@ -127,7 +128,7 @@ function enterScan({ prefix, from, to, afterKey }: ScanParams, { id }: Keyspace)
   }
 }
 
-/** Computes the partition of `afterKey`, which was left at 0 until the keyspace was known. */
+/** Like `enterScan`. It also sets the partition of `afterKey`, which was 0 as a placeholder. */
 function enterScanByPartition(params: ScanParams, keyspace: Keyspace, bits: number): Params {
   const entered = enterScan(params, keyspace)
   if (params.partition !== 0 || params.afterKey === undefined) return entered

@@ -14,7 +14,7 @@ export interface LeaseScope {
   wholeKey(key: Key): Key
 }
 
-const WHOLE: LeaseScope = { namePrefix: '', wholeKey: (key) => key }
+const NO_PREFIX: LeaseScope = { namePrefix: '', wholeKey: (key) => key }
 const TAKE_NAMES = new Set(['ttlMs', 'onLost', 'retake', 'onRetaken', 'onProblem'])
 const LIST_NAMES = new Set(['prefix', 'timeoutMs', 'signal'])
 
@@ -23,7 +23,7 @@ export class ClientLeases {
   constructor(
     private readonly caller: Caller,
     private readonly timeoutMs: number,
-    /** Shared by all keyspaces of a client. */
+    /** The leases that are held now. All keyspaces of a client share this set. */
     private readonly held = new Set<HeldLease | RetakingLease>(),
   ) {}
 
@@ -32,7 +32,7 @@ export class ClientLeases {
     return new ClientLeases(caller, this.timeoutMs, this.held)
   }
 
-  async take(publicName: string, options: LeaseOptions, scope = WHOLE): Promise<Lease> {
+  async take(publicName: string, options: LeaseOptions, scope = NO_PREFIX): Promise<Lease> {
     const { caller, held, timeoutMs } = this
     checkNames(options, TAKE_NAMES)
     const { min, max, standard } = LEASE_TTL_MS
@@ -59,12 +59,12 @@ export class ClientLeases {
     const first = await sessions.take()
     const lease = retake ? this.retaking(first, sessions, options, scope) : first
     held.add(lease)
-    // The client was disconnected during the call. Timers must not keep the process alive.
+    // The client was disconnected meanwhile. End the lease, or its timers keep the process alive.
     if (caller.session.isClosed) lease.abandon(disconnected()).catch(() => {})
     return lease
   }
 
-  async list(options: LeaseListOptions, { namePrefix } = WHOLE): Promise<LeaseInfo[]> {
+  async list(options: LeaseListOptions, { namePrefix } = NO_PREFIX): Promise<LeaseInfo[]> {
     checkNames(options, LIST_NAMES)
     const { prefix = '', ...limits } = options
     if (typeof prefix !== 'string') throw new TypeError('prefix must be text')

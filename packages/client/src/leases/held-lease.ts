@@ -21,7 +21,7 @@ export interface HeldLeaseSettings extends LeaseSessionParams {
   readonly timeoutMs: number
   /** When the call that took the lease was sent, by the monotonic clock. */
   readonly takenMs: number
-  /** The fence of the lease's first session, if this is a later one. */
+  /** The fencing token of the lease's first session, if the lease was lost and taken again. */
   readonly firstFence: string | undefined
   /** Adds the prefix of a `PrefixedClient`. */
   readonly wholeKey: (key: Key) => Key
@@ -31,7 +31,7 @@ export interface HeldLeaseSettings extends LeaseSessionParams {
   readonly onOver: (lease: HeldLease) => void
 }
 
-/** A call gets one more `timeoutMs` of time for every this many writes. */
+/** For each batch of this many writes in a call, its time limit grows by `timeoutMs`. */
 const WRITES_PER_TIMEOUT = 80
 
 /**

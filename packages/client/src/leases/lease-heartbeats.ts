@@ -13,7 +13,7 @@ export interface HeartbeatSender {
 }
 
 /** How many heartbeats are sent within `ttlMs`. */
-const BEATS = 3
+const BEATS_PER_TTL = 3
 /** An unanswered heartbeat is repeated after a tenth of `ttlMs`, or after this time if less. */
 const RETRY_MS_MAX = 1_000
 /**
@@ -22,7 +22,7 @@ const RETRY_MS_MAX = 1_000
  * that saving.
  */
 const GRID_MS = 500
-/** A heartbeat may be sent this much later to reach the next multiple, since timers are inexact. */
+/** A heartbeat is moved back to a multiple, or forward by up to this time: timers are inexact. */
 const GRID_SLACK_MS = 50
 
 /** Whether a node has answered that the lease's session no longer exists. */
@@ -71,7 +71,7 @@ export class LeaseHeartbeats {
   private extend(sentMs: number): void {
     this.safeUntilMs = sentMs + this.ttlMs
     this.watchLoss()
-    const pauseMs = this.ttlMs / BEATS
+    const pauseMs = this.ttlMs / BEATS_PER_TTL
     this.beatAt(pauseMs < 2 * GRID_MS ? sentMs + pauseMs : this.onGrid(sentMs + pauseMs))
   }
 
@@ -98,7 +98,7 @@ export class LeaseHeartbeats {
     this.beatTimer = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => void this.beat())
   }
 
-  /** Heartbeats overlap, so that a silent node delays only one heartbeat. */
+  /** Sends a heartbeat. The next does not wait for its answer, so a silent node delays only one. */
   private async beat(): Promise<void> {
     const { ttlMs, owner } = this
     this.check()

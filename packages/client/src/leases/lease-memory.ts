@@ -1,9 +1,9 @@
 import { CassioError, KeyMap, LEASE_KEYS_MAX } from '@cassiopeia/protocol'
 import type { LeaseWrite } from './lease-writes'
 
-/** The latest write of one key. */
+/** The latest write of one key of a lease. A session is one period of holding that lease. */
 export interface RememberedWrite extends LeaseWrite {
-  /** The fence of the session in which the write was made; undefined if the lease was lost. */
+  /** The fencing token of the session that made the write; undefined while the lease was lost. */
   readonly madeUnder: bigint | undefined
   /** The fence of the last session that has stored the write. */
   storedUnder: bigint | undefined
@@ -12,7 +12,7 @@ export interface RememberedWrite extends LeaseWrite {
   earlier: RememberedWrite | undefined
 }
 
-/** Room for the keys of a full lease, and for as many unconfirmed deletes. */
+/** The most keys remembered: those of a full lease, and as many unconfirmed deletes. */
 const REMEMBERED_MAX = 2 * LEASE_KEYS_MAX
 
 /**
@@ -36,7 +36,8 @@ export class LeaseMemory {
     return writes.map((write) => {
       const before = latest.get(nameOf(write))
       const isCertain = before?.storedUnder !== undefined || before?.value === null
-      // Even a refused delete must not bring the earlier value back.
+      // `earlier` is the write to fall back on if this one is refused. A delete has none, because
+      // even a refused delete must not bring the earlier value back.
       const earlier = write.value === null ? undefined : isCertain ? before : before?.earlier
       const remembered = { ...write, madeUnder, storedUnder: undefined, isInFlight: false, earlier }
       latest.set(nameOf(write), remembered)
@@ -65,7 +66,8 @@ export class LeaseMemory {
     if (write.value === null) this.forget(write)
     if (write.value === null || !latest?.value || latest.storedUnder !== undefined) return
     // Make `write` the fallback of the key's newer write, unless a delete lies between them. A
-    // session's answers come in order, so such a delete is not stored yet and is still `earlier`.
+    // session's answers come in order, so such a delete is not stored yet, and is still
+    // `latest.earlier`.
     const isInOrder = latest.madeUnder === write.madeUnder && latest.earlier?.value !== null
     if (isInOrder) latest.earlier = write
   }

@@ -18,12 +18,13 @@ import type { LeaseWrite } from './lease-writes'
 export type SessionsSettings = Omit<HeldLeaseSettings, 'fence' | 'takenMs' | 'firstFence'>
 
 /**
- * The first, second and third take are repeated if they last longer than these shares of `ttlMs`.
- * The later limits leave only one heartbeat interval, because on a long link every take is slow.
+ * A take is the call that acquires a lease, and so starts a session. The first three takes are each
+ * repeated if they last longer than these shares of `ttlMs`. The later shares leave only one
+ * heartbeat interval of `ttlMs`, because on a slow link every take is slow.
  */
 const TAKE_SHARES_MAX = [1 / 2, 2 / 3, 2 / 3]
 
-/** Starts the sessions of one lease. Their ids share a prefix, by which nodes know the holder. */
+/** Starts the sessions of one lease. Session ids share a prefix, which identifies the holder. */
 export class LeaseSessions {
   private holder = ''
   private firstFence: string | undefined
@@ -55,7 +56,7 @@ export class LeaseSessions {
     return new HeldLease(caller, { ...settings, fence, takenMs, firstFence })
   }
 
-  /** Like `take`, but first checks the holder if nodes are too old (0.2.0) for `isRetake`. */
+  /** Takes a lost lease again. Nodes of 0.2.0 do not check for a new holder, so this does first. */
   async retake(lost: HeldLease): Promise<HeldLease> {
     if (this.checksRetakes || this.isTakePending) return this.take()
     const { name } = this.settings
@@ -68,8 +69,8 @@ export class LeaseSessions {
   }
 
   /**
-   * Reads whether another writer has replaced the value of `write`. Needed because nodes of 0.2.0
-   * ignore `isRewrite`. @returns undefined if all nodes check that themselves.
+   * Reads the key to find out whether another writer has replaced the value of `write`. Nodes of
+   * 0.2.0 do not check this when a key is rewritten. @returns undefined if all nodes check it.
    */
   isReplaced({ key, value }: LeaseWrite): Promise<boolean> | undefined {
     if (this.checksRetakes) return undefined

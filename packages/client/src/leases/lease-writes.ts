@@ -39,31 +39,32 @@ interface Queued extends LeaseWrite {
 const CALL_BYTES = 256 * 1024
 /** At most this many writes wait: twice the number of keys that a lease may have. */
 const QUEUED_MAX = 20_000
-/** This long after a delete, no earlier write of the key is in flight, so it may be forgotten. */
+/** Nodes are told to forget a deleted key after this time, when no earlier write is in flight. */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
 
-/** Whether a single write can cause an error. The node then refuses all writes of the call. */
+/** Whether a single write can cause this error. The node then refuses all writes of the call. */
 export function isRefusedForOne(code: ErrorCode): boolean {
   return isOfKind(code, 'request') || code === 'CASSIO_FORBIDDEN'
 }
 
 /**
- * Sends the writes of one lease in order, in batches, one call at a time. Every call that adds keys
- * changes the lease's record, so concurrent calls would only conflict. If a node refuses a batch
- * because of one write, the writes of each `add` are sent again separately.
+ * Sends the writes of one lease in order, in batches, one call at a time. The cluster keeps one
+ * record that lists the lease's keys. Every call that adds keys changes that record, so concurrent
+ * calls would only conflict. If a node refuses a batch because of one write, the writes of each
+ * `add` are sent again separately.
  */
 export class LeaseWrites {
   private readonly queue: Queued[] = []
   /** Deleted keys that the lease's record still lists, oldest first. */
   private readonly deletedAtMs = new KeyMap<number>()
   private sequence = 0
-  /** A call with `forget` has failed but may still arrive, so a later call must supersede it. */
+  /** A call that forgets deleted keys has failed but may still arrive. The next supersedes it. */
   private isForgetPending = false
   private isSending = false
 
   constructor(private readonly owner: LeaseWritesOwner) {}
 
-  /** Settles when all of the writes have. @throws the first error. */
+  /** Queues the writes, and settles when all of them have. @throws the first error. */
   async add(writes: readonly LeaseWrite[]): Promise<void> {
     if (this.queue.length + writes.length > QUEUED_MAX) {
       const message = `at most ${QUEUED_MAX} writes of a lease can wait`
@@ -127,12 +128,12 @@ export class LeaseWrites {
         this.queue.unshift(...batch)
         return
       }
-      // If the cluster is out of reach, each further batch would wait for its own timeout.
-      const isShared = code === 'CASSIO_TIMEOUT'
-      // A node checks for these errors before it writes any key of a call.
+      // After a timeout, fail the queued writes too. Else each batch would await its own timeout.
+      const failsQueue = code === 'CASSIO_TIMEOUT'
+      // Refusals and CASSIO_FENCED come before any key is written. Other errors may come midway.
       const isPartial = batch.length > 1 && !isRefusedForOne(code) && code !== 'CASSIO_FENCED'
       for (const { reject } of batch) reject(isPartial ? asUnknown(error) : error)
-      if (isShared) for (const { reject } of this.queue.splice(0)) reject(notSent())
+      if (failsQueue) for (const { reject } of this.queue.splice(0)) reject(notSent())
     }
   }
 

@@ -18,7 +18,7 @@ export interface LeaseOptions {
   /**
    * After a loss the client takes the lease again, however long that takes, and rewrites its keys.
    * It waits while another program holds the name, and skips keys that others have written. `fence`
-   * and `signal` belong to the current session. Default: false.
+   * and `signal` are new each time. Default: false.
    */
   readonly retake?: boolean | undefined
   /** With `retake`: called when the lease is held again and has written its keys. */
@@ -33,7 +33,7 @@ export interface LeaseOptions {
 
 /** The argument of a lease's `onRetaken`. */
 export interface LeaseRetaken {
-  /** The fencing token of the new session. */
+  /** The lease's new fencing token. */
   readonly fence: bigint
   /**
    * The keys that the lease has given up, because another writer has them now, or the cluster has

@@ -11,7 +11,7 @@ import { allWritten, isRefusedForOne, type LeaseWrite } from './lease-writes'
 export interface RetakingOwner {
   readonly ports: Pick<ClientPorts, 'timers' | 'random'>
   /**
-   * Starts the session after `lost`.
+   * Takes the lease's name again after the session `lost`, and returns the new session.
    * @throws CassioError CASSIO_LOCKED while another program holds the name.
    */
   retake(lost: HeldLease): Promise<HeldLease>
@@ -24,9 +24,9 @@ export interface RetakingOwner {
 }
 
 const PAUSE_MIN_MS = 100
-/** After an outage the keys stay for only `ttlMs`, so pauses are also capped at a third of it. */
+/** Pauses are also capped at `ttlMs / 3`, since after an outage the keys stay for only `ttlMs`. */
 const PAUSE_MAX_MS = 2_000
-/** A long pause, because grants rarely change and each refusal adds a line to the audit log. */
+/** The pause after CASSIO_FORBIDDEN. Grants rarely change, and each refusal is audit-logged. */
 const FORBIDDEN_PAUSE_MS = 30_000
 
 /**
@@ -145,8 +145,8 @@ export class RetakingLease implements Lease {
       memory.onStored(write, session.fence)
     } catch (error) {
       const { code } = error as CassioError
-      // A write that was stored before is kept: a refusal for too many keys is then temporary, and
-      // ends when the lease's record drops the previous session.
+      // A write that was stored before is not given up. If it is refused for too many keys, that is
+      // temporary: it ends when the lease's record drops the previous session.
       const isRefused = write.storedUnder === undefined || code === 'CASSIO_FORBIDDEN'
       if (code === 'CASSIO_FENCED' && !session.signal.aborted) memory.forget(write)
       else if (isRefusedForOne(code) && isRefused) memory.onRefused(write)

@@ -18,10 +18,7 @@ import { clusterSource } from './cluster-source'
 import { type MirrorOptions, parseMirrorOptions } from './mirror-options'
 import { relaySource } from './relay-source'
 
-/**
- * An event of `mirror.changes()`: a key was set or deleted, or all present values have been
- * returned.
- */
+/** An event of `mirror.changes()`: a key was set or deleted, or the initial values are complete. */
 export type MirrorEvent<T = unknown, K = string> =
   | ({
       /** A key has a new value. The other fields are those of a `ScanEntry`. */
@@ -45,9 +42,9 @@ export type MirrorEvent<T = unknown, K = string> =
 const ASCII = /^[ -~]*$/
 
 /**
- * A copy of all keys with a prefix that keeps itself current. Reads are answered from memory.
+ * A local copy of all keys with a prefix. The copy keeps itself current, and reads use only memory.
  *
- * They throw CASSIO_UNAVAILABLE before `ready`, so that an incomplete copy is never taken for an
+ * Reads throw CASSIO_UNAVAILABLE before `ready`, so that an incomplete copy is never taken for an
  * empty one. After the mirror has failed, they throw its `error`.
  */
 export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
@@ -62,7 +59,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   private readonly isStored: boolean
   /** Caches the entries that were read, so that each value is decoded once. */
   private readonly decoded = new KeyMap<ScanEntry<T, K>>()
-  /** The prefix that callers do not see, in the form of `nameOfKey`. */
+  /** The prefix that callers do not see. Like each `name` here, it is key bytes as latin1 text. */
   private hidden = ''
 
   /**
@@ -121,7 +118,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   }
 
   /**
-   * The mirror has every write that was acknowledged longer ago than this many milliseconds. It is
+   * The mirror has every write that was acknowledged more than this many milliseconds ago. It is
    * Infinity before `ready`, and grows while the mirror is cut off.
    */
   get staleMs(): number {

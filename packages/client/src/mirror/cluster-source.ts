@@ -11,7 +11,7 @@ import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
 import { WatchRequests } from '../watch/watch-requests'
 
-/** A node answers after this time even when nothing has changed, which renews `staleMs`. */
+/** A node answers a watch after this time even without changes, which confirms freshness. */
 const WAIT_MS = 2_000
 /** After this long without an answer, the mirror reports a problem, and watches and scans anew. */
 const SILENCE_MS = 10_000
@@ -64,7 +64,7 @@ export function clusterSource(
 
   async function begin(signal: AbortSignal): Promise<WatchRequests> {
     await session.connect()
-    consistency ??= await usualLevel(caller, signal)
+    consistency ??= await defaultLevel(caller, signal)
     return new WatchRequests(caller, { ...terms, level: consistency }, signal)
   }
 
@@ -88,10 +88,11 @@ export function clusterSource(
 }
 
 /**
- * The level of a mirror whose options name none. Levels such as ONE or ALL do not say which
- * datacenter the client wants to read from, so the keyspace's level decides then.
+ * Returns the consistency level for a mirror whose options name none. It follows the client's read
+ * level. Levels such as ONE or ALL do not say which datacenter to read from, so the keyspace's
+ * level decides then.
  */
-async function usualLevel(caller: Caller, signal: AbortSignal): Promise<WatchConsistency> {
+async function defaultLevel(caller: Caller, signal: AbortSignal): Promise<WatchConsistency> {
   const { readLevelGiven = 0 } = caller.settings
   if (readLevelGiven === ConsistencyLevel.QUORUM) return 'QUORUM'
   if (isLocalLevel(readLevelGiven)) return 'LOCAL_QUORUM'

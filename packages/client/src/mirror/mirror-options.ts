@@ -28,11 +28,11 @@ export interface MirrorOptions {
    */
   readonly file?: string | undefined
   /**
-   * Follows agents or nodes over HTTP, instead of the cluster through this client. A list of
+   * The agents or nodes to follow over HTTP, instead of following through this client. A list of
    * HOST:PORT, or one text with commas. Empty or undefined: the cluster.
    */
   readonly from?: string | readonly string[] | undefined
-  /** Encrypts the connections to `from`, as the client's option does. Default: with `token`. */
+  /** Encrypts the connections to `from`, like the client's `tls`. Default: on if `token` is set. */
   readonly tls?: boolean | ClientTlsOptions | CredentialFunction<ClientTlsOptions> | undefined
   /**
    * The bearer token for `from`, sent only over TLS. The client's own credentials are never sent
@@ -40,19 +40,19 @@ export interface MirrorOptions {
    */
   readonly token?: string | CredentialFunction<string> | undefined
   /**
-   * The mirror fails if it needs more memory than this. A key counts as twice its length, its
-   * value, and 282 bytes; values that `get` has decoded come on top. 1 KiB to 3 GiB; default 512
+   * The mirror fails if it needs more memory than this. An entry counts as twice its key, plus its
+   * value, plus 282 bytes; values that `get` has decoded are extra. 1 KiB to 3 GiB; default 512
    * MiB.
    */
   readonly bytesMax?: number | undefined
   /**
-   * Milliseconds between routine scans of all keys, or twenty times as long as a scan takes if that
-   * is longer. 1,000 or more; default 600,000.
+   * Milliseconds between routine scans of all keys. The pause is at least twenty times as long as a
+   * scan takes. 1,000 or more; default 600,000.
    */
   readonly rescanMs?: number | undefined
   /** With 'utf8', the default, keys are text, and those that are not UTF-8 are left out. */
   readonly keyEncoding?: 'utf8' | 'buffer' | undefined
-  /** 'decoded', the default, returns values as they were set; 'stored' each as a `StoredValue`. */
+  /** 'decoded', the default, returns values as they were set; 'stored' returns `StoredValue`s. */
   readonly valueEncoding?: 'decoded' | 'stored' | undefined
   /**
    * Called with each failure after which the mirror continues: no node answers, the login has

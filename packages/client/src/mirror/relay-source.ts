@@ -22,18 +22,18 @@ export function relaySource(
   credentials: CredentialOptions,
   options: RelaySourceOptions,
 ): MirrorSource {
-  let present = isFixed(credentials)
+  let current = isFixed(credentials)
     ? { token: credentials.token, security: new Security(credentials, ports.network) }
     : undefined
   const source = streamSource(ports, {
     ...options,
     get token() {
-      return present!.token
+      return current!.token
     },
     tlsFor: (target: Address) =>
-      present!.security.dialTls({ address: '', target, hasHadTls: false }),
+      current!.security.dialTls({ address: '', target, hasHadTls: false }),
   })
-  if (present !== undefined) return source
+  if (current !== undefined) return source
 
   let hasWorked = false
   let lacksCredentials = false
@@ -51,12 +51,12 @@ export function relaySource(
     lacksCredentials = false
     signal.throwIfAborted()
     checkToken(resolved.token)
-    present = { token: resolved.token, security: resolved.security }
+    current = { token: resolved.token, security: resolved.security }
     return source.watch(signal)
   }
 
   return {
-    // Credentials that have never worked are a mistake, and end the mirror.
+    // Whether CASSIO_UNAUTHORIZED is temporary. Credentials that have never worked end the mirror.
     expectsLogin: () => hasWorked || lacksCredentials,
     watch(signal) {
       let watch: Promise<SourceWatch> | undefined

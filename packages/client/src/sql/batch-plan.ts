@@ -19,7 +19,7 @@ export type RowKey = readonly SqlValue[]
 export type BoundSql = readonly [sql: string, params: readonly SqlParameter[]]
 
 const CLAUSES_REFUSED = ['FROM', 'RETURNING', 'ORDER', 'LIMIT']
-const BY_KEYS =
+const ADVICE_QUERY_KEYS =
   'Query the primary keys first, and pass them as a JSON list: WHERE id IN (SELECT value FROM json_each(?)).'
 
 /**
@@ -51,14 +51,14 @@ export class BatchPlan {
     const start = tokens[0]?.text === 'WITH' ? indexOf(tokens, 'UPDATE', 'DELETE', 'INSERT') : 0
     const verb = tokens[start]?.text
     if (second !== undefined || (verb !== 'UPDATE' && verb !== 'DELETE')) {
-      throw cannot('it is not one UPDATE or DELETE', 'Send other statements as an ordinary write.')
+      throw refusal('it is not one UPDATE or DELETE', 'Send other statements as an ordinary write.')
     }
     const nameAt = start + (verb === 'DELETE' ? 2 : tokens[start + 1]?.text === 'OR' ? 3 : 1)
     const whereAt = indexOf(tokens, 'WHERE')
     const setAt = Math.min(indexOf(tokens, 'SET'), whereAt)
     const name = nameAt < setAt ? sqlNameOf(tokens[nameAt]!) : ''
     const table = schema.tables.find((each) => asciiUpper(each.name) === name)
-    if (table === undefined) throw cannot('its table is not in the schema', 'Check the name.')
+    if (table === undefined) throw refusal('its table is not in the schema', 'Check the name.')
     const key = table.primaryKey
     checkClauses(tokens, nameAt)
     checkReads(tokens, nameAt, new Set([name, ...definitionsOf(schema.sql, 'VIEW').keys()]))
@@ -166,25 +166,28 @@ function indexOf(tokens: readonly SqlToken[], ...words: readonly string[]): numb
 
 function checkClauses(tokens: readonly SqlToken[], nameAt: number): void {
   // Otherwise a condition could close the parentheses that are put around it.
-  if (tokens.some(({ depth }) => depth < 0)) throw cannot('a parenthesis is not opened', 'Add it.')
+  if (tokens.some(({ depth }) => depth < 0)) throw refusal('a parenthesis is not opened', 'Add it.')
   for (const [i, { text, depth }] of tokens.entries()) {
     const isComparison = text === 'FROM' && tokens[i - 1]?.text === 'DISTINCT'
     if (i <= nameAt || depth > 0 || isComparison || !CLAUSES_REFUSED.includes(text)) continue
-    throw cannot(`it has ${text}`, text === 'FROM' ? 'Use a subquery.' : 'Leave that clause out.')
+    throw refusal(`it has ${text}`, text === 'FROM' ? 'Use a subquery.' : 'Leave that clause out.')
   }
 }
 
 /** Refuses subqueries that read one of `names`: the statement's table, or any view. */
 function checkReads(tokens: readonly SqlToken[], nameAt: number, names: ReadonlySet<string>): void {
   const [setAt, whereAt] = [indexOf(tokens, 'SET'), indexOf(tokens, 'WHERE')]
-  /** Whether a comma is followed by a table, at each depth. */
+  /** For each depth of parentheses: whether it is in a FROM clause, which lists tables. */
   const isInFrom: boolean[] = []
   for (const [i, token] of tokens.entries()) {
     const { text, depth } = token
     const before = tokens[i - 1]?.text ?? ''
     const isCall = tokens[i + 1]?.text === '('
     if ((i < setAt || i > whereAt) && isCall && /^RANDOM(BLOB)?$/.test(sqlNameOf(token))) {
-      throw cannot('its condition is random, and would be tested twice for each row', BY_KEYS)
+      throw refusal(
+        'its condition is random, and would be tested twice for each row',
+        ADVICE_QUERY_KEYS,
+      )
     }
     if (text === '(') isInFrom[depth + 1] = isInFrom[depth] === true && isBeforeTable(before)
     else if (text === 'FROM' && depth > 0 && before !== 'DISTINCT') isInFrom[depth] = true
@@ -192,7 +195,10 @@ function checkReads(tokens: readonly SqlToken[], nameAt: number, names: Readonly
     const beforeName = before === '.' ? (tokens[i - 3]?.text ?? '') : before
     const isTable = beforeName === 'IN' || (isInFrom[depth] && isBeforeTable(beforeName))
     if (i !== nameAt && isTable && names.has(sqlNameOf(token))) {
-      throw cannot(`it reads ${text}, where later batches could see the earlier ones`, BY_KEYS)
+      throw refusal(
+        `it reads ${text}, where later batches could see the earlier ones`,
+        ADVICE_QUERY_KEYS,
+      )
     }
   }
 }
@@ -200,7 +206,7 @@ function checkReads(tokens: readonly SqlToken[], nameAt: number, names: Readonly
 /** Refuses a WITH table named like the real table: the key query would read the wrong one. */
 function checkPrelude(tokens: readonly SqlToken[], table: string): void {
   if (tokens.some((token) => token.depth === 0 && sqlNameOf(token) === table)) {
-    throw cannot('its WITH clause uses the name of its table', 'Choose another name there.')
+    throw refusal('its WITH clause uses the name of its table', 'Choose another name there.')
   }
 }
 
@@ -213,7 +219,10 @@ function checkAssignments(tokens: readonly SqlToken[], key: readonly string[]): 
   for (const assignment of splitTokens(tokens, ',', 0)) {
     const targets = assignment.slice(0, indexOf(assignment, '=', '=='))
     if (targets.some((token) => fixed.has(sqlNameOf(token)))) {
-      throw cannot('it changes the primary key, so a later batch could meet a row again', BY_KEYS)
+      throw refusal(
+        'it changes the primary key, so a later batch could meet a row again',
+        ADVICE_QUERY_KEYS,
+      )
     }
   }
 }
@@ -229,8 +238,8 @@ function definitionsOf(schema: string, kind: 'TABLE' | 'VIEW'): Map<string, SqlT
 }
 
 /**
- * The COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column. Compared by the
- * column's own collation instead, one key could match two rows.
+ * Returns the COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column. If keys were
+ * compared by the column's own collation instead, one key could match two rows.
  */
 function keyCollationsIn(table: readonly SqlToken[]): Map<string, string> {
   const clauses = new Map<string, string>()
@@ -244,7 +253,7 @@ function keyCollationsIn(table: readonly SqlToken[]): Map<string, string> {
   return clauses
 }
 
-function cannot(why: string, advice: string): CassioError {
+function refusal(why: string, advice: string): CassioError {
   return new CassioError('CASSIO_INVALID', `the statement cannot run in batches: ${why}`, {
     advice,
   })

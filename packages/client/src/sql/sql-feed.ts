@@ -15,27 +15,28 @@ import type { SqlSubscribeOptions } from './sql-types'
 
 type Query = LiveQuery<unknown>
 
-/** The node answers after `WAIT_MS` even without changes. The client waits `GRACE_MS` longer. */
+/** A node answers a poll within `WAIT_MS`, changes or not. The client waits `GRACE_MS` longer. */
 const WAIT_MS = 2_000
 const GRACE_MS = 3_000
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
-const LIMITED_PAUSE_MS = 500
+const RATE_LIMIT_PAUSE_MS = 500
 /** How many subscriptions may be starting at a time. A connection takes 256 calls. */
 const STARTS_MAX = 32
-/** The feed leaves a node that has been cut off from the cluster for this long. */
+/** The client changes nodes when its node has been cut off from the cluster for this long. */
 const STALE_MS_MAX = 20_000
 
-/** The state of the feed while it follows one node. */
+/** The state of a `SqlFeed` while it follows one node. */
 interface FeedSession {
   readonly node: PoolNode
   readonly id: string
   readonly sinceMs: number
   readonly aborter: AbortController
-  /** The number of each query that the node runs or is starting. */
+  /** The number that identifies each query that the node runs or is starting. */
   readonly numbers: Map<Query, number>
   readonly queries: Map<number, Query>
   readonly waiting: Set<Query>
+  /** How many queries are being started now. */
   starts: number
   lastNumber: number
   /** Why a query could not be started, if another node may do better. */
@@ -44,8 +45,8 @@ interface FeedSession {
 
 /**
  * Serves all SQL subscriptions of a client. One long poll fetches their events from one node. After
- * any failure they begin again at another node, and each subscription compares the new rows with
- * the rows that it already has.
+ * any failure the subscriptions restart at another node, and each compares the new rows with the
+ * rows that it already has.
  */
 export class SqlFeed implements SubscriptionOwner {
   /** Each query, with the timer that ends it if its first rows do not arrive. */
@@ -244,7 +245,7 @@ export class SqlFeed implements SubscriptionOwner {
       } catch (error) {
         const isLimited = (error as CassioError).userLimit === 'requestsPerSecond'
         if (!isLimited || feed.aborter.signal.aborted) throw error
-        await sleep(timers, LIMITED_PAUSE_MS * (0.5 + random.unit()))
+        await sleep(timers, RATE_LIMIT_PAUSE_MS * (0.5 + random.unit()))
       }
     }
   }

@@ -16,7 +16,7 @@ import type { Caller } from '../dispatch/caller'
 import { abortedError, explainUnsupported } from '../failures'
 import { TIMEOUT_MS_MAX } from '../options'
 
-/** The least default timeout. It is long, because a node may have to load its view first. */
+/** The default timeout is at least this long, as a node may first have to load all tables. */
 const TIMEOUT_MS_DEFAULT = 10_000
 /** The client waits this much longer than the node, whose error names the cause. */
 const GRACE_MS = 1_000
@@ -27,8 +27,8 @@ const WRITES_MAX = 64
 const REQUEST_BYTES_MAX = 1024 * 1024 + 64 * 1024
 
 /**
- * Whether another node may serve SQL that has failed with this code. After a timeout the client
- * keeps its node, whose view may be almost loaded.
+ * Whether the error concerns only one node, so that another node may serve the SQL. A timeout does
+ * not count: the client keeps its node, which may have almost loaded the tables.
  */
 export function isOfNode(code: ErrorCode): boolean {
   return (mayPass(code) && code !== 'CASSIO_TIMEOUT') || code === 'CASSIO_STAMP_AHEAD'
@@ -36,14 +36,14 @@ export function isOfNode(code: ErrorCode): boolean {
 
 /**
  * Sends the SQL of one client to one node, and to another node when that fails. Each node that gets
- * SQL must load a view, a SQLite copy of all tables. So contact points are preferred, which lets
- * users choose the nodes that pay for a view.
+ * SQL must load a view, a SQLite copy of all tables. The client prefers its contact points, so that
+ * users can choose which nodes pay for a view.
  */
 export class SqlRequests {
   private node: PoolNode | undefined
   /** Nodes that have failed. Cleared once all connected nodes are in it. */
   private readonly failed = new Set<PoolNode>()
-  /** The `seen` token of each recent write, and a node whose view is known to have the write. */
+  /** For each recent write, by its `seen` token: a node whose view is known to have the write. */
   private readonly writes = new BoundedMap<PoolNode>({ entriesMax: WRITES_MAX })
 
   constructor(
@@ -164,7 +164,7 @@ export class SqlRequests {
     if (node !== undefined) this.failed.add(node)
   }
 
-  /** Whether a member is not connected, and the call has not waited long for it yet. */
+  /** Whether to wait for more nodes: a member is not connected, and the call has just begun. */
   private mayFindOthers(untilMs: number, options: CallOptions): boolean {
     const { session } = this.caller
     const { pool } = session.dispatcher()
@@ -173,7 +173,7 @@ export class SqlRequests {
   }
 }
 
-/** Sends `__proto__`, which the node's decoder would rename, in upper case. SQL ignores case. */
+/** Sends the table name `__proto__` in upper case, or the node's decoder would rename it. */
 function wireTables(tables: SqlTerms['tables']): SqlTerms['tables'] {
   if (!Object.hasOwn(Object(tables), '__proto__')) return tables
   const entries = Object.entries(tables!)

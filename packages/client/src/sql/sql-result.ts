@@ -19,7 +19,7 @@ export class SqlResult {
   private rows = new Map<number, Values>()
   /** Maps the node's row ids to our row ids. */
   private ids = new Map<unknown, number>()
-  /** The reader's version of each row that has changed. */
+  /** For each row with undelivered changes: the values that the reader got last. */
   private delivered = new Map<number, Values | undefined>()
   private lastId = 0
 
@@ -44,27 +44,27 @@ export class SqlResult {
    * @param key The positions of the columns that identify a row.
    */
   replace(rows: readonly Values[], key: readonly number[]): void {
-    const left = new Map(this.rows)
+    const unmatched = new Map(this.rows)
     let fresh = rows.map(([given, ...values]) => ({ given, values }))
     this.ids = new Map()
     const byKey = (values: Values) => textOf(key.map((at) => values[at]))
     for (const nameOf of key.length > 0 ? [textOf, byKey] : [textOf]) {
-      if (left.size === 0) break
+      if (unmatched.size === 0) break
       const byName = new Map<string, number[]>()
-      for (const [id, values] of left) {
+      for (const [id, values] of unmatched) {
         const name = nameOf(values)
         if (!byName.get(name)?.push(id)) byName.set(name, [id])
       }
       fresh = fresh.filter(({ given, values }) => {
         const id = byName.get(nameOf(values))?.pop()
         if (id === undefined) return true
-        left.delete(id)
+        unmatched.delete(id)
         this.ids.set(given, id)
         if (nameOf === byKey) this.set(id, values)
         return false
       })
     }
-    for (const id of left.keys()) this.set(id, undefined)
+    for (const id of unmatched.keys()) this.set(id, undefined)
     this.change(fresh.map(({ given, values }) => [given, 'insert', ...values]))
   }
 

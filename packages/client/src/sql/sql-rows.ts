@@ -5,9 +5,9 @@ import {
   type SqlStatement,
 } from '@cassiopeia/protocol'
 
-const SIGNS = [':', '@', '$', '#']
+const PARAMETER_SIGNS = [':', '@', '$', '#']
 
-/** Copies a statement, so that the caller may change its parameters. @throws TypeError. Pure. */
+/** Copies a statement, so the caller may reuse its parameter objects. @throws TypeError. Pure. */
 export function statementOf(sql: string, params: SqlParameters | undefined): SqlStatement {
   if (typeof sql !== 'string') throw new TypeError('a statement must be text')
   if (params === undefined) return { sql }
@@ -17,7 +17,7 @@ export function statementOf(sql: string, params: SqlParameters | undefined): Sql
   }
   const named = Object.entries(params).flatMap(([name, each]) =>
     // The node's decoder would rename `__proto__`, so send it with each parameter sign in front.
-    (name === '__proto__' ? SIGNS.map((sign) => sign + name) : [name])
+    (name === '__proto__' ? PARAMETER_SIGNS.map((sign) => sign + name) : [name])
       .filter((signed) => signed === name || !Object.hasOwn(params, signed))
       .map((signed) => [signed, copy(each, name)]),
   )

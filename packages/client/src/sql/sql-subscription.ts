@@ -11,7 +11,7 @@ import type { SqlRow, SqlSubscribeOptions } from './sql-types'
  */
 export type SqlSubscriptionEvent<Row = SqlRow> =
   | {
-      /** The whole result: first, and again when a change of the schema has changed the columns. */
+      /** The whole result. It comes first, and again when a schema change alters the columns. */
       readonly type: 'rows'
       /** The names of the columns. */
       readonly columns: readonly string[]
@@ -36,8 +36,8 @@ export type SqlSubscriptionEvent<Row = SqlRow> =
     }
 
 /**
- * A query and the changes of its result. It has one reader; a slow one gets only the latest values
- * of each row. It ends when it is closed, loses its permission, or its query fails.
+ * A query and the changes of its result. It has one reader; a slow reader gets only each row's
+ * latest values. It ends when it is closed, loses its permission, or its query fails.
  */
 export interface SqlSubscription<Row = SqlRow>
   extends AsyncIterableIterator<SqlSubscriptionEvent<Row>> {
@@ -57,6 +57,7 @@ export class LiveQuery<Row> implements SqlSubscription<Row> {
   private result = new SqlResult()
   private columns: readonly string[] | undefined
   private rowOf: (values: readonly unknown[]) => Row = () => undefined as Row
+  /** Whether the reader's next event is the whole result, because the columns are new. */
   private isNew = false
   private isOver = false
   private error: Error | undefined

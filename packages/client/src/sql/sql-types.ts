@@ -17,9 +17,9 @@ export type SqlWrite = string | readonly [sql: string, params: SqlParameters]
  * Options of queries and writes. `timeoutMs` is 10 s by default, or the client's if that is longer.
  */
 export interface SqlOptions extends CallOptions {
-  /** The `seen` of writes of other clients. The statement sees these writes. */
+  /** The `seen` tokens that other clients' writes returned. The statement sees these writes. */
   readonly after?: string | readonly string[] | undefined
-  /** Shows existing keys as read-only tables: the prefix for each name, as `{ users: 'user/' }`. */
+  /** Shows existing keys as read-only tables, by table name and prefix: `{ users: 'user/' }`. */
   readonly tables?: Readonly<Record<string, string>> | undefined
 }
 

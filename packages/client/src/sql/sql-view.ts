@@ -22,7 +22,7 @@ import type { Sqlite, SqlRow, SqlWrite } from './sql-types'
 
 /** Options of `sql.view`. */
 export interface SqlViewOptions extends Partial<SqlLimits> {
-  /** Shows existing keys as read-only tables: the prefix for each name, as `{ users: 'user/' }`. */
+  /** Shows existing keys as read-only tables, by table name and prefix: `{ users: 'user/' }`. */
   readonly tables?: Readonly<Record<string, string>> | undefined
   /** How long to wait for all rows. Default: 10 minutes. */
   readonly readyTimeoutMs?: number | undefined
@@ -34,7 +34,7 @@ export interface SqlViewOptions extends Partial<SqlLimits> {
 export interface SqlViewCallOptions {
   /** The time limit in milliseconds, including the wait for the view. Default: the view's. */
   readonly timeoutMs?: number | undefined
-  /** The `seen` of earlier writes. The call waits until the view has them. */
+  /** The `seen` tokens of earlier writes. The call waits until the view has these writes. */
   readonly after?: string | readonly string[] | undefined
 }
 
@@ -51,12 +51,12 @@ const LIMITS: readonly (keyof SqlLimits)[] = [
   'subscriptionsMax',
   'subscriptionBytesMax',
 ]
-const VIEW_NAMES = new Set([...LIMITS, 'tables', 'readyTimeoutMs', 'onProblem'])
-const QUERY_NAMES = new Set(['timeoutMs'])
-const TERM_NAMES = new Set(['timeoutMs', 'after'])
+const VIEW_OPTION_NAMES = new Set([...LIMITS, 'tables', 'readyTimeoutMs', 'onProblem'])
+const QUERY_OPTION_NAMES = new Set(['timeoutMs'])
+const CALL_OPTION_NAMES = new Set(['timeoutMs', 'after'])
 
 /**
- * A copy of the cluster's tables in this process, which keeps itself current. Its statements run on
+ * A local copy of the cluster's tables. The copy keeps itself current, and its statements run on
  * this thread. It ends with `close`, or when its client disconnects.
  */
 export class SqlView {
@@ -72,7 +72,7 @@ export class SqlView {
     if (typeof sqlite?.open !== 'function') {
       throw new TypeError('a view needs SQLite: pass `sqlite` of the module cassiopeia/sql')
     }
-    checkNames(options, VIEW_NAMES)
+    checkNames(options, VIEW_OPTION_NAMES)
     for (const name of LIMITS) {
       const limit = options[name] ?? 1
       if (typeof limit !== 'number' || !(limit > 0)) throw new RangeError(`${name} must be above 0`)
@@ -110,7 +110,7 @@ export class SqlView {
 
   /** Resolves when the view has all rows, and the writes that `after` names. */
   async ready(options: SqlViewCallOptions = {}): Promise<void> {
-    checkNames(options, TERM_NAMES)
+    checkNames(options, CALL_OPTION_NAMES)
     await this.engine.query({ ...options, sql: 'SELECT 1', tables: this.tables })
   }
 
@@ -134,14 +134,14 @@ export class SqlView {
     params?: SqlParameters,
     options: Pick<SqlViewCallOptions, 'timeoutMs'> = {},
   ): SqlQueryAnswer {
-    checkNames(options, QUERY_NAMES)
+    checkNames(options, QUERY_OPTION_NAMES)
     return this.engine.queryNow({ ...options, sql, params, tables: this.tables })
   }
 
   /** Changes rows like `client.sql.write`. It resolves when this view has the write. */
   async write(...given: SqlWrite[] | [...SqlWrite[], SqlViewCallOptions]): Promise<SqlWriteAnswer> {
     const { statements, options } = writeOf<SqlViewCallOptions>(given)
-    checkNames(options, TERM_NAMES)
+    checkNames(options, CALL_OPTION_NAMES)
     return this.engine.write({ ...options, statements, tables: this.tables })
   }
 
@@ -151,7 +151,7 @@ export class SqlView {
     params?: SqlParameters,
     options: SqlViewCallOptions = {},
   ): SqlSubscription<Row> {
-    checkNames(options, TERM_NAMES)
+    checkNames(options, CALL_OPTION_NAMES)
     const statement = statementOf(sql, params)
     let held: Promise<{ close(): void } | undefined> | undefined
     const add = (live: LiveQuery<unknown>) => {

@@ -36,8 +36,8 @@ const SCHEMA_NAMES = new Set([...OptionNames.call, 'drop'])
 
 /**
  * SQL over the cluster's tables: `client.sql`. A node runs the statements, so these calls load no
- * SQLite. A client sends them to one node, a contact point if one is connected, and changes to
- * another when that fails.
+ * SQLite. A client uses one node, preferably a contact point, and changes to another when that
+ * fails.
  *
  * All calls throw CASSIO_INVALID for wrong SQL, a violated constraint, or nodes without SQL, and
  * CASSIO_REFUSED for a request above 1 MiB or a result above 15 MiB.
@@ -180,7 +180,7 @@ export class ClientSql {
     return this.changeSchema('sql-apply-schema', sql, options)
   }
 
-  /** Returns the sizes of the tables in a node's view, and the values that it has skipped. */
+  /** Returns the sizes of the tables in a node's SQLite copy, and the values that it skipped. */
   async state(options: CallOptions = {}): Promise<SqlState> {
     checkNames(options, OptionNames.call)
     return (await this.requests.ask<SqlState>('sql-state', {}, options)).head

@@ -17,7 +17,7 @@ export interface SqlBatchTotals {
   readonly seen: string
 }
 
-/** Leaves some of a transaction's 1,024 keys for what a write stores besides its rows. */
+/** A transaction may have 1,024 keys, and a write needs some of them besides its rows. */
 const BATCH_ROWS = 1_000
 /** How many keys are selected at a time. Large, as each selection may sort all matching rows. */
 const PAGE_KEYS = 100_000
@@ -42,7 +42,7 @@ export async function writeInBatches(
   onProgress: ((totals: SqlBatchTotals) => void) | undefined,
 ): Promise<SqlBatchTotals> {
   const plan = new BatchPlan(statement, schema)
-  // SQLite finds the mistakes of the statement now, even if no row matches.
+  // A run for no rows, so that SQLite finds mistakes in the statement even if no row matches.
   await write(plan.changeOf([]))
   const first = await write(plan.lastKey())
   const last = first.results[0]!.rows[0]

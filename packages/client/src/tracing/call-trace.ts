@@ -36,7 +36,7 @@ export class CallTrace {
     try {
       this.span = tracer.startSpan(name, { kind: KIND_CLIENT, attributes })
       const { traceId, spanId, traceFlags, traceState } = this.span.spanContext()
-      // Without an SDK, the API's tracer returns ids that are all zeros.
+      // Without an OpenTelemetry SDK, the tracer returns ids that are all zeros.
       const parent = traceFlags & 1 && parseTraceparent(`00-${traceId}-${spanId}-01`.toLowerCase())
       if (parent) this.context = withTracestate(parent, traceState?.serialize())
     } catch {}

@@ -4,7 +4,7 @@ import type { Dispatcher, Submission } from '../dispatch/dispatcher'
 import { CallTrace } from './call-trace'
 import type { ClientTracer } from './tracer'
 
-/** The methods that have one span, however many requests they need. */
+/** The client's methods that get one span per call, however many requests the call needs. */
 const TRACED_METHODS = [
   ...(['get', 'getEntry', 'has', 'ttl', 'set', 'del', 'touch'] as const),
   ...(['getMany', 'setMany', 'delMany', 'deletePrefix', 'deleteAll'] as const),
@@ -65,7 +65,7 @@ export class CallTracing {
     return (item) => this.within(trace, () => call(item))
   }
 
-  /** Links `carrier`, a request's parameters or key, to the traced calls of `sharers`. */
+  /** Links `carrier`, a request's parameters or key, to the calls that share it (`sharers`). */
   carry(carrier: object, sharers: readonly { readonly trace: CallTrace | undefined }[]): void {
     const traces = sharers.flatMap(({ trace }) => (trace?.isSampled === true ? trace : []))
     this.carried.set(carrier, traces.slice(0, REQUEST_TRACES_MAX))
@@ -97,7 +97,7 @@ export class CallTracing {
   }
 }
 
-/** Includes edits of locks ('line'), whose holders send heartbeats for as long as they live. */
+/** Whether a request is background traffic. Lock requests ('line') are: holders send heartbeats. */
 function isInBackground(body: Body): boolean {
   if (body.type !== MessageType.CALL) return false
   if (body.method === 'serial') return (body.params as SerialParams).command.do === 'line'

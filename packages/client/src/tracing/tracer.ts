@@ -12,7 +12,7 @@ export interface ClientTracer {
 
 /** The part of OpenTelemetry's `Span` that a client uses. */
 export interface ClientSpan {
-  /** The ids that nodes get, if `traceFlags` says that the trace is sampled. */
+  /** Returns the ids that the client passes on to nodes if `traceFlags` says "sampled". */
   spanContext(): {
     traceId: string
     spanId: string

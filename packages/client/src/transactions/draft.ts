@@ -44,14 +44,15 @@ export type TransactionBody<Result> = (transaction: Transaction) => Result | Pro
 /** What a read has found under a key. */
 export interface FoundKey {
   /**
-   * The stamp of the key's last change. Undefined if that change belongs to an earlier transaction
-   * of the same group, or if the value is from a snapshot.
+   * The stamp of the key's last change. Undefined if the value is from a snapshot, or was written
+   * by an earlier transaction that is committed in the same call as this one.
    */
   readonly stamp: StampText | undefined
   readonly stored: GivenValue | undefined
 }
 
 /**
+ * Reads a key for a transaction.
  * @param name The key's bytes as latin1.
  * @throws CassioError.
  */

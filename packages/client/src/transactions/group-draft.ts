@@ -3,7 +3,10 @@ import type { DraftedKey, DraftedKeys, FoundKey } from './draft'
 
 /** A node accepts at most this many keys in one transaction. */
 export const KEYS_MAX = 1_024
-/** The size limit of a group; a single transaction may be larger. Nodes accept 1 MiB by default. */
+/**
+ * The size limit of transactions that are committed together; a single one may be larger. Nodes
+ * accept 1 MiB by default.
+ */
 export const GROUP_BYTES_MAX = 512 * 1024
 
 /**
@@ -17,7 +20,7 @@ export const GROUP_BYTES_MAX = 512 * 1024
 export class GroupDraft {
   private readonly keys = new KeyMap<DraftedKey>()
   private bytes = 0
-  /** Whether no other transaction may follow. */
+  /** Whether the group takes no more transactions, because one of them has set an expiry time. */
   isClosed = false
 
   /** The value that earlier transactions wrote to a key; undefined if none changed it. */

@@ -14,6 +14,7 @@ export interface Schedulable {
   readonly endMs: number
   /** Whether it must not be committed together with others. */
   readonly isAlone: boolean
+  /** Whether the transaction's caller has got its result or error. */
   readonly isOver: boolean
 }
 
@@ -47,6 +48,7 @@ const TIME_LOST_MAX = 0.25
  */
 export class GroupScheduler<Job extends Schedulable> {
   private waiting: Job[] = []
+  /** The keys of the waiting transactions. `busy` has those of the running ones. */
   private readonly wanted = new KeysInUse()
   private readonly busy = new KeysInUse()
 
@@ -122,7 +124,7 @@ export class GroupScheduler<Job extends Schedulable> {
 
   end({ jobs, uses }: Group<Job>): void {
     for (const use of uses) this.busy.remove(use)
-    // After a solo transaction, groupable ones go first, so that solo ones cannot starve them.
+    // After a transaction that ran alone, those that can be grouped go first, so they never starve.
     if (!jobs.some(({ isAlone }) => isAlone)) return
     const isAlone = (job: Job) => job.isAlone
     this.waiting = [...this.waiting.filter((job) => !isAlone(job)), ...this.waiting.filter(isAlone)]

@@ -14,7 +14,7 @@ interface PendingRead {
   readonly answer: Promise<FoundKey>
 }
 
-/** A second read of a key waits at most this long for the first, while more callers join it. */
+/** A read waits at most this long for the previous read of its key, while more callers join it. */
 const GATHERING_MS_MAX = 10
 
 /**
@@ -23,7 +23,7 @@ const GATHERING_MS_MAX = 10
  * between.
  */
 export class SharedReads {
-  /** Reads that have not been sent yet, by the name of the key. */
+  /** Reads that have not been sent yet, by name: the key's bytes as latin1. */
   private readonly unsent = new KeyMap<PendingRead>()
   private readonly sent = new KeyMap<Promise<unknown>>()
 

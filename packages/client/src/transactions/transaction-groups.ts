@@ -28,10 +28,11 @@ export interface TransactionPorts extends JobPorts {
    * @throws CassioError.
    */
   readonly commit: (params: TransactionParams, options: CallOptions) => Promise<TransactionAnswer>
-  /** Pauses, longer after more attempts. */
+  /** Pauses before a retry. The pause grows with `attempt`. */
   readonly backOff: (attempt: number) => Promise<void>
 }
 
+/** One transaction of a group, and the result of running its function. */
 interface Member {
   readonly job: TransactionJob
   readonly run: Run<unknown>
@@ -43,7 +44,7 @@ interface Prepared {
   readonly draft: GroupDraft
 }
 
-/** A transaction fails after other clients have changed its keys first this many times. */
+/** A transaction fails after this many losses: commits refused because others changed its keys. */
 const LOSSES_MAX = 64
 /** At most this many transactions of a client wait for each other. */
 const WAITING_MAX = 100_000
@@ -51,8 +52,8 @@ const WAITING_MAX = 100_000
 const READS_MAX = 128
 const COMMITS_MAX = 96
 /**
- * A group reads its keys before it runs its functions. It waits at most this long for a key that
- * only one function reads.
+ * Transactions that are committed together form a group, which reads its keys before it runs their
+ * functions. It waits at most this long for a key that only one function reads.
  */
 const READING_MS_MAX = 250
 /** A group continues without a function that takes longer than this. */
@@ -348,7 +349,7 @@ export class TransactionGroups {
 
   private countConflict(jobs: readonly TransactionJob[], { writes }: TransactionParams): void {
     for (const job of jobs) {
-      // Only read-only commits get a snapshot, so this reader leaves the writers next time.
+      // Only read-only commits get a snapshot, so this reader runs without the writers next time.
       if (writes.length > 0 && job.use.writes.size === 0) job.isAlone = true
       job.losses += 1
       if (job.losses < LOSSES_MAX) continue

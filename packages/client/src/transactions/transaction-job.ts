@@ -9,8 +9,8 @@ import type { KeyUse, Schedulable } from './group-order'
 
 const NOTHING: KeyUse = { reads: new Set(), writes: new Set(), bytes: 0 }
 /**
- * A job's timer fires this long after its deadline. Its requests have the same deadline, and should
- * fail first because their errors say more about the cause.
+ * A transaction's timer fires this long after its deadline. Its requests have the same deadline,
+ * and should fail first because their errors say more about the cause.
  */
 const GRACE_MS = 30
 
@@ -25,9 +25,9 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   use = NOTHING
   isAlone = false
   isOver = false
-  /** How many times other clients have changed its keys first. */
+  /** How many of its commits were refused because other clients had changed its keys first. */
   losses = 0
-  /** The latest run's `ownMs`. */
+  /** How long the function took in its latest run, without waiting for reads. */
   ownMs = 0
   /** Whether its changes are being committed, so that a timeout leaves the outcome unknown. */
   mayBeApplied = false
@@ -63,8 +63,8 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   }
 
   /**
-   * From now on the call is rejected at its deadline, whatever it waits for. Before this, only its
-   * reads fail at the deadline, so a function that reads nothing more may run longer.
+   * Marks the transaction as waiting. From now on it is rejected at its deadline, whatever it waits
+   * for. Before this, only its reads fail then, so a function that reads no more may run longer.
    */
   wait(): void {
     this.isWaiting = true
@@ -105,6 +105,7 @@ export class TransactionJob<Result = unknown> implements Schedulable {
     this.ownMs = ownMs
   }
 
+  /** Returns the error for a transaction whose time is up. */
   late(): CassioError {
     const times = this.losses === 1 ? 'once' : `${this.losses} times`
     const why =

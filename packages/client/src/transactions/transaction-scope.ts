@@ -8,15 +8,15 @@ import type { Transaction } from './draft'
 export interface OpenTransaction extends Transaction {
   /**
    * Returns the same transaction for the keys of another keyspace.
-   * @throws CassioError CASSIO_NO_KEYSPACE. Do not catch it: the function is called again if the
-   * keyspace is only newer than the client's map.
+   * @throws CassioError CASSIO_NO_KEYSPACE. Do not catch it: if the keyspace is new and the client
+   * has not heard of it yet, the function runs again.
    */
   keyspace(name: string): Transaction
 }
 
 /** Adds keyspace prefixes to the keys of one transaction, and remembers the keyspaces' ids. */
 export class TransactionScope {
-  /** The id that each name had when it was last used; undefined if the map lacked it. */
+  /** The id of each keyspace name when it was last used; undefined if the cluster map lacked it. */
   private used: Map<string, number | undefined> | undefined
 
   constructor(private readonly view: () => ClusterView | undefined) {}

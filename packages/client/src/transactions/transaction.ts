@@ -21,8 +21,8 @@ export class TransactionCalls {
   ) {}
 
   /**
-   * If a keyspace is missing and nothing was applied, the client's map may be old. The transaction
-   * runs again if the latest map has another id for one of its keyspaces.
+   * Runs a transaction. If it fails for a missing keyspace and nothing was applied, the client's
+   * cluster map may be old. It then runs again if the latest map has another id for a keyspace.
    * @param keyspace The keyspace of the keys for which `body` names none.
    */
   async run<Result>(

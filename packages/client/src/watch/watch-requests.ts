@@ -25,11 +25,11 @@ export interface WatchSettings {
   readonly timeoutMs: number
   /** A node answers after this time even when nothing has changed. */
   readonly waitMs: number
-  /** Whether to prefer nodes that report `staleMs`. */
+  /** Whether to prefer nodes that report how far the watch is behind. Older releases do not. */
   readonly needsFreshness?: boolean
   /** Whether a request goes on until `timeoutMs` while the client waits for new credentials. */
   readonly awaitsLogin?: boolean
-  /** Called once per request if the login ends. If set, the request then waits without a limit. */
+  /** Called once per request if the login ends. With this callback, the request waits for ever. */
   readonly onLoginEnded?: ((error: CassioError) => void) | undefined
 }
 
@@ -78,7 +78,7 @@ export class WatchRequests {
     )
   }
 
-  /** Asks the node to confirm early that it has reported all writes so far. Never fails. */
+  /** Asks the node to confirm right away that it has reported all writes so far. Never fails. */
   hurry(): void {
     const { node: target, id, caller, signal } = this
     if (target === undefined || signal.aborted || caller.session.isClosed) return
@@ -176,7 +176,7 @@ export class WatchRequests {
     if (ready.some((each) => !this.unsupported.has(each))) this.node = undefined
   }
 
-  /** Picks a random node, preferably in the current datacenter, and makes a new watch id. */
+  /** Picks a random node, preferably in the client's datacenter, and makes a new watch id. */
   private chooseNode(): PoolNode | undefined {
     const { session } = this.caller
     const { pool } = session.dispatcher()

@@ -120,8 +120,8 @@ export type ReceivedWatchEvent<T = unknown, K = string> = WatchEvent<T, K> & {
 
 /** A node answers after this time even when nothing has changed. */
 const WAIT_MS = 5_000
-const SILENCE_MS = 30_000
-/** The latest stamps of this many keys are kept, as a new node may repeat recent changes. */
+const TIMEOUT_MS_DEFAULT = 30_000
+/** The latest stamps of this many keys are kept, to drop changes that the next node repeats. */
 const KEYS_MAX = 16_384
 
 /**
@@ -143,8 +143,9 @@ export class Watch<T = unknown, K = string>
   private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
   private events: ReceivedWatchEvent<T, K>[] = []
   private cursor: string | undefined
-  /** The time up to which all changes were received. `takenMs` excludes the unread events. */
+  /** The time up to which all changes were received. */
   private currentMs = Number.NEGATIVE_INFINITY
+  /** `currentMs` before the last answer. It applies while events of that answer are unread. */
   private takenMs = Number.NEGATIVE_INFINITY
   /** The request in flight. */
   private polling: Promise<void> | undefined
@@ -169,7 +170,7 @@ export class Watch<T = unknown, K = string>
     const filter =
       key === undefined ? { prefix: encodeBound(prefix ?? '') } : { key: encodeKey(key) }
     const level = parseWatchConsistency(`${consistency}`)
-    const timeoutMs = timeoutOf(options, SILENCE_MS)
+    const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
     this.encoding = keyEncodingOf(options)
     this.isStored = wantsStored(options)
     this.cursor = from
@@ -200,9 +201,9 @@ export class Watch<T = unknown, K = string>
   }
 
   /**
-   * How far the watch may be behind, in milliseconds. Every write that was acknowledged longer ago,
-   * and began after the watch, has been returned by `next` or lies behind a gap. It is Infinity
-   * until a node has reported it.
+   * How far the watch may be behind, in milliseconds. `next` has returned every write that was
+   * acknowledged longer ago, or a gap for it, unless the write began before the watch. Infinity
+   * until a node reports it.
    */
   get staleMs(): number {
     const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs

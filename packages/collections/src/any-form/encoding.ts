@@ -4,7 +4,7 @@ import type { Collection } from '../large/collection'
 import { ScoredItems } from '../scored-items'
 import { wholeValue } from './whole-value'
 
-/** Redis stores collections up to these sizes in a compact form, with its default settings. */
+/** By default, Redis uses its compact encodings for collections up to these sizes. */
 const FIELDS_MAX = 512
 const SCORED_MAX = 128
 const ENTRY_BYTES_MAX = 64
@@ -39,7 +39,7 @@ export function itemsEncoding(type: DataType, present: Buffer): string {
     : 'hashtable'
 }
 
-/** Like `itemsEncoding`, for a large collection. Reads the elements only if few and short. */
+/** Like `itemsEncoding`, for a large collection. Elements are read only if few and short. */
 export function largeEncoding(large: Collection): string {
   const type = large.type as DataType
   if (type === DataType.list) return 'quicklist'

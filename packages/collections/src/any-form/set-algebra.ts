@@ -17,8 +17,8 @@ import { StringsReply } from '../large/strings-reply'
 
 /**
  * Union, intersection and difference of small and large sets. An intersection reads only its
- * smallest set, and a difference only its first set. Both look up each member that they read in the
- * other sets. Members are read in batches, called parts.
+ * smallest set, and a difference only its first set. Each member that is read is then looked up in
+ * the other sets. Members are read in batches, called parts.
  */
 export type Combination = 'sinter' | 'sunion' | 'sdiff'
 
@@ -30,7 +30,7 @@ export interface PartCursor {
   /** The index of the set that is being read. `count` of its members have been read so far. */
   readonly set: number
   readonly count: number
-  /** The sort key at which a large set continues. */
+  /** If that set is large: the sort key at which reading continues. */
   readonly from: Buffer
 }
 
@@ -47,9 +47,9 @@ const PAGE_PARTS_MAX = 32
 type AnySet = Items | MemberTable
 
 export class CombinedSets {
-  /** The first large source, if any. The combination runs as a `scan` of this collection. */
+  /** The first large source, if any. The work then runs inside its `scan`, which may pause. */
   readonly large: Collection | undefined
-  /** The members of the `read` sets are the candidates, which are looked up in `filters`. */
+  /** The sets whose members are read. Each member is then looked up in the sets in `filters`. */
   private readonly read: readonly AnySet[]
   private readonly filters: readonly AnySet[]
 
@@ -77,14 +77,14 @@ export class CombinedSets {
     return this.large !== undefined && (count > 2 * page.count || bytes > 2 * page.bytes)
   }
 
-  /** @param alternative Advice for the error message. @throws CassioError past the `ReadLimit`. */
-  members(alternative: string): Reply {
-    return this.run(['members'], () => this.list(alternative))
+  /** Returns all members. @param advice For the error. @throws CassioError past the `ReadLimit`. */
+  members(advice: string): Reply {
+    return this.run(['members'], () => this.list(advice))
   }
 
   /** Returns the result as a small set; undefined if it is empty. Throws like `members`. */
-  value(alternative: string): Buffer | undefined {
-    return this.run(['value'], () => this.build(alternative))
+  value(advice: string): Buffer | undefined {
+    return this.run(['value'], () => this.build(advice))
   }
 
   /** Counts an intersection or a difference. @param limit May be infinite. */
@@ -102,9 +102,9 @@ export class CombinedSets {
     return runSteps(this.large, [this.how, ...inputs, ...this.sources], steps)
   }
 
-  private *collect(alternative: string, add: (member: Buffer) => void): Steps<void> {
-    const limit = this.large && new ReadLimit(alternative, this.read.length)
-    if (this.how === 'sunion') for (const set of this.read) checkFits(set, alternative)
+  private *collect(advice: string, add: (member: Buffer) => void): Steps<void> {
+    const limit = this.large && new ReadLimit(advice, this.read.length)
+    if (this.how === 'sunion') for (const set of this.read) checkFits(set, advice)
     const seen = this.read.length > 1 ? new KeySet() : undefined
     for (let cursor: PartCursor | undefined = FIRST_PART; cursor !== undefined; ) {
       const part: Part = yield* this.partAt(cursor)
@@ -118,15 +118,15 @@ export class CombinedSets {
     }
   }
 
-  private *list(alternative: string): Steps<Reply> {
+  private *list(advice: string): Steps<Reply> {
     const reply = new StringsReply('set')
-    yield* this.collect(alternative, (member) => reply.add(member))
+    yield* this.collect(advice, (member) => reply.add(member))
     return reply.finish()
   }
 
-  private *build(alternative: string): Steps<Buffer | undefined> {
+  private *build(advice: string): Steps<Buffer | undefined> {
     const members: string[] = []
-    yield* this.collect(alternative, (member) => members.push(member.toString('latin1')))
+    yield* this.collect(advice, (member) => members.push(member.toString('latin1')))
     return yield* this.toValue(members)
   }
 
@@ -203,8 +203,8 @@ function* filter(
 }
 
 /** Refuses a union before any read if `set` alone exceeds the `ReadLimit`. */
-function checkFits(set: AnySet, alternative: string): void {
-  if (set instanceof MemberTable) new ReadLimit(alternative).take(set.collection.bytes, set.count)
+function checkFits(set: AnySet, advice: string): void {
+  if (set instanceof MemberTable) new ReadLimit(advice).take(set.collection.bytes, set.count)
 }
 
 function isLarge(source: SetSource): source is Collection {

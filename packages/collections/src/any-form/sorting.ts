@@ -31,13 +31,13 @@ export function sortSourceOf(present: Buffer | undefined): SortSource {
 
 /**
  * Reads a whole large collection for SORT. Runs inside `Collection.scan`.
- * @param isOrdered Whether to sort a set's members by their bytes, as a small set stores them.
+ * @param isOrdered Whether to sort a set's members by their bytes, the order of a small set.
  * @throws CassioError if the collection exceeds the `ReadLimit`.
  */
 export function* readSortSource(large: Collection, isOrdered: boolean): Steps<SortSource> {
   if (large.type === DataType.hash || large.type === DataType.stream) throw wrongType()
-  const alternative = 'keep the elements in a sorted set, and read them with ZRANGE'
-  new ReadLimit(alternative).take(large.bytes, large.count)
+  const advice = 'keep the elements in a sorted set, and read them with ZRANGE'
+  new ReadLimit(advice).take(large.bytes, large.count)
   if (large.type !== DataType.set) return sortSourceOf(yield* wholeValue(large))
   const members: string[] = []
   yield* forEachMember(large, (member) => members.push(member.toString('latin1')))

@@ -24,11 +24,12 @@ export function changeBytes({ name, value }: ElementChange): number {
 }
 
 /**
- * The element changes that a large collection's header lists: the last change of each element.
+ * The changes that a large collection's header lists. Only the last change of each element counts.
  *
- * Consecutive commands share one list and append to its log. Each command's header remembers only
- * the log's length, so a command's cost does not depend on how many came before it. The list is
- * copied only when a command continues from an earlier header, because later commands were undone.
+ * Each command makes a new version of the header. Consecutive versions share one list, and append
+ * to its log. A version remembers only the log's length, so a command's cost does not depend on how
+ * many came before it. The list is copied only when a command continues from an earlier version,
+ * because later commands were undone.
  */
 export class ChangeList {
   /** Every change that was added, in order. The stamps never decrease. */
@@ -36,7 +37,7 @@ export class ChangeList {
   /** The sum of `changeBytes` over the last change of each element. */
   bytes = 0
   private readonly last = new KeyMap<ElementChange>()
-  /** Built when a range is first read. */
+  /** The names of the changed elements, sorted. Built when a range is first read. */
   private sorted: SortedNames | undefined
   private digest: { readonly from: number; readonly text: string } | undefined
 

@@ -13,28 +13,28 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementChange } from './change-list'
 
-/** The offset of an element's name in its key. */
+/** Where a collection element's name begins in the key of its cell. */
 export const ELEMENT_NAME_AT: number = COLOCATED_REST_AT + STAMP_BYTES
 
 const NOTHING = Buffer.alloc(0)
 const FIRST_CELL = '\0'
 
 /**
- * The cells of one large collection, from when it became large until its key is deleted or
- * overwritten. Each cell's key consists of a token, which selects the partition, the generation's
- * id, and the element's name. All cells are therefore in the same partition.
+ * A generation is the cells of one large collection, from when it became large until its key is
+ * deleted or overwritten. Each cell's key consists of a token, which selects the partition, the
+ * generation's id, and the element's name. All cells are therefore in the same partition.
  *
- * The **first cell** has the name 0. Its value is the user's key, so that dead generations can be
- * found and removed. It is created before any other cell is written, and changed only by atomic
- * operations.
+ * The **first cell** has the name 0. Its value is the collection's key, so that dead generations
+ * can be found and removed. It is created before any other cell is written, and changed only by
+ * atomic operations.
  */
 export class Generation {
   private start: Buffer | undefined
 
   /**
    * @param id 16 bytes as latin1: the time at which the collection became large, then random bytes.
-   * @param keyspaceId The keyspace of the header's key. It is not stored in the header, because a
-   * header never moves to another keyspace.
+   * @param keyspaceId The keyspace of the collection's key. The collection's header does not store
+   * it, because a header never moves to another keyspace.
    */
   constructor(
     readonly token: number,

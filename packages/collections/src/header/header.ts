@@ -15,19 +15,20 @@ import {
 import { ChangeList, changeBytes, type ElementChange } from './change-list'
 import { Generation } from './generation'
 
-/** All fields of a header but its changes. */
+/** The fields of a large collection's header, except its list of recent element changes. */
 export interface HeaderFields {
   readonly type: number
   readonly generation: Generation
   /** The stamp of the latest change. */
   readonly latest: StampText
   /**
-   * A quorum has the cells of all changes up to this stamp, and the header lists all later ones.
-   * `NO_STAMP` if no cell is known to be written, not even the first one.
+   * Changes up to this stamp are written as cells on a quorum. The header lists all later ones.
+   * `NO_STAMP` if no cell is known to be written, not even the generation's first cell.
    */
   readonly written: StampText
   readonly count: number
   readonly bytes: number
+  /** Fields that only the collection's data type understands. */
   readonly summary: Buffer
 }
 

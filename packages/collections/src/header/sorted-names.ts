@@ -1,4 +1,4 @@
-/** A chunk is split at this length, so an insertion moves at most this many names. */
+/** Names are kept in chunks of at most this many, so an insertion moves only that many. */
 const CHUNK_MAX = 512
 
 /** The names in [lower, upper). They are latin1 strings, which sort like their bytes. */

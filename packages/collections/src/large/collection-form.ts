@@ -10,7 +10,7 @@ export interface CollectionPage<Cursor = Buffer> {
   readonly next: Cursor | undefined
 }
 
-/** Converts between the two forms of a data type: one value, and a header with elements. */
+/** Converts between a collection's small form (one value) and large form (header and cells). */
 export interface CollectionForm {
   /**
    * Adds the items of a small collection to `target`. Appending all pages of a collection, in

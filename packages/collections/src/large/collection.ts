@@ -2,8 +2,9 @@ import { CassioError } from '@cassiopeia/protocol'
 
 /**
  * A large collection as commands see it: a count, a summary, and a sorted map of elements, each of
- * which is stored in its own cell. This interface is the same for all data types. The other files
- * of this folder implement the types, and give meaning to the names, the values and the summary.
+ * which is stored in its own cell. The count and the summary are in the header, the value under the
+ * collection's key. This interface is the same for all data types. The other files of this folder
+ * implement the types, and give meaning to the elements' names and values and to the summary.
  *
  * Commands are synchronous, but the elements may be on other nodes. So **a read may return a
  * guess**: what this node's replica has, or nothing at all. After the command, the guesses are
@@ -19,7 +20,7 @@ import { CassioError } from '@cassiopeia/protocol'
 export interface Collection {
   /** A `DataType`. */
   readonly type: number
-  /** The number of the user's items. The data type's commands maintain `count` and `bytes`. */
+  /** How many items the user sees. The data type's commands maintain `count` and `bytes`. */
   count: number
   /** The total size of the items' names and values. */
   bytes: number
@@ -38,7 +39,7 @@ export interface Collection {
   range(range: ElementRange): Element[]
   /**
    * Sets an element without reading it. The value is not copied.
-   * @throws CassioError CASSIO_VALUE_TOO_LARGE if the header cannot list any more changes.
+   * @throws CassioError CASSIO_VALUE_TOO_LARGE if the header, which lists recent changes, is full.
    */
   put(name: Buffer, value: Buffer): void
   /** Deletes an element without reading it. Throws like `put`. */

@@ -17,7 +17,7 @@ export const ElementKind = Object.freeze({
   sweep: 9,
 })
 
-/** In an element's name, a longer field or member is truncated and followed by its SHA-256. */
+/** A field or member longer than this appears in an element's name truncated, plus its SHA-256. */
 export const WHOLE_NAME_BYTES_MAX = 1_024
 
 /** Returns a field, member or other user-given name as it appears in an element's name. */
@@ -27,7 +27,7 @@ export function shortName(name: Buffer): Buffer {
   return Buffer.concat([name.subarray(0, WHOLE_NAME_BYTES_MAX), digest])
 }
 
-/** Returns the value of a member's element: `data`, after the whole member if that is long. */
+/** Returns a member's element value: `data`, preceded by the member if its name is truncated. */
 export function memberValue(member: Buffer, data: Buffer): Buffer {
   if (member.length <= WHOLE_NAME_BYTES_MAX) return data
   const length = Buffer.allocUnsafe(4)

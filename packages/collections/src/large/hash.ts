@@ -10,7 +10,7 @@ import { StringsReply } from './strings-reply'
 
 /** Large hashes. Arguments and replies are as for the small hashes in `../hash.ts`. */
 
-const ALTERNATIVE = 'read the hash in pages with HSCAN'
+const TOO_LARGE_ADVICE = 'read the hash in pages with HSCAN'
 
 export function hset(hash: Collection, fieldsAndValues: readonly Buffer[]): number {
   const table = new MemberTable(hash)
@@ -40,7 +40,7 @@ export function hmget(hash: Collection, fields: readonly Buffer[]): (Buffer | nu
 
 export function hgetall(hash: Collection): Reply {
   return hash.scan(['hgetall'], function* () {
-    new ReadLimit(ALTERNATIVE).take(hash.bytes, 2 * hash.count)
+    new ReadLimit(TOO_LARGE_ADVICE).take(hash.bytes, 2 * hash.count)
     const all = new StringsReply('map')
     yield* new MemberTable(hash).visitAll((each) => {
       all.add(memberOf(each))
@@ -88,7 +88,7 @@ export function hrandfield(
 
 function listOf(hash: Collection, name: string, itemOf: (element: Element) => Buffer): Reply {
   return hash.scan([name], function* () {
-    const limit = new ReadLimit(ALTERNATIVE)
+    const limit = new ReadLimit(TOO_LARGE_ADVICE)
     limit.take(0, hash.count)
     const items = new StringsReply('array')
     yield* new MemberTable(hash).visitAll((element) => {

@@ -13,10 +13,13 @@ import {
 import { ListReader, locationIn } from './list-reader'
 import { ListTree, type Point, runOf } from './list-tree'
 
-/** Pushes stop extending a run at these sizes, because a trim may have to read half a run. */
+/**
+ * A run is a stretch of list elements in consecutive cells. Pushes stop extending a run at these
+ * sizes, because a trim may have to read half a run.
+ */
 const RUN_ELEMENTS_MAX = 1_024
 const RUN_BYTES_MAX = 1024 * 1024
-/** A command deletes up to this many cells of the elements it removes. The rest go later. */
+/** A command deletes the cells of up to this many elements that it removes, and leaves the rest. */
 const OWN_DELETES_MAX = 1_024
 /** Each change also deletes this many leftover cells. One script may make thousands of changes. */
 const LATER_DELETES = 16

@@ -9,11 +9,14 @@ import { ElementKind } from './element-names'
  */
 export interface Part {
   readonly height: number
-  /** The first element's position. An inserted element shares the next pushed one's position. */
+  /**
+   * The first element's position, a number that grows from left to right. An element that was
+   * inserted, not pushed, has the position of the next pushed element.
+   */
   readonly start: number
   readonly count: number
   readonly bytes: number
-  /** Names the cell of a node or of an inserted element. 0 for a run of pushed elements. */
+  /** The id that names the cell of a node or of an inserted element. 0 for pushed elements. */
   readonly id: number
 }
 
@@ -34,13 +37,13 @@ export interface ListSummary {
  * cannot collide with positions. Twice the distance between any two positions is a safe integer.
  */
 export const ORIGIN: number = 2 ** 51
-const PART_NUMBERS = 5
+const NUMBERS_PER_PART = 5
 /** Enough for 53 bits. */
 const VARINT_BYTES_MAX = 8
 /** Varints are first encoded into this buffer, which saves a pass to find their total length. */
 const SCRATCH = Buffer.alloc(4 * 1024)
 
-/** Returns the name of the cell with a run's element number `index`. */
+/** Returns the name of the cell that holds the element at `index` in a run. */
 export function elementName(run: Part, index: number): Buffer {
   return nameOf(ElementKind.position, (run.id || run.start) + index)
 }
@@ -73,7 +76,7 @@ export function decodeSummary(bytes: Buffer): ListSummary {
   if (known !== undefined) return copyOfSummary(known)
   const numbers = numbersIn(bytes)
   const [lastId = 0, partCount = 0] = numbers
-  const boundsAt = 2 + partCount * PART_NUMBERS
+  const boundsAt = 2 + partCount * NUMBERS_PER_PART
   return {
     parts: partsIn(numbers, 2, boundsAt),
     removed: partsIn(numbers, boundsAt + 2, numbers.length),
@@ -141,7 +144,11 @@ function addParts(numbers: number[], parts: readonly Part[]): void {
 function partsIn(numbers: readonly number[], from: number, to: number): Part[] {
   const parts: Part[] = []
   let start = ORIGIN
-  for (let at = from; at + PART_NUMBERS <= Math.min(to, numbers.length); at += PART_NUMBERS) {
+  for (
+    let at = from;
+    at + NUMBERS_PER_PART <= Math.min(to, numbers.length);
+    at += NUMBERS_PER_PART
+  ) {
     const distance = numbers[at + 1]!
     start += distance % 2 === 0 ? distance / 2 : -(distance + 1) / 2
     const [count, bytes, id] = [numbers[at + 2]!, numbers[at + 3]!, numbers[at + 4]!]
@@ -150,7 +157,7 @@ function partsIn(numbers: readonly number[], from: number, to: number): Part[] {
   return parts
 }
 
-/** Encodes varints, low bits first. Large numbers are divided, since shifts are 32-bit. */
+/** Encodes varints, low bits first. It divides large numbers, as shifts work on only 32 bits. */
 function varintsOf(numbers: readonly number[]): Buffer {
   const bytesMax = numbers.length * VARINT_BYTES_MAX
   const bytes = bytesMax <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafe(bytesMax)

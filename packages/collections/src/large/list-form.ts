@@ -7,7 +7,7 @@ import { LargeList } from './large-list'
 import { push } from './list'
 import type { ListReader } from './list-reader'
 
-/** A cursor names the next element: by its position, and by its id if it was inserted. */
+/** A paging cursor holds the next element's position, and its id if LINSERT added it (else 0). */
 const CURSOR_BYTES = 16
 
 export const LIST_FORM: CollectionForm = {

@@ -11,12 +11,15 @@ import { decodeNode, elementName, nodeName, type Part } from './list-encoding'
 
 /** For this many consecutive cells or more, a range read costs less than reading them by name. */
 const RANGE_ELEMENTS_MIN = 8
-/** Shorter runs are read together with their neighbours, since each read may be a round trip. */
+/**
+ * A run is a stretch of list elements in consecutive cells. Runs shorter than this are read
+ * together with their neighbours, since each read may be a round trip.
+ */
 const LONG_RUN_ELEMENTS = 64
-/** A read by names adds no more runs once its runs total this many bytes. */
+/** One read of cells by name takes no further run once its runs total this many bytes. */
 const NAMED_BYTES_MAX = 1024 * 1024
 
-/** Where an element is: it is number `index` of the part `parts[at]`. */
+/** Where an element is: at `index` within `parts[at]`, which is a run or a tree node. */
 export interface Location {
   readonly parts: readonly Part[]
   readonly at: number
@@ -69,7 +72,7 @@ export class ListReader {
 
   /** Reads an element, outside a scan. */
   elementAt({ part, index }: Location): Buffer {
-    return present(this.collection.get(elementName(part, index)))
+    return existing(this.collection.get(elementName(part, index)))
   }
 
   /** Like `locate`, within a scan. */
@@ -137,7 +140,7 @@ export class ListReader {
       for (let k = 0; k < count; k += 1) names.push(elementName(run, first + k * step))
       bytes += run.bytes
     }
-    return (yield* valuesOf(this.collection, names)).map(present)
+    return (yield* valuesOf(this.collection, names)).map(existing)
   }
 
   private *range(run: Part, first: number, limit: number, isReverse: boolean): Steps<Buffer[]> {
@@ -151,7 +154,7 @@ export class ListReader {
   }
 }
 
-function present(cell: Buffer | undefined): Buffer {
+function existing(cell: Buffer | undefined): Buffer {
   if (cell === undefined) throw inconsistent()
   return cell
 }

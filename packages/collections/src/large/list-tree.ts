@@ -9,7 +9,7 @@ import {
   type Part,
 } from './list-encoding'
 
-/** The most parts that a tree's root may have. Every command decodes the root. */
+/** The most parts (child nodes, or runs of elements) in a list's root. Every command decodes it. */
 export const ROOT_PARTS_MAX = 12
 const NODE_PARTS_MAX = 64
 /** Fewer parts than this get no node of their own, but are merged with a neighbour's parts. */
@@ -113,7 +113,7 @@ export class ListTree {
     return decodeNode(node, this.collection.get(nodeName(node.id)))
   }
 
-  /** Opens neighbouring nodes until each stretch of parts of `height` is enough for a node. */
+  /** Opens neighbouring nodes until each stretch of parts of `height` is long enough for a node. */
   private widened(parts: readonly Part[], height: number): Part[] {
     const result: Part[] = []
     const pending = parts.toReversed()

@@ -171,7 +171,7 @@ function* collect(
   yield* list.reader().visit(span, visit, { isReverse })
 }
 
-/** Returns the point before `index`. For its offset, reads the shorter side of the run. */
+/** Returns the boundary before element `index`. Finding its byte offset may read elements. */
 function pointAt(list: LargeList, index: number): Point {
   const { collection } = list
   if (index === 0) return START

@@ -14,18 +14,18 @@ import { pause } from './steps'
  * wanted, all members are read and the pick is exactly uniform.
  */
 
-/** A window has at least this many members, and at least `WINDOW_FACTOR` per member taken. */
+/** A window has at least this many members, and `WINDOW_FACTOR` for each member picked from it. */
 const WINDOW_MIN = 8
 const WINDOW_FACTOR = 4
-/** One command aims at this many windows at most, because each may cost a round trip. */
+/** A command spreads its picks over up to this many windows, as each may cost a round trip. */
 const WINDOWS_MAX = 16
 /** A table of at most this many members is read whole. */
 const WHOLE_MAX = 32
 
-/** `repeated` pauses after this many picks, so that other work can run. */
+/** `pickRepeated` pauses after this many picks, so that other work can run. */
 const STEP_PICKS = 8_192
 
-const ALTERNATIVE = 'ask for fewer at a time'
+const TOO_LARGE_ADVICE = 'ask for fewer at a time'
 
 /**
  * @param count If negative, returns exactly `-count` elements, which may repeat.
@@ -36,14 +36,14 @@ export function pickElements(table: MemberTable, count: number, seed: number): r
   if (count === 0) return []
   return table.collection.scan(['pick', count, seed], () => {
     const unit = seededUnit(seed)
-    return count > 0 ? different(table, count, unit) : repeated(table, count, unit)
+    return count > 0 ? pickDifferent(table, count, unit) : pickRepeated(table, count, unit)
   })
 }
 
 /** Picks indexes as for a small collection, then a random element for each distinct index. */
-function* repeated(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
+function* pickRepeated(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
   const indexes = pickCounted(table.count, count, unit)
-  const unused = yield* different(table, new Set(indexes).size, unit)
+  const unused = yield* pickDifferent(table, new Set(indexes).size, unit)
   const byIndex = new Map<number, Element>()
   const picked: Element[] = []
   for (const index of indexes) {
@@ -58,7 +58,7 @@ function* repeated(table: MemberTable, count: number, unit: Unit): Steps<Element
   return picked
 }
 
-function* different(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
+function* pickDifferent(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
   const isSparse = table.count > Math.max(WHOLE_MAX, 2 * WINDOW_FACTOR * count)
   const found = isSparse ? yield* fromWindows(table, count, unit) : undefined
   return found ?? (yield* fromAll(table, count, unit))
@@ -68,7 +68,7 @@ function* different(table: MemberTable, count: number, unit: Unit): Steps<Elemen
 function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Element[] | undefined> {
   const share = Math.ceil(count / WINDOWS_MAX)
   const size = Math.max(WINDOW_MIN, WINDOW_FACTOR * share)
-  const limit = new ReadLimit(ALTERNATIVE)
+  const limit = new ReadLimit(TOO_LARGE_ADVICE)
   const picked = new KeyMap<Element>()
   for (let windows = 0; windows < 4 * WINDOWS_MAX; windows += 1) {
     const visit = choosing(size, Math.min(share, count - picked.size), unit, (element) => {
@@ -85,7 +85,7 @@ function* fromWindows(table: MemberTable, count: number, unit: Unit): Steps<Elem
 }
 
 function* fromAll(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
-  const limit = new ReadLimit(ALTERNATIVE)
+  const limit = new ReadLimit(TOO_LARGE_ADVICE)
   const picked: Element[] = []
   yield* table.visitAll(
     choosing(table.count, count, unit, (element) => {

@@ -52,7 +52,7 @@ const LAPS = 2 ** 32 - 1
 /** A sweep begins when there are this many tombstones for each member, and `SWEEP_MIN` more. */
 const TOMBSTONES_PER_MEMBER = 3
 const SWEEP_MIN = 32
-/** A sweep moves members in batches, once per this many removals: each range read costs a seek. */
+/** A sweep moves `BATCH_MEMBERS` once per this many removals, as each range read costs a seek. */
 const BATCH_REMOVALS = 8
 const BATCH_MEMBERS = 16
 /** One command moves at most this many members, and stops after this many bytes. */
@@ -147,7 +147,7 @@ export class MemberTable {
     this.writeSummary()
   }
 
-  /** Returns a page of elements from the sort key `from` on. Only the end gives an empty page. */
+  /** Returns a page of elements from the sort key `from` on. An empty page means the end. */
   *page(from: Buffer, limit: number): Steps<readonly Element[]> {
     const { collection, bound, nextLap } = this
     const isSwept = Buffer.compare(from, bound) < 0

@@ -3,12 +3,12 @@ import { CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 /** Each item is charged this many bytes on top of its own size. */
 export const ITEM_BYTES = 16
 /**
- * One command holds at most this many bytes of large collections in memory. An item's overhead is
- * `ITEM_BYTES` here and 4 bytes in a small collection. The limit is scaled by that ratio, so every
- * collection that fits into one value can be read whole.
+ * One command holds at most this many bytes of large collections in memory. It is four times the
+ * size limit of a value, because an item is charged `ITEM_BYTES` here, but only 4 bytes in a value.
+ * So every collection that fits into one value can be read whole.
  */
 export const READ_BYTES_MAX: number = (ITEM_BYTES / 4) * DATA_TYPE_BYTES_MAX
-/** A command may hold `READ_BYTES_MAX` per source, for up to this many sources: 64 MiB. */
+/** A command may hold `READ_BYTES_MAX` for each collection it combines, up to this many: 64 MiB. */
 const COMBINED_MAX = 4
 
 /** Bounds the memory that one command collects for its reply or its result. */

@@ -5,9 +5,9 @@ import { type Collection, inconsistent, type Steps, valuesOf } from './collectio
  * A B+ tree of fixed-size records, whose nodes are elements of a collection. Large streams use it
  * for their blocks of entries and for their pending entries.
  *
- * The store is sorted too, but a range read must skip tombstones. Millions of them may follow one
- * entry that stays pending, so a lower bound in the header would not help. The tree reads its nodes
- * by name, so it never meets a tombstone.
+ * A collection's elements are sorted anyway, but a range read over them must skip tombstones.
+ * Remembering where the live elements begin would not help: one old entry may stay pending, with
+ * millions of tombstones after it. The tree reads its nodes by name, so it never meets a tombstone.
  *
  * - The root is small, and the tree's owner stores it. A tree with few records needs no elements.
  * - A node is a sequence of records. In an inner node, a record has the lowest key that its child
@@ -37,6 +37,7 @@ export interface TreeSpace {
   newNumber(): number
 }
 
+/** The number and size of the items, such as stream entries, that a record stands for. */
 export interface Weight {
   readonly count: number
   readonly bytes: number
@@ -123,7 +124,7 @@ export class RecordTree {
     return this.locate((node) => node.floor(key))
   }
 
-  /** Returns the record with item number `rank`, which must exist. Weights count the items. */
+  /** Returns the record that stands for item number `rank`, which must exist. See `Weight`. */
   locateRank(rank: number): Located {
     return this.locate((node, before) => node.indexOfRank(rank - before))
   }
@@ -171,14 +172,14 @@ export class RecordTree {
     visit: (records: Buffer, at: number) => boolean,
   ): Steps<boolean> {
     let index = node.floor(from)
-    const isLeft = () => index >= 0 && index < node.count
+    const hasMore = () => index >= 0 && index < node.count
     if (node.height === 0) {
-      for (; isLeft(); index += step) if (!visit(node.bytes, index * node.width)) return false
+      for (; hasMore(); index += step) if (!visit(node.bytes, index * node.width)) return false
       return true
     }
-    for (let batch = 1; isLeft(); batch = Math.min(2 * batch, WALK_NODES_MAX)) {
+    for (let batch = 1; hasMore(); batch = Math.min(2 * batch, WALK_NODES_MAX)) {
       const names: Buffer[] = []
-      for (; isLeft() && names.length < batch; index += step) {
+      for (; hasMore() && names.length < batch; index += step) {
         names.push(this.nameOf(node.childAt(index)))
       }
       for (const value of yield* valuesOf(this.space.collection, names)) {

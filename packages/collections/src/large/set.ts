@@ -10,19 +10,19 @@ import { StringsReply } from './strings-reply'
 
 export function sadd(set: Collection, members: readonly Buffer[]): number {
   const table = new MemberTable(set)
-  const different = distinct(members).map((index) => members[index]!)
-  const present = table.getAll(different)
+  const unique = distinct(members).map((index) => members[index]!)
+  const present = table.getAll(unique)
   const before = set.count
-  for (const [i, member] of different.entries()) table.set(member, NOTHING, present[i])
+  for (const [i, member] of unique.entries()) table.set(member, NOTHING, present[i])
   return set.count - before
 }
 
 /** SREM, and HDEL of a large hash. @returns how many of the members existed. */
 export function removeMembers(collection: Collection, members: readonly Buffer[]): number {
   const table = new MemberTable(collection)
-  const different = distinct(members).map((index) => members[index]!)
-  const present = table.getAll(different)
-  const existing = different.filter((_, i) => present[i] !== undefined)
+  const unique = distinct(members).map((index) => members[index]!)
+  const present = table.getAll(unique)
+  const existing = unique.filter((_, i) => present[i] !== undefined)
   table.remove(
     existing,
     present.reduce((sum, data) => sum + (data?.length ?? 0), 0),

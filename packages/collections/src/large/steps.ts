@@ -1,12 +1,12 @@
 import { invariant } from '@cassiopeia/protocol'
 import { type Collection, type ScanInput, type Steps, valuesOf } from './collection'
 
-/** Between pauses, a sort orders this many items or merges `MERGED_ITEMS`: about a millisecond. */
+/** A sort pauses after sorting this many items or merging `MERGED_ITEMS`: about a millisecond. */
 const RUN_ITEMS = 1_024
 const MERGED_ITEMS = 8 * RUN_ITEMS
 
 /**
- * Runs `steps` as a scan of `large`, or directly if all collections involved are small.
+ * Runs the generator `steps` in `large.scan`, or directly if all collections involved are small.
  * @param large Any one of the large collections. Without it, the steps must not read or pause.
  */
 export function runSteps<Result>(

@@ -38,14 +38,17 @@ import type { StreamSummary } from './stream-summary'
  *   record, so the read skips at most one block's tombstones for each entry that it finds.
  */
 
-/** With this size, a trim with `~` ends between two blocks, and need not read any entry. */
+/** XTRIM with `~` removes multiples of this, so it ends between two blocks and reads no entry. */
 const BLOCK_ENTRIES_MAX = ROUGH_STEP
 /** A block gets no more entries once it has this size, so that one read can fetch it. */
 const BLOCK_BYTES_MAX = 256 * 1024
 const ID_AT = 5
 const NAME_BYTES = ID_AT + ID_BYTES
 const BLOCK_BYTES = 2 * NAME_BYTES + WEIGHT_BYTES
-/** The root is tiny because every XADD writes it. Four levels hold 200 million entries. */
+/**
+ * The shape of the tree of blocks. The root is tiny because every XADD writes it. Four levels hold
+ * 200 million entries.
+ */
 const BLOCKS: TreeShape = {
   keyBytes: NAME_BYTES,
   recordBytes: BLOCK_BYTES,
@@ -237,7 +240,7 @@ export class StreamEntries {
       this.replace(block, { ...rest, first: summary.first, last: block.last })
       summary.trimmedCount -= limit
       summary.trimmedBytes -= bytes
-      // One more for the block itself, whose change may rewrite nodes of the tree.
+      // The block counts as one more element, because changing it may rewrite nodes of the tree.
       left -= limit + 1
       bytesLeft -= bytes
     } while (this.isUntidy && bytesLeft > 0)
@@ -259,7 +262,7 @@ export class StreamEntries {
     return this.loaded
   }
 
-  /** Returns the range's blocks in reading order, until they are sure to hold `wanted`. */
+  /** Returns the range's blocks in reading order, enough to hold the `wanted` count or size. */
   private *blocksFor(
     lower: Buffer,
     upper: Buffer,

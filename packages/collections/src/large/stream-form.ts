@@ -36,12 +36,12 @@ export const STREAM_FORM: CollectionForm = {
 }
 
 /**
- * A cursor is a stage byte and a 16-byte position: the next id, or the next consumer's number. In
- * the two group stages, the name of the group's element follows.
+ * A cursor is a `Stage` byte and 16 bytes for the next id, or for the next consumer's number. In
+ * the stages `consumers` and `pending`, the name of the group's element follows.
  */
 const Stage = Object.freeze({ entries: 0, consumers: 1, pending: 2 })
 const GROUP_AT = 1 + ID_BYTES
-/** The size of a group's or a consumer's fields besides its name, roughly. */
+/** Roughly how many bytes a group or a consumer takes, not counting its name. */
 const FIXED_BYTES = 32
 const CONSUMER_MAX = 2n ** 32n
 const CURSOR_BYTES_MAX = 2 * WHOLE_NAME_BYTES_MAX
@@ -100,7 +100,6 @@ function appendGroup(target: LargeGroup, source: ConsumerGroup): void {
   target.putPending(pending.map((each) => ({ ...each, owner: numbers[each.owner]! })))
 }
 
-/** Collects one page. */
 class Pager {
   private readonly stream: LargeStream
   private readonly entries: Buffer[] = []
@@ -221,7 +220,7 @@ class Pager {
   }
 }
 
-/** Converts a group to the small form. @param consumers Keyed by their large-form numbers. */
+/** Converts a group to the small form. @param consumers By their numbers in the large group. */
 function smallGroup(
   { name, lastId, entriesRead }: LargeGroup,
   consumers: ReadonlyMap<number, Consumer>,

@@ -31,9 +31,10 @@ import { EMPTY_ROOT, numberedName, RecordTree, type TreeShape, type TreeSpace } 
  * element of the group or the consumer. A delivery or an acknowledgement then rewrites these two
  * elements, and creates no tombstone.
  *
- * Groups and consumers have numbers that are never reused. So a group or consumer of any size can
- * be removed immediately, and `sweepGroup` or `sweep` deletes its cells later. Until then the group
- * lists a removed consumer as *dead*, and ignores that consumer's records in the group's tree.
+ * The names of the elements contain group and consumer numbers, which are never reused. So a group
+ * or consumer of any size can be removed immediately, and `sweepGroup` or `sweep` deletes its cells
+ * later. Until then the group lists a removed consumer as *dead*, and ignores that consumer's
+ * records in the group's tree.
  *
  * @see docs/internals/formats/collections.md
  */
@@ -58,9 +59,12 @@ const ConsumerField = Object.freeze({ seenMs: 0, pendingCount: 6, parts: 12 })
 /** A consumer has two elements: its data under its number, and its number under its name. */
 const BY_NUMBER = 0
 const BY_NAME = 1
-/** Numbers per step of `sweepGroup`. Each may have a node and a consumer's two elements. */
+/**
+ * One step of `sweepGroup` covers this many node and consumer numbers. Each number may have three
+ * elements: a tree node, and a consumer's two.
+ */
 const SWEPT_NUMBERS = Math.floor(TIDY_ELEMENTS_MAX / 3)
-/** For the `ReadLimit`, an entry or a pending entry counts as this many items. */
+/** A stream entry or a pending entry in a reply counts as this many items for the `ReadLimit`. */
 export const REPLY_ITEMS = 4
 
 interface OpenConsumer {
@@ -133,7 +137,7 @@ export class LargeGroup implements Group {
     return this.hasDead && !this.hadDead
   }
 
-  /** No node or consumer of the group has this number or a higher one. */
+  /** All tree nodes and consumers of the group have numbers below this. */
   get numbersEnd(): number {
     return Math.max(this.nextNode, this.nextConsumer)
   }
@@ -284,7 +288,7 @@ export class LargeGroup implements Group {
   sweep(): void {
     const consumer = this.owner(this.dead.at(-1)!)
     const records: Buffer[] = []
-    // Half the budget, because each record may also be in a different node of the group's tree.
+    // Only half the limit: each record may also change a different node of the group's tree.
     while (!consumer.pending.isEmpty && records.length < TIDY_ELEMENTS_MAX / 2) {
       const record = consumer.pending.remove(consumer.pending.end(false)!)
       if (record === undefined) throw inconsistent()
@@ -419,8 +423,8 @@ export class LargeGroup implements Group {
 }
 
 /**
- * One step of cleaning up after a removed group: deletes its nodes and consumers with the
- * `SWEPT_NUMBERS` numbers below `end`. A fixed range bounds the tombstones that a step skips.
+ * Does one step of cleaning up after a removed group. It deletes the tree nodes and consumers
+ * numbered [end - SWEPT_NUMBERS, end). A fixed range bounds the tombstones that a step skips.
  * @returns the `end` for the next step; 0 if nothing is left.
  */
 export function sweepGroup(collection: Collection, group: number, end: number): number {

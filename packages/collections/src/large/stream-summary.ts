@@ -26,7 +26,7 @@ export class StreamSummary {
   isCounted = false
   /** The `StreamHead`, encoded as in a small stream. */
   head: Buffer = NEW_HEAD
-  /** Part of the entries' names. It rises when XSETID lets an empty stream use its ids again. */
+  /** A part of each entry's element name. It rises when XSETID lets an empty stream reuse ids. */
   epoch = 0
   /** The element names of the first and the last entry. Meaningless while the stream is empty. */
   first: Buffer = NOTHING
@@ -36,7 +36,10 @@ export class StreamSummary {
   /** The trimmed entries, below `first`, whose cells are not deleted yet. */
   trimmedCount = 0
   trimmedBytes = 0
-  /** The record of the block that takes new entries (or empty), and how many it has taken. */
+  /**
+   * Entries are grouped in blocks. `open` is the record of the block that takes new entries (empty
+   * if there is none), and `openAdded` is how many it has taken.
+   */
   open: Buffer = NOTHING
   openAdded = 0
   /** The root of the tree that holds all other blocks. */

@@ -17,7 +17,7 @@ import { entryBytes, idIn, StreamEntries } from './stream-entries'
 import { groupElementName, LargeGroup, REPLY_ITEMS, sweepGroup } from './stream-group'
 import { StreamSummary } from './stream-summary'
 
-/** Limits the size of `summary.idleGroups`, because every change writes the summary. */
+/** Limits the summary's list of groups without new entries, as every change writes the summary. */
 const IDLE_NAMES_BYTES_MAX = 512
 /** Entries that are read by id are read in batches of about this size. */
 const BATCH_BYTES = 1024 * 1024
@@ -94,7 +94,8 @@ export class LargeStream implements Stream {
     }
     if (added !== undefined) mayTidy = this.push(added.id, withFields(0, added.fields)) || mayTidy
     if (head !== undefined) {
-      // Ids may now be reused while trimmed cells still exist. A new epoch keeps them apart.
+      // The last id fell, so new entries may reuse the ids of trimmed entries whose cells still
+      // exist. A new epoch gives their cells different names.
       if (this.length === 0 && compareIds(head.lastId, this.head.lastId) < 0) summary.epoch += 1
       this.setHead(head, isCounted)
     }
@@ -154,12 +155,12 @@ export class LargeStream implements Stream {
   /** See `CollectionForm.tidy`. */
   tidy(): boolean {
     const { summary } = this
-    const isLeft = () => summary.trimmedCount > 0 || summary.sweepFrom < summary.sweepTo
-    if (!isLeft()) return false
+    const hasWork = () => summary.trimmedCount > 0 || summary.sweepFrom < summary.sweepTo
+    if (!hasWork()) return false
     if (summary.trimmedCount > 0) this.entries.tidy()
     else this.sweep()
     this.save()
-    return isLeft()
+    return hasWork()
   }
 
   /**

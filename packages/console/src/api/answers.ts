@@ -9,6 +9,7 @@ import type { KeyName } from './key-name'
 
 export interface Session {
   readonly rights: 'none' | 'read' | 'write'
+  /** Whether the cluster has a secret. Without one, no login is needed. */
   readonly hasSecret: boolean
   /** This and the following fields are absent without a login. */
   readonly user?: string
@@ -35,6 +36,7 @@ export interface UserLine {
     readonly prefix?: KeyName
     readonly keyspace?: string
   }[]
+  /** Kinds of access that the user lacks in spite of the grants. */
   readonly withheld: readonly Category[]
   readonly limits?: UserLimits
 }

@@ -1,6 +1,6 @@
 import { Problem, parseProblem } from './problem'
 
-/** Three times a node's usual time limit, so that only an overloaded node takes longer. */
+/** Three times a node's usual time limit for a request. Only an overloaded node takes longer. */
 const TIMEOUT_MS = 15_000
 
 export interface RequestOptions {
@@ -24,7 +24,7 @@ export function askJson<Answer>(path: string, options: RequestOptions = {}): Pro
   return askAndRead(path, options, (response) => response.json() as Promise<Answer>)
 }
 
-/** The time limit also covers the body, so `read` fails in the same way as `fetch`. */
+/** Sends a request, and passes the response to `read`. The time limit covers both steps. */
 async function askAndRead<Answer>(
   path: string,
   options: RequestOptions,
@@ -48,7 +48,8 @@ async function askAndRead<Answer>(
     throw parseProblem(response.status, type, await response.text())
   } catch (cause) {
     if (signal?.aborted || cause instanceof Problem || cause instanceof SyntaxError) throw cause
-    // A node's own time limit does not cover waiting in its queue, or for memory for the answer.
+    // A node can overrun its own time limit, which leaves out time spent waiting in its queue or
+    // for memory.
     const detail = deadline.aborted
       ? `this node has not answered within ${TIMEOUT_MS / 1_000} s, and may be overloaded`
       : 'this node does not answer'

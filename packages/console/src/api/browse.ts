@@ -68,17 +68,17 @@ export async function* searchPage(
   const found: Entry[] = []
   let cursor: string | undefined = from
   let read = 0
-  let reach = 4 * limit
+  let readLimit = 4 * limit
   // One entry more than is shown tells whether there is another page.
   while (cursor !== undefined && found.length <= limit) {
-    const more = [order, `from=${cursor}`, `limit=${limit + 1 - found.length}`, `read=${reach}`]
+    const more = [order, `from=${cursor}`, `limit=${limit + 1 - found.length}`, `read=${readLimit}`]
     const page: BrowsedPage = await askJson(pathFor('/v1/browse', filter, more), { signal })
     found.push(...page.entries)
     read += page.read
     cursor = page.cursor
     // Reading far ahead is wasted inside a large folder, since the next request skips the folder.
     const isInFolder = cursor === page.entries.at(-1)?.cursor && page.entries.length < 4
-    if (!isInFolder) reach = Math.min(READ_MAX, 4 * reach)
+    if (!isInFolder) readLimit = Math.min(READ_MAX, 4 * readLimit)
     const isFull = found.length > limit
     const entries = found.slice(0, limit)
     const next = isFull ? entries.at(-1)!.cursor : cursor

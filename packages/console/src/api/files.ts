@@ -10,7 +10,7 @@ export interface FileLine {
   /** Media type. */
   readonly type: string
   readonly name?: string
-  /** Uploads minus deletions. */
+  /** The reference count: each upload of this content adds one, and each deletion removes one. */
   readonly references: number
   readonly storedAtMs: number
 }

@@ -28,7 +28,7 @@ export function readItems(
   return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
 }
 
-/** @returns a page with only this field, member or index, or without items. @throws Problem. */
+/** Looks up one field, member or index. @returns a page with it, or empty. @throws Problem. */
 export function findItem(
   keyspace: string,
   key: KeyName,

@@ -4,8 +4,8 @@ import { escapeKey, type KeyName } from './key-name'
 import { inKeyspace } from './keyspace'
 
 /**
- * The first keys with a prefix. They are spread over the cluster, because neighbours in the order
- * of keys belong to different partitions.
+ * Returns the first keys, in key order, that have the prefix. They are spread over the cluster,
+ * because keys that are adjacent in this order belong to different partitions.
  */
 export async function sampleKeys(
   keyspace: string,

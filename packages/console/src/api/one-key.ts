@@ -122,7 +122,7 @@ export interface NewValue {
 /**
  * Sets a key if it has not changed since it was read.
  *
- * @param seen The ETag to replace; undefined if the key had no value; null to write regardless.
+ * @param seen The ETag that was read; undefined if the key had no value; null to write regardless.
  * @throws Problem 412 when the key has changed.
  */
 export async function writeKey(

@@ -12,9 +12,9 @@ export interface Preview {
   readonly text: string
 }
 
-/** This many bytes fit on the widest page; the stylesheet cuts off the rest. */
+/** The preview has this many bytes, enough for the widest page. CSS cuts off what overflows. */
 const BYTES_SHOWN = 64
-/** The format version of streams with groups, and the offset of the group count in their head. */
+/** The format version of streams with groups, and the group count's offset in their first item. */
 const GROUPS_VERSION = 2
 const STREAM_GROUPS_AT = 40
 const TYPES = ['hash', 'list', 'set', 'sortedSet', 'stream'] as const

@@ -1,8 +1,8 @@
 /**
- * Projects the placement's ten-dimensional vectors onto a star chart (azimuthal equidistant
- * projection). The chart preserves what decides on replicas: a star's distance from the centre is
- * the angle between its vector and the centre's. A star's direction from the centre only serves to
- * keep the stars apart. Pure.
+ * Replicas are placed by ten-dimensional vectors. This file draws such vectors as stars on a chart
+ * (azimuthal equidistant projection). A star's distance from the centre is the angle between its
+ * vector and the centre's, and that angle decides which nodes are replicas. A star's direction from
+ * the centre only serves to keep the stars apart. Pure.
  *
  * @see docs/internals/placement.md
  */

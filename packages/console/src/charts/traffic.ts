@@ -1,4 +1,4 @@
-/** Computes rates from two answers of `GET /v1/traffic`. A node's counters restart with it. */
+/** Computes rates from two answers of `GET /v1/traffic`. A restart resets a node's counters. */
 
 import type { MemberTraffic as CurrentTraffic, Percentiles } from '@cassiopeia/protocol'
 
@@ -22,7 +22,7 @@ export interface Moment {
   readonly atMs: number
   /** The sum over all members, per second; null if no member has a rate for this interval. */
   readonly rates: Rates | null
-  /** The slowest member's value, because percentiles of several members cannot be added up. */
+  /** The highest p99 of any member, because percentiles of several members cannot be added up. */
   readonly readP99Ms: number | null
   readonly writeP99Ms: number | null
 }

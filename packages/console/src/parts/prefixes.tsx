@@ -6,7 +6,7 @@ interface PrefixesProps {
   readonly prefixes: readonly KeyName[]
 }
 
-/** Says which keys the user may read or change, unless these are all or none. */
+/** Says which keys the user may read or change. Shows nothing if that is all keys, or none. */
 export function Prefixes({ verb, prefixes }: PrefixesProps) {
   if (prefixes.length === 0 || prefixes.includes('')) return null
   return (

@@ -3,13 +3,14 @@ import { Dialog } from './dialog'
 
 export interface Shortcut {
   readonly key: string
+  /** What the shortcut does, as the list of shortcuts shows it. */
   readonly does: string
   run(): void
 }
 
-const STORED_AS = 'cassiopeia-shortcuts'
+const STORAGE_KEY = 'cassiopeia-shortcuts'
 
-/** Ignores keys typed into a field or dialog, and the browser's Ctrl, Alt and Meta keys. */
+/** Whether a key press may be a shortcut: outside fields and dialogs, with no Ctrl, Alt or Meta. */
 function isForPage({ target, ctrlKey, metaKey, altKey }: KeyboardEvent): boolean {
   const isField = target instanceof Element && target.closest('input, textarea, select, dialog')
   return !isField && !ctrlKey && !metaKey && !altKey
@@ -17,7 +18,7 @@ function isForPage({ target, ctrlKey, metaKey, altKey }: KeyboardEvent): boolean
 
 export function Shortcuts({ shortcuts }: { readonly shortcuts: readonly Shortcut[] }) {
   const [isOpen, setOpen] = useState(false)
-  const [isOn, setOn] = useState(() => localStorage.getItem(STORED_AS) !== 'off')
+  const [isOn, setOn] = useState(() => localStorage.getItem(STORAGE_KEY) !== 'off')
   useEffect(() => {
     const onKey = (event: KeyboardEvent) => {
       if (!isOn || !isForPage(event)) return
@@ -31,7 +32,7 @@ export function Shortcuts({ shortcuts }: { readonly shortcuts: readonly Shortcut
     return () => document.removeEventListener('keydown', onKey)
   }, [shortcuts, isOn])
   const turn = (next: boolean) => {
-    localStorage.setItem(STORED_AS, next ? 'on' : 'off')
+    localStorage.setItem(STORAGE_KEY, next ? 'on' : 'off')
     setOn(next)
   }
   return (

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks'
 
 const THEMES = ['system', 'light', 'dark'] as const
 type Theme = (typeof THEMES)[number]
-const STORED_AS = 'cassiopeia-theme'
+const STORAGE_KEY = 'cassiopeia-theme'
 
 /** Applies the user's choice, or else the system's theme. */
 export function applyTheme(theme: Theme = storedTheme()): void {
@@ -10,13 +10,13 @@ export function applyTheme(theme: Theme = storedTheme()): void {
 }
 
 function storedTheme(): Theme {
-  return THEMES.find((theme) => theme === localStorage.getItem(STORED_AS)) ?? 'system'
+  return THEMES.find((theme) => theme === localStorage.getItem(STORAGE_KEY)) ?? 'system'
 }
 
 export function ThemeChoice({ onChange }: { readonly onChange: () => void }) {
   const [theme, setTheme] = useState(storedTheme)
   const choose = (next: Theme) => {
-    localStorage.setItem(STORED_AS, next)
+    localStorage.setItem(STORAGE_KEY, next)
     applyTheme(next)
     setTheme(next)
     onChange()

@@ -26,19 +26,19 @@ export function useAnswer<Answer>(
       setState({ isPending: false })
       return
     }
-    const end = new AbortController()
+    const aborter = new AbortController()
     setState((last) => ({ ...last, isPending: true }))
-    request(end.signal).then(
+    request(aborter.signal).then(
       (answer) => {
-        if (!end.signal.aborted) setState({ answer, isPending: false })
+        if (!aborter.signal.aborted) setState({ answer, isPending: false })
       },
       (error: unknown) => {
-        if (end.signal.aborted) return
+        if (aborter.signal.aborted) return
         const problem = problemOf(error)
         setState({ problem, isPending: false })
       },
     )
-    return () => end.abort()
+    return () => aborter.abort()
   }, [...inputs, round])
   const again = useCallback(() => setRound((last) => last + 1), [])
   return { ...state, again }

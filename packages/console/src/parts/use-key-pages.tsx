@@ -39,11 +39,11 @@ export function useKeyPages(
   inputs: readonly unknown[],
 ): KeyPages {
   const list = JSON.stringify([filter, layout])
-  const [turned, setTurned] = useState<{ list: string; starts: readonly Start[] }>()
+  const [paging, setPaging] = useState<{ list: string; starts: readonly Start[] }>()
   const firstPage = useMemo(() => [{ from: '', index: 0 }], [list])
   const starts =
-    turned?.list === list && turned.starts[0] === firstPage[0] ? turned.starts : firstPage
-  // The old page stays visible while the next loads, so each result carries its own query.
+    paging?.list === list && paging.starts[0] === firstPage[0] ? paging.starts : firstPage
+  // The old page stays visible while the next loads, so each result says which page it is for.
   async function* steps(signal: AbortSignal) {
     const query = { layout, from: starts.at(-1)!.from, limit: PAGE_ENTRIES }
     for await (const found of searchPage(filter, query, signal)) yield { ...found, list, starts }
@@ -71,7 +71,7 @@ export function useKeyPages(
       <button
         type="button"
         disabled={isOtherList || state.starts.length === 1}
-        onClick={() => setTurned({ list, starts: state.starts.slice(0, -1) })}
+        onClick={() => setPaging({ list, starts: state.starts.slice(0, -1) })}
       >
         Previous
       </button>
@@ -87,7 +87,7 @@ export function useKeyPages(
         disabled={isOtherList || cursor === undefined || (isRunning && !isComplete)}
         onClick={() => {
           const next = { from: cursor!, index: index + entries.length }
-          setTurned({ list, starts: [...state.starts, next] })
+          setPaging({ list, starts: [...state.starts, next] })
         }}
       >
         Next

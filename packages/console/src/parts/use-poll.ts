@@ -18,12 +18,12 @@ export function usePoll<Answer>(path: string, everyMs: number, isOn: boolean): P
   const [poll, setPoll] = useState<Poll<Answer>>({})
   useEffect(() => {
     if (!isOn) return
-    const end = new AbortController()
-    void pollLoop<Answer>(path, everyMs, end.signal, (result) => {
+    const aborter = new AbortController()
+    void pollLoop<Answer>(path, everyMs, aborter.signal, (result) => {
       // The last answer stays on the page while the node does not respond.
       setPoll((last) => ({ ...('problem' in result ? last : {}), ...result }))
     })
-    return () => end.abort()
+    return () => aborter.abort()
   }, [path, everyMs, isOn])
   return poll
 }

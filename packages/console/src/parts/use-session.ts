@@ -8,9 +8,9 @@ const EVERY_MS = 2_000
 export interface SessionState {
   /** Undefined until the node has answered. */
   readonly session?: Session | undefined
-  /** The latest logged-in session, kept after a logout. The same object until it changes. */
+  /** The latest logged-in session, kept after a logout. It is a new object only if it differs. */
   readonly latest?: Session | undefined
-  /** Why the first answer is missing. */
+  /** Why the node has not answered yet. */
   readonly problem?: Problem | undefined
   readonly setSession: (session: Session) => void
 }

@@ -3,7 +3,7 @@ import type { KeyValue } from '../api/one-key'
 import { formatBytes } from '../format'
 import { hexDump } from '../hex-dump'
 
-/** Longer values are slow to lay out, and seldom read whole. */
+/** Only this much is shown at first: longer values are slow to lay out, and seldom read whole. */
 const CHARACTERS_SHOWN = 65_536
 const BYTES_SHOWN = 4_096
 

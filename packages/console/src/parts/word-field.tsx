@@ -3,7 +3,7 @@ import { fromBase64, toBase64 } from '../api/one-key'
 import type { Word } from '../item-edits'
 import { lineEndsOf } from '../line-ends'
 
-/** A name or value of an item while it is edited. */
+/** A word is the name or the value of a collection's item. This is a word while it is edited. */
 export interface WordDraft {
   readonly text: string
   readonly isBase64: boolean
@@ -11,7 +11,7 @@ export interface WordDraft {
   readonly hasReturns: boolean
 }
 
-/** Bytes are edited in Base64, and so is text whose line ends a text field would change. */
+/** Returns a word's draft. Bytes are edited in Base64, and so is text with mixed line ends. */
 export function draftOf(word: Word = ''): WordDraft {
   if (typeof word !== 'string') return { text: word.$bytes, isBase64: true, hasReturns: false }
   const ends = lineEndsOf(word)
@@ -34,7 +34,7 @@ interface WordFieldProps {
 }
 
 export function WordField({ label, draft, rows = 1, onChange }: WordFieldProps) {
-  // The label is linked by id: wrapped around the text area, it would include the area's text.
+  // The label is linked by id. If it wrapped the text area, it would include the area's text.
   const id = useId()
   return (
     <div class="word">

@@ -10,8 +10,8 @@ import { KeyspaceChoice, type KeyspaceChoiceProps, useKeyspace } from '../parts/
 import { ProblemNote, sentence } from '../parts/problem-note'
 
 /**
- * Hundreds of changes may arrive in a second. Showing each immediately would keep the page busy,
- * and be too fast to read.
+ * New changes are shown at this interval. Hundreds may arrive in a second, and showing each
+ * immediately would keep the page busy, and be too fast to read.
  */
 const SHOWN_EVERY_MS = 250
 
@@ -63,7 +63,7 @@ export function ChangesView({ keyspaces, onKey }: ChangesViewProps) {
     }
   }, [prefix])
 
-  const start = (event: Event) => {
+  const startOrStop = (event: Event) => {
     event.preventDefault()
     setPrefix(prefix === undefined ? draft : undefined)
   }
@@ -76,7 +76,7 @@ export function ChangesView({ keyspaces, onKey }: ChangesViewProps) {
     <>
       <h1>Changes</h1>
       <p class="lead">Each change to a key, as it happens.</p>
-      <form class="tools" onSubmit={start}>
+      <form class="tools" onSubmit={startOrStop}>
         <KeyspaceChoice {...keyspaces} />
         <label>
           Keys that begin with

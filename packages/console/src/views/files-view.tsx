@@ -15,11 +15,11 @@ export function FilesView({ mayWrite }: { readonly mayWrite: boolean }) {
     (signal) => listFiles(FILES_MAX, signal),
     [],
   )
-  const [leaving, setLeaving] = useState<FileLine>()
-  const [done, setDone] = useState('')
+  const [fileToDelete, setFileToDelete] = useState<FileLine>()
+  const [outcome, setOutcome] = useState('')
   const finish = (said: string) => {
-    setLeaving(undefined)
-    setDone(said)
+    setFileToDelete(undefined)
+    setOutcome(said)
     again()
   }
   const files = answer?.lines.slice(0, FILES_MAX) ?? []
@@ -31,13 +31,13 @@ export function FilesView({ mayWrite }: { readonly mayWrite: boolean }) {
       </p>
       {mayWrite && <Upload onDone={finish} />}
       <p role="status" class="done">
-        {done}
+        {outcome}
       </p>
       {problem !== undefined && <ProblemNote problem={problem} />}
       <section aria-label="Files found" aria-busy={isPending}>
         {answer !== undefined && files.length === 0 && <p class="empty">There are no files yet.</p>}
         {files.length > 0 && (
-          <FilesTable files={files} onDelete={mayWrite ? setLeaving : undefined} />
+          <FilesTable files={files} onDelete={mayWrite ? setFileToDelete : undefined} />
         )}
         {answer?.isCut && (
           <p>
@@ -45,8 +45,12 @@ export function FilesView({ mayWrite }: { readonly mayWrite: boolean }) {
           </p>
         )}
       </section>
-      {leaving !== undefined && (
-        <DeleteFileDialog file={leaving} onClose={() => setLeaving(undefined)} onDone={finish} />
+      {fileToDelete !== undefined && (
+        <DeleteFileDialog
+          file={fileToDelete}
+          onClose={() => setFileToDelete(undefined)}
+          onDone={finish}
+        />
       )}
     </>
   )
@@ -105,16 +109,16 @@ function FilesTable({ files, onDelete }: FilesTableProps) {
 function Upload({ onDone }: { readonly onDone: (said: string) => void }) {
   const [share, setShare] = useState<number>()
   const [problem, setProblem] = useState<Problem>()
-  const end = useRef(new AbortController())
+  const aborter = useRef(new AbortController())
   // Leaving the view cancels the upload, as its outcome would not be shown.
-  useEffect(() => () => end.current.abort(), [])
+  useEffect(() => () => aborter.current.abort(), [])
   const upload = async (field: HTMLInputElement) => {
     const [file] = field.files ?? []
     if (file === undefined) return
     setProblem(undefined)
     setShare(0)
     try {
-      const { references } = await uploadFile(file, setShare, end.current.signal)
+      const { references } = await uploadFile(file, setShare, aborter.current.signal)
       const isNew = references === 1
       onDone(
         isNew

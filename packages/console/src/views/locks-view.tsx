@@ -62,7 +62,7 @@ interface LocksProps {
   readonly onKey: (key: KeyName) => void
 }
 
-/** Locks have no index and are found by scanning all keys, so no timer refreshes this list. */
+/** Lists the locks. Finding them takes a scan of all keys, so no timer refreshes the list. */
 function Locks({ prefix, round, onKey }: LocksProps) {
   const keyspace = useKeyspace()
   const except = systemPrefixesBelow(keyspace, prefix).filter(

@@ -16,7 +16,7 @@ import {
 
 const PATH = `/v1/watch?values=present&prefix=${SERVICES_PREFIX}`
 const SHOWN_EVERY_MS = 250
-/** A longer table makes each change slow to draw. */
+/** The most rows shown, because a longer table makes each change slow to draw. */
 const ROWS_MAX = 500
 /** The list is marked as out of date if the node's copy of the services is older than this. */
 const STALE_MS = 20_000

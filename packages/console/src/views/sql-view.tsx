@@ -125,7 +125,7 @@ function Rows({ result }: { readonly result: SqlResult }) {
   )
 }
 
-/** Reads the schema only when the user opens it, because the node must load SQL to answer. */
+/** Reads the schema only when the user opens it, as the node must start its SQL service for it. */
 function Schema() {
   const [isOpen, setOpen] = useState(false)
   const [schema, setSchema] = useState<string | Problem>()

@@ -34,8 +34,8 @@ export class HttpServer {
   constructor(
     private readonly listener: HttpListener,
     /**
-     * Called when the received bytes are not a valid request. The owner then calls `refuse`, once
-     * all earlier requests are answered.
+     * Called when the received bytes are not a valid request. The server's owner then calls
+     * `stream.refuse`, once all earlier requests are answered.
      */
     private readonly onFault: (stream: HttpStream, status: 400 | 431, reason: string) => void,
     private readonly options: HttpServerOptions,
@@ -65,8 +65,8 @@ export class HttpServer {
       stream.requests += 1
       stream.isAssembling = false
       stream.track(response)
-      // A write after the end causes an 'error' event, which would end the process without a
-      // listener.
+      // // A write after the end causes an 'error' event. If the event had no handler, it would end
+      // the process.
       response.on('error', () => response.destroy())
       // Set the date from our clock. Node.js would use the machine's, even in a simulation.
       response.setHeader('Date', new Date(this.clock.wallMs()).toUTCString())
@@ -89,7 +89,7 @@ export class HttpServer {
 
 /** Input is cut into pieces at the first request line after this many bytes. */
 const PIECE_BYTES = 1024
-const VERSION = Buffer.from('HTTP/1.')
+const REQUEST_LINE_MARK = Buffer.from('HTTP/1.')
 
 /**
  * Returns where the next piece of input ends. Node.js stops parsing while the client does not read
@@ -97,7 +97,8 @@ const VERSION = Buffer.from('HTTP/1.')
  * requests, whose objects take 10 MB.
  */
 function pieceEnd(bytes: Buffer, from: number): number {
-  const at = bytes.length - from > PIECE_BYTES ? bytes.indexOf(VERSION, from + PIECE_BYTES) : -1
+  const at =
+    bytes.length - from > PIECE_BYTES ? bytes.indexOf(REQUEST_LINE_MARK, from + PIECE_BYTES) : -1
   return at < 0 ? bytes.length : at
 }
 
@@ -113,7 +114,7 @@ export class HttpStream extends Duplex {
   isHeld = false
   /** Whether the owner has paused reading with `block`. */
   private isBlocked = false
-  /** Called when the system has taken the last write. */
+  /** Completes the last write. It is called when the connection's buffer has drained. */
   private onFlushed: (() => void) | undefined
   /** How many bytes of `writableLength` were already passed to the connection. */
   private passedBytes = 0

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream'
 
-/** Each request may have this much of its body unread, as on a connection of HTTP/1.1. */
+/** Each request may leave this much of its body unread without using `SpareMemory`. */
 const FREE_BYTES = 64 * 1024
 
 /** The memory for unread bodies beyond `FREE_BYTES`, which all connections of a server share. */

@@ -25,20 +25,21 @@ export interface Http2Link {
 
 /**
  * The memory limit that Node.js applies to one connection, in MB. Above it, new requests are
- * refused, so it must cover a slice of output (`SLICE_BYTES`) for every stream.
+ * refused. So it must cover one slice of output for every stream: see `SLICE_BYTES` in
+ * `http2-stream.ts`.
  */
 const SESSION_MEGABYTES_MAX = 128
 /** How much of a body a client may send in a round trip. TCP's own window is usually smaller. */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** Limits new requests per turn: a chunk may hold a thousand, each taking up to 1 ms to start. */
+/** New requests per event loop turn. One chunk may hold a thousand, and each takes up to 1 ms. */
 const STARTS_PER_TURN = 64
 /** The memory for unread request bodies that all connections share: see `Http2Backlog`. */
 const SPARE_BYTES = 32 * 1024 * 1024
 
 /**
- * Serves HTTP/2 with prior knowledge on connections of the `Network` port. Each request becomes a
- * `Connection` of its own that speaks HTTP/1.1. So one implementation of logins, limits and
- * timeouts serves both versions.
+ * Serves HTTP/2 on connections of the `Network` port, without an upgrade from HTTP/1.1 ("prior
+ * knowledge"). Each request becomes a `Connection` of its own that speaks HTTP/1.1. So one
+ * implementation of logins, limits and timeouts serves both versions.
  *
  * As with `HttpServer`, the owner must close slow connections.
  */

@@ -3,7 +3,7 @@ import type { JobOptions, WorkerHandle } from '../ports/workers'
 import { nextTurn } from '../sleep'
 import { canceledError } from './job-errors'
 
-/** Runs the jobs of one handle, on the event loop or on a thread. */
+/** Runs the jobs of one `WorkerHandle`, on the event loop or on a thread. */
 export interface JobRunner {
   /** Runs one job. It is called again only after that job has settled. */
   perform(job: unknown, options: JobOptions): Promise<unknown>

@@ -4,7 +4,7 @@ import { withRealTime } from '../program-scope'
 
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1
-/** Timers this long or longer get 1 ms extra, so that they need not be rearmed by `fire`. */
+/** A timer this long or longer gets 1 ms extra, so that it does not fire early and rearm. */
 const delayLongMs = 100
 
 export class NodeTimers implements Timers {

@@ -28,8 +28,8 @@ export interface ConfigFiles {
    */
   overwrite(path: string, bytes?: Buffer): Promise<void>
   /**
-   * Gives `to` the mode and owner of `from`. If `from` is missing, it gets `otherwise`, or the mode
-   * of an ordinary new file.
+   * Gives `to` the mode and owner of `from`. If `from` is missing, `to` gets the access in
+   * `otherwise`, or else the mode of an ordinary new file.
    * @throws EPERM if this process may not give a file to that owner.
    */
   copyAccess(from: string, to: string, otherwise?: FileAccess): Promise<void>

@@ -1,6 +1,6 @@
 /** A read from a disk that takes this long must not run on the event loop. */
 const SLOW_MS = 5
-/** While the disk is slow, a read this long counts as slow even if no disk read was counted. */
+/** While the disk is slow, a read this long is slow even if the kernel counted no disk access. */
 const UNCOUNTED_SLOW_MS = 20
 /** A slow disk counts as quick again after this many reads in a row that were not slow. */
 const QUICK_READS = 1_000
@@ -38,7 +38,7 @@ export class DiskPace {
     else if (this.doubts > 0) this.doubts -= 1
   }
 
-  /** If the system counted no disk read, the thread has probably only waited for a processor. */
+  /** Whether the disk caused a long read. Without a disk access, the cause is probably the CPU. */
   private wasSlowDisk(idleMs: number): boolean {
     const before = this.diskReads
     this.diskReads = this.countDiskReads()

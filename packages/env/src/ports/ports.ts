@@ -41,9 +41,9 @@ export interface Ports {
   /** Measures the process for status reports. It is optional. */
   readonly usage?: Usage
   /**
-   * Whether to take a rare but correct path here and now, such as a buffer of one byte or a late
-   * timer. `site` names the place in the code, most significant word first. Only the simulator has
-   * this port; if it is absent, the answer is always no.
+   * Injects rare events: returns whether to take a rare but correct path now, such as a buffer of
+   * one byte or a late timer. `site` names the place in the code, most significant word first. Only
+   * the simulator has this port; if it is absent, the answer is always no.
    */
   readonly buggify?: (site: string) => boolean
   /** Changes thresholds and switches shortcuts off. Read it with `tuningOf`. */

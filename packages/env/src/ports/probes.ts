@@ -1,6 +1,6 @@
 import type { Address, Listener } from './network'
 
-/** How health checks reach programs. Only hosts with services need this port. */
+/** Runs the health checks of services. Only a host that runs services needs this port. */
 export interface Probes {
   /**
    * Sends one request on a new connection, and follows no redirect.

@@ -1,16 +1,17 @@
 /**
- * Lets a simulation lower thresholds and switch off shortcuts, so that rare paths become common. It
- * draws both from its seed. Neither may change an answer, only its cost.
+ * Lets a simulation lower thresholds and switch off *shortcuts*, which are faster second
+ * implementations of some work. Rare paths then become common. The simulation chooses both from its
+ * seed. Neither may change an answer, only its cost.
  *
- * A limit at which requests are refused is read as a threshold whose `min` is its usual value. So
- * no seed lowers it; only a test that sets it by name does.
+ * Lowering a limit at which requests are refused would change answers. So such a limit has a `min`
+ * equal to its usual value: no seed lowers it, only a test that sets it by name.
  *
  * Code asks once, when it is constructed. Names begin with the subsystem: 'paxos.busy-keys'.
  */
 export interface Tuning {
   /** The value of a threshold: `usual`, or a whole number from `min` to `usual`. */
   threshold(name: string, usual: number, min: number): number
-  /** Whether to use a shortcut, which is a faster second implementation of some work. */
+  /** Whether to use the shortcut with this name. */
   uses(shortcut: string): boolean
 }
 

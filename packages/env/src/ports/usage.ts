@@ -9,7 +9,7 @@ export interface MemoryLimit {
   readonly isDedicated: boolean
 }
 
-/** The limit in simulations, or if it is unknown. Large enough that no memory budget shrinks. */
+/** Assumed in simulations, or if the limit is unknown. So large that no memory budget shrinks. */
 export const ORDINARY_MEMORY: MemoryLimit = Object.freeze({
   bytes: 64 * 2 ** 30,
   source: 'machine',

@@ -1,4 +1,4 @@
-/** Reads files that other programs use too. A `Disk` would make them private. */
+/** Reads files that other programs use too. A `Disk` would restrict their permissions. */
 export interface UserFiles {
   /** The user's home directory. @throws Error if the system knows none. */
   home(): string

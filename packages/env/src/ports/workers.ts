@@ -21,7 +21,7 @@ export interface Workers {
 /** The code that a worker runs: as a function, and as a module that a thread can load. */
 export interface WorkerEntry {
   readonly run: WorkerMain
-  /** The path of the CommonJS module that exports `run` under `name`: its own `__filename`. */
+  /** The `__filename` of the CommonJS module that exports `run` under `name`. */
   readonly module: string
   readonly name: string
   /** Limits the thread's young heap generation, in MiB. By default V8 lets it grow to 48 MiB. */

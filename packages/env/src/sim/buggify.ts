@@ -1,14 +1,14 @@
 import { KeyedRandom, type Seed } from './keyed-random'
 
-/** The share of simulation runs in which a site (a call of `buggify` in the code) is active. */
+/** A *site* is a call of `buggify` in the code. Each is active in this share of simulations. */
 const SITE_SHARE = 0.25
-/** The probability that an active site fires when it is reached. */
+/** The probability that an active site takes its rare path when it is reached. */
 const FIRE_SHARE = 0.25
 
 /**
- * Implements `Ports.buggify` for all processes of a simulation: decides whether code takes its rare
- * path here and now. Whether a site is active is decided once per simulation; each process then has
- * its own random stream for that site.
+ * Implements `Ports.buggify` for all processes of a simulation: decides whether a site *fires*,
+ * that is, takes its rare path now. Whether a site is active is decided once per simulation; each
+ * process then has its own random stream for that site.
  * @see Zhou et al., "FoundationDB: A Distributed Unbundled Transactional Key Value Store", SIGMOD
  * 2021.
  */

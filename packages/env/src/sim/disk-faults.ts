@@ -18,7 +18,7 @@ export class DiskFaults {
   readFailProbability = 0
   /** Each append fails with EIO with this probability, and does nothing. */
   writeFailProbability = 0
-  /** Each append fails with EIO after a prefix with this probability. */
+  /** With this probability, an append writes only a prefix and then fails with EIO. */
   shortWriteProbability = 0
   /**
    * The space for all files together. An append beyond it writes what fits and fails with ENOSPC.

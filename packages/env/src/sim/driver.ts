@@ -16,7 +16,7 @@ interface Waiter {
 export interface DriverOptions {
   /** Throw when simulated code uses the real clock, timers or random numbers. */
   readonly guard: boolean
-  /** 'immediate' uses only documented functions to drain microtasks. */
+  /** How to drain microtasks: 'immediate' uses only setImmediate, 'auto' tries a faster way. */
   readonly drain: 'auto' | 'immediate'
   /** If given, Node's own timers use virtual time. */
   readonly program: HostedProgram | undefined
@@ -70,7 +70,7 @@ export class Driver {
     this.program = options.program
   }
 
-  /** Calls `work` inside the simulated world. Unless it throws, the caller must then wait. */
+  /** Calls `work` inside the simulated world. Unless it throws, call `advance` or `until` next. */
   begin<Result>(work: () => Result): Result {
     if (this.program === undefined) return work()
     try {
@@ -95,7 +95,7 @@ export class Driver {
     })
   }
 
-  /** Runs the world until `isDone` returns true. It is called after every event. */
+  /** Runs the world until `isDone`, which is called after every event, returns true. */
   until(isDone: () => boolean, limitMs: number, what: string): Promise<void> {
     const deadlineMs = this.scheduler.nowMs + limitMs
     return new Promise((resolve, reject) => {

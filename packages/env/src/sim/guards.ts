@@ -10,7 +10,7 @@ interface Guarded {
 
 const original = Symbol('original')
 
-function guarded(): Guarded[] {
+function functionsToGuard(): Guarded[] {
   const world = globalThis as unknown as Record<string, unknown>
   const holder = (name: string) => world[name] as Record<string, unknown>
   const names = (on: Record<string, unknown>, prefix: string, properties: string[]) =>
@@ -26,7 +26,7 @@ function guarded(): Guarded[] {
 
 /** Replaces the global functions, unless they are replaced already. */
 export function guardGlobals(): void {
-  for (const { holder, property, name } of guarded()) {
+  for (const { holder, property, name } of functionsToGuard()) {
     const before = holder[property]
     if (typeof before !== 'function' || original in before) continue
     const guard = () => {
@@ -37,7 +37,7 @@ export function guardGlobals(): void {
 }
 
 export function restoreGlobals(): void {
-  for (const { holder, property } of guarded()) {
+  for (const { holder, property } of functionsToGuard()) {
     const guard = holder[property]
     if (typeof guard !== 'function' || !(original in guard)) continue
     define(holder, property, (guard as unknown as Record<symbol, unknown>)[original])

@@ -5,16 +5,17 @@ import { ProgramTimers } from './program-timers'
 import { RealWaits } from './real-waits'
 import type { Scheduler } from './scheduler'
 
-// Saved before they are replaced.
+// // The real functions, saved before `program-globals.ts` replaces Node's timers.
 const nextTurn = setImmediate
 const { nextTick } = process
 
-/** Real waits are checked for at least once per this much virtual time. */
+/** How often, in virtual time, to check whether the program waits for something real. */
 const LOOK_EVERY_MS = 5
 
 /**
- * Runs a user's program, which calls Node's timers and clocks instead of our ports, in a simulated
- * world. The *scope* (`ProgramScope.current`) says when those calls get virtual time.
+ * Runs a user's program in a simulated world. The program calls Node's timers and clocks instead of
+ * our ports. Those calls get virtual time while the *scope* is open, that is, while
+ * `ProgramScope.current` is set.
  *
  * - While the world runs an event, and the promise jobs that follow from it, the scope is open:
  *   Node's timers use virtual time, and its clocks show a `ProgramClock` (`program-globals.ts`).
@@ -44,8 +45,8 @@ export class HostedProgram implements VirtualTime {
   }
 
   /**
-   * Call it when the test begins to wait for the world. The scope opens for the promise jobs that
-   * follow, but not for the rest of the test's statement, which may start a real time limit.
+   * Call it when the test begins to wait for the world. The scope opens only for the promise jobs
+   * that follow, because the test's synchronous code may still start a timer for a real time limit.
    * @param isForEarlierWork Whether the test waits for work that was begun outside the world.
    */
   onWait(isForEarlierWork: boolean): void {

@@ -1,6 +1,6 @@
 import { hashText } from './keyed-random'
 
-/** The part of a process that survives its restarts: whether its machine has power. */
+/** The machine of a simulated process, which outlasts restarts. `on` says if it has power. */
 export interface Machine {
   readonly name: string
   on: boolean
@@ -36,6 +36,7 @@ export interface SimEvent {
    * order share one value.
    */
   readonly tie: number
+  /** Counts up as events are scheduled. It orders events with the same time and `tie`. */
   readonly sequence: number
   readonly kind: string
   /** The process that `run` belongs to; undefined for the simulator's own events. */

@@ -1,7 +1,7 @@
 /**
  * Counter-based random numbers: the n-th number of a stream is a hash of (seed, stream, actor, n).
- * So an additional number in one stream changes no other stream, and a failing run stays similar
- * while it is being shrunk.
+ * So an additional number in one stream changes no other stream. A failing run therefore stays
+ * similar when steps are removed from it to find a smaller case.
  */
 import type { Random } from '../ports/random'
 

@@ -67,6 +67,7 @@ export class Link {
     return this.merged
   }
 
+  /** Whether chunks may be lost, repeated or reordered, which TCP would never allow. */
   get isHostile(): boolean {
     const { dropProbability, duplicateProbability, reorderProbability } = this.merged
     return dropProbability + duplicateProbability + reorderProbability > 0

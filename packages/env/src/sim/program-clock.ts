@@ -1,7 +1,7 @@
 import { withRealTime } from '../program-scope'
 import type { Scheduler } from './scheduler'
 
-// Saved before they are replaced.
+// // The real functions, saved before `program-globals.ts` replaces them.
 const startReal = setTimeout
 const realNowMs = performance.now.bind(performance)
 
@@ -19,9 +19,9 @@ export interface ProgramClock {
 }
 
 /**
- * The real time, plus the waits that the program's timers have skipped. Tests compare dates from
- * inside and outside a simulated run, so this clock stays as close to the real one as it can. But a
- * program that has slept for a minute must find that a minute has passed.
+ * Shows the real time, plus the delays of timers that the simulation has fired early. Tests compare
+ * dates from inside and outside a simulated run, so this clock stays as close to the real one as it
+ * can. But a program that has slept for a minute must find that a minute has passed.
  */
 export class SkippingClock implements ProgramClock {
   private skippedMs = 0

@@ -22,7 +22,7 @@ interface WaitOptions {
   readonly ref?: boolean
 }
 
-/** Counts holds. The globals are replaced from the first hold until the last is released. */
+/** Keeps the globals replaced until each `hold(true)` has been matched by a `hold(false)`. */
 class ReplacedGlobals {
   private holds = 0
   private restorers: (() => void)[] = []
@@ -51,8 +51,8 @@ function isFake(found: object & { name: string }, name: string): boolean {
 }
 
 function isDateFake(): boolean {
-  const isWritten = !String(Date).includes('[native code]')
-  return isWritten || isFake(Date, 'Date') || isFake(Date.now, 'now')
+  const isScripted = !String(Date).includes('[native code]')
+  return isScripted || isFake(Date, 'Date') || isFake(Date.now, 'now')
 }
 
 function currentTime(): VirtualTime | undefined {
@@ -81,7 +81,7 @@ function replaceAll(): (() => void)[] {
     ...[globalThis, require('node:timers') as object].flatMap((holder) => [
       ...virtualise(holder, starters),
       ...['clearTimeout', 'clearInterval', 'clearImmediate'].map((name) =>
-        replace(holder, name, CLEARING),
+        replace(holder, name, CLEAR_TIMER_PROXY),
       ),
     ]),
     ...virtualise(require('node:timers/promises'), promised),
@@ -93,7 +93,7 @@ function replaceAll(): (() => void)[] {
       ? []
       : [
           ...virtualise(Date, { now: ({ clock }) => clock.wallMs() }),
-          replace(globalThis, 'Date', DATING),
+          replace(globalThis, 'Date', DATE_PROXY),
         ]),
   ]
 }
@@ -125,14 +125,14 @@ function inScope(virtual: Virtual): ProxyHandler<Callable> {
   }
 }
 
-const CLEARING: ProxyHandler<Callable> = {
+const CLEAR_TIMER_PROXY: ProxyHandler<Callable> = {
   apply(original, self, args) {
     const timer = ProgramTimer.of(args[0])
     return timer === undefined ? Reflect.apply(original, self, args) : void timer.close()
   },
 }
 
-const DATING: ProxyHandler<Callable> = {
+const DATE_PROXY: ProxyHandler<Callable> = {
   construct(original, args, newTarget) {
     const current = currentTime()
     const isNow = args.length === 0 && current !== undefined

@@ -2,14 +2,14 @@ import type { SimEvent } from './incarnation'
 import type { ProgramClock } from './program-clock'
 import type { Scheduler } from './scheduler'
 
-// Saved before they are replaced.
+// // The real functions, saved before `program-globals.ts` replaces them.
 const startReal = setTimeout
 const stopReal = clearTimeout
 const realNowMs = performance.now.bind(performance)
 
 /** Node.js treats any longer delay as 1 ms. */
 const DELAY_MS_MAX = 2 ** 31 - 1
-/** An immediate's delay: less than any timeout's, but not 0, so that a loop lets time pass. */
+/** The delay of `setImmediate`: below any timeout's, but not 0, so that a loop lets time pass. */
 export const IMMEDIATE_MS = 0.25
 
 /** Returns the delay that Node's `setTimeout` would use for this argument. */
@@ -31,8 +31,8 @@ export class ProgramTimers {
   ) {}
 
   /**
-   * Switches the pending timers to real time, or back. Otherwise they would never fire while the
-   * world stands still, and a test that waits for a timer outside `run` would hang.
+   * Switches the pending timers to real time, or back to virtual time. Virtual time stands still
+   * outside the simulation's `run`, so a test that waited for a timer there would otherwise hang.
    */
   setReal(isReal: boolean): void {
     if (isReal === this.isReal) return
@@ -102,7 +102,7 @@ export class ProgramTimer {
     this.disarm()
     this.realMs = 0
     this.dueMs = timers.clock.monotonicMs() + delayMs
-    // A fixed tie keeps timers that are due together in order, and draws no random number.
+    // // With the same `tie`, timers due together keep their order, and no random number is drawn.
     this.event = timers.scheduler.after(delayMs, 'program', () => this.fire(), { tie: 0 })
     this.setReal(timers.add(this))
     return this

@@ -1,13 +1,13 @@
 import { emitWarning } from '../node/process/process-warning'
 
-// Saved before it is replaced.
+// // The real function, saved before `program-globals.ts` replaces it.
 const realNowMs = performance.now.bind(performance)
 
-/** Pacing ends after this long, so that a real wait that never ends cannot stall a test. */
+/** The longest real wait for which virtual time is held back, so that no test stalls forever. */
 const PACED_MS_MAX = 3_000
-/** How long pacing goes on after a resource has ended that may have been the test runner's. */
+/** How much longer to wait if the resource that ended may have been the test runner's own. */
 const DOUBT_MS = 1_000
-/** Kinds of resources that end by themselves. A server or an open pipe does not. */
+/** The kinds of Node.js resources that end by themselves. A server or an open pipe does not. */
 const AWAITED = /^(Timeout|TCPSocketWrap|ProcessWrap|ConnectWrap)$|Req/
 
 /**
@@ -79,7 +79,8 @@ export class RealWaits {
   }
 
   /**
-   * Call it when a test begins to wait. Virtual time does not make up for the real time before.
+   * Call it when a test begins to wait. Virtual time does not catch up on the real time since the
+   * last run.
    * @param isForEarlierWork Whether the resources that appeared between two runs count.
    */
   resume(nowMs: number, isForEarlierWork: boolean): void {

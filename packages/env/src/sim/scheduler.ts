@@ -9,7 +9,7 @@ export interface TraceEvent {
   /** 'name/incarnation', or 'world'. */
   readonly actor: string
   readonly detail: number
-  /** The rolling hash after this event. */
+  /** A hash of all events so far, including this one. */
   readonly hash: number
 }
 
@@ -35,7 +35,7 @@ export interface ScheduleOptions {
   /** The process that the trace names if the event has no owner. */
   readonly about?: Incarnation | undefined
   readonly detail?: number | undefined
-  /** Events with the same time and the same tie run in the order in which they were scheduled. */
+  /** A tie-breaker for events with the same time. Events that share it keep their order. */
   readonly tie?: number | undefined
 }
 

@@ -19,7 +19,7 @@ export interface ConnectionWorld extends PipeWorld {
   forget(connection: SimConnection): void
 }
 
-/** A buffer passed to `write`. If it must wait, its hash detects changes by the caller. */
+/** A buffer passed to `write`. If it stays queued, `hash` detects changes by the caller. */
 interface Queued {
   readonly bytes: Buffer
   hash: number | undefined
@@ -147,7 +147,7 @@ export class SimConnection implements Connection {
 
   destroy(): void {
     if (this.state === 'closed' || !this.owner.alive) return
-    // A system that closes a connection with unread bytes resets it.
+    // // Like a real kernel, reset a connection that is closed with unread bytes.
     const unread = this.inbox.some((packet) => packet.type === 'data')
     if (this.state === 'open' && !this.finSent) this.transmit({ type: unread ? 'reset' : 'fin' })
     this.close(undefined)
@@ -160,7 +160,7 @@ export class SimConnection implements Connection {
   }
 
   /**
-   * The owner's process has ended. Its system notifies the peer, unless the machine has lost power.
+   * The owner's process has ended. Its kernel notifies the peer, unless the machine has lost power.
    */
   abandon(lastPacket: 'fin' | 'reset' | 'silence'): void {
     if (lastPacket === 'silence') this.pipe.silence()
@@ -210,7 +210,7 @@ export class SimConnection implements Connection {
   }
 
   /**
-   * Takes the oldest queued chunk and copies it, as a system does. The writer may then use its
+   * Takes the oldest queued chunk and copies it, as a kernel does. The writer may then use its
    * memory again.
    */
   private takeQueued(): Buffer {
@@ -269,7 +269,7 @@ export class SimConnection implements Connection {
     const { peer } = this
     if (peer === undefined) return
     if (!peer.isClosed) peer.receive(packet)
-    // The peer has closed its end, so its system answers with a reset.
+    // // The peer has closed its end, so its kernel answers with a reset.
     else if (packet.type === 'data') peer.pipe.send({ type: 'reset' })
   }
 

@@ -35,7 +35,7 @@ interface Operation<T> {
 /** Decides what remains of an operation when the process dies: nothing, all or a part of it. */
 type Abandon = (random: KeyedRandom) => void
 
-/** The disk as one life of a process sees it. It adds latency and faults to the file system. */
+/** Adds latency and faults to the file system, for one incarnation (life) of a process. */
 export class SimDisk implements Disk {
   private readonly underway = new Set<Abandon>()
   private readonly locks = new Set<string>()

@@ -62,7 +62,7 @@ export class SimFileSystem {
   ioCalls = 0
   /** Whether calls fail where Windows would refuse them because a file is open. */
   followsWindows = false
-  /** Describes the first such call, whose error the program may have caught. */
+  /** Describes the first call that Windows would refuse. The program may have caught the error. */
   firstRefusal: string | undefined
   readonly faults: DiskFaults
   private readonly directories = new Map<string, Directory>([['/', new Directory()]])
@@ -172,8 +172,8 @@ export class SimFileSystem {
   }
 
   /**
-   * Decides what remains of changes that were not synced: all (10 %), none (20 %), or a random part
-   * (70 %).
+   * Simulates a power cut. Of the unsynced changes it keeps all (in 10 % of cases), none (20 %), or
+   * a random part (70 %), unless `mode` decides.
    */
   powerCut(random: KeyedRandom, mode?: CrashMode): void {
     const draw = random.unit()

@@ -13,8 +13,9 @@ export interface SimHttpContext {
   /** The world's wall clock. */
   wallMs(): number
   /**
-   * Waits in virtual time, which goes on when the sender is paused or killed. The end of each wait
-   * counts as progress, so one long wait simulates a stall, and many short ones a slow link.
+   * Waits in virtual time, even if the sender is paused or killed. The end of each wait counts as
+   * progress for the request's `stallMs`. So one long wait simulates a stall, and many short ones a
+   * slow link.
    */
   sleep(ms: number): Promise<void>
 }

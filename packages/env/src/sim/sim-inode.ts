@@ -60,7 +60,7 @@ export class SimInode {
   private readonly durable = new ByteLog()
   private dirtyFrom = 0
   private dirtyTo = 0
-  /** The end of what was written since the latest sync began. */
+  /** The highest offset that writes have reached since the latest sync began. */
   private writtenTo = 0
 
   get length(): number {

@@ -11,7 +11,7 @@ import type { SimPipe } from './sim-pipe'
 import type { SimTls, TlsFault } from './sim-tls'
 import { SimTlsConnection } from './sim-tls-connection'
 
-/** How often a connection attempt is repeated while there is no answer, and when it fails. */
+/** A dial without an answer is repeated at this interval, until `dialTimeoutMs` has passed. */
 const dialRetryMs = 1_000
 const dialTimeoutMs = 20_000
 /** The first port for `listen` with port 0 and for dialling. Each host uses them in order. */
@@ -36,7 +36,7 @@ export class SimNetworkFabric implements ConnectionWorld {
   private readonly connections = new Set<SimConnection>()
   /**
    * Pipes whose packets wait at a cut link. Their connections may already be closed, because a
-   * system still sends queued data after a close.
+   * kernel still sends queued data after a close.
    */
   private readonly holding = new Set<SimPipe>()
   private readonly nextPorts = new Map<string, number>()
@@ -77,7 +77,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     }
   }
 
-  /** A process has ended. Its system closes its sockets, unless the machine has lost power. */
+  /** A process has ended. Its kernel closes its sockets, unless the machine has lost power. */
   processEnded(owner: Incarnation, power: boolean, random: KeyedRandom): void {
     for (const [key, listener] of this.listeners) {
       if (listener.owner === owner) this.listeners.delete(key)
@@ -186,7 +186,7 @@ export class SimNetworkFabric implements ConnectionWorld {
   }
 }
 
-/** The network as one incarnation sees it. After its end nothing is sent or answered. */
+/** The network as one life of a process sees it. After its end nothing is sent or answered. */
 export class SimNetwork implements Network {
   constructor(
     private readonly fabric: SimNetworkFabric,

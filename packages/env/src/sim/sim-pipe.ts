@@ -29,6 +29,7 @@ export class SimPipe {
   constructor(
     private readonly world: PipeWorld,
     public link: Link,
+    /** A tie-breaker that keeps this connection's events in order when their times are equal. */
     private readonly tie: number,
     /** The process that receives the packets; unknown until a dial is answered. */
     private readonly receiver: () => Incarnation | undefined,
@@ -84,7 +85,7 @@ export class SimPipe {
     return this.lastArrivalMs
   }
 
-  /** Schedules an event of the receiving system. It happens whatever the state of the processes. */
+  /** Schedules an event of the receiving machine. It runs even if the process is paused or dead. */
   private schedule(timeMs: number, kind: string, run: () => void, detail = 0): void {
     const about = this.receiver()
     this.world.scheduler.at(timeMs, kind, run, { detail, about, tie: this.tie })

@@ -19,7 +19,7 @@ import type { SimTuning } from './sim-tuning'
 /** `Clock.earliestMs` lies this far before the start of the simulation. */
 const YEAR_MS = 365 * 24 * 3_600_000
 
-/** Reports only processor time, which stays 0 unless `setProcessor` has set a cost. */
+/** A `Usage` that reports only processor time. That is 0 unless `setProcessor` has set a cost. */
 function usageOf(processor: SimProcessor): Usage {
   return {
     archBits: 64,
@@ -88,7 +88,7 @@ export class SimProcess {
     this.currentPorts = this.newPorts()
   }
 
-  /** The ports of the current incarnation. They do nothing after its end. */
+  /** The ports of the current incarnation (life of the process). They do nothing after its end. */
   get ports(): Ports {
     return this.currentPorts
   }

@@ -20,7 +20,7 @@ const HEAD_BYTES = 5
 interface Side {
   readonly tls: SimTls
   readonly context: SimTlsContext
-  /** Only the dialler has these. */
+  /** Set only on the dialling side: the name to check, and the fault to inject. */
   readonly dial?: { readonly name: string | undefined; readonly fault: TlsFault | undefined }
 }
 

@@ -2,9 +2,10 @@ import type { Tuning } from '../ports/tuning'
 import { KeyedRandom, type Seed } from './keyed-random'
 
 /**
- * How a simulation sets thresholds and shortcuts:
- * - 'drawn': the seed decides.
- * - `drawnAtLeast`: the same, but with higher minimums for some, and fixed values in `except`.
+ * How a simulation sets the thresholds and shortcuts of `Ports.tuning`:
+ * - 'drawn': they are drawn at random from the seed.
+ * - An object with `drawnAtLeast`: they are drawn too, but the thresholds named there get at least
+ *   the given values. Those named in `except` are not drawn, but given.
  * - Otherwise: values for some thresholds, and `false` for the shortcuts that are off.
  */
 export type TuningChoice =
@@ -17,7 +18,7 @@ type GivenTuning = Readonly<Record<string, number | false>>
 /** The chance that a threshold is lowered, and that a lowered one is set to its minimum. */
 const LOWERED_SHARE = 0.5
 const MINIMUM_SHARE = 0.4
-/** The chance that a shortcut is off in all processes, and that each process draws for itself. */
+/** The chance that a shortcut is off in all processes, and the chance that it varies by process. */
 const OFF_SHARE = 0.25
 const MIXED_SHARE = 0.15
 

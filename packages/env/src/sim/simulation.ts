@@ -38,7 +38,8 @@ export interface SimulationOptions {
   readonly guard?: boolean
   /**
    * Makes Node's own timers use virtual time while the world runs, for code without ports. `Date`
-   * and `performance.now` jump ahead by the skipped waits. Ignored with `guard`. Default false.
+   * and `performance.now` then jump ahead by the time that a timer did not have to wait. Ignored
+   * with `guard`. Default false.
    */
   readonly virtualTimers?: boolean
   /** With `virtualTimers`: `Date` and `performance.now` show the world's time. Default false. */

@@ -19,9 +19,11 @@ export const OBJECT_CHUNKS = 32
 const PHASES = Object.freeze(['copying', 'stored', 'returning', 'retired', 'deleting'] as const)
 
 /**
- * - copying: the replicas have all chunks, and the bucket those below `next`.
+ * The phase of a copy. `next` is the chunk number in `CopyRecord.next`.
+ *
+ * - copying: the replicas have all chunks, and the bucket has those below `next`.
  * - stored: the bucket has all chunks. Those below `next` were deleted from the replicas.
- * - returning: the bucket has all chunks, and the replicas those below `next`.
+ * - returning: the bucket has all chunks, and the replicas have those below `next`.
  * - retired: no file needs the objects. They stay for backups.
  * - deleting: any of the objects may be gone.
  */

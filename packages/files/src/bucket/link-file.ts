@@ -5,10 +5,12 @@ import { decodeUpload, encodeFile, type FileRecord } from '../records'
 import { type CopyRecord, decodeCopy, encodeCopy } from './copy-record'
 
 /**
- * Restores a file whose content was left in the bucket by its backup. The caller must have written
- * the file's hash lists. All records change in one transaction, because the nodes retire a copy
- * that has no file. The transaction also cancels any pending deletion: of the objects, if the copy
- * was retired, and of the chunks, if the file's deletion was cut off.
+ * Restores a file from a backup that does not contain the file's content, but refers to its *copy*:
+ * the objects in an S3 bucket. The caller must have written the file's hash lists.
+ *
+ * All records change in one transaction, because the nodes retire a copy that has no file, and
+ * later delete its objects. The transaction also cancels any pending deletion: of the objects, if
+ * the copy was retired, and of the chunks, if the file's deletion was cut off.
  *
  * @param clusterId The cluster of `store`.
  * @returns 'exists' if the cluster has the file; 'gone' if it has deleted the objects, or uses the

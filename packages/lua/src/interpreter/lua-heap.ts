@@ -16,9 +16,7 @@ export const LuaType = Object.freeze({
 export const VALUE_BYTES = 16
 const TYPE_AT = 8
 
-/**
- * Offsets in the structs of strings, tables and hash nodes, in Lua 5.1 with addresses of 4 bytes.
- */
+/** Offsets in Lua 5.1's structs for strings, tables and hash nodes. Addresses take 4 bytes. */
 const STRING_HASH_AT = 8
 const STRING_LENGTH_AT = 12
 const STRING_BYTES_AT = 16

@@ -10,14 +10,17 @@ import {
 
 const REGISTRY = -10_000
 const GLOBALS = -10_002
-/** The pseudo-index of upvalue 2. Upvalue 1 is a host function's number, and 2 is its tag. */
+/**
+ * The pseudo-index of upvalue 2. Each JavaScript function that Lua can call (a *host function*) has
+ * two fixed upvalues: its number in `functions`, and the `tag` given to `pushFunction`.
+ */
 const SECOND_UPVALUE = GLOBALS - 2
 const COUNT_HOOK = 8
-const MULTIPLE = -1
+const ALL_RESULTS = -1
 /** The first byte of Lua bytecode. */
 const BYTECODE_SIGNATURE = 27
 const REASON_CHARS_MAX = 1_000
-/** Lua calls the hook, which checks the limits, after this many instructions. */
+/** Lua calls our hook after this many instructions. The hook checks the `LuaLimits`. */
 const HOOK_EVERY = 1_000
 /** Strings up to this size are passed to Lua through a scratch buffer that is allocated once. */
 const SCRATCH_BYTES = 16 * 1024
@@ -72,6 +75,7 @@ export class LuaMachine {
   private readonly functions: HostFunction[] = []
   private readonly numbers = new Map<HostFunction, number>()
   private readonly exports: Exports
+  /** The C function pointer to `serve`, through which Lua calls every host function. */
   private readonly serveAt: number
   private readonly scratch: number
   /** An error that a host function threw and that scripts must not see. It ends the script. */
@@ -392,7 +396,7 @@ export class LuaMachine {
    * Calls the function below its `count` arguments on top of the stack.
    * @returns whether it succeeded. If not, the error is on top of the stack.
    */
-  run(count: number, results = MULTIPLE, handler = 0): boolean {
+  run(count: number, results = ALL_RESULTS, handler = 0): boolean {
     return this.api.lua_pcall(this.state, count, results, handler) === 0
   }
 
@@ -448,7 +452,7 @@ export class LuaMachine {
   }
 }
 
-/** Whether a host function threw the error, and not the interpreter, which is then unusable. */
+/** Whether a host function threw the error. Other errors leave the interpreter unusable. */
 function isHostError(error: unknown): boolean {
   return error instanceof Error && !(error instanceof RangeError) && error.name !== 'RuntimeError'
 }

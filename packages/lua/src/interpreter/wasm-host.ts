@@ -100,7 +100,7 @@ export function addFunction(
   return index
 }
 
-/** The parts of `WebAssembly` that we use. Node's type definitions leave them to the DOM's. */
+/** The parts of `WebAssembly` that we use. Node's type definitions do not include them. */
 export interface WasmModule {
   readonly isModule?: never
 }

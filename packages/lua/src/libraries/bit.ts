@@ -6,7 +6,7 @@ import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machi
  * @see https://bitop.luajit.org/semantics.html
  */
 
-/** Adding this rounds a number to an integer, whose low 32 bits are then the double's low word. */
+/** Adding this to a number rounds it, and leaves the integer in the low 32 bits of the double. */
 const SHIFT = 2 ** 52 + 2 ** 51
 const HEX_DIGITS = 8
 

@@ -24,23 +24,23 @@ export class CJson {
   private readonly library: Library
 
   constructor() {
-    const of = (tag: number): JsonSettings => this.settings[tag]!
+    const settingsOf = (tag: number): JsonSettings => this.settings[tag]!
     this.library = {
       encode: (lua, tag) => {
         checkCount(lua)
         const output = this.output.begin()
         const spend = (instructions: number) => lua.spend(instructions)
-        new JsonEncoder(lua.heap, output, of(tag), spend).write(lua.at(1))
+        new JsonEncoder(lua.heap, output, settingsOf(tag), spend).write(lua.at(1))
         lua.pushBytes(output.take())
         return 1
       },
       decode: (lua, tag) => {
         checkCount(lua)
         lua.checkText(1)
-        new Decoder(lua, this.output, of(tag)).read()
+        new Decoder(lua, this.output, settingsOf(tag)).read()
         return 1
       },
-      ...settingFunctions(of),
+      ...settingFunctions(settingsOf),
       new: this.push,
     }
   }

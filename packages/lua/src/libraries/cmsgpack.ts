@@ -22,8 +22,8 @@ const TRUE = 0xc3
 
 /**
  * The type bytes of a MessagePack type with a length. A length up to `shortMax` is added to
- * `short`. A longer length follows one of the `sized` bytes, in 1, 2 or 4 bytes; 0 marks a missing
- * form.
+ * `short`. A greater length takes 1, 2 or 4 bytes, and follows the matching type byte in `sized`.
+ * An entry of 0 means that the type lacks that form.
  */
 interface Heads {
   readonly short: number
@@ -80,7 +80,7 @@ class Packer {
     }
   }
 
-  /** Returns a table's entry count and highest key; -1 unless all keys are positive integers. */
+  /** Returns the entry count and the highest key, which is -1 unless all are positive integers. */
   private measure(at: number): [count: number, length: number] {
     const { heap } = this
     const slots = heap.slotCount(at)

@@ -4,7 +4,7 @@ import { type LuaHeap, LuaType } from '../interpreter/lua-heap'
 import { LuaError } from '../interpreter/lua-machine'
 import type { JsonSettings } from './json-settings'
 
-const SHORT: Readonly<Record<number, string>> = Object.freeze({
+const SHORT_ESCAPES: Readonly<Record<number, string>> = Object.freeze({
   8: '\\b',
   9: '\\t',
   10: '\\n',
@@ -15,8 +15,8 @@ const SHORT: Readonly<Record<number, string>> = Object.freeze({
   92: '\\\\',
 })
 const ESCAPES: readonly (string | undefined)[] = Array.from({ length: 256 }, (_, code) => {
-  if (code >= 32 && code !== 127) return SHORT[code]
-  return SHORT[code] ?? `\\u${code.toString(16).padStart(4, '0')}`
+  if (code >= 32 && code !== 127) return SHORT_ESCAPES[code]
+  return SHORT_ESCAPES[code] ?? `\\u${code.toString(16).padStart(4, '0')}`
 })
 /** Deeper nesting is refused whatever the settings are, because each level needs stack memory. */
 const DEPTH_MAX = 2_000
@@ -68,7 +68,7 @@ export class JsonEncoder {
         output.text('null')
         return
       default:
-        throw wrong(heap, at, 'type not supported')
+        throw encodeError(heap, at, 'type not supported')
     }
   }
 
@@ -160,15 +160,15 @@ export class JsonEncoder {
     output.byte(125)
   }
 
-  private writeKey(key: number, listed: number): void {
+  private writeKey(key: number, arrayIndex: number): void {
     const { heap, output } = this
     const type = key === 0 ? LuaType.number : heap.type(key)
     if (type === LuaType.string) this.writeText(key)
     else if (type === LuaType.number) {
       output.byte(34)
-      this.writeNumber(key === 0 ? listed : heap.number(key))
+      this.writeNumber(key === 0 ? arrayIndex : heap.number(key))
       output.byte(34)
-    } else throw wrong(heap, key, 'table key must be a number or string')
+    } else throw encodeError(heap, key, 'table key must be a number or string')
   }
 }
 
@@ -178,6 +178,6 @@ function invalidText(number: number, isNull: boolean): string {
   return number > 0 ? 'inf' : '-inf'
 }
 
-function wrong(heap: LuaHeap, at: number, reason: string): LuaError {
+function encodeError(heap: LuaHeap, at: number, reason: string): LuaError {
   return new LuaError(`Cannot serialise ${TYPE_NAMES[heap.type(at)]}: ${reason}`)
 }

@@ -3,11 +3,11 @@ import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machi
 
 /** The `cjson` settings that a script can change. Each `cjson.new()` starts with the defaults. */
 export interface JsonSettings {
-  /** Whether excessively sparse arrays are written as objects. Otherwise they are refused. */
+  /** Whether arrays that are too sparse are written as objects. Otherwise they are refused. */
   sparseConvert: boolean
-  /** An array is excessively sparse if its length exceeds this times its item count. 0: never. */
+  /** An array is too sparse if its length exceeds `sparseRatio` times its item count. 0: never. */
   sparseRatio: number
-  /** Arrays up to this length never count as excessively sparse. */
+  /** Arrays up to this length are never too sparse. */
   sparseSafe: number
   encodeDepth: number
   decodeDepth: number
@@ -43,10 +43,10 @@ type KeyOf<Value> = {
 /**
  * Returns the Lua functions that change settings. Each takes optional new values, and returns the
  * current values.
- * @param of Returns the settings of the `cjson` object with this tag.
+ * @param of Returns the settings of a `cjson` object, given the number (`tag`) that identifies it.
  */
 export function settingFunctions(of: (tag: number) => JsonSettings): Library {
-  const count = (key: KeyOf<number>, min: number, max: number): HostFunction => {
+  const numberSetter = (key: KeyOf<number>, min: number, max: number): HostFunction => {
     return (lua, tag) => {
       checkCount(lua, 1)
       return setNumber(lua, 1, of(tag), { key, min, max })
@@ -61,9 +61,9 @@ export function settingFunctions(of: (tag: number) => JsonSettings): Library {
       setNumber(lua, 3, settings, { key: 'sparseSafe', min: 0, max: INT_MAX })
       return 3
     },
-    encode_max_depth: count('encodeDepth', 1, INT_MAX),
-    decode_max_depth: count('decodeDepth', 1, INT_MAX),
-    encode_number_precision: count('digits', 1, 14),
+    encode_max_depth: numberSetter('encodeDepth', 1, INT_MAX),
+    decode_max_depth: numberSetter('decodeDepth', 1, INT_MAX),
+    encode_number_precision: numberSetter('digits', 1, 14),
     encode_keep_buffer: (lua, tag) => {
       checkCount(lua, 1)
       return setSwitch(lua, 1, of(tag), 'keepBuffer')

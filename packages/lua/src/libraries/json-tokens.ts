@@ -20,7 +20,7 @@ const ESCAPED: ReadonlyMap<number, number> = new Map(
     pair.charCodeAt(1),
   ]),
 )
-const SIGNS: ReadonlyMap<number, JsonToken> = new Map(
+const PUNCTUATION: ReadonlyMap<number, JsonToken> = new Map(
   (
     [
       ['{', 'T_OBJ_BEGIN'],
@@ -92,7 +92,7 @@ export class JsonTokens {
     this.index = at
     if (code === QUOTE) return this.string(bytes)
     if (code === MINUS || (code >= ZERO && code <= ZERO + 9)) return this.numeral(bytes, true)
-    const sign = SIGNS.get(code)
+    const sign = PUNCTUATION.get(code)
     if (sign !== undefined) {
       this.at += 1
       return sign
@@ -124,16 +124,17 @@ export class JsonTokens {
     return true
   }
 
-  /** @param isLike Whether the first character can begin a JSON number. */
-  private numeral(bytes: Buffer, isLike: boolean): JsonToken {
-    if (isLike && this.shortNumber(bytes)) return 'T_NUMBER'
+  /** @param startsLikeJson Whether the first character can begin a JSON number. */
+  private numeral(bytes: Buffer, startsLikeJson: boolean): JsonToken {
+    if (startsLikeJson && this.shortNumber(bytes)) return 'T_NUMBER'
     let end = this.at
     while (isNumberPart(bytes[end]!)) end += 1
     const text = bytes.toString('latin1', this.at, end)
     INVALID_NUMBER.lastIndex = 0
     const isInvalid = INVALID_NUMBER.test(text)
-    if (isLike && isInvalid && !this.hasInvalidNumbers) return this.wrong('invalid number')
-    if (!isLike && !(isInvalid && this.hasInvalidNumbers)) return this.wrong('invalid token')
+    if (startsLikeJson && isInvalid && !this.hasInvalidNumbers) return this.wrong('invalid number')
+    if (!startsLikeJson && !(isInvalid && this.hasInvalidNumbers))
+      return this.wrong('invalid token')
     NUMBER.lastIndex = 0
     const found = NUMBER.exec(text)?.[0]
     if (found === undefined) return this.wrong('invalid number')
@@ -150,8 +151,9 @@ export class JsonTokens {
     for (; bytes[at]! >= ZERO && bytes[at]! <= ZERO + 9; at += 1)
       value = value * 10 + bytes[at]! - ZERO
     const digits = at - start
-    const isLeading = bytes[start] === ZERO && digits > 1
-    if (digits === 0 || digits > EXACT_DIGITS || isLeading || isNumberPart(bytes[at]!)) return false
+    const hasLeadingZero = bytes[start] === ZERO && digits > 1
+    if (digits === 0 || digits > EXACT_DIGITS || hasLeadingZero || isNumberPart(bytes[at]!))
+      return false
     this.number = start === this.at ? value : -value
     this.at = at
     return true

@@ -4,10 +4,10 @@ import { LuaError } from '../interpreter/lua-machine'
 const CAPTURES_MAX = 32
 /** Limits the recursion, which needs stack memory. Each optional item and capture adds a level. */
 const DEPTH_MAX = 2_000
-/** The number of steps after which `spend` is called. */
+/** The steps of a match are charged to the script, by `spend`, in batches of this size. */
 const STEPS_EVERY = 10_000
 
-/** Values in `lengths` for captures without a length. */
+/** A capture's length is one of these if it is still open, or captures only a position. */
 const UNFINISHED = -1
 const POSITION = -2
 const NONE = -1
@@ -50,6 +50,7 @@ CLASSES.forEach(([letter, ranges], i) => {
  * Strings and patterns stay in Lua's memory, and positions are addresses there.
  */
 export class PatternMatcher {
+  /** The number of captures in the current match. */
   level = 0
   private readonly starts = new Float64Array(CAPTURES_MAX)
   private readonly lengths = new Float64Array(CAPTURES_MAX)
@@ -293,7 +294,7 @@ export class PatternMatcher {
   }
 }
 
-/** @param letter The letter of a class. Any other character matches itself. */
+/** Whether `byte` is in the class `%letter`. If there is no such class, compares the two. */
 function isIn(byte: number, letter: number): boolean {
   const bit = CLASS_OF[letter]!
   if (bit === 0) return byte === letter

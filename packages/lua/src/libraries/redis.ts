@@ -39,14 +39,14 @@ export function redisLibrary(host: ScriptHost): Library {
       return 1
     },
     setresp: (lua) => {
-      if (lua.top !== 1) throw wrong('redis.setresp() requires one argument.')
+      if (lua.top !== 1) throw errorReply('redis.setresp() requires one argument.')
       const version = Math.trunc(lua.number(1))
-      if (version !== 2 && version !== 3) throw wrong('RESP version must be 2 or 3.')
+      if (version !== 2 && version !== 3) throw errorReply('RESP version must be 2 or 3.')
       host.version = version
       return 0
     },
     sha1hex: (lua) => {
-      if (lua.top !== 1) throw wrong('wrong number of arguments')
+      if (lua.top !== 1) throw errorReply('wrong number of arguments')
       lua.pushText(sha1Of(lua.bytes(1)))
       return 1
     },
@@ -55,15 +55,17 @@ export function redisLibrary(host: ScriptHost): Library {
     // `set_repl` and `log` only check their arguments: a script cannot choose how nodes replicate,
     // and scripts have no log.
     set_repl: (lua) => {
-      if (lua.top !== 1) throw wrong('redis.set_repl() requires two arguments.')
+      if (lua.top !== 1) throw errorReply('redis.set_repl() requires two arguments.')
       if ((lua.number(1) & ~REPLICATION_FLAGS) === 0) return 0
-      throw wrong('Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.')
+      throw errorReply(
+        'Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.',
+      )
     },
     log: (lua) => {
-      if (lua.top < 2) throw wrong('redis.log() requires two arguments or more.')
-      if (!lua.isNumber(1)) throw wrong('First argument must be a number (log level).')
+      if (lua.top < 2) throw errorReply('redis.log() requires two arguments or more.')
+      if (!lua.isNumber(1)) throw errorReply('First argument must be a number (log level).')
       if (lua.number(1) >= 0 && lua.number(1) <= LOG_LEVEL_MAX) return 0
-      throw wrong('Invalid debug level.')
+      throw errorReply('Invalid debug level.')
     },
     acl_check_cmd: (lua) => {
       const words = readWords(lua)
@@ -71,17 +73,17 @@ export function redisLibrary(host: ScriptHost): Library {
       lua.pushBoolean(host.call.isAllowed?.(words) ?? true)
       return 1
     },
-    replicate_commands: answer(true),
-    breakpoint: answer(false),
+    replicate_commands: alwaysReturning(true),
+    breakpoint: alwaysReturning(false),
     debug: () => 0,
   }
 }
 
-function wrong(message: string): LuaErrorReply {
+function errorReply(message: string): LuaErrorReply {
   return new LuaErrorReply(`ERR ${message}`)
 }
 
-/** Formats an error as Redis does: the first of several words is the code, otherwise ERR is. */
+/** Formats an error as Redis does. The code is the first word, or ERR if there is only one. */
 function errorText(text: string): string {
   // Cut at the first zero byte, as Redis does with its C strings.
   const whole = text.replace(/^-/, '').split('\0', 1)[0]!
@@ -90,7 +92,7 @@ function errorText(text: string): string {
   return `${end < 0 ? 'ERR' : whole.slice(0, end)} ${message}`
 }
 
-function answer(value: boolean): HostFunction {
+function alwaysReturning(value: boolean): HostFunction {
   return (lua) => {
     lua.pushBoolean(value)
     return 1

@@ -5,9 +5,9 @@ import { type HostFunction, LuaError, type LuaMachine } from '../interpreter/lua
 const PERCENT = 37
 const FLAGS_MAX = 5
 const INT_MAX = 2 ** 31 - 1
-/** Without a precision, `%s` copies a string this long whole: no padding, zero bytes included. */
+/** Without a precision, `%s` copies a string of at least this length exactly as it is. */
 const LONG_TEXT = 100
-const FRACTIONS: ReadonlySet<string> = new Set(['e', 'E', 'f', 'g', 'G'])
+const FLOAT_CONVERSIONS: ReadonlySet<string> = new Set(['e', 'E', 'f', 'g', 'G'])
 const BASES: Readonly<Record<string, number>> = Object.freeze({
   d: 10,
   i: 10,
@@ -52,7 +52,7 @@ export function formatFunction(pushOwn: (lua: LuaMachine) => void): HostFunction
       const spec = readSpec(format, at + 1)
       from += spec.text.length
       const option = String.fromCharCode(format[from - 1] ?? 0)
-      if (FRACTIONS.has(option)) {
+      if (FLOAT_CONVERSIONS.has(option)) {
         const number = lua.argNumber(index)
         pushOwn(lua)
         lua.pushText(`%${spec.text}${option}`)

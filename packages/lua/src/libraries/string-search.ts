@@ -16,9 +16,10 @@ const COMPARISONS_MAX = 2 ** 26
  */
 export function searchLibrary(lua: LuaMachine): Library {
   const output = new ByteOutput()
-  // One step takes about as long as one instruction.
+  // A step of the matcher takes about as long as a Lua instruction.
   const newMatcher = () => new PatternMatcher(lua.heap, (steps) => lua.spend(steps))
-  // Shared, except by a `gsub` that calls back into Lua, because the callback may search too.
+  // The functions share this matcher. Only a `gsub` that calls back into Lua gets its own, because
+  // the callback may search too.
   const matcher = newMatcher()
   return {
     find: () => find(lua, matcher, true),

@@ -78,11 +78,11 @@ class Format {
     throw new LuaError(`integral size ${size} is larger than limit of ${INTEGER_BYTES_MAX}`)
   }
 
-  private number(missing: number): number {
+  private number(fallback: number): number {
     const [digits] = /^\d*/.exec(this.text.slice(this.at, this.at + 20))!
     this.at += digits.length
     if (Number(digits) > INT_MAX) throw new LuaError('integral size overflow')
-    return digits === '' ? missing : Number(digits)
+    return digits === '' ? fallback : Number(digits)
   }
 }
 
@@ -94,13 +94,13 @@ export function structLibrary(): Library {
     size: (lua) => {
       const format = new Format(lua)
       let size = 0
-      for (let left = format.next(0); left !== undefined; left = format.next(size)) {
+      for (let padding = format.next(0); padding !== undefined; padding = format.next(size)) {
         const { option } = format
         if (option === 's' || (option === 'c' && format.size === 0)) {
           lua.argError(1, `option '${option === 's' ? 's' : 'c0'}' has no fixed size`)
         }
         if (/[^a-z0-9]/i.test(option)) format.control()
-        size += left + format.size
+        size += padding + format.size
       }
       lua.pushNumber(size)
       return 1
@@ -112,10 +112,10 @@ function pack(lua: LuaMachine, output: ByteOutput): number {
   const format = new Format(lua)
   lua.pushNil()
   let index = 2
-  for (let left = format.next(0); left !== undefined; left = format.next(output.length)) {
+  for (let padding = format.next(0); padding !== undefined; padding = format.next(output.length)) {
     const { option, size, isBig } = format
-    const at = output.grow(left + (option === 'c' ? 0 : size)) + left
-    output.bytes.fill(0, at - left, output.length)
+    const at = output.grow(padding + (option === 'c' ? 0 : size)) + padding
+    output.bytes.fill(0, at - padding, output.length)
     if (option === 'f') {
       const number = lua.argNumber(index)
       if (isBig) output.bytes.writeFloatBE(number, at)
@@ -153,10 +153,14 @@ function unpack(lua: LuaMachine): number {
   const check = (size: number): void => {
     if (position < 0 || position + size > data.length) lua.argError(2, 'data string too short')
   }
-  for (let left = format.next(position); left !== undefined; left = format.next(position)) {
+  for (
+    let padding = format.next(position);
+    padding !== undefined;
+    padding = format.next(position)
+  ) {
     const { option, isBig } = format
     let { size } = format
-    position += left
+    position += padding
     check(size)
     lua.reserve(2, 'stack overflow (too many results)')
     if (option === 'f') {

@@ -1,8 +1,9 @@
 import type { Library, LuaMachine } from '../interpreter/lua-machine'
 
 /**
- * Replaces built-in Lua functions by versions with 64-bit integers, as Redis has. In the
- * WebAssembly build, integers have 32 bits, and larger numbers become 0 or the lowest integer.
+ * Replaces built-in Lua functions by versions with 64-bit integers, as Redis has. The built-in
+ * functions of our WebAssembly build have 32-bit integers, so they turn a larger number into 0 or
+ * into the lowest integer.
  */
 
 const ULONG_MAX = 2 ** 64

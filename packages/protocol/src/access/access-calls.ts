@@ -5,14 +5,14 @@ import type { PermissionList } from './permissions'
 /**
  * The control calls about users and tokens.
  *
- * | method     | params         | result                                       |
- * | ---------- | -------------- | -------------------------------------------- |
- * | whoami     | null           | `Whoami`                                     |
- * | users      | null           | `UsersAnswer`                                |
- * | access     | `AccessEdit`   | `AccessAnswer`                               |
- * | token      | `TokenParams`  | `TokenAnswer`                                |
- * | refusals   | null           | `AuditEntry[]`: of all nodes, newest first   |
- * | has-map    | `{ epoch }`    | whether the node uses it; node to node       |
+ * | method     | params         | result                                                  |
+ * | ---------- | -------------- | ------------------------------------------------------- |
+ * | whoami     | null           | `Whoami`                                                |
+ * | users      | null           | `UsersAnswer`                                           |
+ * | access     | `AccessEdit`   | `AccessAnswer`                                          |
+ * | token      | `TokenParams`  | `TokenAnswer`                                           |
+ * | refusals   | null           | `AuditEntry[]`: of all nodes, newest first              |
+ * | has-map    | `{ epoch }`    | whether the node uses that cluster map; node to node    |
  */
 export type AccessMethod = 'whoami' | 'users' | 'access' | 'token' | 'refusals' | 'has-map'
 
@@ -26,7 +26,7 @@ export type UserRule<Password = GivenPassword> =
   | { readonly do: 'remove-passwords' }
   | { readonly do: 'certificate'; readonly isAccepted: boolean }
   | ({ readonly do: 'grant' | 'revoke' } & Grant)
-  /** Rules of their own, because older nodes would ignore `keyspace` and grant the wrong keys. */
+  /** Not a field of 'grant': older nodes would ignore `keyspace`, and grant the wrong keys. */
   | ({ readonly do: 'grant-in' | 'revoke-in'; readonly keyspace: string } & Grant)
   | { readonly do: 'revoke-all'; readonly kinds: readonly GrantKind[] }
   | { readonly do: 'allow' | 'withhold'; readonly categories: readonly Category[] }
@@ -35,7 +35,7 @@ export type UserRule<Password = GivenPassword> =
   /** Sets the given limits. A limit of 0 is removed. */
   | ({ readonly do: 'limit' } & UserLimits)
 
-/** The rule that adds or removes a grant, which names its keyspace by `keyspace`. */
+/** Returns the rule that adds or removes a grant. It reads `keyspace`, not `keyspaceId`. */
 export function grantRule(action: 'grant' | 'revoke', { kind, prefix, keyspace }: Grant): UserRule {
   if (keyspace === undefined || keyspace === DEFAULT_KEYSPACE) return { do: action, kind, prefix }
   return { do: `${action}-in`, kind, prefix, keyspace }
@@ -64,7 +64,7 @@ export type AccessEdit<Password = GivenPassword> =
   | {
       readonly do: 'revoke-token'
       readonly id: string
-      /** Set by the node if the token's owner asks. Such revocations are limited separately. */
+      /** Set by the node if a user revokes its own token. The number of these is limited. */
       readonly isOwn?: boolean
     }
   | { readonly do: 'tls'; readonly mode: TlsRequirement }
@@ -118,8 +118,8 @@ export interface UsersAnswer {
 }
 
 /**
- * How a connection has logged in. 'none': the cluster has no secret. 'http-token': a `cassio1.`
- * token.
+ * How a connection has logged in. 'none' means that the cluster has no secret, and 'http-token'
+ * means a token that begins with `cassio1.`
  */
 export type LoginMethod = 'none' | 'secret' | 'password' | 'certificate' | 'token' | 'http-token'
 

@@ -9,7 +9,7 @@ import { isKeyspaceId } from '../cells/keyspace-keys'
 export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
 /** Grants that concern no keys. */
 export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup'] as const
-/** The order is stored in cluster maps. New kinds go to the end. */
+/** Cluster maps store a kind as its index in this list, so new kinds go to the end. */
 export const GRANT_KINDS = [...PREFIX_GRANTS, ...PRIVILEGES] as const
 
 export type Privilege = (typeof PRIVILEGES)[number]
@@ -41,7 +41,7 @@ export function isKeyGrant(kind: GrantKind): boolean {
 
 /**
  * Redis' categories of commands: `@read`, `@write` and `@pubsub`. 'flush' is FLUSHALL and FLUSHDB,
- * which `-@dangerous` withholds. The order is stored.
+ * which `-@dangerous` withholds. Cluster maps store indexes into this list, so keep its order.
  */
 export const CATEGORIES = ['read', 'write', 'channels', 'flush'] as const
 /** A kind of access that can be withheld from a user, like a category of Redis' ACL. */
@@ -55,7 +55,7 @@ export interface UserLimits {
   readonly requestsPerSecond?: number
 }
 
-/** The order is stored. */
+/** Cluster maps store a user's limits in this order. */
 export const LIMIT_NAMES = ['connections', 'requestsPerSecond'] as const
 export const USER_LIMIT_MAX = 1_000_000_000
 

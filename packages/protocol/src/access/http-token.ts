@@ -21,15 +21,15 @@ export function makeToken(secret: string, rights: Rights, expiresAtMs: number): 
 
 /**
  * Makes the token for the cookie of a browser that has logged in with the secret. This token also
- * allows the administration of users. A zero before the expiry marks it: `makeToken` never writes
- * that zero, the proof covers it, and older nodes read the token as an ordinary token.
+ * allows the administration of users. It is marked by a leading zero in its expiry. `makeToken`
+ * never writes that zero, the proof covers it, and older nodes read the token as an ordinary token.
  */
 export function makeBrowserToken(secret: string, expiresAtMs: number): string {
   const claims = `${BROWSER_PREFIX}${Math.floor(expiresAtMs / 1_000).toString(36)}`
   return `${claims}.${proofOf(secret, claims)}`
 }
 
-/** Binds a token to a session. `rightsOf` must have accepted it, and it must have no session. */
+/** Binds a token to a session. The token must have passed `rightsOf`, and have no session yet. */
 export function withHttpSession(secret: string, token: string, sessionId: string): string {
   const claims = `${token.slice(0, token.lastIndexOf('.'))}.${sessionId}`
   return `${claims}.${proofOf(secret, claims)}`

@@ -10,7 +10,7 @@ import { createHash, scryptSync } from 'node:crypto'
  * the id of the user's original cluster.
  */
 
-/** 16 MiB of memory for each hash. */
+/** The parameters of scrypt. With these, computing one hash takes 16 MiB of memory. */
 export const SCRYPT_COST = Object.freeze({ N: 16_384, r: 8, p: 1 })
 export const PASSWORD_HASH_BYTES = 32
 
@@ -22,7 +22,7 @@ export function passwordSalt(clusterId: string, user: string): Buffer {
   return Buffer.from(`cassiopeia password 1\n${clusterId}\n${user}`)
 }
 
-/** Blocks the event loop for some tens of milliseconds. For ports without `scrypt`. */
+/** Blocks the event loop for tens of milliseconds. Used where no asynchronous scrypt is given. */
 export function hashPasswordSync(digest: Buffer, salt: Buffer): Buffer {
   return scryptSync(digest, salt, PASSWORD_HASH_BYTES, SCRYPT_COST)
 }

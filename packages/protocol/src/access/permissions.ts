@@ -13,19 +13,19 @@ import { PrefixSet } from './prefix-set'
 /** Permissions that do not depend on a key. */
 export type Ability = 'read-files' | 'write-files' | 'metrics' | 'members' | 'users' | 'backup'
 
-/** A user's permissions, as plain data. */
+/** What a user may do, as plain data. */
 export interface PermissionList {
-  /** The prefixes of the keys that it may read. */
+  /** The prefixes of the keys that the user may read. */
   readonly read: readonly Buffer[]
-  /** The prefixes of the keys that it may write. */
+  /** The prefixes of the keys that the user may write. */
   readonly write: readonly Buffer[]
-  /** The prefixes of the Redis channels that it may subscribe to. */
+  /** The prefixes of the Redis channels that the user may subscribe to. */
   readonly subscribe: readonly Buffer[]
-  /** The prefixes of the Redis channels that it may publish to. */
+  /** The prefixes of the Redis channels that the user may publish to. */
   readonly publish: readonly Buffer[]
   /** The permissions that concern no key. */
   readonly abilities: readonly Ability[]
-  /** The keys that it may use outside the default keyspace. Absent if there are none. */
+  /** The keys that the user may use outside the default keyspace. Absent if there are none. */
   readonly keyspaces?: readonly KeyspacePermissions[]
 }
 
@@ -41,7 +41,7 @@ export interface KeyspacePermissions {
   readonly write: readonly Buffer[]
 }
 
-/** See `KeyspacePermissions.id`. */
+/** As the id in `KeyspacePermissions`: all keyspaces besides the default one. */
 export const EVERY_KEYSPACE = -1
 
 const NOTHING: PermissionList = { read: [], write: [], subscribe: [], publish: [], abilities: [] }
@@ -109,7 +109,7 @@ export class Permissions {
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
       if (kind === 'backup') {
-        // A backup exposes all keys, so the ability is withheld along with reading.
+        // A backup exposes all keys, so a user whose reading is withheld may not make backups.
         return [...(withheld.includes('read') ? [] : [kind]), 'read-files', 'metrics']
       }
       if (kind === 'members') return ['members', 'metrics']

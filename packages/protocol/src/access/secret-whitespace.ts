@@ -26,7 +26,7 @@ function nameOf(space: string): string {
 
 /**
  * Finds out whether two secrets differ only in white space.
- * @param isOther Tests whether a text is the other secret, which may be known only by a proof.
+ * @param isOther Tests whether a text is the other secret, which the caller may not have as text.
  * @returns a description of both as `whitespaceIn` gives it; undefined if they are equal or differ
  * in more.
  */

@@ -18,7 +18,7 @@ export type IdKind = 'token' | 'session'
 
 /** Returns the first 12 bytes of an id. @param random `TOKEN_RANDOM_BYTES` bytes. */
 export function ownedIdStart(kind: IdKind, owner: string, random: Buffer): Buffer {
-  const start = Buffer.concat([markOf(owner), random.subarray(OWNER_BYTES)])
+  const start = Buffer.concat([ownerHash(owner), random.subarray(OWNER_BYTES)])
   const rest = start[OWNER_BYTES]! & ~SESSION_BIT
   start[OWNER_BYTES] = kind === 'session' ? rest | SESSION_BIT : rest
   return start
@@ -41,7 +41,7 @@ export function expiryOfTokenId(id: string): number {
 
 /** The digits with which all ids of this owner begin. */
 export function ownerPrefix(owner: string): string {
-  return markOf(owner).toString('hex')
+  return ownerHash(owner).toString('hex')
 }
 
 export function haveSameOwner(a: string, b: string): boolean {
@@ -53,6 +53,6 @@ export function isIdOf(id: string, kind: IdKind, owner: string): boolean {
   return isSession === (kind === 'session') && id.startsWith(ownerPrefix(owner))
 }
 
-function markOf(owner: string): Buffer {
+function ownerHash(owner: string): Buffer {
   return createHash('sha256').update(owner).digest().subarray(0, OWNER_BYTES)
 }

@@ -25,7 +25,7 @@ export const TOKEN_LENGTH_MAX = 4_000
 export const TOKEN_LIFE_MS_MAX = 3_653 * 86_400_000
 
 const PROOF_BYTES = 32
-/** Offsets in the first link. The id is its first 16 bytes. */
+/** Byte offsets in the claims link. The token's id is the link's first 16 bytes. */
 const Claims = Object.freeze({ expiry: 12, tokenEpoch: 16, issued: 20, user: 26 })
 
 export interface TokenClaims {
@@ -79,7 +79,7 @@ export function tokenKey(secret: string, clusterId: string): Buffer {
   return createHmac('sha256', secret).update(`cassiopeia token 2\n${clusterId}`).digest()
 }
 
-/** @param idStart See `ownedIdStart`. The expiry is rounded up to whole seconds. */
+/** Issues a token. Its expiry is rounded up to seconds. `idStart` is from `ownedIdStart`. */
 export function issueToken(key: Buffer, claims: Omit<TokenClaims, 'id'>, idStart: Buffer): string {
   const link = Buffer.concat([idStart, Buffer.alloc(14), Buffer.from(claims.user)])
   link.writeUInt32BE(Math.ceil(claims.expiresAtMs / 1_000), Claims.expiry)
@@ -118,7 +118,7 @@ export function readToken(text: string): Token {
   }
   const body = text.slice(TOKEN_PREFIX.length)
   const bytes = Buffer.from(text.length > TOKEN_LENGTH_MAX ? '' : body, 'base64url')
-  // Node.js skips characters that are not base64.
+  // The decoder skips characters that are not base64, so encode again to detect them.
   if (bytes.toString('base64url') !== body) throw damaged()
   const end = bytes.length - PROOF_BYTES
   const links: Buffer[] = []

@@ -2,7 +2,7 @@ import type { PointGaps, RestoreRecord } from '../cluster/cluster-backups'
 
 /**
  * The control calls by which backups and restores report to the cluster. The Raft leader serves
- * them. Each may be repeated. A point is one backup: the cluster as of one moment.
+ * them. Each may be repeated. One backup, the cluster's data as of one moment, is called a point.
  *
  * | method         | params          | result          |
  * | -------------- | --------------- | --------------- |
@@ -30,14 +30,14 @@ export type BackupReport =
 export type RestoreReport =
   | { readonly action: 'read' }
   | ({
-      /** A run (one process) begins a restore, or continues an interrupted one. */
+      /** A process, called a run, begins a restore or continues an interrupted one. */
       readonly action: 'begin'
       readonly isFull: boolean
       /** The `run` of the restore record that the caller last read; empty if there was none. */
       readonly after: string
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
-  /** Nodes up to 0.4.0 drop the position. */
+  /** Ends the restore. Nodes up to 0.4.0 ignore `position`. */
   | { readonly action: 'end'; readonly run: string; readonly position?: string }
   /** Forgets all unfinished restores. A run that is still working fails at its next report. */
   | { readonly action: 'cancel' }

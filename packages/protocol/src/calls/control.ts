@@ -155,7 +155,7 @@ export interface NodeLoad {
   readonly problems?: readonly Problem[]
   /** Undefined from nodes without the option `files`. */
   readonly files?: FilesLoad
-  /** The node's shares of the keyspaces with a quota, except tiny ones; undefined if none. */
+  /** This node's part of the size of each keyspace with a quota, unless tiny; undefined if none. */
   readonly keyspaces?: KeyspaceBytes
   /** Undefined from nodes without TLS: earlier versions, or TLS turned off. */
   readonly tls?: TlsStatus
@@ -226,11 +226,11 @@ export interface NodeStatus {
   readonly featureLevel?: number
   /** The members that prevent a higher feature level. */
   readonly featureLevelBlockers?: readonly LevelBlocker[]
-  /** How many replicas each key has; with a `scheme`, only those in the home. */
+  /** How many replicas each key has. With a `scheme`, only the home datacenters count. */
   readonly replicationFactor: number
   /** The replicas by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
-  /** The state of each datacenter, sorted by name. Absent like `scheme`. */
+  /** The state of each datacenter, sorted by name. Absent if `scheme` is absent. */
   readonly datacenters?: readonly DatacenterStatus[]
   /**
    * The keyspaces; absent while there is only the default one. `bytes` is set only with a quota.
@@ -291,20 +291,20 @@ export interface RepairStatus {
   /** How many partitions were never verified. */
   readonly neverVerified: number
   /**
-   * How many partitions are to be compared first, because a hint was dropped, damage was found,
-   * or reads have passed many tombstones.
+   * How many partitions are to be compared first, because a hint was dropped, damage was found, or
+   * reads had to skip many tombstones.
    */
   readonly marked: number
   /**
-   * How many partitions could not be proven at the last attempt, because some replica did not take
-   * part.
+   * How many partitions could not be verified at the last attempt, because some replica did not
+   * take part.
    */
   readonly blocked: number
   /** Whether a repair session is running. */
   readonly active: boolean
   /**
-   * Verifications since this node's start: 'partial' ones compare only unproven cells, 'full' ones
-   * all. Undefined from nodes of earlier versions.
+   * Verifications since this node's start. 'partial' ones skip the cells that were verified before,
+   * 'full' ones compare all. Undefined from nodes of earlier versions.
    */
   readonly comparisons?: { readonly partial: number; readonly full: number }
   /**
@@ -355,7 +355,7 @@ export interface ExplainParams {
   readonly key: Buffer
 }
 
-/** One replica's vote on a key. */
+/** One replica's answer, or vote, to the question which version of a key it has. */
 export interface ReplicaVote {
   /** The replica's UUID. */
   readonly node: string
@@ -376,8 +376,8 @@ export interface ReplicaVote {
   /** How many milliseconds its answer took. */
   readonly latencyMs: number
   /**
-   * The stamp time up to which this replica knows that all replicas of the partition were equal, so
-   * that tombstones may be purged. 0 if there is none or the replica did not answer.
+   * As far as this replica knows, all replicas of the partition were equal up to this stamp time,
+   * so older tombstones may be purged. 0 if it knows no such time or did not answer.
    */
   readonly provenMs: number
 }
@@ -527,9 +527,9 @@ export interface VerifiedState {
   readonly blockers: readonly { readonly node: string; readonly reason: string }[]
 }
 
-/** CALL: u32 id, f64 deadline in the receiver's monotonic milliseconds, MessagePack. */
+/** Offsets in a CALL message: u32 id, f64 deadline (receiver's monotonic ms), MessagePack. */
 export const Call = Object.freeze({ id: 0, deadline: 4, rest: 12 })
-/** RESULT and FAULT: u32 id, MessagePack. */
+/** Offsets in the messages RESULT and FAULT, which answer a CALL: u32 id, MessagePack. */
 export const Reply = Object.freeze({ id: 0, rest: 4 })
 
 /** @param epoch The epoch of the client's map, if the call contains a keyspace id. */

@@ -2,8 +2,8 @@ import type { Keyspace } from '../cluster/keyspace'
 
 /**
  * The control calls for a cut: a snapshot of the nodes' stores at one moment, which a backup reads.
- * Each node briefly holds its writes, and pins its tables and memtables. A client may send its
- * calls to any node.
+ * Each node briefly holds back its writes, and pins its tables and memtables. This snapshot of one
+ * node is called its pin. A client may send its calls to any node.
  *
  * | method      | params          | result                                        |
  * | ----------- | --------------- | --------------------------------------------- |
@@ -25,9 +25,9 @@ export type CutMethod =
   | 'tombstone-hold'
 
 export interface CutParams {
-  /** The `next` of an earlier cut, to get an incremental backup (an increment). */
+  /** For an incremental backup (an increment): `CutAnswer.next` of the earlier cut. */
   readonly since?: Buffer | undefined
-  /** The repository for whose next increment the cluster keeps its tombstones. */
+  /** The backup's repository. The cluster keeps tombstones for its next increment. */
   readonly to?: string | undefined
   /** Says that the client reads `CutAnswer.keyspaces`. Otherwise its backup would lack them. */
   readonly readsKeyspaces?: boolean | undefined
@@ -59,11 +59,11 @@ export interface CutAnswer {
   /** Why the cut is a full one in spite of `since`. */
   readonly fullBecause?: string
   readonly next: Buffer
-  /** The other keyspaces by number, also dropped ones. Absent if there are none. */
+  /** The keyspaces besides keyspace 0, by number, also dropped ones. Absent if there are none. */
   readonly keyspaces?: readonly CutKeyspace[]
   /** The keyspaces that `needsOnly` has left out, without dropped ones. Absent if none. */
   readonly lacking?: readonly Keyspace[]
-  /** Set if no majority of voters answered. The cut may then lack newly created keyspaces. */
+  /** Set if no majority of Raft voters answered. The cut may then lack new keyspaces. */
   readonly lacksVoters?: true
 }
 
@@ -119,7 +119,7 @@ export interface CutKeepParams {
 /** A pin ends after this time without a call. */
 export const PIN_IDLE_MS = 60_000
 
-/** A reader has all acknowledged writes of a partition after reading `needed` nodes per group. */
+/** Nodes that have a partition. Reading `needed` of each group finds all acknowledged writes. */
 export interface ReadGroup {
   /** Indexes into `CutAnswer.nodes`. */
   readonly nodes: readonly number[]

@@ -4,7 +4,7 @@ export interface DatacenterStatus {
   readonly name: string
   /** How many replicas each key of the default keyspace should have there; 0 for none. */
   readonly factor: number
-  /** Whether it should belong to the home of the default keyspace. */
+  /** Whether it should be a home datacenter of the default keyspace, which decides on QUORUM. */
   readonly isHome: boolean
   /** Whether the answering node is in it. */
   readonly isOwn: boolean
@@ -13,8 +13,9 @@ export interface DatacenterStatus {
   /** How many of them answer. */
   readonly membersAlive: number
   /**
-   * The partitions of all keyspaces that it serves, by how many of its replicas are live: all, a
-   * majority, or fewer. While it is being filled, it serves only some partitions.
+   * The partitions of all keyspaces that the datacenter serves, by how many of their replicas there
+   * are live: all, a majority, or fewer. While the datacenter is being filled, it serves only some
+   * partitions.
    */
   readonly partitions: {
     readonly whole: number

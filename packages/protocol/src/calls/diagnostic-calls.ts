@@ -22,8 +22,9 @@ export interface LogLevelAnswer {
 }
 
 /**
- * The call `profile`. A caller starts a profile, and then reads repeatedly: first to show that it
- * is still waiting, then to get the pages. Finally it ends the profile, which it may do early.
+ * The call `profile`. The caller sends 'start', and then 'read' repeatedly. While the node is
+ * sampling, a 'read' shows that the caller is still waiting. After that, it returns a page of the
+ * result. Finally the caller sends 'end', which it may do early.
  */
 export type ProfileParams =
   | { readonly do: 'start'; readonly durationMs: number }

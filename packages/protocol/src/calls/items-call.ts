@@ -20,8 +20,8 @@ export interface ItemsParams {
 
 export interface ItemsAnswer {
   /**
-   * The collection when this page was read. Absent if the key has no value, or if the collection
-   * of the first page was deleted or replaced.
+   * The collection's state when this page was read. Absent if the key has no value, or if the
+   * collection was deleted or replaced since the first page.
    */
   readonly found?: CollectionInfo & { readonly stamp: StampText; readonly expiryMs: number }
   /** The items, as a value of the kind `dataType`. Absent if there are none. */

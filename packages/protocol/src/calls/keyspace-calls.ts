@@ -27,7 +27,7 @@ export interface KeyspaceSettings {
   readonly level?: ConsistencyLevel | null | undefined
   /** The time to live, in milliseconds, of values that are set without one. */
   readonly ttlMs?: number | null | undefined
-  /** Sets are refused while the keyspace has more than this many bytes. */
+  /** Writes of values are refused while the keyspace has more than this many bytes. */
   readonly quotaBytes?: number | null | undefined
 }
 
@@ -52,19 +52,19 @@ export interface KeyspaceInfo {
   readonly id: number
   /** From 0 to 63, for Redis' SELECT. It is free again after a purge. */
   readonly number: number
-  /** How many replicas each key has; with several datacenters, in the home. */
+  /** How many replicas each key has; with several datacenters, only those in `home` count. */
   readonly replicationFactor: number
   /** The replicas by datacenter; null while the cluster does not tell datacenters apart. */
   readonly factors: Readonly<Record<string, number>> | null
   /** Its former factors in lost datacenters, restored when their nodes return. Often absent. */
   readonly lostFactors?: Readonly<Record<string, number>>
-  /** The datacenters that are its home; null like `factors`. */
+  /** The datacenters that decide on QUORUM and on atomic operations; null if `factors` is null. */
   readonly home: readonly string[] | null
   /** The consistency level of requests that name none. */
   readonly level: ConsistencyLevel | null
   /** The time to live of values that are set without one. */
   readonly ttlMs: number | null
-  /** Sets are refused while `bytes` is above this. */
+  /** Writes of values are refused while `bytes` is above this. */
   readonly quotaBytes: number | null
   /** Whether the text between a key's first braces chooses its partition. */
   readonly hashTags: boolean
@@ -93,7 +93,8 @@ export interface KeyspaceAnswer {
 }
 
 /**
- * One node's shares of the keyspaces' sizes, as `ID=BYTES` with spaces between them, without shares
- * of 0. Heartbeats carry it, and arrays instead of text would cost an idle node a tenth more time.
+ * The part of each keyspace's size that one node measures, as `ID=BYTES` with spaces between them.
+ * Sizes of 0 are left out. It is text because every heartbeat carries it: with arrays, an idle node
+ * would spend a tenth more time.
  */
 export type KeyspaceBytes = string

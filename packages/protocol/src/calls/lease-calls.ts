@@ -14,7 +14,8 @@ import type { GivenValue } from '../values/value'
  * | lease-release | `LeaseSessionParams` | null               |
  * | leases        | `LeasesParams`       | `LeasesAnswer`     |
  *
- * A heartbeat or a write of a session that has ended fails with CASSIO_FENCED.
+ * Each `lease-take` begins a session of the lease, which is identified by its fencing token, the
+ * fence. After the session has ended, its heartbeats and writes fail with CASSIO_FENCED.
  *
  * Outside keyspace 0 each call also has `keyspace`, the keyspace's id. Keys then have the keyspace
  * prefix, but lease names do not. Writes and releases may have `level`, the consistency level of
@@ -38,7 +39,7 @@ export const LEASE_HOLDER_DIGITS = 16
 
 export interface LeaseTakeParams {
   readonly name: string
-  /** 32 random hex digits. They let the node recognise a call that is sent again. */
+  /** The session's id: 32 random hex digits. By it, the node recognises a call that is resent. */
   readonly id: string
   readonly ttlMs: number
   /** Fail with CASSIO_LOCKED while another holder has the name. Nodes of 0.2.0 ignore it. */
@@ -76,7 +77,7 @@ export interface LeaseWriteParams extends LeaseSessionParams {
    * unless it has seen a higher `sequence`.
    */
   readonly forget?: { readonly sequence: number; readonly keys: readonly Buffer[] }
-  /** See `SerialParams`. */
+  /** The operation's unique id: see `SerialParams`. */
   readonly token: StampText
   readonly isRepeat?: boolean
 }

@@ -1,9 +1,10 @@
 import type { ClusterMap } from '../cluster/cluster-map'
 
 /**
- * The call 'map'. The answer is null if the caller has the node's epoch. Otherwise it is a map of
- * format 1 or, for a caller with `knowsDatacenters` in a cluster with schemes or keyspaces, a
- * `FullMapAnswer`. Nodes of earlier releases read only `epoch`.
+ * The call 'map', which fetches the cluster map. The answer is null if the caller's map has the
+ * same epoch as the node's. It is a `FullMapAnswer` if the caller sets `knowsDatacenters` and the
+ * cluster has schemes or keyspaces. Otherwise it is the map, encoded in format 1. Nodes of earlier
+ * releases ignore all parameters but `epoch`.
  */
 export interface MapParams {
   /** The epoch of the caller's map. */
@@ -16,7 +17,7 @@ export interface MapParams {
 }
 
 export interface FullMapAnswer extends Pick<ClusterMap, 'scheme' | 'keyspaces'> {
-  /** Format 1, with all members. */
+  /** The map with all members, encoded in format 1. */
   readonly map: Buffer
   /** The placement table of the caller's datacenter, and the others' unless they are very large. */
   readonly tables?: ClusterMap['tables']

@@ -1,7 +1,8 @@
 /**
  * Control calls between replicas that compare their data. `docs/internals/repair.md` explains the
- * protocol. A comparison covers the cells with stamps up to a cutoff. If it succeeds, the partition
- * is proven up to that time, the proof: all replicas have its newest cells up to there.
+ * protocol. A comparison covers the cells with stamps up to a time called the cutoff. If it
+ * succeeds, all replicas have the partition's newest cells up to that time. The partition is then
+ * *proven* up to that time, and the time is called its *proof*.
  *
  * | method          | params               | result               |
  * | --------------- | -------------------- | -------------------- |
@@ -23,9 +24,10 @@
  * | repair-relay    | `RepairRelay`        | null                 |
  * | repair-copy     | `RepairCopy`         | `PackedPage`         |
  *
- * Only nodes whose WELCOME has `movesPromises` know the two calls about promises, and only those
- * with `sumsUp` know `repair-sums`. A node knows `repair-page` and `repair-restore` if it supports
- * `FeatureLevel.partialRepair`, and the last three if it supports `FeatureLevel.datacenters`.
+ * A node knows the two calls about promises only if its WELCOME message has `movesPromises`, and
+ * `repair-sums` only if it has `sumsUp`. A node knows `repair-page` and `repair-restore` if it
+ * supports `FeatureLevel.partialRepair`, and the last three if it supports
+ * `FeatureLevel.datacenters`.
  */
 export type RepairMethod =
   | 'repair-begin'
@@ -72,7 +74,7 @@ export interface RepairBegun {
   readonly salvaged?: readonly number[]
 }
 
-/** Which cells a comparison includes, and which of them count as dead. */
+/** Which cells a comparison includes, and which of them count as dead (deleted or expired). */
 interface RepairLimits {
   /** A stamp time. Newer cells are left out. */
   readonly cutoffMs: number
@@ -114,9 +116,10 @@ export interface RepairPage extends RepairDigests {
 
 export interface RepairPaged {
   /**
-   * One part for each of the first partitions, and at least one. `leaves` has 9 bytes for each leaf
-   * that is not zero: u8 number, two u32 sums. `entries` are as in `RepairListed`, for the keys
-   * with a cell above the cutoff, or for the keys of `listedLeaves`.
+   * One part for each partition, in order. The page may end early, but has at least one part.
+   * `leaves` has 9 bytes for each leaf that is not zero: u8 number, two u32 sums. `entries` are as
+   * in `RepairListed`, for the keys with a cell above the cutoff, or for the keys of
+   * `listedLeaves`.
    */
   readonly parts: readonly { readonly leaves: Buffer; readonly entries: Buffer }[]
   /** Present if the last part covers its partition only up to this key, inclusive. */
@@ -197,7 +200,10 @@ export interface RepairRelay extends RepairApply {
   readonly isRemote: boolean
 }
 
-/** Like `page`, for a joining node in another datacenter, without undecided Paxos proposals. */
+/**
+ * Like the call 'page', for a joining node in another datacenter. Undecided Paxos proposals are
+ * left out.
+ */
 export interface RepairCopy extends RepairCall {
   readonly partitions: readonly number[]
   readonly afterKey?: Buffer | undefined
@@ -211,7 +217,7 @@ export interface RepairApplied {
   readonly applied: number
 }
 
-/** Makes the cutoffs durable, and with them all data that can be read. */
+/** Makes the cutoffs durable, and also all data that is readable on the node at that moment. */
 export interface RepairPrepare extends RepairCall {
   readonly partitions: readonly number[]
   readonly cutoffMs: number
@@ -236,7 +242,7 @@ export interface RepairMark extends RepairCall {
   readonly partitions: readonly number[]
 }
 
-/** A replica's Paxos promise to accept nothing older than a ballot for a key. */
+/** A replica's Paxos promise: for this key, it accepts nothing older than `ballot`. */
 export interface KeyPromise {
   readonly partition: number
   readonly key: Buffer

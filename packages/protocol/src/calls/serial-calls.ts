@@ -15,8 +15,8 @@ export interface SerialCondition {
   /** The writer's fencing token. The write fails if the key was written with a higher token. */
   readonly fence?: Moment
   /**
-   * The value must not belong to a lease. These are the fences of the lease sessions that list the
-   * key: see `isLeased`. Nodes below `FeatureLevel.leaseOwners` ignore it.
+   * The key's value must not belong to a lease. The array has the fencing tokens of the lease
+   * sessions that list the key: see `isLeased`. Nodes below `FeatureLevel.leaseOwners` ignore it.
    */
   readonly unlessLeased?: readonly Moment[]
 }
@@ -39,8 +39,8 @@ export type SerialCommand =
    */
   | ({ readonly do: 'count'; readonly ttlMs?: number | undefined } & CounterTerms)
   /**
-   * Edits a lock's queue of holders and waiters. `edit` is a `LineEdit`, encoded like a value.
-   * Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
+   * Edits a lock's line, its queue of holders and waiters. `edit` is a `LineEdit`, encoded like a
+   * value. Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
    */
   | { readonly do: 'line'; readonly edit: Buffer }
   /**
@@ -90,7 +90,7 @@ export interface PassTimeParams {
 export interface PassTimeAnswer {
   /** No live member assigns stamps below this time any more. */
   readonly stampTimeMs: number
-  /** False while a node refuses writes, not having seen the other nodes' clocks advance too. */
+  /** False while a node refuses writes because its clock may be ahead of the other nodes'. */
   readonly isSettled: boolean
 }
 
@@ -136,7 +136,7 @@ export interface SerialAnswer {
    * large to be kept.
    */
   readonly reply?: Buffer
-  /** After a 'line' edit that joins: true if the line is known to have only the new entry. */
+  /** After an edit that joins a lock's line: true if the new entry is known to be the only one. */
   readonly isAlone?: boolean
   /**
    * The answer to the command 'outcome': what became of the earlier operation. Absent means 'done'.

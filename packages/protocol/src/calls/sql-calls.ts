@@ -1,6 +1,9 @@
 import type { WireError } from '../common/errors'
 
-/** Requests and answers of SQL. All are plain data, which can cross a thread and the wire. */
+/**
+ * Requests and answers of SQL. All are plain data, which can cross a thread and the wire.
+ * Statements run on a *view*: an SQLite database that holds a copy of the tables' rows.
+ */
 
 /** The value of a column. Integers beyond 2^53 are bigints. A BLOB is a Buffer or a Uint8Array. */
 export type SqlValue = null | number | bigint | string | Uint8Array
@@ -10,7 +13,7 @@ export type SqlParameter = SqlValue | boolean
 
 /**
  * The parameters of a statement: a list for `?` and `?1`, or an object for `:name`, `@name` and
- * `$name`. Its keys may leave the sign out.
+ * `$name`. The object's keys may omit the `:`, `@` or `$`.
  */
 export type SqlParameters = readonly SqlParameter[] | Readonly<Record<string, SqlParameter>>
 
@@ -31,7 +34,7 @@ export interface SqlAccess {
 export interface SqlTerms {
   /** Covers the wait for the view, and the statements. */
   readonly timeoutMs?: number | undefined
-  /** The `seen` of earlier writes. The request waits until the view has them. */
+  /** `SqlWriteAnswer.seen` of earlier writes. The request waits until the view has those writes. */
   readonly after?: string | readonly string[] | undefined
   /** Read-only tables over existing keys: the prefix for each name, as `{ users: 'user/' }`. */
   readonly tables?: Readonly<Record<string, string>> | undefined
@@ -60,7 +63,7 @@ export interface SqlQueryAnswer extends SqlRows {
 }
 
 export interface SqlWriteParams extends SqlTerms {
-  /** All take effect, or none. Each has one statement; a SELECT sees the changes before it. */
+  /** All take effect, or none. Each entry is one statement; a SELECT sees the changes before it. */
   readonly statements: readonly SqlStatement[]
 }
 
@@ -86,8 +89,8 @@ export interface SqlSubscribeParams extends SqlStatement, SqlTerms {
   /** Leaves the rows out of the first event. */
   readonly skipsRows?: boolean | undefined
   /**
-   * If a new schema changes the query's columns, the subscription keeps its original columns, and
-   * ends if one of them is gone. Otherwise it gets a new 'rows' event.
+   * What happens if a new schema changes the query's columns. If true, the subscription keeps its
+   * original columns, and ends if one of them is gone. If false, it gets a new 'rows' event.
    */
   readonly keepsColumns?: boolean | undefined
 }
@@ -220,7 +223,7 @@ export interface SqlTableState {
 export interface SqlState {
   /** Whether the view has all rows. */
   readonly isReady: boolean
-  /** The view has every write that was acknowledged longer ago. Absent until it is ready. */
+  /** The view has every write acknowledged longer ago than this. Absent until it is ready. */
   readonly staleMs?: number
   /** An estimate of the memory that the tables take. */
   readonly bytes: number

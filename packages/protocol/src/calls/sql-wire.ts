@@ -62,7 +62,7 @@ export interface SqlFeedTarget {
 export type SqlFeedSubscription = Required<SqlFeedTarget> & SqlSubscribeParams
 
 /**
- * An answer or event, encoded by the view's thread so that the node's event loop only copies it.
+ * An answer or event. The thread that runs SQL encodes it, so the node's event loop only copies it.
  * The first buffer is the MessagePack of everything but the rows; the others hold lists of rows.
  * One MessagePack value for all could exceed `ELEMENTS_MAX`.
  */

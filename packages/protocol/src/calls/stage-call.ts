@@ -4,8 +4,8 @@ import type { StampText } from '../cells/serial-record'
 export const STAGED_ITEMS_MAX = 10_000
 
 /**
- * The call 'stage', from a client: builds a collection page by page, and then gives it to its key.
- * All steps for one collection have the same random `id`.
+ * The call 'stage', from a client: builds a collection page by page, and then makes it the value of
+ * `key`. All steps for one collection have the same random `id`.
  */
 export type StageParams = { readonly key: Buffer; readonly id: Buffer } & StageStep
 

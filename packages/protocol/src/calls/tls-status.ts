@@ -16,7 +16,7 @@ export interface TlsStatus {
   readonly mode: 'optional' | 'required'
   /** Whether the node's own option is 'required', so that the cluster cannot weaken it. */
   readonly isRequiredHere: boolean
-  /** Whether the node makes its certificate from the secret and renews it, or reads it. */
+  /** The certificate's source: made from the secret and renewed by the node, or read from files. */
   readonly certificate: 'secret' | 'files'
   /** When that certificate or a CA of its chain expires, in milliseconds since 1970. */
   readonly expiresAtMs: number

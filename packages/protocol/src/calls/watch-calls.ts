@@ -1,6 +1,6 @@
 /**
- * Which writes a watch reports: with 'QUORUM' all that the home datacenter has acknowledged, with
- * 'LOCAL_QUORUM' all that the caller's datacenter has.
+ * A watch's consistency level. With 'QUORUM' it reports all writes that the home datacenter has
+ * acknowledged, with 'LOCAL_QUORUM' all that the caller's datacenter has acknowledged.
  */
 export type WatchConsistency = 'QUORUM' | 'LOCAL_QUORUM'
 
@@ -21,8 +21,8 @@ export function parseWatchConsistency(text: string): WatchConsistency {
 export type WatchFilter = { readonly key: Buffer } | { readonly prefix: Buffer }
 
 /**
- * The keys with one of several prefixes, for a user with several grants. Node to node only, and
- * only in clusters with users, where all members know it.
+ * Selects the keys with one of several prefixes, for a user with several grants. Node to node only.
+ * It is used only in clusters that have users, because there all members know this filter.
  */
 export interface PrefixesFilter {
   readonly prefixes: readonly Buffer[]
@@ -67,17 +67,16 @@ export interface WatchAnswer {
   /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
   /**
-   * When this answer was made, every write that had been acknowledged longer ago than this was in
-   * it, in an earlier answer, or behind a gap. Absent: unknown, as with nodes of earlier releases.
+   * When this answer was made, every write acknowledged longer ago than this had been reported, in
+   * this answer or an earlier one, or was covered by a `gap`. Absent if that time is unknown, as
+   * with nodes of earlier releases.
    */
   readonly staleMs?: number
   /** How long the node has held the request. */
   readonly waitedMs?: number
   /** The time by the nodes' clocks, for judging expiry. Nodes of earlier releases send none. */
   readonly wallMs?: number
-  /**
-   * The `mark` of a call 'watch-hurry'. Every write that was acknowledged before it is reported.
-   */
+  /** `HurryParams.mark` of a call 'watch-hurry'. All writes acknowledged before it are reported. */
   readonly reached?: number
 }
 
@@ -110,16 +109,18 @@ export interface ChangesParams {
   readonly from?: ChangesCursor
   readonly waitMs: number
   /**
-   * The name for the node's journal of changes, if this call creates it: 16 hexadecimal digits. A
-   * caller proposes a name to each node only once, so no node has two journals with the same name.
+   * The name for the node's journal (its list of recent changes), if this call creates the journal:
+   * 16 hexadecimal digits. A caller proposes a name to each node only once, so no node has two
+   * journals with the same name.
    */
   readonly name?: string
 }
 
 /**
- * The call 'poll', node to node, from feature level 2 on: many 'changes' calls, or questions, in
- * one. The node keeps each question until it is answered, returned or withdrawn. The node answers
- * as soon as a question has changes, after `waitMs`, or when the next poll comes.
+ * The call 'poll', node to node, from feature level 2 on. It combines many 'changes' calls, which
+ * are here called questions. The node keeps a question until it answers it, returns it unanswered,
+ * or the caller withdraws it. The node answers the poll as soon as a question has changes, after
+ * `waitMs`, or when the next poll comes.
  */
 export interface PollParams {
   /** The caller's id. */
@@ -179,7 +180,7 @@ export interface ChangesAnswer {
 }
 
 export const ChangeMark = Object.freeze({
-  /** The change may be old: it was kept for this node while it was down, or rewritten as it was. */
+  /** The change may be old: it came as a hint, or Paxos has rewritten an earlier version. */
   late: 1,
   /** The value is large and was left out. */
   valueless: 2,
@@ -198,6 +199,6 @@ export const ChangeMark = Object.freeze({
 
 /**
  * The size of an atomic operation's entry in a journal: the Paxos round's ballot, then the stamp of
- * the version that the round has found. If that stamp is unknown, the ballot is repeated.
+ * the key's version before that round. If that stamp is unknown, the ballot is repeated.
  */
 export const ROUND_BYTES = 32

@@ -40,9 +40,9 @@ export const KEY_BYTES_MAX = 65_535
 export const VALUE_BYTES_DEFAULT = 1024 * 1024
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /**
- * Hashes, lists, sets, sorted sets and streams may always be this large, because their users cannot
- * split them. Each change writes the whole value, so a larger value would take more than a tenth of
- * a second of the nodes' time.
+ * A hash, list, set, sorted set or stream may be this large even if `valueBytesMax` is lower,
+ * because its user cannot split it. Each change writes the whole value, so a change of a larger
+ * value would take the nodes more than a tenth of a second.
  */
 export const DATA_TYPE_BYTES_MAX = 4 * 1024 * 1024
 export const EXPIRY_MS_MAX = 2 ** 48 - 1
@@ -61,9 +61,10 @@ export const CellFlag = Object.freeze({
   absent: 64,
 })
 /**
- * Only in a PUT. With `expires`, the expiry is a point in time and not a time to live. Without
- * `expires`, the value never expires, even if its keyspace has a time to live. The coordinator
- * removes the flag. Nodes that do not know it refuse the request.
+ * A cell flag that occurs only in PUT requests. Together with `expires`, it makes the expiry a
+ * point in time and not a time to live. Without `expires`, it means that the value never expires,
+ * even if its keyspace has a time to live. The coordinator removes the flag. Nodes that do not know
+ * it refuse the request.
  */
 export const ABSOLUTE_EXPIRY_FLAG = 8
 const ALL_FLAGS =
@@ -323,9 +324,10 @@ export function cellFault(cell: Buffer, at: number, end: number): string | undef
 }
 
 /**
- * Decides which of two versions of a key is kept: the one with the larger stamp. If clients gave
- * both the same stamp: a tombstone, then the larger value, then the larger rest of the header. This
- * is a total order, so keeping the larger version is commutative, associative and idempotent.
+ * Decides which of two versions of a key is kept: the one with the larger stamp. Clients may give
+ * two versions the same stamp. Then a tombstone wins, else the larger value, else the cell whose
+ * remaining header bytes are larger. This is a total order, so keeping the larger version is
+ * commutative, associative and idempotent.
  * @returns below 0, 0 or above 0, if `a` loses, is the same cell, or wins.
  */
 export function reconcile(a: Buffer, aAt: number, b: Buffer, bAt: number): number {

@@ -4,17 +4,17 @@ import { KEY_KINDS, RESERVED_BYTE } from './key-kinds'
 import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
 
 /**
- * A colocated key names its partition instead of being hashed to it. So the keys that share a token
- * have the same replicas, and lie next to each other in the store.
+ * A colocated key is not hashed to a partition, but names its partition by a number, the token. So
+ * keys that share a token have the same replicas, and lie next to each other in the store.
  *
- *  0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
- * 14  u32   the id of the keyspace
- * 18  u32   table, which gives the kind of the key: see `KEY_KINDS`
- * 22  u32   token: its highest `partitionBits` bits are the partition within the keyspace
- * 26        the rest of the key
+ *    0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
+ *   14  u32   the id of the keyspace
+ *   18  u32   table, which gives the kind of the key: see `KEY_KINDS`
+ *   22  u32   token: its highest `partitionBits` bits are the partition within the keyspace
+ *   26        the rest of the key
  *
- * Earlier releases stored any key. So only keys with this whole layout count: shorter ones, and
- * those in which text follows the prefix, are hashed as before.
+ * Earlier releases let users store keys with this prefix. So a key is colocated only if it has the
+ * whole layout. Shorter keys, and keys in which text follows the prefix, are hashed as before.
  *
  * @see docs/internals/formats/collections.md
  */
@@ -23,7 +23,7 @@ export const COLOCATED_TABLE_AT = 18
 export const COLOCATED_TOKEN_AT = 22
 export const COLOCATED_REST_AT = 26
 
-/** Whether `bytes[from..to)` is a colocated key. Nearly all other keys cost one comparison. */
+/** Whether `bytes[from..to)` is a colocated key. Most keys are ruled out by their first byte. */
 export function isColocatedKey(bytes: Uint8Array, from = 0, to: number = bytes.length): boolean {
   if (bytes[from] !== RESERVED_BYTE || to - from < COLOCATED_REST_AT) return false
   const { length } = COLOCATED_KEY_PREFIX

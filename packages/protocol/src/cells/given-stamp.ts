@@ -11,9 +11,9 @@ import {
 import { STAMP_BYTES, STAMP_COUNTER_MAX, STAMP_TAG_BYTES, stampCounter, stampMs } from './stamp'
 
 /**
- * Stamps that clients give. Conditions, transactions, ETags, watches and mirrors all assume that a
- * stamp identifies one version. But a client easily gives two writes the same time. So the
- * coordinator fills the stamp's empty 8-byte tag from the content of the write:
+ * A client may give the stamp of its write, and easily gives two writes the same time. But
+ * conditions, transactions, ETags, watches and mirrors all assume that a stamp identifies one
+ * version. So the coordinator fills the stamp's last 8 bytes, its tag, from the write's content:
  *
  *  0  u8   0, which puts the stamp below nearly all stamps of nodes with the same time
  *  1  3 B  the first bytes of the value, padded with 0

@@ -2,19 +2,18 @@
 const HIGH_WORD = 0x1_0000_0000
 
 /**
- * The hash of a key: 64-bit FNV-1a over `bytes[start..end)`, xor-folded to 52
- * bits so that it is a safe integer. It equals `fast1a52` of `fnv-plus` on the
- * latin1 string of the same bytes, without making that string: nothing is
- * allocated. The range is not checked against the length of `bytes`.
+ * The hash of a key: 64-bit FNV-1a over `bytes[start..end)`, xor-folded to 52 bits so that it is a
+ * safe integer. It equals `fast1a52` of `fnv-plus` on the latin1 string of the same bytes, without
+ * making that string: nothing is allocated. The range is not checked against the length of `bytes`.
  *
  * The state is two 32-bit words. The FNV prime is 2^40 + 435, so one step is
  *
  *     low  ← low · 435
  *     high ← high · 435 + (low << 8) + (the carry of low · 435 past 32 bits)
  *
- * and the carry is taken from two 16-bit products, which never leave 32 bits.
- * Each byte waits only for an exclusive or and one multiplication of the byte
- * before; the carry is worked out beside that.
+ * and the carry is taken from two 16-bit products, which never leave 32 bits. The next `low`
+ * depends only on one exclusive or and one multiplication, so the processor can compute the carry
+ * in parallel.
  *
  * @returns 0 to 2^52 − 1.
  * @see draft-eastlake-fnv, sections 2 to 5 (FNV-1a, xor-folding)

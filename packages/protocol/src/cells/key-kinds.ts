@@ -11,7 +11,7 @@ export const RESERVED_BYTE = 0xff
 /** The first bytes of all reserved keys, as Latin-1. */
 export const RESERVED_PREFIX = '\xff\0cassiopeia-'
 
-/** A range of table numbers, the field that gives a colocated key's kind: see `colocated-keys`. */
+/** A range of table numbers. A colocated key (`colocated-keys.ts`) states its kind by one. */
 type Tables = readonly [lowest: number, highest: number]
 
 export interface KeyKind {
@@ -30,8 +30,8 @@ export interface KeyKind {
   /** A restore writes the keys as they are, or as parts of their files or collections. */
   readonly restores: 'keys' | 'files' | 'parts' | 'none'
   /**
-   * 'count' adds the keys to the size of their keyspace. 'limit' also subjects their writes to the
-   * keyspace's quota and time to live.
+   * With 'count', the keys add to the size of their keyspace. With 'limit', their writes are also
+   * subject to the keyspace's quota and time to live.
    */
   readonly quotas: 'limit' | 'count' | 'none'
   /** The grant that covers the keys. With 'read-files' only the root user may write them. */

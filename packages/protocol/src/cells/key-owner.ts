@@ -4,14 +4,14 @@ import { type KeyOwner, type Moment, NEVER } from './serial-record'
 
 /**
  * Decides whether a value belongs to a lease. Atomic operations, lease expiry and backups all use
- * these rules. A lease session is identified by its fencing token, and a key's fence is the highest
- * token of all writes to it.
+ * these rules. A lease session is identified by its fencing token, and has a record that lists its
+ * keys. A key's fence is the highest token of all writes to it. Its cell may store an `owner`:
  *
- * | the cell's owner | who has written the value | it belongs to |
+ * | `owner` | who has written the value | the value belongs to |
  * | --- | --- | --- |
  * | 'lease' | a lease, from `FeatureLevel.leaseOwners` on | the session with the key's fence |
  * | 'none' | a writer without a token, after a delete | no lease |
- * | not stored | any other writer | the session with the key's fence, if that lists the key |
+ * | not stored | any other writer | the session with the key's fence, if it lists the key |
  *
  * The last row covers leases below that feature level, and clients that give a lease's fence as
  * their token, as an import does. A change without a token keeps the owner.

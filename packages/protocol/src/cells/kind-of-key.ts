@@ -5,7 +5,7 @@ import { KEY_KINDS, type KeyKind, RESERVED_BYTE } from './key-kinds'
 import { afterPrefix, type KeyBounds, type KeySpan } from './key-span'
 import { inKeyspace, isKeyspaceKey, KEYSPACE_PREFIX_BYTES } from './keyspace-keys'
 
-/** Finds the row of `KEY_KINDS` for a key. A key that is text costs one comparison. */
+/** Finds the row of `KEY_KINDS` for a key. For a text key, only the first byte is read. */
 
 export const OWN_KEY_PREFIX: Buffer = prefixOf(KEY_KINDS.unknown)
 export const FILE_KEY_PREFIX: Buffer = prefixOf(KEY_KINDS.file)
@@ -58,8 +58,8 @@ export function isScanned(cell: Buffer, at: number, withHidden: boolean): boolea
 }
 
 /**
- * Replicas skip this range with one seek for scans and exports, which would drop its cells anyway.
- * It contains nearly all reserved cells: files, colocated keys and leases.
+ * A range of keys that scans and exports would drop anyway, so replicas skip it with one seek. It
+ * contains nearly all reserved cells: files, colocated keys and leases.
  */
 export const HIDDEN_KEYS: KeySpan & { readonly lower: Buffer; readonly upper: Buffer } =
   Object.freeze({ lower: FILE_KEY_PREFIX, upper: afterPrefix(LEASE_KEY_PREFIX)! })

@@ -18,8 +18,8 @@ export class CellPacker {
   lastAt = 0
 
   /**
-   * @param countMax Roughly how many cells will come; 0 if unknown. With it a page needs about two
-   * allocations instead of ten.
+   * @param countMax Roughly how many cells will come; 0 if unknown. With this hint the buffer is
+   * allocated about twice instead of ten times.
    * @param bytesMax The most that all cells together will take, unless a single cell is larger.
    */
   constructor(

@@ -18,21 +18,22 @@ import {
 import { STAMP_BYTES } from './stamp'
 
 /**
- * The history of SERIAL operations on a key. It is stored in the key's cell, after the value:
+ * The history of a key's SERIAL (atomic) operations. It is stored in the cell, after the value:
  *
- *  0  16 B  the stamp of the key's last change; operations that change nothing keep it
- * 16   8 B  since when the list below is complete
- * 24   8 B  the highest fencing token of all writes to the key
- * 32   u8   size of the lock that follows; 0 if no transaction has locked the key
- *     16 B  the transaction's name
- *           the key of the record that decides on the transaction
- *           then for each operation, the oldest first:
- *     16 B  its token
- *      8 B  when it took effect
- *      u8   size of its result, then the result
+ *    0  16 B  the stamp of the key's last change; operations that change nothing keep it
+ *   16   8 B  since when the list of operations below is complete
+ *   24   8 B  the highest fencing token of all writes to the key
+ *   32   u8   size of the lock that follows; 0 if no transaction has locked the key
+ *       16 B  the transaction's name
+ *             the key of the record that decides on the transaction
+ *             then for each operation, the oldest first:
+ *       16 B  its token (its unique id)
+ *        8 B  when it took effect
+ *        u8   size of its result, then the result
  *
- * `owner` and `precedence` are stored as marks before the operations, in this order. A mark has the
- * form of an operation of 1970, so earlier releases can read the record.
+ * The fields `owner` and `precedence` are stored before the operations, in this order. Each is
+ * stored as a mark: an entry that looks like an operation of 1970, so that earlier releases can
+ * still read the record.
  */
 export interface SerialRecord {
   readonly changed: StampText

@@ -28,7 +28,7 @@ export function checkSizes(
   if (fault !== undefined) throw fault
 }
 
-/** The error for a key that is empty or too long. The default advice fits only long keys. */
+/** The error for a key that is empty or too long. The code's usual advice is for long keys. */
 export function keyLengthError(bytes: number): CassioError {
   return new CassioError(
     'CASSIO_KEY_TOO_LARGE',

@@ -5,13 +5,14 @@ import { CELL_STAMP_AT, CellFlag, cellExpiryMs, cellFlags, cellKind, cellValue }
 import { compareStamps, STAMP_BYTES } from './stamp'
 
 /**
- * A vote describes a replica's cell without its value, when another replica sends the cell itself:
+ * A vote is a summary of a replica's cell. A replica sends it instead of the cell if another
+ * replica sends the whole cell.
  *
- *  0  16 B stamp
- * 16  u8   the cell's flags
- * 17  u8   its kind of value
- * 18  u48  its expiry
- * 24  u32  CRC-32 of its value; 0 unless the client gave the stamp
+ *    0  16 B stamp
+ *   16  u8   the cell's flags
+ *   17  u8   its kind of value
+ *   18  u48  its expiry
+ *   24  u32  CRC-32 of its value; 0 unless the client gave the stamp
  *
  * A coordinator issues each stamp once, so equal stamps mean equal cells. Only stamps given by
  * clients can be shared by two cells, and only they need the checksum.

@@ -14,14 +14,14 @@ export interface ClusterBackups {
   readonly fullRestore?: RestoreRecord
   /** The latest restore of a prefix, or of missing keys. */
   readonly partialRestore?: RestoreRecord
-  /** The tombstones that nodes keep for increments. Absent before the first backup. */
+  /** The holds, by which nodes keep tombstones for incremental backups. Absent before the first. */
   readonly holds?: readonly TombstoneHold[]
 }
 
 /** Why a hold on tombstones has ended: it expired, data was lost, or a disk was nearly full. */
 export type HoldEnd = 'lapse' | 'loss' | 'disk'
 
-/** Keeps tombstones and expired values for the next increment of one repository. */
+/** Keeps tombstones and expired values for the next incremental backup to one repository. */
 export interface TombstoneHold {
   /** The repository's address. */
   readonly to: string
@@ -41,7 +41,7 @@ export interface TombstoneHold {
 export interface RepositoryRecord {
   /** The repository's address. */
   readonly to: string
-  /** When the latest point was taken. Absent before the first one. */
+  /** When the latest point (one backup) was taken. Absent before the first one. */
   readonly takenAtMs?: number
   /** The interval of the backups in milliseconds. Absent unless they run on a schedule. */
   readonly everyMs?: number
@@ -63,7 +63,7 @@ export interface PointGaps {
   readonly files: number
 }
 
-/** One restore, across all runs that work on it. Times are milliseconds since the Unix epoch. */
+/** One restore. Each process that works on it is a run. Times are milliseconds since 1970. */
 export interface RestoreRecord {
   /** The id of the only run that may report progress. */
   readonly run: string
@@ -71,7 +71,7 @@ export interface RestoreRecord {
   readonly request: string
   /** The repository's address. */
   readonly from: string
-  /** The name of the point in it. */
+  /** The name of the point (the backup) that is restored. */
   readonly point: string
   /** When its first run began. */
   readonly beganAtMs: number

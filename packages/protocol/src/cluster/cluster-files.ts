@@ -9,11 +9,11 @@ export interface FilesSetting {
   readonly keepMs: number
 }
 
-/** How far files have moved, as the node that moves them has counted. */
+/** The progress of moving files to or from the bucket, as the node that moves them counted it. */
 export interface FilesProgress {
   /** When it counted, in milliseconds since the Unix epoch. */
   readonly atMs: number
-  /** The files that lie in the bucket of the setting. */
+  /** The number of files that lie in the bucket which `FilesSetting` names. */
   readonly files: number
   /** Their size. */
   readonly bytes: number
@@ -27,9 +27,9 @@ export interface FilesProgress {
 
 /** The report of a node that has the option `files`. */
 export interface FilesLoad {
-  /** The setting that the node's options ask for, once it has found that the bucket works. */
+  /** The setting that the node's options ask for. Present once the node has tested the bucket. */
   readonly offer?: FilesSetting
-  /** Whether it is moving files, or looking for some. */
+  /** Whether the node is moving files, or looking for files to move. */
   readonly isMoving: boolean
   /** Absent until it has counted. */
   readonly progress?: FilesProgress

@@ -65,7 +65,7 @@ export interface TargetPlacement {
   readonly placement: Buffer
   /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
-  /** With a scheme: each datacenter's table. `placement` is then the first home's table. */
+  /** With a scheme: each datacenter's table. `placement` repeats the first home datacenter's. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -82,7 +82,7 @@ export interface ClusterMap {
   readonly epoch: number
   /** The present members, sorted by id. */
   readonly members: readonly ClusterMember[]
-  /** How many replicas each key of keyspace 0 should have; with a scheme, how many in the home. */
+  /** How many replicas each key of keyspace 0 should have; with `scheme`, in home datacenters. */
   readonly replicationFactor: number
   /** The number of partitions is 2 to this power. */
   readonly partitionBits: number
@@ -93,7 +93,7 @@ export interface ClusterMap {
   readonly placement: Buffer
   /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
   readonly scheme?: Scheme
-  /** With a scheme: each datacenter's table. `placement` is then the first home's table. */
+  /** With a scheme: each datacenter's table. `placement` repeats the first home datacenter's. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -111,13 +111,13 @@ export interface ClusterMap {
   /** Partitions whose replicas are not, or not yet, where the placement table puts them. */
   readonly rows: ReadonlyMap<number, ReplicaRow>
   /**
-   * Indexed by partition: the epoch in which its replicas last changed. It has one block of
-   * partitions for each keyspace number, up to the highest in use.
+   * Each partition's version: the epoch in which its replicas last changed. The array has one block
+   * of partitions for each keyspace number, up to the highest in use.
    */
   readonly versions: Uint32Array
-  /** The last epoch that changed a partition's factor or scheme. Recorded from level 2 on. */
+  /** The last epoch that changed a partition's factor or scheme. Needs feature level 2. */
   readonly factorEpoch?: number
-  /** The target before the current change; absent once all partitions have arrived. */
+  /** The target before the current change; absent once all partitions have moved. */
   readonly before?: TargetPlacement
   /** Absent until the first user is added, or TLS is required. */
   readonly access?: ClusterAccess
@@ -141,7 +141,7 @@ export interface MapChange {
   readonly keyspaces?: readonly Keyspace[]
   readonly keyspacesCreated?: number
   readonly voters?: readonly string[]
-  /** null: there is no longer a change that could be cancelled. */
+  /** The target that a cancellation would restore. Null removes it from the map. */
   readonly before?: TargetPlacement | null
   readonly access?: ClusterAccess
   readonly files?: FilesSetting
@@ -179,7 +179,7 @@ export function unchangedMap(founding: FoundingMap): ClusterMap {
   }
 }
 
-/** Encodes format 1, which contains what clients need. */
+/** Encodes the map in format 1, which contains only what clients need. */
 export function encodeMapForClients(map: ClusterMap): Buffer {
   const { clusterId, epoch, members, replicationFactor, partitionBits, placement } = map
   const level = map.featureLevel === undefined ? {} : { featureLevel: map.featureLevel }
@@ -318,8 +318,8 @@ const EPOCH_MAX = 2 ** 32 - 1
 const LIMITS = Object.freeze({ elementsMax: 2 ** 25 })
 
 /**
- * A row is [partition, factor, holders], and during a move also [stage, joiner, leaver, factor].
- * `SchemeList` encodes the factors.
+ * A row is [partition, factor, holders], and during a move also [stage, joiner, leaver, factor]. If
+ * the row has a scheme, the scheme's code in `list` takes the place of the factor.
  */
 function encodeRows(rows: readonly (readonly [number, ReplicaRow])[], list: SchemeList): unknown[] {
   return rows.map(([partition, given]) => {

@@ -13,8 +13,8 @@ export const ConsistencyLevel = Object.freeze({
   EACH_QUORUM: 8,
 })
 /**
- * How many replicas must answer: 'ONE', 'TWO', 'THREE', 'QUORUM' (a majority of the home) or 'ALL';
- * 'LOCAL_ONE' or 'LOCAL_QUORUM' in the caller's datacenter; 'EACH_QUORUM' in every datacenter.
+ * How many replicas must answer: 'ONE', 'TWO', 'THREE', 'ALL' or 'QUORUM' (a majority in the home
+ * datacenters); 'LOCAL_ONE' or 'LOCAL_QUORUM' in the caller's datacenter; 'EACH_QUORUM' in each.
  */
 export type ConsistencyLevel = keyof typeof ConsistencyLevel
 export type ConsistencyCode = (typeof ConsistencyLevel)[ConsistencyLevel]
@@ -57,8 +57,8 @@ export function quorum(replicationFactor: number): number {
 }
 
 /**
- * How many replicas of one group must answer. For TWO and THREE this may be more than exist; such a
- * request is UNAVAILABLE.
+ * How many of `replicationFactor` replicas must answer. For TWO and THREE this may be more than
+ * exist; such a request is UNAVAILABLE.
  */
 export function requiredReplicas(code: ConsistencyCode, replicationFactor: number): number {
   if (code < ConsistencyLevel.QUORUM) return code
@@ -71,7 +71,7 @@ export function isBelowQuorum(code: ConsistencyCode, replicationFactor: number):
   return requiredReplicas(code, replicationFactor) < quorum(replicationFactor)
 }
 
-/** The given level, or QUORUM if that needs more replicas. For reads of all quorum writes. */
+/** Raises a level to QUORUM if it needs fewer replicas, so a read sees all quorum writes. */
 export function atLeastQuorum(code: ConsistencyCode, replicationFactor: number): ConsistencyCode {
   return isBelowQuorum(code, replicationFactor) ? ConsistencyLevel.QUORUM : code
 }

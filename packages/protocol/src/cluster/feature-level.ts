@@ -5,12 +5,12 @@
  * all members support it, and never falls. Anything that an older node could misread is used only
  * from a certain level on: calls, cells, fields of the map, formats on disk. A feature gets its
  * number when it is complete. Levels say nothing about clients, which announce their abilities in
- * HELLO.
+ * the handshake message HELLO.
  *
  * @see docs/reference/versions.md
  */
 export const FeatureLevel = Object.freeze({
-  /** Releases before 0.3.0 may be members. The fields of WELCOME say what each of them can do. */
+  /** Releases before 0.3.0 may be members. Each says in its WELCOME message what it can do. */
   none: 0,
   /** Every member has all abilities of 0.3.0. Format 4 of the map, version 4 of the manifest. */
   baseline: 1,
@@ -20,7 +20,7 @@ export const FeatureLevel = Object.freeze({
   browserSessions: 1,
   /** An SQL schema may have what 0.2.0 refuses, such as `UNIQUE` and tables without `STRICT`. */
   ordinarySchemas: 1,
-  /** Every node checks that a retaken lease takes no name or key from other holders. */
+  /** Every node checks that a lease which is taken again takes no name or key from others. */
   leaseRetakes: 1,
   /** Tables have format 2. */
   tableFormat2: 2,
@@ -56,13 +56,13 @@ export const FeatureLevel = Object.freeze({
   paxosSteps: 6,
   /** A keyspace records the replicas that it has lost with a datacenter, and gets them back. */
   lostReplicas: 6,
-  /** TRACE may have a `tracestate`. */
+  /** The message TRACE may have a `tracestate`. */
   traceStates: 6,
   /** Members prove that they reach the same bucket before a file leaves the replicas. */
   sharedBucket: 6,
-  /** The cluster remembers its own backups, to tell them from a clone's with the same id. */
+  /** The cluster remembers its own backups, to tell them from those of a clone with its id. */
   backupLineage: 6,
-  /** A backup may lack keyspaces. The map says so, and when a backup was last tested. */
+  /** A backup may lack keyspaces. The map records that, and when a backup was last tested. */
   backupHealth: 6,
 })
 
@@ -98,7 +98,7 @@ export interface LevelBlocker {
   readonly reason: 'down' | 'limited' | 'keys'
 }
 
-/** Says why a member holds a level back, as a part of a sentence. */
+/** Says why a member blocks a higher level, as a part of a sentence. */
 export function describeBlocker({ address, reason }: LevelBlocker): string {
   if (reason === 'keys') return `${address} holds keys with a reserved prefix`
   return reason === 'down'

@@ -12,19 +12,19 @@ export interface Keyspace {
   readonly name: string
   /** It contains the keyspace's number, and is never used again. */
   readonly id: number
-  /** How many replicas each key should have; with a scheme, how many in the home. */
+  /** How many replicas each key should have; with `scheme`, only home datacenters count. */
   readonly replicationFactor: number
   /** The replicas by datacenter. Present exactly if the cluster has a scheme. */
   readonly scheme?: Scheme
-  /** Its former factors in datacenters that were given up, kept until they are restored. */
+  /** The replicas that it had in datacenters that were lost, kept so that they can be restored. */
   readonly lostReplicas?: readonly Omit<DatacenterReplicas, 'isHome'>[]
   /** The consistency level of requests that name none. */
   readonly level?: ConsistencyLevel
   /** The time to live of writes that name none, in milliseconds. */
   readonly ttlMs?: number
-  /** The size above which sets are refused. */
+  /** Writes of values are refused while the keyspace is larger than this. */
   readonly quotaBytes?: number
-  /** Set when requests are refused, and the data waits to be restored or purged. */
+  /** Set if it was dropped: requests are refused, and the data waits to be restored or purged. */
   readonly isDropped?: true
   /** The epoch in which it was last restored under another name. */
   readonly renamedEpoch?: number

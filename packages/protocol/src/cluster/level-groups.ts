@@ -6,14 +6,14 @@ import {
 } from './consistency-level'
 import { homeFactor, type Scheme } from './scheme'
 
-/** A subset of an operation's replicas, as bits, and how many of them must agree. */
+/** A subset of an operation's replicas, one bit for each, and how many of them must agree. */
 export interface ReplicaGroup {
   readonly replicas: number
   /** May exceed the number of replicas. The quorum can then not be met. */
   readonly required: number
 }
 
-/** The holders of a partition before or after a move. */
+/** The holders (replicas) of a partition, either before or after a move. */
 export interface CountingReplicas {
   /** All holders, as bits. */
   readonly holders: number
@@ -33,8 +33,8 @@ export interface CountingReplicas {
  * 1. Two QUORUMs are majorities of the same group, the home.
  * 2. Two LOCAL_QUORUMs of one datacenter are majorities of the same group.
  * 3. EACH_QUORUM contains a majority of each datacenter, so it overlaps every LOCAL_QUORUM outside
- *    the home. More than half of each part is more than half of the whole, so it also contains a
- *    majority of the home.
+ *    the home. Majorities of all home datacenters add up to a majority of the home, so it overlaps
+ *    every QUORUM too.
  *
  * In the home LOCAL_QUORUM means QUORUM, even if the home has several datacenters. The home's
  * replicas hold Paxos proposals that are not decided yet, and only a majority of the whole home can

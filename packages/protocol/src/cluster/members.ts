@@ -20,7 +20,7 @@ export interface MembersRequest {
   readonly replicationFactor?: number
   /**
    * How many replicas each key should have in these datacenters, as in `{ west: 3 }`. Others stay
-   * as they are, and 0 removes one. From then on `replicationFactor` is refused.
+   * as they are, and 0 removes one. Once `factors` was used, `replicationFactor` is refused.
    */
   readonly factors?: Readonly<Record<string, number>>
   /** The datacenters whose replicas should decide at QUORUM, and on atomic operations. */
@@ -80,7 +80,7 @@ export interface MembersPlan {
   readonly bytes: number
   /** How long the move takes at the nodes' rate limit for moves, without other load. */
   readonly seconds: number
-  /** Describes the data that is lost with the nodes that are given up. Absent if there is none. */
+  /** Describes the data that is lost with the dead nodes that are removed. Absent if none is. */
   readonly lost?: string
   /** The effect on each datacenter. Absent unless replicas are set by datacenter. */
   readonly datacenters?: readonly PlannedDatacenter[]
@@ -188,7 +188,7 @@ export interface JoinParams {
   readonly featureLevelMax?: number
 }
 
-/** MAP_CHANGE: the next change as `encodeMapChange` encodes it, or the whole map. */
+/** The message MAP_CHANGE. It has the next change, from `encodeMapChange`, or the whole map. */
 export type MapUpdate = { readonly change: Buffer } | { readonly map: Buffer }
 
 /**
@@ -205,7 +205,7 @@ export interface MoveReport {
   readonly versions: readonly number[]
 }
 
-/** The call `move-fences`: asks a holder for the repair cutoffs of partitions being copied. */
+/** The call `move-fences`: asks a replica for the repair cutoffs of partitions being copied. */
 export interface MoveCutoffsParams {
   readonly epoch: number
   readonly partitions: readonly number[]
@@ -213,11 +213,11 @@ export interface MoveCutoffsParams {
 
 export interface MoveCutoffs {
   /**
-   * The repair cutoff of each partition: the stamp up to which it accepts no writes and hints. See
-   * `RepairBegun.provenMs`.
+   * The repair cutoff of each partition: the stamp time up to which the replica accepts no writes
+   * and hints. See `RepairBegun.provenMs`.
    */
   readonly fencesMs: readonly number[]
 }
 
-/** A member's role, which the status shows besides its health. */
+/** A member's role, which `cassio status` shows besides its health. */
 export type MemberRole = MemberPhase | 'normal'

@@ -4,7 +4,7 @@ import { levelGroups, type ReplicaGroup } from './level-groups'
 import type { RowMove } from './replica-rows'
 import type { Scheme } from './scheme'
 
-/** The most holders of a partition. With one joining replica they fit into a 32-bit mask. */
+/** The most replicas that hold a partition. With one more that joins, they fit 32 bits. */
 export const ROW_HOLDERS_MAX = 31
 
 /**
@@ -63,7 +63,7 @@ export class ReplicaQuorum {
     return (asked & this.replicas) !== 0 && !this.isMet(~asked)
   }
 
-  /** The replicas whose agreement would help: those yet to agree, in groups that are short. */
+  /** The replicas that have not agreed yet, and are in groups that still need answers. */
   lacking(agreed: number): number {
     const { groups } = this
     let lacking = 0
@@ -75,8 +75,9 @@ export class ReplicaQuorum {
   }
 
   /**
-   * Whether every set that meets this quorum also meets `other`. This quorum's groups must not
-   * overlap, so that the replicas which each group must have in a group of `other` can be added up.
+   * Whether every set that meets this quorum also meets `other`. For each group of `other`, it adds
+   * up how many of that group's replicas each of our groups is sure to supply. So our groups must
+   * not overlap.
    */
   implies(other: ReplicaQuorum): boolean {
     return other.groups.every((wanted) => {
@@ -126,6 +127,7 @@ export interface QuorumRow {
 }
 
 /**
+ * Returns the quorums of a partition at a consistency level.
  * @param replicas Seats in the order of their bits: the holders in any order, then the joining one.
  * @param sites Needed if the row or its move has a scheme.
  */

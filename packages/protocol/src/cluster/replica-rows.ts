@@ -8,8 +8,8 @@ export interface ReplicaRow {
   /** The seats of the nodes that hold the partition now. */
   readonly holders: readonly number[]
   /**
-   * The replication factor by which consistency levels among the holders are computed. With a
-   * scheme it is the factor of the home.
+   * The replication factor by which consistency levels among the holders are computed. With
+   * `scheme`, it counts only the replicas in the home datacenters.
    */
   readonly factor: number
   /** The datacenters that count towards levels. If absent, all holders form one group. */

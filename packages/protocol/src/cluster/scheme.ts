@@ -9,8 +9,8 @@ export interface DatacenterReplicas {
 }
 
 /**
- * The datacenters that count towards consistency levels, sorted by name. At least one is home.
- * Replicas in other datacenters receive writes, but no level waits for them.
+ * The datacenters that count towards consistency levels, sorted by name. At least one belongs to
+ * the home. Replicas in unlisted datacenters receive writes, but no level waits for them.
  *
  * @see docs/internals/datacenters.md
  */
@@ -90,7 +90,7 @@ export function isScheme(value: unknown): value is Scheme {
   return value.every(isValid) && homeFactor(value) > 0
 }
 
-/** Without a scheme, all datacenters are the home. */
+/** Whether a datacenter belongs to the home. Without a scheme, all do. */
 export function isHomeIn(scheme: Scheme | undefined, datacenter: string | undefined): boolean {
   return scheme?.some((each) => each.datacenter === datacenter && each.isHome) ?? true
 }

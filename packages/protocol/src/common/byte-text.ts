@@ -1,6 +1,6 @@
 /**
  * Converts short runs of bytes to and from text, for the stamps and names of every atomic
- * operation. `Buffer`'s methods call native code, which takes half as long again for these sizes.
+ * operation. `Buffer`'s methods call native code, which takes 50 % longer for these sizes.
  */
 
 /** Longer texts are left to native code. */

@@ -81,7 +81,7 @@ export function bufferOf(bytes: ArrayBufferView): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** A stamp, or anything shorter, is copied faster by `copyBytes` than by `set`. */
+/** Up to this size, that of a stamp, `copyBytes` is faster than `Buffer.set`. */
 const SHORT_COPY_BYTES = 16
 
 /** Copies short bytes without the view and the checks that `Buffer.from` would need. */

@@ -20,7 +20,7 @@ function crc32Native(bytes: Uint8Array, seed = 0): number {
 /** The polynomials 1 and x^8. The highest bit is the lowest power. */
 const ONE = 0x8000_0000
 const ONE_BYTE = 0x0080_0000
-/** Factors that move a checksum forward by one byte, two, four, and so on. */
+/** Multiplying a checksum by `MOVES[i]` accounts for 2^i further bytes after its piece. */
 const MOVES: readonly number[] = movesOf(32)
 
 /**

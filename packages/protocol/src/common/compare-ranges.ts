@@ -11,6 +11,6 @@ export function compareRanges(
   bTo: number,
 ): number {
   if (bTo <= a.length) return a.compare(b, bFrom, bTo, aFrom, aTo)
-  // A minus sign alone would turn 0 into -0.
+  // Subtract from 0, because plain negation would turn 0 into -0.
   return 0 - b.compare(a, aFrom, aTo, bFrom, bTo)
 }

@@ -66,7 +66,7 @@ const ERROR_KINDS = {
   // The node cannot take the request now, but probably can in a moment.
   CASSIO_OVERLOADED: 'busy',
   CASSIO_STALE_MAP: 'busy',
-  // The node lacks replicas. The replicas may return, or another node may reach them.
+  // Too few replicas took part. Others may return, or another node may reach them.
   CASSIO_UNAVAILABLE: 'replicas',
   CASSIO_FAILED: 'replicas',
   // Only an attempt with a new stamp can succeed.
@@ -131,7 +131,7 @@ export function isMistake(code: unknown): boolean {
   return isOfKind(code, 'request', 'access', 'settings')
 }
 
-/** Whether the cluster has refused the request on its merits, as every node would now. */
+/** Whether the request itself was refused, so that any other node would refuse it too. */
 export function isRejected(code: unknown): boolean {
   return isMistake(code) || isOfKind(code, 'state')
 }
@@ -261,14 +261,14 @@ export function invalid(message: string, advice?: string): CassioError {
  */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof CassioError)) return false
-  // With 'unknown', a node was stopping. A closed client never reports 'unknown' with this code.
+  // 'unknown' shows that a node was stopping. If the client itself was closed, it is 'none'.
   if (error.code === 'CASSIO_CLOSED') return error.applied === 'unknown'
   return mayPass(error.code) || isOfKind(error.code, 'space')
 }
 
 /**
- * Whether a node may have carried out a call that has failed. The transport does not know which
- * calls change something, so its own errors say `applied: 'none'`.
+ * Whether a node may have carried out a call that has failed. `applied` alone does not tell: the
+ * transport does not know which calls change something, so its own errors say 'none'.
  */
 export function mayHaveApplied({ code, applied }: CassioError): boolean {
   return applied !== 'none' || isUnanswered(code) || isOfKind(code, 'bug')

@@ -9,7 +9,7 @@ import { sha256Hex } from './checksum'
 
 /** V8's `String::kMaxHashCalcLength`. */
 export const HASHED_LENGTH_MAX = 16_383
-/** The prefix of a digest. It is a lone surrogate, which no text decoded from bytes contains. */
+/** Begins each SHA-256 key. It is a lone surrogate, which no text decoded from bytes contains. */
 const DIGEST_MARK = '\udc00'
 
 function isLong(key: unknown): key is string {

@@ -11,8 +11,8 @@ export function nearest(text: string, names: readonly string[]): string | undefi
       bestDistance = distance
     }
   }
-  // Otherwise accept a prefix either way: `con` for `consistency`, `delete` for `del`.
-  return best ?? names.find((name) => typed.length > 1 && isOneBeginning(name, typed))
+  // If no name is similar, accept a prefix: `con` for `consistency`, or `delete` for `del`.
+  return best ?? names.find((name) => typed.length > 1 && isEitherAPrefix(name, typed))
 }
 
 /** The fewest insertions, deletions, replacements and adjacent swaps that turn `a` into `b`. */
@@ -34,6 +34,6 @@ function editDistance(a: string, b: string): number {
   return last[b.length]!
 }
 
-function isOneBeginning(name: string, typed: string): boolean {
+function isEitherAPrefix(name: string, typed: string): boolean {
   return name.toLowerCase().startsWith(typed) || (name.length > 2 && typed.startsWith(name))
 }

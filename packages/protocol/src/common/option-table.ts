@@ -98,7 +98,7 @@ function violationOf(row: OptionRow, value: unknown): string | undefined {
   }
 }
 
-/** Does not convert objects to text, because that throws for objects without a prototype. */
+/** Formats a value for a message. Objects are not converted, because `String` may throw. */
 function shown(value: unknown): string {
   return typeof value === 'object' && value !== null ? 'an object' : String(value)
 }

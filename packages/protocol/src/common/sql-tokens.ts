@@ -13,7 +13,7 @@ const CLOSERS: Readonly<Record<string, string>> = { "'": "'", '"': '"', '`': '`'
 const SPACE = /[ \t\n\f\r\ufeff]/
 const NUMBER = /(?:\d|\.\d)(?:[eE][+-]\d|[\w.])*/y
 const WORD = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y
-/** SQLite follows Tcl: a name may contain `::`, and end with spaceless text in parentheses. */
+/** A parameter's name may contain `::`, and end with `(text)` without spaces, as in Tcl. */
 const PARAMETER = /\?\d*|[:@$#](?:[\w$\u0080-\uffff]|::)+(?:\([^ \t-\r)]*\)?)?/y
 const SIGN = /->>|->|<=|>=|<>|!=|==|<<|>>|\|\||[\s\S]/y
 const PATTERNS = [

@@ -23,7 +23,7 @@ export const wrongCount = (command: string) =>
 
 /**
  * The error for a subcommand whose arguments do not fit together.
- * @param subcommand As the client wrote it.
+ * @param subcommand The subcommand's name, as the client wrote it.
  */
 export const wrongUse = (family: string, subcommand: string) =>
   refusal(

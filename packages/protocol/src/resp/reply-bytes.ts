@@ -13,8 +13,8 @@ const MINUS = 45
 const ZERO = 48
 
 /**
- * Collects the bytes of one reply at a time, without an allocation for each of its parts. Beyond
- * the size limit it only counts the bytes.
+ * Collects the bytes of one reply at a time, without an allocation for each of its parts. Once a
+ * reply exceeds the `bytesMax` given to `begin`, further bytes are only counted.
  */
 class ReplyBytes {
   private readonly scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)

@@ -41,7 +41,7 @@ export class ReplyError extends Error {
 }
 
 /**
- * An error that is due to a limit of the node, so Redis would have carried the command out. It
+ * An error that is due to a limit of the node, where Redis would have carried the command out. It
  * undoes the whole transaction or script.
  */
 export class NodeRefusal extends ReplyError {}

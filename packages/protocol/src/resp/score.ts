@@ -25,7 +25,7 @@ export function formatNumber(score: number, digitsMax: number): string {
   return withoutZeros(`${sign}${digits.slice(0, exponent + 1)}.${digits.slice(exponent + 1)}`)
 }
 
-/** Rounds halves to even, as C does. JavaScript rounds them away from zero. */
+/** Like `toExponential`, but rounds halves to even as C does, and not away from zero. */
 function exponential(score: number, digitsMax: number): string {
   const text = score.toExponential(digitsMax - 1)
   if (!/5e/.test(score.toExponential(digitsMax))) return text

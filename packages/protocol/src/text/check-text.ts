@@ -7,7 +7,7 @@ export interface TextLocation {
   /** Such as `line 3` or `the value`. */
   readonly what: string
   readonly encoding: TextEncoding
-  /** Advice other than saving the text again, as a clause. */
+  /** A clause that the error's advice offers as an alternative to saving the text again. */
   readonly otherwise?: string | undefined
   /** Whether zero bytes are allowed, as in a value. Otherwise they show that it is not text. */
   readonly mayHaveZeros: boolean
@@ -22,14 +22,14 @@ export interface TextLocation {
 export function checkedText(bytes: Buffer, location: TextLocation): string {
   const text = bytes.toString('utf8')
   const zeroAt = text.indexOf('\0')
-  const isForeign = zeroAt !== -1 && (!location.mayHaveZeros || looksLikeUtf16(bytes))
+  const hasForbiddenZero = zeroAt !== -1 && (!location.mayHaveZeros || looksLikeUtf16(bytes))
   if (isUtf8(bytes)) {
-    if (isForeign) throw hasZero(zeroAt, location)
+    if (hasForbiddenZero) throw hasZero(zeroAt, location)
     return text
   }
-  // UTF-16 with non-ASCII letters is not valid UTF-8 either. Without this check the message would
-  // suggest Windows-1252.
-  throw isForeign && location.encoding === 'UTF-8'
+  // Report a zero byte first: the text is probably UTF-16, and `notUtf8` would wrongly suggest
+  // Windows-1252.
+  throw hasForbiddenZero && location.encoding === 'UTF-8'
     ? hasZero(zeroAt, location)
     : notUtf8(bytes, text, location)
 }

@@ -10,7 +10,7 @@ const MARKS = Object.freeze([
 
 const MARK_BYTES_MAX = 3
 
-/** Marks damaged UTF-16. This byte never occurs in UTF-8, so the check of the text finds it. */
+/** Stands in for damaged UTF-16. It never occurs in UTF-8, so `checkedText` will report it. */
 const DAMAGE = Buffer.from([0xff])
 
 /**

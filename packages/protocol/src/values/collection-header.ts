@@ -3,8 +3,8 @@ import { keyspaceIdOfKey } from '../cells/keyspace-keys'
 import { readUint48 } from '../common/bytes'
 
 /**
- * The fixed part of a header, which is the value of a large collection's key (`HEADER_KIND`).
- * Its type is at the same offset as that of a small collection.
+ * The value of a large collection's key is a header (`HEADER_KIND`). These are its version, and the
+ * offsets in its fixed part. `type` is at the same offset as in a small collection's value.
  * @see docs/internals/formats/collections.md
  */
 export const HEADER_VERSION = 1

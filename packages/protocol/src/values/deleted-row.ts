@@ -3,7 +3,7 @@ import { SQL_KEY_PREFIX } from '../cells/kind-of-key'
 import { beginsWith } from '../common/bytes'
 import type { StoredValue } from './value'
 
-/** MessagePack: a map whose only field has no name, and is a list of 3 that begins with 8 bytes. */
+/** How a deleted row's mark begins in MessagePack: `{ '': [8 bytes, …, …] }`. */
 const MARK_ONLY = Buffer.of(0x81, 0xa0, 0x93, 0xc4, 0x08)
 
 /**

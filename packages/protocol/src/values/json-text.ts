@@ -1,6 +1,6 @@
 import { parse, stringify } from 'lossless-json'
 
-/** `JSON.parse` is much faster than `parseExactly`, and loses digits only if this matches. */
+/** Only a text that matches this may lose digits in `JSON.parse`, the faster of two parsers. */
 const MAY_LOSE = /\d{16}|\de\+?\d/i
 /** Matches `__proto__`, or an escape that may stand for one of its characters. */
 const MAY_NAME_PROTO = /__proto__|\\u00[5-7]/
@@ -22,7 +22,7 @@ export function readJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   if (!MAY_LOSE.test(text)) return value
   if (!MAY_NAME_PROTO.test(text)) return parseExactly(text)
-  // The parser assigns fields, and so would lose `__proto__`. Prefix each name with a dot.
+  // `parseExactly` would lose a field `__proto__`. So prefix each name with a dot meanwhile.
   const marked = text.replace(STRING, (all, colon) => (colon ? `".${all.slice(1)}` : all))
   return unmarked(parseExactly(marked))
 }

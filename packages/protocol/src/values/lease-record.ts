@@ -5,7 +5,7 @@ import { pack, unpack } from './message-pack'
 /**
  * What the cluster stores about a lease: its sessions, oldest first. A session lasts from taking
  * the lease's name until its end, and only the last session can be held. A session stays in the
- * record until a node has deleted its keys. Pure.
+ * record until a node has deleted the session's keys, in two passes. Pure.
  *
  *     held ── released, or silent ──> ended ────┐
  *       └──── taken again ──────────> replaced ─┴─ keys deleted twice ──> removed

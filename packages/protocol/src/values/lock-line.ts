@@ -1,6 +1,7 @@
 /**
  * The value that a lock, semaphore or barrier stores under its key: a line (queue) with one entry
- * per member, in order of arrival. The entries in front are admitted, the others wait. Pure.
+ * per member, that is, per holder or waiter, in order of arrival. The entries in front are
+ * admitted, the others wait. Pure.
  */
 export interface LockLine {
   readonly entries: readonly LockLineEntry[]
@@ -31,7 +32,7 @@ export function isLine({ entries }: Partial<LockLine>): boolean {
   return Array.isArray(entries)
 }
 
-/** @returns undefined when nothing is left that must be kept. */
+/** Keeps the entries that `stays` selects. Returns undefined if the key can then be deleted. */
 export function filterLine(
   line: LockLine,
   stays: (entry: LockLineEntry) => boolean,
@@ -73,7 +74,7 @@ export type LineEdit =
   | { readonly beat: string }
   | { readonly leave: string }
 
-/** @returns `line` itself if nothing changes; undefined when nothing is left that must be kept. */
+/** Returns the new line: `line` itself if unchanged, undefined if the key can be deleted. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
   if ('join' in edit) {
     // Replace any entry of an earlier attempt: the member never got its fencing token.

@@ -10,7 +10,7 @@ export const ELEMENTS_MAX = 1_000_000
 /** How deeply arrays and maps may nest. */
 export const DEPTH_MAX = 64
 
-/** `pack` copies a message out of a buffer above this size and `SHARED_TIMES_MAX` times its own. */
+/** A message from `pack` may pin a buffer of this size, or `SHARED_TIMES_MAX` times its own. */
 const SHARED_BYTES_MAX = 64 * 1024
 const SHARED_TIMES_MAX = 16
 /** The size of the packer's buffer before it has grown. */
@@ -74,8 +74,8 @@ export function unpack(
 /**
  * Checks bytes without decoding them and without recursion. This protects the decoder, which
  * allocates memory for every announced element: 73 KB of nested array headers once grew to 1.4 GB
- * (msgpackr's pull request 200). The limit applies to the whole message, not to each array.
- * @param marked Gets the offsets of the texts for which `losesMark` holds.
+ * (msgpackr's pull request 200). `elementsMax` limits the whole message, not each array.
+ * @param marked Receives the offsets of texts whose leading U+FEFF the decoder would drop.
  * @returns undefined if the bytes are exactly one value within the limits, otherwise what is wrong.
  * @see https://github.com/msgpack/msgpack/blob/master/spec.md
  */

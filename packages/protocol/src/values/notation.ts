@@ -8,14 +8,14 @@ import { decodeValue, type EncodedValue, encodeValue } from './value'
  * @see docs/internals/formats/export.md
  */
 
-/** The names with a meaning. An object with another name, such as `$ref`, is plain JSON. */
+/** The $ names that have a meaning. An object with any other, such as `$ref`, is plain JSON. */
 const NAMES: ReadonlySet<string | undefined> = new Set([
   ...['$bytes', '$untyped', '$bigint', '$number', '$date', '$map', '$set'],
   ...['$typed', '$undefined', '$object', '$raw'],
 ])
 
 /** The constructors of typed arrays, ArrayBuffer and DataView, by name. */
-const MEMORY = Object.freeze({
+const BINARY_TYPES = Object.freeze({
   ArrayBuffer,
   DataView,
   Int8Array,
@@ -30,7 +30,7 @@ const MEMORY = Object.freeze({
   BigInt64Array,
   BigUint64Array,
 })
-type MemoryName = keyof typeof MEMORY
+type MemoryName = keyof typeof BINARY_TYPES
 
 /**
  * @returns a value for `JSON.stringify`, from which `readValueNotation` restores the same bytes.
@@ -81,10 +81,10 @@ function raw(kind: ValueKind, bytes: Buffer): unknown {
 type KindName = keyof typeof ValueKind
 
 /**
- * The notation of a JavaScript value, as it appears inside a stored one.
- * @param wrapped Which objects with a single $ field get `$object` around them, to mark them as
- *   data. 'known': those whose field name has a meaning. 'all': every one, for exports, because
- *   release 0.1 refuses unknown names that begin with $.
+ * The notation of a JavaScript value, as it appears inside a stored value.
+ * @param wrapped A user's object with a single $ field could be taken for notation, so it is
+ * wrapped in `$object`. 'known' wraps it only if the field's name has a meaning. 'all' always wraps
+ * it, for exports, because release 0.1 refuses unknown names that begin with $.
  * @throws RangeError for a value without a notation.
  */
 export function plainNotation(value: unknown, wrapped: 'known' | 'all' = 'all'): unknown {
@@ -175,11 +175,13 @@ function parseRaw(content: unknown): EncodedValue {
 }
 
 function parseMemory([name, content]: readonly unknown[]): unknown {
-  if (!Object.hasOwn(MEMORY, String(name)))
+  if (!Object.hasOwn(BINARY_TYPES, String(name)))
     throw new RangeError(`${abbreviate(name)} is not a type of array`)
   const bytes = readBase64(content)
   const memory = bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.length)
-  return name === 'ArrayBuffer' ? memory : new MEMORY[name as 'Uint8Array'](memory as ArrayBuffer)
+  return name === 'ArrayBuffer'
+    ? memory
+    : new BINARY_TYPES[name as 'Uint8Array'](memory as ArrayBuffer)
 }
 
 function memoryName(value: object): MemoryName | undefined {

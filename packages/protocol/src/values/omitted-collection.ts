@@ -61,7 +61,7 @@ export function omittedValue({ type, count, bytes }: CollectionSize): Buffer {
   return value
 }
 
-/** Copies a header cell, which must have no SERIAL record, with the placeholder as its value. */
+/** Copies a large collection's cell (without SERIAL record), with the placeholder as value. */
 export function omittedCell(cell: Buffer): Buffer {
   const head = cell.subarray(0, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
   const copy = Buffer.concat([head, omittedValue(collectionSizeOf(cellValue(cell, 0)))])

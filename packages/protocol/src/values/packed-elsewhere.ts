@@ -4,8 +4,8 @@ import { readHead, unpack } from './message-pack'
  * Reads MessagePack that programs in other languages have written, and converts it for JSON. Pure.
  * Two things differ from our own packer:
  *
- * - Keys may be numbers. As property names 1 and "1" are the same, so one of two such entries would
- *   be lost.
+ * - The keys of a map may be numbers. The keys 1 and "1" become the same property, so a map that
+ *   has both would lose an entry.
  * - Whole numbers from 2^32 on are u64. Our own packer writes them as f64, and a `bigint` as i64.
  *   So a u64 that fits in a `number` is read as a `number`.
  */
@@ -36,7 +36,7 @@ export function unpackForJson(bytes: Buffer): unknown {
 }
 
 class Reader {
-  /** How many properties all objects have so far. */
+  /** The number of properties in all objects that were read so far. */
   entries = 0
 
   /** @param isUnsigned Whether each `bigint` of up to 64 bits was written as a u64. */

@@ -36,7 +36,7 @@ addExtension({
   },
 })
 
-/** The index is the number that is stored. Add new types at the end, once all readers know them. */
+/** An array's type is stored as its index here. Append new types once all readers know them. */
 const TYPED_ARRAYS = [
   Int8Array,
   Uint8Array,
@@ -101,14 +101,14 @@ addExtension({
 })
 
 /**
- * Matches objects whose field `toJSON` holds data. The packer would try to call that field unless
- * the object's `constructor` is the packer's `Object`, which is not so for an object from another
- * realm, or with a field named `constructor`.
+ * Matches objects whose field `toJSON` holds data. The packer calls `toJSON` on any object whose
+ * `constructor` is not the packer's own `Object`. So it would try to call this data if the object
+ * is from another realm, or has a field named `constructor`.
  */
 const WithToJsonField = Object.defineProperty(class {}, Symbol.hasInstance, {
   value: ({ toJSON }: { readonly toJSON?: unknown }) =>
     toJSON !== undefined && typeof toJSON !== 'function',
 })
 
-// Without a type, and with the value itself as the result, the packer writes a plain map.
+// This extension has no `type` and returns the value itself, so the packer writes a plain map.
 addExtension({ Class: WithToJsonField, write: (value: object) => value })

@@ -15,8 +15,8 @@ import { PackedBinary, PackedMap } from './packed-types'
 /**
  * Finds the parts of a value that MessagePack cannot carry, before anything is sent, and reports
  * their path. If they were stored as `{}`, the loss would be noticed only when the value is read.
- * Objects from another realm, such as those that Node.js's own modules create inside a test runner,
- * are recognised by their built-in type and not by their class. Pure.
+ * Objects are recognised by their built-in type and not by their class, because they may come from
+ * another realm (global object), as those of Node.js's modules do in a test runner. Pure.
  */
 
 /** The packer's own `Date` class, the only one that it recognises. Found by decoding a date. */
@@ -104,7 +104,7 @@ function formOfRecord(record: Record<string, unknown>, depth: number, budget: Bu
     for (const key of keys) {
       at = key
       if (!key.isWellFormed()) throw new Unstorable('a string with a lone surrogate')
-      // The decoder would rename it.
+      // The decoder would rename this key.
       if (key === '__proto__') throw new Unstorable('a key __proto__')
       const part = record[key]
       const form = formOf(part, depth - 1, budget)
@@ -173,7 +173,7 @@ function nameOf(value: object): string {
   return `an instance of ${typeof name === 'string' && name !== '' ? name : 'a class'}`
 }
 
-/** An exception from a getter, a proxy or `toJSON` becomes the cause. */
+/** Adds `part` to an error's path. An error from a getter, proxy or `toJSON` is wrapped. */
 function unstorable(error: unknown, part?: string | number): Unstorable {
   const found =
     error instanceof Unstorable

@@ -43,8 +43,8 @@ export class StoredItems {
   readonly type: DataType
 
   /**
-   * @param type The type that a missing value would have.
-   * @throws RangeError when the bytes are not such a value.
+   * @param type The type to assume if the key has no value, so that `present` is undefined.
+   * @throws RangeError when `present` is not in the stored form.
    */
   constructor(type: DataType, present: Buffer | undefined) {
     this.type = type
@@ -151,7 +151,7 @@ export class StoredItems {
   }
 }
 
-/** The offset of the number of consumer groups in a stream's first item, if it has one. */
+/** Where a stream's first item, its head, stores the number of consumer groups, if any. */
 export const STREAM_GROUPS_AT = 40
 
 /** How many of a stream's items are consumer groups. They are the last ones, after the entries. */

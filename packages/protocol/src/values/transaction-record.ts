@@ -12,13 +12,13 @@ import type { StoredValue } from './value'
  * the previous transaction. A transaction within one keyspace has its record there, so that it
  * needs only that keyspace's home datacenters. Other transactions have their record in keyspace 0.
  *
- * The value is MessagePack: [barred, transaction, [[key, value] …], renewal]. A value is null for a
- * delete, and otherwise [bytes, kind, expiry], followed by true if it `isDeletion`. The renewal is
- * optional: [transaction, count]. Nodes of earlier releases ignore `isDeletion` and the renewal,
- * and drop them when they write the record.
+ * The record is MessagePack: [barred, transaction, [[key, value] …], renewal]. Each value in it is
+ * null for a delete, and otherwise [bytes, kind, expiry], followed by true if `isDeletion` is set.
+ * The renewal is optional: [transaction, count]. Nodes of earlier releases ignore `isDeletion` and
+ * the renewal, and drop them when they write the record.
  */
 export interface TransactionRecord {
-  /** Transactions whose ids have a time up to this are aborted, unless already committed. */
+  /** A transaction is aborted if the time in its id is at most this, unless it has committed. */
   readonly barred: Moment
   /** The latest committed transaction. */
   readonly transaction: StampText

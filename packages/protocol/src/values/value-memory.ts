@@ -22,8 +22,8 @@ export function allocateValue(bytes: number): Buffer {
 }
 
 /**
- * The value together with the space around it. Only the first call for a value gets it, because two
- * cells around the same value would overwrite each other.
+ * Returns a buffer that includes the value and the space around it. Only the first call for a value
+ * succeeds, because two cells around the same value would overwrite each other.
  * @returns undefined if the space is too small or already in use.
  */
 export function spaceAround(value: Buffer, before: number, after: number): Buffer | undefined {

@@ -47,8 +47,8 @@ function packStorable(form: unknown): Buffer {
 
 /**
  * @returns the value. Buffers in it are copies.
- * @throws RangeError when the bytes are damaged; CassioError CASSIO_VALUE_TOO_LARGE when they stand
- *   for an omitted collection.
+ * @throws RangeError when the bytes are damaged; CassioError CASSIO_VALUE_TOO_LARGE when they are
+ * only the placeholder for a collection that is too large to send.
  */
 export function decodeValue(kind: number, bytes: Buffer): unknown {
   if (kind === ValueKind.text) return bytes.toString('utf8')
@@ -144,7 +144,7 @@ export interface GivenValue extends StoredValue {
 }
 
 /**
- * A placeholder for `expiryMs` in a value that a node writes without a given expiry. The value then
- * gets its keyspace's time to live, if any. The placeholder is never sent or stored.
+ * A marker in `expiryMs` for a node's write that names no expiry. The value then gets its
+ * keyspace's time to live, if any. The marker itself is never sent or stored.
  */
 export const DEFAULT_EXPIRY = -1

@@ -15,7 +15,7 @@ import { crc32 } from '../common/checksum'
  */
 export const FRAME_HEADER_BYTES = 12
 export const MESSAGE_HEADER_BYTES = 5
-/** The first bytes that a dialler sends. No RESP or HTTP client begins with 0xCA. */
+/** The first bytes from the side that connects. No RESP or HTTP client begins with 0xCA. */
 export const PREAMBLE = Buffer.from([0xca, 0x55, 0x10, 0x01])
 
 /** A writer collects frames in buffers of this size. A larger message gets a buffer of its own. */
@@ -36,13 +36,14 @@ export class FrameMemory {
   take(bytes: number): Buffer {
     // Sizes are rounded to powers of two, or hardly any buffer would fit the next message.
     const size = 2 ** Math.ceil(Math.log2(bytes))
-    // The buffer returned last is still in the processor's cache.
+    // Prefer the most recently returned buffer: it is still in the processor's cache.
     const at = this.free.findLastIndex(({ length }) => length === size)
     if (at < 0) return Buffer.allocUnsafeSlow(size)
     this.freeBytes -= size
     return this.free.splice(at, 1)[0]!
   }
 
+  /** Returns a buffer to the pool. */
   give(buffer: Buffer): void {
     if (this.freeBytes + buffer.length > this.bytesMax) return
     this.free.push(buffer)
@@ -51,11 +52,11 @@ export class FrameMemory {
 }
 
 /**
- * Collects messages into frames. It does not touch the buffers that `take` returned, unless `reuse`
- * is called.
+ * Collects messages into frames, which `take` returns. The writer does not overwrite these frames
+ * unless `reuse` is called.
  */
 export class FrameWriter {
-  /** The buffer into which `begin` returns an offset; valid until the next `begin` or `take`. */
+  /** The buffer to which the offset from `begin` refers; valid until the next `begin` or `take`. */
   buffer: Buffer = EMPTY
   private at = 0
   private frameAt = -1
@@ -163,8 +164,8 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Receives messages as they arrive. The body is `buffer[from..to)`. The receiver may keep and
- * change the body, but the buffer also contains other messages. Bodies of the reader's `passing`
- * types are an exception: they are valid only during the call.
+ * change the body, but the buffer also contains other messages. There is one exception: for the
+ * types in `FrameReader`'s parameter `passing`, the body is valid only during the call.
  */
 export type MessageSink = (type: number, buffer: Buffer, from: number, to: number) => void
 

@@ -17,16 +17,16 @@ import {
  */
 
 export interface DiallerOptions {
-  /** Further secrets, for a node that does not know the first one. */
+  /** Further secrets to try if the other side does not know the main secret. */
   readonly secretsAlso?: readonly string[] | undefined
-  /** Sent if there is no secret, and only if the HELLO has `checksCertificate`. */
+  /** Sent in place of a secret, and only if this side has checked the node's certificate. */
   readonly login?: LoginClaim | undefined
 }
 
 export interface AcceptorOptions {
   /** Further secrets that a dialler may prove. */
   readonly secretsAlso?: readonly string[] | undefined
-  /** The binding of the TLS channel; undefined on a plain connection. */
+  /** Bytes that identify this TLS channel; undefined on a plain connection. */
   readonly binding?: Buffer | undefined
   /** Whether this side also accepts TLS. */
   readonly hasTls?: boolean | undefined
@@ -48,7 +48,7 @@ export class DiallerHandshake {
   }
 
   /**
-   * @param binding The binding of the TLS channel; undefined on a plain connection.
+   * @param binding Bytes that identify this TLS channel; undefined on a plain connection.
    * @returns the PROOF to send.
    * @throws CassioError CASSIO_UNAUTHORIZED, CASSIO_PROTOCOL.
    */
@@ -65,7 +65,7 @@ export class DiallerHandshake {
     }
     const claims = claimsOf(hello, challenge)
     const texts = [channelLine(hello, binding) + claims]
-    // A node behind a proxy that ends TLS may be too old for `channelLine`, so try without it.
+    // An old node behind a TLS proxy leaves `channelLine` out of its proof, so accept that too.
     if (hello.checksCertificate === true) texts.push(claims)
     const theirs = [challenge.proof, ...(challenge.proofsAlso ?? [])]
     const agreedText = (each: string) =>
@@ -116,7 +116,7 @@ export class DiallerHandshake {
 
 /** The side that accepted the connection. */
 export class AcceptorHandshake {
-  /** Set by `onProof` if the dialler sent a login instead of a proof. The owner must check it. */
+  /** Set by `onProof` if the dialler sent a login instead of a proof. The caller must check it. */
   login: LoginClaim | undefined
   private hello: Hello | undefined
   private challenge: Challenge | undefined
@@ -256,11 +256,13 @@ function claimsOf(hello: Hello, challenge: Challenge): string {
 }
 
 /**
- * Ties the proofs to the connection. A man in the middle has two TLS channels with different
- * bindings, or one channel and one plain connection, so a proof that is relayed fails.
+ * Returns a line for the proven text that ties the proofs to the connection. A man in the middle
+ * has two TLS channels with different bindings, or one channel and one plain connection, so a proof
+ * that is relayed fails.
  *
- * This line precedes the claims, which begin with a digit. After them it could be forged: the
- * dialler takes the last claim, the node's id, from a CHALLENGE that is not proven yet.
+ * The line comes before the claims, which cannot imitate it, because they begin with a digit. After
+ * the claims it could be forged: an attacker could append it to the last claim, the node's id,
+ * which the dialler takes from a CHALLENGE that is not proven yet.
  */
 function channelLine(hello: Hello, binding: Buffer | undefined): string {
   if (hello.role === 'client' && hello.checksCertificate === true) return 'certificate\n'

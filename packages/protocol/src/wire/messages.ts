@@ -15,7 +15,7 @@ export const MessageType = Object.freeze({
   WELCOME: 4,
   /** A `WireError`. The sender closes the connection after it. */
   GOODBYE: 5,
-  /** f64 token. */
+  /** f64 token: any number, which the PONG repeats. */
   PING: 6,
   /** `Pong`: f64 the same token, f64 the sender's monotonic milliseconds, f64 its hybrid time. */
   PONG: 7,
@@ -43,8 +43,8 @@ export const MessageType = Object.freeze({
   NOT_FOUND: 19,
   WRITTEN: 20,
   /**
-   * Like FAULT, at the deadline of a PUT whose replicas may still confirm it. The final answer
-   * follows. Sent only to clients whose HELLO has `knowsOverdue`.
+   * A provisional FAULT: a PUT has reached its deadline, but its replicas may still confirm it. The
+   * final answer follows. Sent only to clients whose HELLO has `knowsOverdue`.
    */
   OVERDUE: 21,
 
@@ -108,15 +108,16 @@ export const Written = Object.freeze({
 export const WRITTEN_SUPERSEDED = 1
 
 /**
- * WRITE and READ contain the slot and sequence of the coordinator's operation, and the answer
- * repeats them. The slot finds the operation; the sequence reveals a late answer to an earlier
- * operation in the same slot.
+ * WRITE and READ name the coordinator's operation by a slot and a sequence, and the answer repeats
+ * both. The coordinator finds the operation by its slot. Slots are reused, so the sequence reveals
+ * a late answer to an earlier operation in the same slot.
  *
- * WRITE: u32 slot, u32 sequence, u32 version, f64 deadline, u8 mode (`WriteMode`), cell. READ: u32
- * slot, u32 sequence, u32 version, f64 deadline, u8 mode (`ReadMode`), key.
+ * WRITE: u32 slot, u32 sequence, u32 version, f64 deadline, u8 mode (`WriteMode`), cell.
  *
- * MUTATE is a WRITE with u32 partition and several cells instead of the cell. SLICE is a READ with
- * a slice instead of the key.
+ * READ: u32 slot, u32 sequence, u32 version, f64 deadline, u8 mode (`ReadMode`), key.
+ *
+ * MUTATE is a WRITE with u32 partition and several cells instead of the cell. SLICE is a READ of
+ * several keys of one partition (a slice).
  *
  * The version is the epoch in which the partition's replicas last changed, as far as the
  * coordinator knows. A replica that knows another version refuses the request.
@@ -130,7 +131,7 @@ export const ReplicaRequest = Object.freeze({
   rest: 21,
 })
 export const ReadMode = Object.freeze({ stamp: 0, value: 1 })
-/** Where the cell of a WRITE comes from. This decides whether the repair cutoff applies. */
+/** Where the cell of a WRITE comes from. This decides whether it may be refused as too old. */
 export const WriteMode = Object.freeze({
   /** A client's write. Possibly no replica has it yet. */
   write: 0,
@@ -186,9 +187,9 @@ export const ReplicaOutcome = Object.freeze({
    */
   promised: 137,
   /**
-   * The replica lies outside the home datacenters, and this atomic cell would hide its plain cell,
-   * which is newer than the atomic cell's last change. The replica sends the plain cell to the
-   * home.
+   * The replica, which lies outside the home datacenters, has a plain write that is newer than the
+   * last change in this SERIAL cell. Storing the cell would hide that write. The replica sends the
+   * plain write to the home.
    */
   hides: 138,
   /** Only in RELAY_ACK: the replica's answer will not come. It may have applied the write. */
@@ -200,7 +201,7 @@ export function isRefusal(outcome: number): boolean {
   return outcome >= ReplicaOutcome.overloaded
 }
 
-/** The dialler's first message. */
+/** The first message, from the dialler: the side that opened the connection. */
 export interface Hello {
   readonly protocol: number
   readonly role: 'client' | 'peer'
@@ -229,13 +230,13 @@ export interface Hello {
   readonly knowsLeaving?: boolean
   /** Clients only: whether they know the message OVERDUE. */
   readonly knowsOverdue?: boolean
-  /** Clients only: whether they know the value that stands for an omitted collection. */
+  /** Clients only: whether they know the placeholder for a collection too large to send. */
   readonly knowsOmitted?: boolean
   /** Whether the dialler knows the code CASSIO_TLS_REQUIRED. */
   readonly knowsTls?: boolean
   /**
    * Clients only: they have checked the node's certificate and name. The proofs then do not cover
-   * the TLS channel, so that a proxy may end it.
+   * the TLS channel, so that a proxy may terminate TLS.
    */
   readonly checksCertificate?: boolean
 }
@@ -287,18 +288,18 @@ export interface Welcome {
   readonly version: string
   /** The commit from which the node was built, if it knows that. Only for display. */
   readonly commit?: string
-  /** Peers only: the node promises to send the call 'subscribed' when it gets a subscriber. */
+  /** Peers only: the node has no Pub/Sub subscriber, and calls 'subscribed' when it gets one. */
   readonly hasNoSubscribers?: boolean
   /**
    * The highest feature level that the node supports; undefined means 0. Level 1 implies all the
    * fields below. Do not add more such fields: a new ability gets a feature level.
    */
   readonly featureLevelMax?: number
-  /** The latest format of cluster maps that the node reads at level 0; undefined means 1. */
+  /** The latest format of cluster maps that the node reads at feature level 0. Default: 1. */
   readonly mapFormat?: number
   /** Whether the node knows SERIAL operations, and the cells that they write. */
   readonly isSerial?: boolean
-  /** Whether every member, even one that is down now, was seen knowing SERIAL operations. */
+  /** Whether every member, even one that is down now, is known to support SERIAL operations. */
   readonly areAllSerial?: boolean
   /** Whether the node passes on its Paxos promises about keys when their replicas change. */
   readonly movesPromises?: boolean

@@ -1,14 +1,14 @@
-/** The best reading is used for one to two windows of this length, because clocks drift apart. */
+/** A reading of the remote clock is kept for one to two such windows, as clocks drift apart. */
 const WINDOW_MS = 5_000
 
 /**
- * A lower bound for the monotonic clock of another process. Readings of that clock arrive with
- * WELCOME and PONG. By the time a reading arrives, the clock has advanced by the travel time. So
- * deadlines computed from it are slightly too early, and the other process recognises a late
- * request as late wherever the request was delayed.
+ * A lower bound for the monotonic clock of another process. Readings of that clock arrive in the
+ * messages WELCOME and PONG. By the time a reading arrives, the clock has advanced by the travel
+ * time. So deadlines computed from the reading are slightly too early, never too late. The other
+ * process thus recognises every late request, wherever it was delayed.
  *
- * The fastest reading is the most exact, so it is used. A reading that waited in the socket of a
- * stopped or busy process must not make every request seem late.
+ * The reading with the shortest travel time is the most exact, so it is used. A reading that waited
+ * in the socket of a stopped or busy process must not make every request seem late.
  */
 export class RemoteClock {
   /** Remote minus local milliseconds, from the best reading of the last two windows. */

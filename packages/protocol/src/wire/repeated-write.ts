@@ -20,8 +20,8 @@ const RANDOM_BYTES = 5
 const SINCE_MS_MAX = 2 ** 24 - 1
 
 /**
- * Names a PUT. Call it after setting the time that the PUT's stamp must exceed.
- * @param sinceMs A time before the first attempt got its stamp.
+ * Names a PUT. Call it after setting the PUT's floor.
+ * @param sinceMs The name's time: a time before the first attempt got its stamp.
  * @param unit A random number in [0, 1).
  */
 export function nameRepeat(cell: Buffer, sinceMs: number, unit: number): void {

@@ -11,13 +11,13 @@ export interface TraceContext {
 }
 
 /**
- * TRACE: u32 id of the request that follows, then a `traceparent` in ASCII. A tab and a `tracestate`
- * may follow.
+ * A TRACE message says which trace the next request belongs to. Its body is the request's id (u32),
+ * then a W3C `traceparent` in ASCII. A tab and a `tracestate` may follow.
  */
 const PARENT_AT = 4
 /** Later versions of `traceparent` may be longer than today's 55 characters, up to this. */
 const PARENT_LENGTH_MAX = 512
-/** A node takes this many TRACE messages for one request of a client, and ignores the rest. */
+/** A node accepts this many TRACE messages per client request, and ignores the rest. */
 export const REQUEST_TRACES_MAX = 8
 
 const PARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-[\x21-\x7e]*)?$/
@@ -27,7 +27,7 @@ const SAMPLED = 1
 /** The length of a `tracestate` that W3C asks everyone to pass on. */
 const STATE_LENGTH_MAX = 512
 const STATE_MEMBERS_MAX = 32
-/** Longer members are the first to go from a `tracestate` that is too long. */
+/** If a `tracestate` is too long, members above this length are dropped first. */
 const LARGE_MEMBER = 128
 const STATE_MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[ -+\--<>-~]{1,256}$/
 
@@ -64,8 +64,9 @@ export function withTracestate(context: TraceContext, text = ''): TraceContext {
 }
 
 /**
- * The body of a TRACE.
- * @param takesState Whether the receiver reads a `tracestate`. Earlier nodes would drop the trace.
+ * Encodes the body of a TRACE message.
+ * @param takesState Whether the receiver can read a `tracestate`. A node of an older release would
+ * drop a trace that has one.
  */
 export function encodeTrace(id: number, context: TraceContext, takesState = false): Buffer {
   const { traceId, spanId, state } = context
@@ -75,7 +76,7 @@ export function encodeTrace(id: number, context: TraceContext, takesState = fals
   return body
 }
 
-/** Reads the body of a TRACE. @returns undefined where `parseTraceparent` does. */
+/** Reads a TRACE message's body. Undefined if the trace is invalid or not sampled. */
 export function decodeTrace(
   buffer: Buffer,
   from: number,

@@ -26,7 +26,7 @@ export function withAddedLatency(
   return Object.assign(Object.create(network), { dial, listen: network.listen.bind(network) })
 }
 
-/** Returns a live test of whether the member at an address is in another datacenter. */
+/** Returns a function that tells whether the member at an address is now in another datacenter. */
 function farness(address: Address, view: () => ClusterView | undefined): () => boolean {
   const text = formatAddress(address)
   return () => {
@@ -77,7 +77,7 @@ function delayed(
   }
 }
 
-/** Bytes on their way count as sent, as they would on a real link. */
+/** Delays what is written. Delayed bytes do not count as buffered, just as on a real link. */
 class DelayedConnection implements Connection {
   isDestroyed = false
 

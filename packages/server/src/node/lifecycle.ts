@@ -113,7 +113,7 @@ export class Lifecycle {
     this.parts.settings.onFatal?.(error)
   }
 
-  /** Keeps a founder from founding a cluster if it has seen one before this start. */
+  /** Keeps this node from founding a cluster if it saw an existing one before this start. */
   private async recallCluster(): Promise<void> {
     const { settings, ports } = this.parts
     const clusterId = await readKnownCluster(ports.disk, settings.dataDirectory)
@@ -177,7 +177,7 @@ export class Lifecycle {
     await parts.spare.close()
     if (this.isRefused && parts.settings.rejoin) {
       const { latest } = services.membership
-      // A node without a map may be refused again and again, so its supervisor must restart it.
+      // Without a map, a rejoin may be refused again and again. A supervisor must restart the node.
       this.willRejoin = (await loadRejoin().noteDeparture(parts, latest)) && latest !== undefined
     }
     try {
@@ -191,7 +191,7 @@ export class Lifecycle {
   }
 }
 
-/** Requests in flight get this much time. Supervisors may kill a node after only 10 s. */
+/** On a stop, requests in flight get this long. Supervisors may kill a node after only 10 s. */
 const ANSWERS_MS_MAX = 3_000
 /** Clients get this much time to close their connections. */
 const GOODBYES_MS_MAX = 500
@@ -266,7 +266,8 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
   const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
     timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
   const work = [
-    // Twice a second if other work wakes the node that often, and otherwise once a second.
+    // `every` takes an interval and a tolerance. So this runs twice a second if other work wakes
+    // the node that often, and otherwise once a second.
     every(500, 500, () => members.tick()),
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),

@@ -10,9 +10,9 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import { localMap } from './compat/local-map'
 
-/** The wait for the leader, and then for its map. A broken link must not hold clients up. */
+/** Limits each wait, for the Raft leader's answer and for its map, so clients are not held up. */
 const LATEST_WAIT_MS = 1_000
-/** Placement tables beyond this size are left out, so that the answer fits in a frame. */
+/** The answer holds at most this many bytes of placement tables, so that it fits in a frame. */
 const TABLES_BYTES_MAX = 4 * 1024 * 1024
 
 export interface MapCallParts {

@@ -106,7 +106,7 @@ export class NodeCalls {
   private readonly changeCollection: CollectionChanger = (...call) =>
     loadHandleCommands().changeCollection(this.parts.redis, ...call)
   private diagnostics: Diagnostics | undefined
-  /** Undefined until a backup or an export needs it. */
+  /** Pins snapshots (cuts) for backups and exports. Undefined until one of them needs it. */
   private cuts: CutService | undefined
 
   constructor(private readonly parts: NodeCallsParts) {
@@ -170,7 +170,7 @@ export class NodeCalls {
     return this.parts.leases.answer(method, params, deadlineMs, login)
   }
 
-  /** Ends a running profile, a changed log level, and the snapshots that backups have pinned. */
+  /** Stops a running profile, resets the log level, and releases the snapshots of backups. */
   close(): void {
     this.diagnostics?.close()
     this.cuts?.close()
@@ -234,7 +234,7 @@ export class NodeCalls {
     }
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
     const { level, keysOnly, omitsLarge } = (params ?? {}) as Partial<ScanParams>
-    // A level that does not exist is refused later.
+    // An unknown consistency level is counted as the first one here, and refused later.
     const code = Math.max(0, LEVELS.indexOf(String(level))) as LevelCode
     return times.watch(Verb.scan, code, undefined, async () => {
       const { servingRefusal } = this.parts.stamper

@@ -69,9 +69,9 @@ import type { NodeTracing } from '../services/traces/node-tracing'
 import { SpareSpace } from './spare-space'
 
 /**
- * Chooses the key prefixes for each table's outline, a Bloom filter that lets scans skip it. No
- * scan looks for colocated keys (the elements of large collections), so one prefix covers them all.
- * Treated as text, their binary names would take 5 bytes each in the outlines.
+ * Chooses the key prefixes that go into each table's outline, a Bloom filter that lets scans skip
+ * the table. No scan looks for colocated keys (elements of large collections), so one prefix covers
+ * them all. Treated as text, their binary names would take 5 bytes each in the outlines.
  */
 const BEGINNINGS: readonly BeginningRule[] = [
   { prefix: Buffer.alloc(0), lengths: [], text: true },
@@ -95,7 +95,7 @@ export interface NodeParts {
   readonly turnClock: TurnClock
   readonly counters: Counters
   readonly repairState: RepairState
-  /** From the file `keyspaces` at the start: the keyspace id for each keyspace number. */
+  /** The keyspace id for each keyspace number, as read from the file `keyspaces` at the start. */
   readonly blocks: ReadonlyMap<number, number>
   readonly heldTombstones: HeldTombstones
   readonly carrier: HintTransport
@@ -201,7 +201,7 @@ async function resolveLayout(
   }
 }
 
-/** Defaults count as not given, so a node may restart with its old options after `--place`. */
+/** Omits default names, so that a node relabelled by `--place` can restart with its old options. */
 function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
   return {
     ...(datacenter !== DEFAULT_DATACENTER && { datacenter }),

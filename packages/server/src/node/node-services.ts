@@ -129,7 +129,7 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
   const services: NodeServices = { transport, ...replication, ...cluster, ...keys, ...protocols }
   if (parts.tls !== undefined) {
     parts.tls.peers = cluster.peerCertificates
-    // Logins come first, so that their end is recorded before their connections close.
+    // `access` comes first, so that it records the end of a login before the connection closes.
     parts.tls.endLapsed = () => {
       keys.access.tick()
       protocols.acceptor.endDistrusted()

@@ -162,7 +162,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.lifecycle.willRejoin
   }
 
-  // Programs written for earlier releases read the following from the node itself.
+  // The following getters exist for programs written for earlier releases.
 
   get membersEpoch(): number {
     return this.membership.view?.membersEpoch ?? 0
@@ -280,6 +280,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return (await this.parts.tls?.reload()) ?? { isChanged: false }
   }
 
+  /** Takes over a connection that speaks the Redis protocol. */
   adoptText(connection: Connection): InboundConnection {
     this.logConnection('redis', connection)
     const { redis, gate } = this.services
@@ -301,7 +302,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     this.services.keyspaces.setMap(view.map)
     this.parts.carrier.view = view
     this.services.relay.setView(view)
-    // The mover must be first: it closes partitions that must not be written to yet.
+    // The mover gets the view first, because it closes partitions that must not be written yet.
     const { mover, coordinator, repair, replica, gossipService } = this.services
     for (const part of [mover, this.parts.serial, coordinator, repair, replica, gossipService]) {
       part.setView(view)

@@ -18,11 +18,11 @@ import type { NodeContext } from '../services/keys/node-context'
  * clock was set back. The wall clocks, by which values expire, stay as they are.
  */
 
-/** If the time is at most this far ahead, the client waits for it and no clock is moved. */
+/** If the given time is at most this far ahead, the client waits for it and no clock is moved. */
 const WAITED_MS_MAX = 5_000
 /**
- * Stamps never go back, and while they are ahead, writes with a client's `timestamp` lose. So
- * stamps are moved at most this far ahead of the wall clock, which covers a wrong time zone.
+ * Stamps are moved at most this far ahead of the wall clock, which covers a wrong time zone. More
+ * would be risky: stamps never go back, and writes with a client's `timestamp` lose meanwhile.
  */
 const MOVED_MS_MAX = 25 * 3_600_000
 const ANSWER_MS = 2_000
@@ -35,7 +35,7 @@ export interface PassTimeParts {
 
 /**
  * Answers a client. A member that is down catches up with the others when it returns.
- * @throws CassioError CASSIO_FORBIDDEN or CASSIO_REFUSED if the stamps would have to move.
+ * @throws CassioError CASSIO_FORBIDDEN or CASSIO_REFUSED if the stamps must move, but may not.
  */
 export async function passTime(
   parts: PassTimeParts,
@@ -61,7 +61,7 @@ export async function passTime(
 export function passOwnTime(parts: PassTimeParts, params: unknown): PassTimeAnswer | null {
   const { stamper } = parts
   const ms = timeIn(params)
-  // The clock of the node that asks may be wrong.
+  // This node checks the bound too, because the clock of the node that asks may be wrong.
   if (ms >= stamper.hybridMs) checkBound(parts, ms)
   stamper.skipTo(ms)
   if (stamper.clockProblem !== undefined) return null

@@ -19,18 +19,21 @@ import { SpareSpace } from './spare-space'
  * The option `rejoin`: a node that has left its cluster deletes its data, and joins as a new one.
  *
  * 1. When the node learns of its removal, it writes the record `left` with its id, and stops.
- * 2. The next start locks the directory, and asks the cluster until `judgeDeparture` decides.
- * 3. It writes that decision into the record, and deletes its files, the identity last. Then it
+ * 2. The next start locks the directory, and asks the cluster until `judgeDeparture` has decided
+ *    whether the data may be deleted.
+ * 3. If so, the node notes that in the record, and deletes its files, the identity last. Then it
  *    deletes the record, and starts like any empty node.
  *
- * A crash before step 1 only repeats the removal. After a later one, the next start continues. The
- * record applies only to the identity that it names, so it can never delete a successor's data.
+ * After a crash before step 1, the node learns of its removal again. After a later crash, the next
+ * start continues. The record applies only to the identity that it names, so it can never delete a
+ * successor's data.
  *
  * Rejected: asking the cluster at every start, because a member must start while all others are
  * down. Also rejected: emptying the directory, which may hold logs, certificates or `lost+found`.
  */
 interface LeftRecord {
   readonly nodeId: string
+  /** Whether the node held no replicas any more when it was removed. */
   readonly hasHandedOver: boolean
   /** Set once it is decided that the data is deleted. */
   readonly isErasing: boolean
@@ -158,7 +161,7 @@ async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict>
   return judgeDeparture(own, { map, isMoving: move !== null })
 }
 
-/** Deletes the node's files, the identity last, so that leftover data keeps its banned id. */
+/** Deletes the node's files. The identity goes last, so leftover data never gets a new node id. */
 async function erase(disk: Disk, directory: string): Promise<void> {
   const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => HINTED.test(id))
   for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {

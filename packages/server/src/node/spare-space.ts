@@ -41,7 +41,7 @@ export class SpareSpace {
     }
   }
 
-  /** Creates the file as soon as there is disk space for it. */
+  /** Creates the file now, or else as soon as there is disk space for it. */
   keep(): void {
     this.keeping = this.make()
   }

@@ -3,8 +3,8 @@ import type { CassioError } from '@cassiopeia/protocol'
 import type { InboundConnection } from '../base/transport/inbound-connection'
 
 /**
- * The gate opens this long after the node begins to listen, even if it is not ready. A restart
- * takes a few round trips; a node that needs longer should answer with an error that says why.
+ * `StartGate` holds requests at most this long after the node begins to listen. A restart takes a
+ * few round trips; a node that needs longer should answer with an error that says why.
  */
 const CLOSED_MS_MAX = 5_000
 const POLL_INTERVAL_MS = 5
@@ -43,7 +43,7 @@ export class StartGate {
     return () => this.waiting.delete(pass)
   }
 
-  /** Opens the gate, also when the node stops: waiting requests are answered like any others. */
+  /** Opens the gate. A stopping node calls it too, to answer waiting requests like any others. */
   open(): void {
     this.hasOpened = true
     this.timer?.cancel()

@@ -6,7 +6,7 @@ const FACTOR_DEFAULT = 3
 
 /** The founding members of a test cluster. */
 export interface ClusterLayout {
-  /** The options of all nodes. */
+  /** The options that all nodes share. */
   readonly options: Partial<NodeOptions>
   /** By node index: its datacenter, if the cluster has several. */
   readonly datacenters: readonly (string | undefined)[]

@@ -45,8 +45,8 @@ export interface SimulatedClusterOptions extends ClusterOptions {
   readonly virtualDate?: boolean | undefined
 }
 
-// Test clusters warn about options that have no effect. An error would break existing tests, but
-// silence lets a test that was meant to have a secret pass without one.
+// Test clusters warn about options that have no effect. An error would break existing tests. But
+// without a warning, a test with a misplaced `secret` would pass although its nodes have none.
 
 const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate', 'latencyMs']
 const CLUSTER_OPTIONS = ['nodes', 'datacenters', 'node', 'simulated', ...SIMULATION_OPTIONS]

@@ -17,7 +17,7 @@ import { warnOfNodeOptions } from './cluster-options'
 import { MemberChanges } from './member-changes'
 import { until } from './until'
 
-/** Limits retries of a start. Another process may take a port between choosing and using it. */
+/** How often a start is tried. Another process may take a chosen port before the node listens. */
 const ATTEMPTS_MAX = 5
 
 /** Real nodes on loopback, all in this process. Created by `startCluster`. */

@@ -62,7 +62,8 @@ export class MemberChanges {
         await this.ask('change', requested)
         return
       } catch (error) {
-        // A node that was just killed counts as live for some seconds.
+        // The change was refused because a node that was just killed counts as live for some
+        // seconds.
         if (!/answers/.test((error as CassioError).message)) throw error
         await this.pause()
       }

@@ -116,8 +116,7 @@ export class SimulatedCluster {
 
   /**
    * Returns the simulated I/O for a client on its own machine: `new CassioClient({ ports, … })`.
-   * @param datacenter Where the machine stands. Without one it is near all nodes, and never cut
-   * off.
+   * @param datacenter Where the machine is. By default it is near all nodes, and never cut off.
    */
   clientPorts(name = 'client', datacenter?: string): Ports {
     if (datacenter !== undefined) this.longLinks.place(name, datacenter)
@@ -237,8 +236,8 @@ export class SimulatedCluster {
   }
 
   /**
-   * Gives a node another port, or the address of another node, from its next `restart` on. All
-   * nodes start with the original list of members, but with the new ports.
+   * Gives a node another port, or the address of another node, from its next `restart` on. A
+   * founding node's new port also goes into the `members` option of nodes that start later.
    */
   readdress(index: number, to: number | string): void {
     const address = typeof to === 'string' ? to : `${this.machine(index).host}:${to}`
@@ -352,7 +351,7 @@ function processorCost(factor: number): ProcessorCost {
   return { eventMs: 0.01 * factor, kibMs: 0.002 * factor, stepMs: 0.001 * factor }
 }
 
-/** The node's work so far, in units of simulated processor cost. A refused request costs one. */
+/** The node's work so far, in units of processor cost. Refusals count only in `requests`. */
 function stepsOf(counters: Counters): number {
   const { requests, reads, writes, cellsTaken, serialReads, serialWrites } = counters
   return requests + 4 * (reads + writes) + 3 * cellsTaken + 100 * (serialReads + serialWrites)

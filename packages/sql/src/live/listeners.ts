@@ -32,7 +32,7 @@ interface Listener<Event> {
 /** The callers that follow the same data. Each has its own permissions. */
 export class Listeners<Event> {
   private readonly all = new Set<Listener<Event>>()
-  /** The initial prefixes. Errors name only these: later ones could reveal a hidden table. */
+  /** The initial `prefixes`. Errors name only these, as later ones could reveal a hidden table. */
   private readonly known: readonly string[]
 
   /** @param prefixes A listener needs the permission to read the keys with these prefixes. */

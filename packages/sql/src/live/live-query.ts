@@ -22,14 +22,15 @@ export interface QueryInstance {
  */
 export class LiveQuery<Instance extends QueryInstance> {
   readonly compiled: CompiledStatement
-  /** An id for each result column that is stable across schemas, even if two share a name. */
+  /** An id for each result column. Ids survive schema changes, and differ even for equal names. */
   readonly columnIds: readonly string[]
   readonly instances = new Set<Instance>()
   private readonly byRows:
     | { plan: RowPlan; all: CompiledStatement; one: CompiledStatement }
     | undefined
+  /** The columns by which a removed and an added result row count as one updated row. */
   private readonly pairing: readonly number[]
-  /** The instances by the value they require in `RowPlan.route`'s column. Under '': any value. */
+  /** The instances, by the value that their `column = parameter` requires. '' matches all rows. */
   private readonly routes = new Map<string, Set<Instance>>()
 
   /** @throws CassioError CASSIO_INVALID, DatabaseError. */

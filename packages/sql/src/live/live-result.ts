@@ -6,8 +6,9 @@ interface Entry {
   readonly values: Row
 }
 
-/** How many changes are kept for callers that resume (as in Corrosion), within `LOG_BYTES`. */
+/** How many changes are kept for subscribers that resume. Fly.io's Corrosion keeps as many. */
 export const LOG_CHANGES = 500
+/** Limits the size of those changes. */
 const LOG_BYTES = 8 * 1024 * 1024
 /** The memory of an entry or a change besides its values. */
 const OVERHEAD_BYTES = 120

@@ -27,7 +27,7 @@ interface Subscription extends QueryInstance {
   readonly sql: string
   readonly tables: KeyTableNames
   columns: readonly string[]
-  /** With `keepsColumns`: the `LiveQuery.columnIds` to keep returning after schema changes. */
+  /** With the option `keepsColumns`: the ids of the columns to keep returning in later schemas. */
   readonly keptColumns: readonly string[] | undefined
   /** Whether a new schema has changed the columns, so that the listeners need all rows again. */
   isRenewed: boolean
@@ -43,14 +43,14 @@ interface Subscription extends QueryInstance {
 
 type Listener = (event: SqlEvent) => void
 
-/** A subscription's next full run waits 10 times as long as its last run took, at least 50 ms. */
+/** The pause after a rerun of a whole query: 10 times as long as the run, and at least 50 ms. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MIN = 50
 /** A query that reads the clock is rerun at this interval, even without changes. */
 const CLOCK_MS = 1_000
-/** The time slice for full runs. After each slice, full runs pause for as long as it took. */
+/** Whole queries are rerun in slices of this length. An equally long pause follows each slice. */
 const SLICE_MS = 20
-/** If a batch needs more single-row runs of a query than this, the query runs in full. */
+/** If a batch of changes needs more one-row reruns of a query, the whole query is rerun. */
 const ROW_RUNS_MAX = 10_000
 /** A subscription without listeners can be resumed for this long. */
 const IDLE_MS = 60_000

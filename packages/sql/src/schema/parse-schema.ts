@@ -20,11 +20,11 @@ const TABLES_MAX = 1_000
 const TABLE_NAME = /^(?!\.|sqlite_|cassio_|pragma_|jsonb?_(each|tree)$)\P{Cc}{1,128}$/iu
 /** SQL scripts often have these statements around their CREATEs. They define no tables. */
 const IGNORED_VERBS = ['PRAGMA', 'BEGIN', 'COMMIT', 'END', 'ANALYZE', 'VACUUM']
-/** The `.schema` of SQLite's shell prints these tables, which SQLite creates by itself. */
+/** SQLite creates these tables by itself. They occur in the output of its shell's `.schema`. */
 const OWN_TABLES = /^SQLITE_(SEQUENCE|STAT\d)$/
 
 /**
- * Has SQLite parse a schema, and checks that the cluster can store its tables.
+ * Parses a schema with SQLite, and checks that the cluster can store its tables.
  * @param scratch An empty database. It has the schema's tables afterwards.
  * @throws CassioError CASSIO_INVALID, with all mistakes and advice.
  */
@@ -139,7 +139,7 @@ class Parser {
     const added =
       'SELECT type, name, tbl_name FROM sqlite_schema WHERE rowid > ? AND sql IS NOT NULL'
     const [created] = scratch.run(added, before) as [string, string, string][]
-    // IF NOT EXISTS has found an earlier table or index with this name.
+    // Nothing was created, so IF NOT EXISTS has found an earlier table or index with this name.
     if (created === undefined) throw invalid('the name is used twice', 'Remove one of the two.')
     const [type, name, tableName] = created
     if (type === 'index') {

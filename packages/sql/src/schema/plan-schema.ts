@@ -3,8 +3,10 @@ import { haveSameFill } from '../rows'
 import type { Mistakes } from './mistakes'
 import type { Column, Schema, StoredQuery, Table } from './schema'
 
-const NEW_TABLE = 'Create a table with another name, copy the rows, and then drop the old one.'
-const NEW_COLUMN = 'Add a column with another name, fill it by UPDATE, and then drop the old one.'
+const NEW_TABLE_ADVICE =
+  'Create a table with another name, copy the rows, and then drop the old one.'
+const NEW_COLUMN_ADVICE =
+  'Add a column with another name, fill it by UPDATE, and then drop the old one.'
 
 /**
  * Finds the steps from one schema to the next. No step changes the meaning of a stored row. So no
@@ -31,7 +33,10 @@ export function dropsData({ action, kind }: SqlSchemaStep): boolean {
   return action === 'drop' && (kind === 'table' || kind === 'column')
 }
 
-/** Returns `to` with the history that old rows need: first defaults, and `hasLaterChecks`. */
+/**
+ * Returns `to` with the history that stored rows need: each column's first default, and whether a
+ * CHECK was added to existing columns (`hasLaterChecks`).
+ */
 export function withHistory(from: Schema, to: Schema): Schema {
   const tables = new Map(to.tables)
   for (const [name, table] of to.tables) {
@@ -46,7 +51,7 @@ export function withHistory(from: Schema, to: Schema): Schema {
       hasLaterChecks ||= before !== undefined && column.checks.some(isNew)
       // A CHECK on a generated column tests the columns that it is computed from.
       hasLaterChecks ||= hasChecks && column.isGenerated && before?.definition !== column.definition
-      // Stored rows that lack the column must keep the old `fill` as its value. If there was no
+      // `fill` is the value for stored rows that lack the column, so it must stay. If there was no
       // `fill`, such rows were never visible, so the new default can apply.
       if (before?.fill === undefined || haveSameFill(before, column)) return column
       const { fill, isFillReal, firstDefault } = before
@@ -78,7 +83,7 @@ function tableSteps(old: Table, next: Table, mistakes: Mistakes): SqlSchemaStep[
   const isSameKey = haveSameKey(old, next)
   if (!isSameKey || old.options !== next.options) {
     const part = isSameKey ? 'options' : 'primary key'
-    mistakes.add(invalid(`the ${part} of ${table} cannot be changed`, NEW_TABLE))
+    mistakes.add(invalid(`the ${part} of ${table} cannot be changed`, NEW_TABLE_ADVICE))
     return []
   }
   const dropped = names(old).filter((name) => !names(next).includes(name))
@@ -104,7 +109,7 @@ function changeMistake(table: string, old: Column, next: Column): Error | undefi
   const column = `the column ${table}.${next.name}`
   if (!haveSameType(old, next) || old.collation !== next.collation) {
     const change = `from ${old.definition || 'no type'} to ${next.definition || 'no type'}`
-    return invalid(`${column} cannot be changed ${change}`, NEW_COLUMN)
+    return invalid(`${column} cannot be changed ${change}`, NEW_COLUMN_ADVICE)
   }
   if (!old.isNullable || next.isNullable) return undefined
   // A row with NULL could still be written during the change, and would then have to be hidden.

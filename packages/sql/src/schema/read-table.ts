@@ -13,7 +13,7 @@ import { prefixOf } from '../rows'
 import type { Affinity, Collation, Column, Table, Unique } from './schema'
 import { scratchGuard } from './scratch'
 
-/** Builds `Table` descriptions from a scratch database's pragmas and the statements' tokens. */
+/** Describes a table, from its SQL and from the pragmas of a scratch database that has it. */
 
 const CONSTRAINTS = ['CONSTRAINT', 'PRIMARY', 'CHECK', 'UNIQUE', 'FOREIGN']
 
@@ -29,7 +29,7 @@ type ColumnRow = [
   hidden: number,
 ]
 
-/** The value that a constant default stores. */
+/** The value that a column's constant DEFAULT stores. */
 interface Constant {
   readonly value: SqlValue
   readonly isReal: boolean

@@ -1,6 +1,6 @@
 import type { SqlColumnInfo, SqlTableInfo, SqlValue } from '@cassiopeia/protocol'
 
-/** @see https://sqlite.org/datatype3.html#type_affinity. BLOB converts nothing. */
+/** BLOB affinity converts no values. @see https://sqlite.org/datatype3.html#type_affinity */
 export type Affinity = 'INTEGER' | 'REAL' | 'NUMERIC' | 'TEXT' | 'BLOB'
 export type Collation = 'BINARY' | 'NOCASE' | 'RTRIM'
 
@@ -11,7 +11,7 @@ export interface Column extends SqlColumnInfo {
   readonly checks: readonly string[]
   readonly affinity: Affinity
   readonly collation: Collation
-  /** Whether the column takes only values of its type, like a rowid or in a STRICT table. */
+  /** Whether the column takes only values of its type. True for a rowid, and in a STRICT table. */
   readonly isTyped: boolean
   /** A generated column is not stored in the cluster: each SQLite copy computes it. */
   readonly isGenerated: boolean
@@ -74,7 +74,7 @@ export interface Table {
   readonly references: readonly string[]
 }
 
-/** A CREATE VIEW. It is not called `View`, because that class is the SQLite copy of the tables. */
+/** The result of CREATE VIEW. The name `View` is taken by the SQLite copy of the tables. */
 export interface StoredQuery {
   readonly name: string
   readonly sql: string

@@ -12,11 +12,11 @@ import type { Column, Schema, Table } from './schema'
  * Version 1 is the schema's plain text. It is used whenever release 0.2.0 would interpret that text
  * as this release does.
  *
- * Version 2 must stop SQL views of release 0.2.0, which may run in any client. An unparsable text
- * would not stop them: they would keep their last schema, and go on writing with it. So the value
- * is a schema that 0.2.0 parses, but whose only table has an unknown collation and cannot be
- * opened. The view then ends with SQLite's error, which quotes the collation's name, and that name
- * tells the user to upgrade. The real schema follows in an SQL comment.
+ * Version 2 must stop the SQL engines of release 0.2.0, which may run in any client. An unparsable
+ * text would not stop them: they would keep their last schema, and go on writing with it. So the
+ * value is a schema that 0.2.0 parses, but whose only table has an unknown collation and cannot be
+ * opened. The engine then ends with SQLite's error, which quotes the collation's name, and that
+ * name tells the user to upgrade. The real schema follows in an SQL comment.
  */
 
 const VERSION = 2
@@ -24,7 +24,7 @@ const HEAD = /^-- cassio schema, version (\d+)\n/
 const GUARD =
   "CREATE TABLE upgrade_needed (id TEXT PRIMARY KEY, CHECK (id <> '' COLLATE " +
   '"the SQL schema needs Cassiopeia 0.3.0 or later: upgrade this program")) STRICT;'
-/** Leaves space for the key in the transaction that stores the value. */
+/** The limit for the value. It leaves space for the key in the transaction that stores both. */
 const STORED_BYTES_MAX = SQL_BYTES_MAX - 1024
 
 interface Stored {

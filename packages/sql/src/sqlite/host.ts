@@ -8,7 +8,7 @@ import { withMetering } from './metering'
  * other system calls fail, so no statement can reach a file.
  */
 
-/** The parts of `WebAssembly` that we use. Node's type definitions leave them to the DOM's. */
+/** The parts of `WebAssembly` that we use. Node's type definitions lack them. */
 interface Api {
   readonly Module: {
     new (bytes: Uint8Array): object
@@ -40,7 +40,7 @@ const PAGES = { initial: 128, maximum: 32_768 }
 const GROWTH_BYTES = 4 * 1024 * 1024
 const ENOSYS = 52
 const RANDOM_FD = 3
-/** The loop iterations between two calls of `onTick`, which take a millisecond at most. */
+/** SQLite runs this many loop iterations, at most a millisecond, between calls of `onTick`. */
 const FUEL_PER_TICK = 100_000
 
 export const I32 = 0x7f

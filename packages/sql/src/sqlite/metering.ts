@@ -76,6 +76,7 @@ class Reader {
   }
 }
 
+/** The instructions that are inserted to charge fuel. */
 interface Meters {
   readonly inLoop: Uint8Array
   readonly beforeCopy: Uint8Array
@@ -100,7 +101,8 @@ export function withMetering(binary: Uint8Array): Uint8Array {
   const refuelType = append(Section.type, RETURNS_I32)
   const fuel = append(Section.global, MUTABLE_I32)
   const length = append(Section.global, MUTABLE_I32)
-  // The host's function gets the index that equals the table's initial size, 3 bytes in.
+  // The host's function is appended to the table, so its index is the table's initial size. That
+  // size begins at byte 3 of the section.
   const refuel = encoded(new Reader(sections.get(Section.table)!.subarray(3)).number())
   const [getFuel, setFuel] = [Op.globalGet, Op.globalSet].map((op) => [op, ...fuel])
   const inLoop = [

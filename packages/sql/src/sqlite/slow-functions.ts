@@ -7,7 +7,8 @@ import { I32, type WasmHost } from './host'
  *
  * The host can stop SQLite anywhere (metering.ts), but that breaks the WebAssembly instance, and
  * all tables would have to be loaded again. So a call with large arguments runs in a spare instance
- * without tables, and only the spare is lost. Both have the same code, so the results are the same.
+ * without tables, and stopping the call breaks only the spare. Both instances have the same code,
+ * so the results are the same.
  *
  * `sqlite3_create_function` cannot do this: small calls could no longer reach the built-in
  * function, and LIKE would no longer use indexes. Instead we patch the pointers in SQLite's own
@@ -22,7 +23,7 @@ export interface Instance {
 }
 
 const NAMES = 'instr replace like glob trim ltrim rtrim unhex json_patch jsonb_patch'.split(' ')
-/** The largest product of argument lengths that stays in the main instance: some 30 ms of work. */
+/** A call stays in the main instance up to this product of argument lengths: some 30 ms. */
 const STEPS_IN_PLACE_MAX = 2 ** 23
 /** The offsets, in 32-bit words, of the fields of `struct FuncDef` in sqliteInt.h. */
 const FuncDef = { argumentCount: 0, flags: 1, call: 4, name: 8 } as const
@@ -167,7 +168,7 @@ function contentOf({ c, host }: Instance, value: number): Buffer | undefined {
   return at === 0 && length > 0 ? undefined : host.heap.subarray(at, at + length)
 }
 
-/** Calls `use` with a copy of `bytes` in the instance. Returns its code, or `C.noMemory`. */
+/** Calls `use` with a copy of `bytes` in the instance. Returns its result, or `C.noMemory`. */
 function withCopy({ c, host }: Instance, bytes: Buffer, use: (at: number) => unknown): number {
   const at = c.sqlite3_malloc(bytes.length + 1)
   if (at === 0) return C.noMemory

@@ -16,11 +16,11 @@ import { C, type CApi } from './c-api'
 import { compile, I32, I64, WasmHost } from './host'
 import { type Instance, wrapSlowFunctions } from './slow-functions'
 
-/** The guard's `isLate` is polled after this many steps of SQLite's virtual machine. */
+/** `Guard.isLate`, the check of a statement's deadline, is polled after this many VM steps. */
 const PROGRESS_STEPS = 200
 /** Values up to this size are bound without an allocation. */
 const SCRATCH_BYTES = 16 * 1024
-/** SQLite does not limit the size of a result row, and every column may repeat one large value. */
+/** Limits a result row. SQLite does not, and every column may repeat one large value. */
 const ROW_BYTES_MAX = 4 * VALUE_BYTES_MAX
 const LIMITS = [
   [C.limitLength, VALUE_BYTES_MAX],
@@ -258,9 +258,9 @@ class SqliteDatabase implements Database {
   }
 
   /**
-   * Stops a late statement whose steps are too slow for the progress handler. It first interrupts
-   * SQLite, which then stops before the next row. Once overdue it throws, which breaks the
-   * database.
+   * Stops a late statement whose steps are too slow for the progress handler. This first interrupts
+   * SQLite, which then stops before the next row. Once the statement is overdue, this throws, which
+   * breaks the database.
    */
   private stopIfLate(): void {
     const { guard } = this
@@ -329,7 +329,7 @@ class SqliteDatabase implements Database {
     return new DatabaseError(FAILURES[code] ?? 'other', message, c.sqlite3_extended_errcode(db))
   }
 
-  /** Installs the callbacks for good: a new authorizer would invalidate all prepared statements. */
+  /** Installs the callbacks once. Setting a new authorizer would invalidate prepared statements. */
   private installCallbacks(): void {
     const { c, db, host, out } = this
     const authorize = (_: number, action: number, first: number, second: number) =>

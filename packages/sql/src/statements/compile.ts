@@ -39,7 +39,7 @@ export interface Catalog {
 
 const VERBS = ['SELECT', 'VALUES', 'WITH', 'INSERT', 'REPLACE', 'UPDATE', 'DELETE']
 const TABLE_FUNCTIONS = /^jsonb?_(each|tree)$/i
-/** These reveal other callers' work or the page layout, or read a table given by name. */
+/** These functions reveal other callers' work or the page layout, or read any table by name. */
 const REFUSED_FUNCTIONS =
   /^(load_extension|(total_)?changes|sqlite_(offset|log)|fts|rtree|geopoly)/i
 export const SEQUENCES = 'sqlite_sequence'
@@ -131,7 +131,7 @@ export function statementIn(sql: string, tables: readonly (readonly [string, str
 const PLAN = 'EXPLAIN QUERY PLAN '
 
 /**
- * Call it under a guard that asks `authorizer`.
+ * Compiles and checks a statement. Call it under a guard that asks `authorizer`.
  * @param sql The result of `statementIn`.
  * @param roots The table of each b-tree, by its root page.
  * @throws DatabaseError, CassioError CASSIO_INVALID.
@@ -148,7 +148,8 @@ export function compile(
   const reads = new Set(writes)
   const isPlan = sql.startsWith(PLAN)
   let combinesRows = false
-  // An AUTOINCREMENT insert opens `sqlite_sequence` to read and to write. Refuse other reads.
+  // An AUTOINCREMENT insert opens `sqlite_sequence` once to read and once to write. Any further
+  // read is refused, so count reads minus writes.
   let sequenceReads = 0
   try {
     const program = db.prepare(`EXPLAIN ${isPlan ? sql.slice(PLAN.length) : sql}`)

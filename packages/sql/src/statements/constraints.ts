@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Table, Unique } from '../schema/schema'
 
-/** SQLite's extended result codes for violations. */
+/** The kinds of violated constraints, by SQLite's extended result code. */
 const KINDS: Readonly<Record<number, SqlConstraint['kind']>> = {
   20: 'type',
   275: 'check',

@@ -18,7 +18,8 @@ import type { KeyTableNames } from './requests'
  * - A declared table is hidden from a caller that may read neither its rows nor the schema.
  * - So is a CREATE VIEW that needs a hidden table.
  * - A table over a key prefix has an internal name, which is hidden unless the request names that
- *   prefix. The audit log records a request's prefixes, so no other prefix may be readable.
+ *   prefix. The audit log records only the prefixes that a request names, so a statement must not
+ *   read any other.
  *
  * SQLite's errors would reveal the columns of a hidden table. A success would too: the optimizer
  * drops unused subqueries and joins, so their tables escape the permission check. A statement that
@@ -112,7 +113,7 @@ export class HiddenNames {
   }
 }
 
-/** The cache of mentions holds this many statements, each up to `TEXT_LENGTH_MAX` long. */
+/** `HiddenNames.texts` caches this many statements, each up to `TEXT_LENGTH_MAX` long. */
 const TEXTS_MAX = 200
 const TEXT_LENGTH_MAX = 8_192
 

@@ -20,13 +20,13 @@ import { constraintOf, violation } from './constraints'
 import { HiddenNames } from './hidden-names'
 import { bindValues, type KeyTableNames } from './requests'
 
-/** When a request must end, by the monotonic clock, and the time that it was given. */
+/** When a request must end, by the monotonic clock, and how much time it had in all. */
 export interface Deadline {
   readonly endMs: number
   readonly timeoutMs: number
 }
 
-/** The limits for results, and how much of them `collect` has used. */
+/** The limits for a result, and the rows and bytes that have been collected so far. */
 export interface ResultBudget {
   readonly rowsMax: number
   readonly bytesMax: number
@@ -35,6 +35,7 @@ export interface ResultBudget {
 }
 
 export interface RunTerms {
+  /** The read-only tables that the request defines over existing keys. */
   readonly tables: KeyTableNames
   readonly access: SqlAccess | undefined
   readonly mayWrite: boolean
@@ -49,8 +50,9 @@ const CACHED_LENGTH_MAX = 8_192
 const PAGE_FACTOR = 1.1
 const BASE_BYTES = 8 * 1024 * 1024
 /**
- * The time that a late statement gets to stop by itself, for example to finish a sort. A forced
- * stop means reloading the whole view, so this time grows with the view, at about the load speed.
+ * The time that a late statement gets to stop by itself, for example to finish a sort. After a
+ * forced stop, the view (the SQLite copy of the tables) must be reloaded. So this time grows with
+ * the view's size, and `bytesPerMs` is about the speed of loading.
  */
 const GRACE = { minMs: 500, maxMs: 10_000, bytesPerMs: 2_000 }
 
@@ -67,6 +69,7 @@ export class Statements {
   })
   private readonly hidden: HiddenNames
   private guard: Guard | undefined
+  /** The table that each b-tree of the database belongs to, by the b-tree's root page. */
   private roots = new Map<number, string>()
   /** The number of `view.keyTables` when `roots` was built. -1 if `roots` is outdated. */
   private rootsKeyTables = -1

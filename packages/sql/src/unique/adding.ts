@@ -22,27 +22,27 @@ import { retreatOf } from './retreat'
 /**
  * Adds a UNIQUE constraint to an existing table, while writes go on.
  *
- * A UNIQUE is enforced by claims: one key for each unique value (`claims.ts`). A commit does not
- * check the schema, because that would turn each single-row write into a transaction. So writers
- * with the old schema go on for a while, and write no claims. As in Google's F1, a lease bounds
- * that time:
+ * A UNIQUE is enforced by claims: one key for each unique value (`claims.ts`). Each writer works on
+ * its view, a local SQLite copy of the tables. A commit does not check the schema, because that
+ * would turn each single-row write into a transaction. So writers with the old schema go on for a
+ * while, and write no claims. As in Google's F1, a lease bounds that time:
  *
  * 1. Check the rows, and record their stamps. Store the schema together with a note that lists the
  *    tables being checked, so that the next schema change can take over after a crash.
- * 2. Wait for `SCHEMA_LEASE_MS`. A write that commits more than this long after its view was last
- *    current rereads the schema (`checkLease`). If the schema has changed and the table has a
- *    UNIQUE, the write is not acknowledged. So after the wait, every acknowledged write with the
- *    old schema has ended.
- * 3. Write claims for the rows that have changed since step 1. Older rows need no claims, so the
- *    time does not grow with the table: a view writes with the new schema only once it is current
- *    up to that schema's arrival, and then it has those rows.
+ * 2. Wait for `SCHEMA_LEASE_MS`. If a write commits more than this long after its view was last
+ *    current, the writer rereads the schema (`checkLease`). If the schema has changed and the table
+ *    has a UNIQUE, the write is not acknowledged. So after the wait, every acknowledged write with
+ *    the old schema has ended.
+ * 3. Write claims only for the rows that have changed since step 1, so that the time does not grow
+ *    with the table. Older rows need no claims, because writers have them in their views: a view
+ *    writes with the new schema only once it is current up to that schema's arrival.
  * 4. Delete the note. If the view has found a duplicate, also withdraw the UNIQUE (`retreat.ts`). A
  *    later write cannot create a duplicate: its view has the other row, or it meets the claim.
  *
  * The lease needs only clocks that run at about the same rate.
  */
 
-/** Few writes outlast this time. It must not shrink, because earlier releases count on it. */
+/** Few writes take longer than this. Never shorten it: earlier releases rely on it. */
 export const SCHEMA_LEASE_MS = 7_000
 /** The note's key. The grants for the schema's key cover it, and views ignore it. */
 const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)
@@ -184,7 +184,7 @@ export class Addition {
     throw new CassioError('CASSIO_TIMEOUT', `other clients keep changing the rows of ${table}`)
   }
 
-  /** Deletes the note, and replaces the schema by `retreat` if that is given. */
+  /** Deletes the note. If `retreat`, a fallback schema, is given, stores that schema too. */
   private async end(stored: Buffer, retreat: Schema | undefined): Promise<void> {
     const { store } = this.owner
     const key = Buffer.from(SCHEMA_KEY)
@@ -214,7 +214,7 @@ function namesBeyond(schema: Schema, other: Schema): string {
 /**
  * Waits until the note is gone, or its schema change is overdue. The lease has then ended, so the
  * view has all rows that were written without claims.
- * @returns the tables in the note, whose check was abandoned.
+ * @returns the tables in the overdue note, or none if the note is gone.
  */
 async function abandonedTables(owner: AdditionOwner, deadline: Deadline): Promise<string[]> {
   const { clock, timers } = owner.ports
@@ -245,7 +245,11 @@ function missingClaims(
     return own.filter((claim) => !isHeld(tables, claim)).map((claim) => [claim, name] as const)
   })
   return Array.from({ length: Math.ceil(claims.length / CLAIMS_PER_COMMIT) }, (_, i) =>
-    claiming(tables, rows.table, claims.slice(i * CLAIMS_PER_COMMIT, (i + 1) * CLAIMS_PER_COMMIT)),
+    transactionForClaims(
+      tables,
+      rows.table,
+      claims.slice(i * CLAIMS_PER_COMMIT, (i + 1) * CLAIMS_PER_COMMIT),
+    ),
   )
 }
 
@@ -281,7 +285,7 @@ export async function checkLease(
   throw new CassioError('CASSIO_TIMEOUT', message, { advice, applied: 'unknown' })
 }
 
-function claiming(
+function transactionForClaims(
   tables: Tables,
   table: Table,
   claims: readonly (readonly [claim: string, holder: string])[],

@@ -54,8 +54,10 @@ export function holdersOf(tables: Tables, rows: ReadonlyMap<string, ClaimingRow>
 
 /**
  * Compares the claims of the changed rows before and after the statements.
+ * @param corrections The keys that the write has read from the cluster.
  * @returns the claims to write, and the claims that must first be read with their rows (case c).
- * @throws CassioError CASSIO_INVALID if a row that the view skips has one of the values.
+ * @throws CassioError CASSIO_INVALID if a row that the view skips (see `Duplicates`) has one of the
+ * values.
  */
 export function changeClaims(
   tables: Tables,
@@ -85,7 +87,7 @@ export function isHeld(tables: Tables, claim: string): boolean {
   return tables.stampOf(claim) !== undefined && !isReleased(value && fieldsOf(value))
 }
 
-/** A skipped row with the same value would be older, so views would skip the new row instead. */
+/** The write is refused, because views would skip the new row in favor of the older one. */
 function skippedRowError(table: Table, claim: string, skipped: string): CassioError {
   const unique = claimedOf(table).find(({ prefix }) => claim.startsWith(prefix))!
   const message = `UNIQUE constraint failed: the skipped row ${skipped} has the same value`

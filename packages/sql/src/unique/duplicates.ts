@@ -4,7 +4,7 @@ import type { Collision } from './unique-rows'
 
 export interface DuplicatesOwner {
   stampOf(name: string): StampText | undefined
-  /** Tries again to insert a skipped row into its table. */
+  /** Tries again to insert a row that was skipped (left out) because of a UNIQUE conflict. */
   retry(name: string): Collision | undefined
   /** Removes a row from its table if it is there, but keeps its stored value for a retry. */
   skip(name: string, reason: string): void
@@ -23,12 +23,13 @@ export interface DuplicatesOwner {
  * property, so all views with the same versions agree, in whatever order the versions arrive.
  */
 export class Duplicates {
-  /** The skipped rows, each with its blocker and the claims of its values. */
+  /** For each skipped row: the row that blocks it, and its claims (a key per unique value). */
   private readonly skipped = new Map<string, { blocker: string; claims: readonly string[] }>()
   private readonly byBlocker = new Groups()
   private readonly byClaim = new Groups()
   private readonly byTable = new Groups()
   private readonly skippedMs = new Map<string, number>()
+  /** The rows that `settle` must still try to insert. */
   private readonly due = new Set<string>()
 
   constructor(private readonly owner: DuplicatesOwner) {}
@@ -66,7 +67,7 @@ export class Duplicates {
     else if (this.due.size > 0) this.due.delete(name)
   }
 
-  /** Resolves the collisions, oldest row first. A swap of values within a batch skips no row. */
+  /** Resolves the collisions, oldest row first. Rows that merely swap values are not skipped. */
   settle(nowMs: number): void {
     const { due } = this
     while (due.size > 0) {

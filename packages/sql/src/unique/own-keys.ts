@@ -22,7 +22,7 @@ const CONSTRAINT_DIGITS = 8
 /** A claim's key has a 128-bit hash of the value: short, and practically free of collisions. */
 const VALUE_DIGITS = 32
 
-/** A UNIQUE that needs claims. */
+/** A UNIQUE constraint that is enforced by claims. */
 export interface Claimed extends Unique {
   /** The key prefix of its claims. It depends on the definition, not on the index's name. */
   readonly prefix: string
@@ -42,7 +42,7 @@ export interface OwnWrite {
 
 const claimed = new WeakMap<Table, readonly Claimed[]>()
 
-/** The UNIQUEs of a table, except those that its primary key implies. */
+/** The UNIQUEs of a table that need claims: all but those that its primary key implies. */
 export function claimedOf(table: Table): readonly Claimed[] {
   let all = claimed.get(table)
   if (all === undefined) {
@@ -78,12 +78,12 @@ export function ownKindOf(name: string): 'claim' | 'sequence' | undefined {
   return name.length === at + SEQUENCE.length && name.endsWith(SEQUENCE) ? 'sequence' : undefined
 }
 
-/** The value of a claim that a row holds. */
+/** The fields to store in a claim. They name `holder`, the row that has the unique value. */
 export function claimFields(table: Table, holder: string): Fields {
   return { row: holder.slice(prefixOf(table.name).length) }
 }
 
-/** Returns the key of the row that a claim names. Any client can write a claim, so validate. */
+/** Returns the key of the row that a claim names, if valid: any client can write a claim. */
 export function holderIn(claim: string, fields: Fields | undefined): string | undefined {
   if (typeof fields?.row !== 'string' || !/^[^@\P{ASCII}]*$/u.test(fields.row)) return undefined
   const name = claim.slice(0, claim.indexOf(CLAIMS)) + fields.row
@@ -103,9 +103,9 @@ export function lastNumberIn(fields: Fields | undefined): number | bigint {
 }
 
 function includesKey({ parts }: Unique, { key, keyCollations }: Table): boolean {
-  const isAsFine = (collation: string, i: number) =>
+  const isAsStrict = (collation: string, i: number) =>
     collation === 'BINARY' || collation === keyCollations[i]
-  return key.every((at, i) => parts.some((p) => p.column === at && isAsFine(p.collation, i)))
+  return key.every((at, i) => parts.some((p) => p.column === at && isAsStrict(p.collation, i)))
 }
 
 function claimPrefixOf(table: Table, { parts, where = '' }: Unique): string {

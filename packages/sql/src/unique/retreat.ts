@@ -11,7 +11,7 @@ import { claimedBeyond } from './own-keys'
  *
  * Writes have been acknowledged under the new schema meanwhile. The old schema would hide their
  * rows if the change also added a table or a column, or removed a constraint. In that case the
- * change stays, and only its new UNIQUEs are removed. Otherwise the old schema returns.
+ * result is the new schema without its new UNIQUEs. Otherwise the result is the old schema.
  */
 export function retreatOf(old: Schema, next: Schema, open: () => Database): Schema {
   const removed = new Set<SqlToken>()

@@ -6,10 +6,11 @@ import { type ClaimingRow, lastNumberIn, type OwnWrite, sequenceKey } from './ow
 /**
  * AUTOINCREMENT. A table's sequence is a key that holds the highest number that SQL has used.
  *
- * A view copies the number into `sqlite_sequence`, so that SQLite chooses a higher number. A write
- * that touches a row above the sequence, as its dry run saw it, raises the sequence in the same
- * transaction. The commit checks the sequence's stamp. So the sequence never falls, and covers
- * every row that SQL has written or deleted. A used number that a stale view picks is never stored.
+ * A view (a local SQLite copy) puts the number into `sqlite_sequence`, so that SQLite chooses a
+ * higher one. If a row that a write touches has a number above the sequence that the write saw, the
+ * write raises the sequence in the same transaction. The commit checks the sequence's stamp. So the
+ * sequence never falls, and covers every row that SQL has written or deleted. If a stale view picks
+ * a number that was already used, that write is never stored.
  *
  * A delete raises the sequence too, because the row may have been written outside SQL.
  *
@@ -24,7 +25,7 @@ export function showSequence(db: Database, table: Table, fields: Fields | undefi
   db.run('INSERT INTO sqlite_sequence VALUES (?, ?)', [table.name, lastNumberIn(fields)])
 }
 
-/** Returns the writes that raise sequences. `fieldsOf` gives a key's value in the dry run. */
+/** Returns the writes that raise sequences. `fieldsOf` gives the value that the write saw. */
 export function raiseSequences(
   rows: Iterable<ClaimingRow>,
   fieldsOf: (name: string) => Fields | undefined,

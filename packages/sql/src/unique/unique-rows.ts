@@ -10,7 +10,7 @@ const SQLITE_CONSTRAINT_UNIQUE = 2067
 export interface Collision {
   /** The keys of the rows that share a unique value with this row. */
   readonly blockers: readonly string[]
-  /** The claim keys for this row's unique values. */
+  /** The keys of this row's claims. A claim reserves one unique value in the cluster. */
   readonly claims: readonly string[]
 }
 

@@ -3,7 +3,7 @@ import type { Fields, WriteMark } from '../rows'
 
 /** A new version of a key. */
 export interface RowVersion {
-  /** The key, as a mirror names it (`nameOfKey`). */
+  /** The key as a latin1 string (`nameOfKey`). */
   readonly name: string
   /** Undefined if the key has expired, or was found to be missing. */
   readonly stamp: StampText | undefined
@@ -15,10 +15,11 @@ export interface RowVersion {
 
 interface Write {
   readonly id: string
+  /** How many of the write's rows have not arrived yet. */
   missing: number
   /** Whether one of the write's rows has replaced a version that never arrived here. */
   hasSkipped: boolean
-  /** Whether the write no longer blocks its rows: it timed out, or some are released already. */
+  /** Whether the write has stopped waiting: it timed out, or some of its rows are released. */
   isUnblocked: boolean
 }
 
@@ -28,14 +29,14 @@ interface Held {
   readonly sinceMs: number
 }
 
-/** No version waits longer than this. */
+/** No version is held back for longer than this. */
 export const HOLD_MS = 500
 /** How many writes are remembered after their first rows were released. */
 const RELEASED_MAX = 20_000
 
 /**
- * Holds back the rows of a write until all have arrived, so that they become visible together. Each
- * row has a `WriteMark` with the write's id and row count. Pure.
+ * Holds back the rows of a write until all have arrived, and then releases them, so that they
+ * become visible together. Each row has a `WriteMark` with the write's id and row count. Pure.
  *
  * A version waits (1) while its write is incomplete, (2) while an earlier version of its key waits,
  * and (3) while another row of its write waits. Without rule 2, a later write could show a row that
@@ -104,7 +105,7 @@ export class HoldBack {
     return free.map(({ version }) => version)
   }
 
-  /** Returns the versions that must wait. Adds their writes to `blocked`, up to a fixed point. */
+  /** Returns the versions that must wait. Adds their writes to `blocked`, until it is stable. */
   private blockedBy(blocked: Set<Write>): Set<Held> {
     const kept = new Set<Held>()
     for (let size = 0; size < blocked.size; ) {

@@ -11,14 +11,14 @@ interface Size {
 }
 
 interface Refusal extends Size {
-  /** The table's `storedBytes` at which the view was full. */
+  /** The table's `storedBytes` when the view (the SQLite copy of all tables) became full. */
   readonly fullBytes: number
 }
 
 /** A table is loaded again once it has shrunk to this fraction of `fullBytes`. */
-const RETRY_PART = 0.8
+const RETRY_FRACTION = 0.8
 
-/** The tables that exceed the view's memory limit. They are left out, but scans measure them. */
+/** The tables that exceed the view's memory limit. They are not loaded, only measured. */
 export class OversizedTables {
   readonly tables = new Map<string, Refusal>()
 
@@ -44,8 +44,9 @@ export class OversizedTables {
   }
 
   /**
-   * Wraps the source of all tables, so that its scans measure the oversized tables. Each scan also
-   * yields the schema first, so that rows need not be buffered until their table is known.
+   * Wraps `source`, which delivers the keys of all tables, so that its scans measure the oversized
+   * tables. Each scan yields the schema first, so that rows need not wait for their table's
+   * definition.
    * @param onShrunk Called after a scan if a table may fit again.
    */
   measuring(source: MirrorSource, onShrunk: () => void): MirrorSource {
@@ -62,7 +63,8 @@ export class OversizedTables {
       let hasShrunk = false
       for (const [name, size] of sizes) {
         const refusal = Object.assign(tables.get(name)!, size)
-        if (refusal.storedBytes < refusal.fullBytes * RETRY_PART) hasShrunk = tables.delete(name)
+        if (refusal.storedBytes < refusal.fullBytes * RETRY_FRACTION)
+          hasShrunk = tables.delete(name)
       }
       if (hasShrunk) onShrunk()
     }

@@ -9,7 +9,7 @@ import type { Column, Table } from '../schema/schema'
 export function canCopy(old: Table, next: Table): boolean {
   const named = new Map(old.columns.map((column) => [column.name, column]))
   const names = new Set(next.columns.map(({ name }) => name))
-  const isRight = (column: Column) => {
+  const canCopyColumn = (column: Column) => {
     const before = named.get(column.name)
     if (before !== undefined) return haveSameType(before, column) && haveSameFill(before, column)
     const isFillDefault = column.firstDefault === column.default && !column.hasVaryingDefault
@@ -18,7 +18,7 @@ export function canCopy(old: Table, next: Table): boolean {
   return (
     haveSameKey(old, next) &&
     old.columns.every(({ name, isGenerated }) => isGenerated || names.has(name)) &&
-    next.columns.every(isRight) &&
+    next.columns.every(canCopyColumn) &&
     // Copying enforces the CHECKs, but a CHECK that was added later must not exclude old rows.
     (!next.hasLaterChecks || old.sql === next.sql) &&
     (next.hasLaterChecks || !old.hasLaterChecks)

@@ -28,7 +28,7 @@ export class TableRows {
   /** Whether the database computes values that a stored row does not have. */
   readonly hasGenerated: boolean
   readonly unique: UniqueRows
-  /** The positions of the columns in which 1.0 and 1 stay different. */
+  /** The positions of the columns in which SQLite stores 1.0 and 1 as different values. */
   private readonly untyped: readonly number[]
   private readonly select: Statement
   private readonly selectClasses: Statement | undefined
@@ -46,7 +46,7 @@ export class TableRows {
     const stored = [...columns.keys()].filter((at) => !columns[at]!.isGenerated)
     this.hasGenerated = stored.length < columns.length
     this.untyped = stored.filter((at) => keepsReals(columns[at]!))
-    // The upsert also sets key columns in which equal values can differ: 'a' and 'A' in NOCASE.
+    // Equal keys can differ ('a' and 'A' in NOCASE), so the upsert also sets such key columns.
     const isFixed = (at: number) =>
       keyCollations[key.indexOf(at)] === 'BINARY' && !this.untyped.includes(at)
     const others = stored.filter((at) => !isFixed(at)).map(nameAt)
@@ -93,8 +93,8 @@ export class TableRows {
   }
 
   /**
-   * Like `put`, for a row that the cluster has already stored. If CHECKs were added to the table
-   * later, the row may violate them: a writer with the older schema may have had it acknowledged.
+   * Like `put`, for a row that the cluster has already stored. The row may violate CHECKs that were
+   * added to the table later, because its writer may have had the older schema.
    */
   putStored(row: Row, statement = this.upsert): void {
     try {

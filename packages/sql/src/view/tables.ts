@@ -42,7 +42,7 @@ interface Keys {
   ownKeys: number
   /**
    * Stored values that cannot be rebuilt from SQLite: rows with an expiry or extra fields, and
-   * values that are not rows (except held claims). Writes and later schemas need them.
+   * values that are not rows (except claims that a row holds). Writes and later schemas need them.
    */
   readonly loose: Map<string, Loose>
   looseBytes: number
@@ -50,7 +50,7 @@ interface Keys {
   readonly lacking: Map<string, readonly string[]>
   /** The list last put into `lacking`. Most rows can share the same array. */
   lastLacked: readonly string[]
-  /** The number and size of all versions so far, for an average. */
+  /** The number and total size of all versions applied so far, for the average size. */
   versions: number
   versionBytes: number
 }
@@ -79,7 +79,7 @@ export class Tables {
     retry: (name) => this.retry(name),
     skip: (name, reason) => this.skip(name, reason),
   })
-  /** The rows that `duplicates` is moving in or out, with their state at the last `settle`. */
+  /** Rows that `duplicates` is inserting or removing, each as it was at the last `settle`. */
   private readonly moved = new Map<string, Row | undefined>()
   private readonly rows = new Map<string, TableRows>()
   private readonly keys = new Map<string, Keys>()
@@ -277,7 +277,7 @@ export class Tables {
 
   /**
    * Tries out a table's next definition, and rolls back.
-   * @returns why one of the table's rows would then be skipped; undefined if all rows fit.
+   * @returns why one of the table's rows would not fit that definition; undefined if all rows fit.
    */
   misfitOf(next: Table): string | undefined {
     const { db } = this
@@ -422,7 +422,7 @@ export class Tables {
   }
 }
 
-/** Rebuilds the stored value of a key that is not in `loose` from its row. */
+/** Rebuilds a key's stored value from its row. Only for keys that are not in `loose`. */
 function storedValueOf(table: Table, row: Row, lacked: readonly string[] | undefined): StoredValue {
   const bytes = encodeRow(table, row, undefined, undefined, lacked)
   return { kind: ValueKind.messagePack, bytes, expiryMs: 0 }

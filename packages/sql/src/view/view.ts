@@ -39,11 +39,11 @@ export interface ViewOwner {
   readonly limits: SqlLimits
   readonly oversized: OversizedTables
   openDatabase(): Database
-  /** Whether `onChanges` wants the changes of this table. */
+  /** Whether `onChanges` should be called with the row changes of this table. */
   isFollowed(table: string): boolean
   /** Whether the table must stay loaded even if no request has used it lately. */
   isKept(table: KeyTable): boolean
-  /** Rows have changed in the database. For a `KeyTable`, only its name is given. */
+  /** Rows have changed. For a `KeyTable`, `changes` is empty and `keyTable` is its name. */
   onChanges(changes: readonly RowChange[], keyTable?: string): void
   /** Tables have been created, changed or dropped. */
   onSchema(): void
@@ -61,7 +61,7 @@ const MEASURE_BYTES = 32 * 1024
 const KEY_TABLES_MAX = 32
 /** A `KeyTable` is dropped when it has not been used for this long. */
 const KEY_TABLE_IDLE_MS = 600_000
-/** The view fails beyond this many oversized tables, because each costs a full reload. */
+/** At most this many tables are left out as too large, because each costs a full reload. */
 const OVERSIZED_MAX = 16
 
 /**
@@ -75,7 +75,7 @@ export class View implements MirrorSink {
   readonly holdBack = new HoldBack()
   /** The tables over existing keys, by prefix. */
   readonly keyTables = new Map<string, KeyTable>()
-  /** The mirror's state, as far as its versions have reached the database. */
+  /** The mirror's state at the point up to which its changes have reached the database. */
   state: MirrorState = { isComplete: false, currentMs: Number.NEGATIVE_INFINITY }
   /** The last schema that arrived: its stamp, and why it is unusable, if it is. */
   schemaStamp: StampText | undefined
@@ -85,7 +85,7 @@ export class View implements MirrorSink {
   /** The size of the database, as last measured. */
   databaseBytes = 0
   private readonly driver: MirrorDriver
-  /** A state of the mirror that becomes `state` once `count` versions have been released. */
+  /** A mirror state that becomes `state` once `holdBack` has released `count` versions. */
   private next: { readonly state: MirrorState; readonly count: number } | undefined
   private mirrorState = this.state
   private timer: Timer | undefined
@@ -191,7 +191,7 @@ export class View implements MirrorSink {
     return table
   }
 
-  /** Has the owner replace this view by a new view. */
+  /** Asks the owner to replace this view with a new one. */
   outdate(): void {
     if (this.error === undefined) this.owner.onOutdated()
   }
@@ -274,7 +274,7 @@ export class View implements MirrorSink {
         this.tables.settle(this.nowMs(), () => undefined)
       })
     } catch (error) {
-      // With no earlier tables, a new view would fail in the same way.
+      // If there were no tables to migrate, a new view would fail in the same way.
       if (old.tables.size === 0) throw error
       this.outdate()
     }
@@ -337,7 +337,7 @@ export class View implements MirrorSink {
   }
 }
 
-/** Whether `readSchema` met a later release's schema, which we must not ignore or replace. */
+/** Whether `readSchema` met the schema of a later release. Never ignore or replace that one. */
 export function isOfLaterRelease(error: unknown): boolean {
   return (error as CassioError).code === 'CASSIO_REFUSED'
 }

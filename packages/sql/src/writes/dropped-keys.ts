@@ -14,7 +14,7 @@ const DELETES_PER_COMMIT = 256
  * Each commit checks the schema, because another schema change may meanwhile declare the same table
  * or UNIQUE again, and the keys could then belong to new writes.
  *
- * @param dropped Names the table or UNIQUE in errors.
+ * @param dropped The name of the table or UNIQUE, for error messages.
  */
 export async function deleteDropped(
   owner: Owner,

@@ -94,7 +94,7 @@ export function dryRun(
   let runningSql = ''
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
     const table = tables.schema.tables.get(name)!
-    // Read all columns, because reading throws on text that is not UTF-8 and cannot be stored.
+    // Read every column: text that is not UTF-8 cannot be stored, and reading it throws.
     const values = table.columns.map(({ isGenerated }, at) => (isGenerated ? null : valueAt(at)))
     const key = keyValues(table, values)
     if (key.includes(null)) {
@@ -222,11 +222,11 @@ function showCorrections(
     replaced.set(name, parsed.row === undefined && parsed.reason !== undefined)
     return parsed.row === undefined && parsed.hasCollided === true
   }
-  const news = [...corrections].filter(
+  const differing = [...corrections].filter(
     ([name, { stamp, value }]) => value === undefined || stamp !== tables.stampOf(name),
   )
   // Two passes: the first removes all old versions, so that rows that swapped values then fit.
-  return news
+  return differing
     .filter(collides)
     .filter(collides)
     .flatMap(([name, { value }]) => [name, ...tables.collisionOf(name, fieldsOf(value!)).blockers])

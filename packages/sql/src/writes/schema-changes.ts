@@ -57,8 +57,8 @@ export async function planChange(
     if (isOfLaterRelease(error)) throw error
     // A value that is not a schema declares no tables, and may be replaced.
   }
-  const sound = [...schema.tables].filter(([name]) => !faulty.has(asciiUpper(name)))
-  const plan = planSchema(old, { ...schema, tables: new Map(sound) }, mistakes)
+  const validTables = [...schema.tables].filter(([name]) => !faulty.has(asciiUpper(name)))
+  const plan = planSchema(old, { ...schema, tables: new Map(validTables) }, mistakes)
   mistakes.check()
   const next = withHistory(old, schema)
   const bytes = encodeSchema(next)
@@ -142,8 +142,8 @@ export async function applyChange(
     const seen = await seenOf(owner.store, '', [[SCHEMA_KEY, found.stamp]], timeoutMs)
     const refusal = await addition?.finish(bytes)
     if (refusal !== undefined) {
-      // `deleteDropped` spares the prefixes that the schema in force uses. Its errors are ignored,
-      // because the caller must get the error about the duplicate.
+      // A new UNIQUE has found a duplicate. `deleteDropped` keeps the prefixes that the current
+      // schema uses. Its errors are ignored, because the caller must get the duplicate's error.
       const prefixes = [...tables.map(prefixOf), ...unused, ...claimPrefixesBeyond(next, old)]
       for (const prefix of prefixes) await deleteDropped(owner, prefix, '', access).catch(() => {})
       throw refusal

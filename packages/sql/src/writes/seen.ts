@@ -15,8 +15,8 @@ import type { View } from '../view/view'
  *
  * A transaction does not report its new stamps, so only the keys' previous stamps are known. Those
  * are not enough: a view that follows a node of an earlier release may show a competing write that
- * has lost. So the first key is read back after the commit, to learn its new stamp. The write's
- * other rows become visible together with that key.
+ * has lost, and whose stamp is newer too. So the first key is read back after the commit, to learn
+ * its new stamp. The write's other rows become visible together with that key.
  */
 export interface SeenToken {
   /** The id in the write's `WriteMark`. Empty if the write changed a single key. */
@@ -27,11 +27,12 @@ export interface SeenToken {
 
 /** If a write has more keys than this, its formatted token has only the write's id. */
 const LISTED_KEYS_MAX = 8
+/** The most tokens that a request may list in its `after` option. */
 const AFTER_MAX = 100
 
 export const NOTHING_SEEN: SeenToken = { writeId: '', keys: [] }
 
-/** The highest stamp. No version is newer, so only the view's freshness can prove the write. */
+/** The highest stamp. No version is newer, so a view must wait until it is current instead. */
 const UNKNOWN_STAMP = 'f'.repeat(NO_STAMP.length)
 
 /**
@@ -87,7 +88,7 @@ export function hasSeen(view: View, seen: SeenToken, askedMs: number): boolean {
   return view.state.currentMs >= askedMs || showsWrite(view, seen)
 }
 
-/** Whether the view's marks or stamps prove that it has a write. */
+/** Whether the view is known to have a write, by the write's id or by the keys' stamps. */
 export function showsWrite(view: View, { writeId, keys }: SeenToken): boolean {
   if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
   if (keys.length === 0) return writeId === ''

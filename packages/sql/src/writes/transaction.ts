@@ -23,7 +23,10 @@ export interface TouchedKey {
   readonly expiryMs: number
 }
 
-/** A deleted row keeps its `WriteMark` this long. A view that lags more has had a watch gap. */
+/**
+ * A deleted row is stored as a bare `WriteMark` for this long, so that views can show the write's
+ * rows together. A view that lags more has had a gap in its watch.
+ */
 const DELETED_MS = 60_000
 
 /**

@@ -88,8 +88,10 @@ export class Writer {
     let conflicts = 0
     let unlock: (() => void) | undefined
     let passOn: (() => void) | undefined
-    const correct = (names: readonly string[], viewStamps: readonly (StampText | undefined)[]) =>
-      this.read(names, viewStamps, corrections, () => this.leftMs(deadline, conflicts))
+    const readCorrections = (
+      names: readonly string[],
+      viewStamps: readonly (StampText | undefined)[],
+    ) => this.read(names, viewStamps, corrections, () => this.leftMs(deadline, conflicts))
     try {
       for (;;) {
         const tried = await owner.whenReady({ ...request, currentMs }, (statements) => {
@@ -109,7 +111,7 @@ export class Writer {
         const { results, touched, lacks } = trial
         if (lacks !== undefined) {
           if (lacks.currentMs !== undefined) currentMs = Math.max(beganMs, lacks.currentMs)
-          await correct(names, viewStamps)
+          await readCorrections(names, viewStamps)
           continue
         }
         runs += 1
@@ -127,7 +129,7 @@ export class Writer {
         }
         conflicts += 1
         await this.pause(conflicts)
-        await correct(names, viewStamps)
+        await readCorrections(names, viewStamps)
       }
     } finally {
       unlock?.()

@@ -39,12 +39,13 @@ const CELL_BYTES_AT = 16
 
 export interface SegmentHeader {
   readonly number: number
-  /** The oldest segment still needed: older ones may be missing, later ones may not. */
+  /** The oldest segment still needed. Older segments may be missing; all others must exist. */
   readonly first: number
   readonly createdMs: number
   /**
-   * Valid bytes of segment `number - 1`: the bytes known to be durable when this segment was
-   * created, or 0 if there was no such segment. An empty batch may follow them, whole or torn.
+   * Valid bytes of segment `number - 1`: those known to be durable when this segment was created,
+   * or 0 if there was no such segment. After them, that segment may have an empty batch, whole or
+   * torn.
    */
   readonly previousBytes: number
 }
@@ -60,7 +61,7 @@ export interface BatchHeader {
 /** The CRC-32 of each buffer of a batch, computed from seed 0; undefined where it is not known. */
 export type Checksums = readonly (number | undefined)[]
 
-/** A decoded segment header, or why it is invalid. `seed` binds the batches to their file. */
+/** A decoded segment header, or why it is invalid. `seed` is the seed for the batches' CRCs. */
 export type SegmentHeaderReading =
   | { readonly header: SegmentHeader; readonly seed: number; readonly fault?: undefined }
   /** `whole`: the checksum is right, so a torn write does not explain the fault. */
@@ -105,7 +106,7 @@ export function decodeSegmentHeader(bytes: Buffer): SegmentHeaderReading {
 
 /**
  * Writes the header of a batch that consists of `cells`, in this order.
- * @param checksums The CRC-32 of each buffer in `cells`, where known. Those are not read again.
+ * @param checksums The CRC-32 of each buffer in `cells`, where known, to save computing it again.
  */
 export function encodeBatchHeader(
   target: Buffer,

@@ -9,7 +9,7 @@ import {
   SEGMENT_HEADER_BYTES,
 } from './format'
 
-/** Bytes read in one call, unless a batch is larger. The event loop runs other work after each. */
+/** Bytes per read of the file, unless a batch is larger. Other work can run between reads. */
 const WINDOW_BYTES = 1024 * 1024
 const NO_BYTES = Buffer.alloc(0)
 
@@ -121,7 +121,7 @@ export class SegmentReader {
 
   /** Moves the window to `offset`, so that it holds at least `bytes` bytes from there on. */
   private async load(offset: number, bytes: number): Promise<void> {
-    // Fit the largest batch so far, so that a window that is read ahead holds a whole batch.
+    // Grow the window to the largest batch so far, so that a read ahead holds a whole batch.
     this.windowBytes = Math.max(this.windowBytes, bytes)
     const { ahead } = this
     this.ahead = undefined

@@ -15,6 +15,7 @@ import type { SealedSegment } from './writer'
 
 const CELL_SIZE_BYTES = 4
 const COPY_BYTES = 4 * 1024 * 1024
+/** The suffix of a temporary copy of a segment, which is later renamed over the segment. */
 const ASIDE_SUFFIX = '.aside'
 
 export interface ReplayPorts {
@@ -58,9 +59,9 @@ interface FoundSegment {
  *
  * 1. Read the segments' headers. Remove segments that the log no longer needs, and a last segment
  *    whose header was never finished. Every other segment must be there.
- * 2. Replay the segments that have a successor. They were synced before it was created, so any
- *    damage in their valid part is an error.
- * 3. Replay the last segment. Its end may be torn by a crash, and is cut off. But if a later batch
+ * 2. Replay all segments but the last. Each was synced before its successor was created, so any
+ *    damage in its valid part is an error.
+ * 3. Replay the last segment. If a crash has torn its end, cut the end off. But if a later batch
  *    shows that the damaged bytes had been synced, no crash caused the damage, and it is an error
  *    too.
  * 4. Unless the log was closed cleanly, write the last segment anew, so that its cells are durable
@@ -129,7 +130,7 @@ export class LogReplay {
     }
     const last = segments.at(-1)
     if (last === undefined) return []
-    // The manifest records `first` before any segment header does, so it must not be behind.
+    // The manifest records `first` before any segment header does, so no header can be ahead.
     if (last.header.first > this.first) {
       const says = `it says that segments below ${last.header.first} are no longer needed`
       throw damaged(last.path, 0, `${says}, but the manifest is older and needs ${this.first}`)
@@ -140,7 +141,7 @@ export class LogReplay {
     return segments
   }
 
-  /** @returns undefined when a crash interrupted the creation of this segment, the last one. */
+  /** @returns undefined if this is the last segment, and a crash interrupted its creation. */
   private async inspect(number: number, isLast: boolean): Promise<FoundSegment | undefined> {
     const path = `${this.directory}/${segmentName(number)}`
     const [bytes, head] = await this.withFile(path, async (file) => {
@@ -276,7 +277,7 @@ export class LogReplay {
   private async replace(segment: FoundSegment, validBytes: number): Promise<number> {
     const { disk, logger } = this.ports
     const { path } = segment
-    const isReplaced = () =>
+    const tryRewrite = () =>
       this.rewrite(segment, validBytes).then(
         () => true,
         async (error: unknown) => {
@@ -285,7 +286,7 @@ export class LogReplay {
           return false
         },
       )
-    if (await isReplaced()) return validBytes + BATCH_HEADER_BYTES
+    if (await tryRewrite()) return validBytes + BATCH_HEADER_BYTES
     const own = await disk.open(path, 'append')
     try {
       await own.truncate(validBytes)
@@ -293,7 +294,7 @@ export class LogReplay {
     } finally {
       await own.close()
     }
-    if (await isReplaced()) return validBytes + BATCH_HEADER_BYTES
+    if (await tryRewrite()) return validBytes + BATCH_HEADER_BYTES
     logger.warn('no room to write the log anew: synced as it is', { path, bytes: validBytes })
     return validBytes
   }

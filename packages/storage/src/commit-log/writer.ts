@@ -29,12 +29,12 @@ export interface LogPorts {
   readonly clock: Clock
 }
 
-/** Preallocated zeros take at most 1 / RESERVE_DIVISOR of the disk's reserve. */
+/** Preallocated zeros take at most 1 / RESERVE_DIVISOR of `diskReserveBytes`. */
 const RESERVE_DIVISOR = 16
 
 /**
- * Larger batches get no preallocation: they would soon overwrite the zeros, so every byte would be
- * written twice.
+ * No zeros are preallocated after a batch of this size or more. Such batches would soon overwrite
+ * the zeros, so every byte would be written twice.
  */
 const PREALLOCATED_BATCH_BYTES_MAX = 256 * 1024
 
@@ -363,7 +363,7 @@ function sizeOf(buffers: readonly Buffer[]): number {
   return bytes
 }
 
-/** The longest write is remembered for at least this long, and for at most twice as long. */
+/** `SyncTimes` remembers a duration for at least this long, and at most twice as long. */
 const WINDOW_MS = 30_000
 
 /**

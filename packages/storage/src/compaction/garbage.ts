@@ -2,7 +2,7 @@ import type { ValueFileInfo } from '../manifest/format'
 import type { TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 
-/** Value files are compacted when their garbage exceeds this share of the live data. */
+/** Value files are compacted when their unreferenced bytes exceed this share of live data. */
 const GARBAGE_SHARE = 0.2
 /**
  * One merge moves at most this share of the live data, because the moved values take up new space
@@ -12,14 +12,14 @@ const MOVED_SHARE = 0.1
 /** A file with a smaller share of garbage is not compacted. */
 const FILE_GARBAGE_SHARE = 0.1
 /**
- * Replaces `FILE_GARBAGE_SHARE` on a full disk. It is not 0 because headers count as garbage too,
- * so every file would be rewritten endlessly.
+ * Replaces `FILE_GARBAGE_SHARE` on a full disk. Headers count as garbage too, so with a share of 0
+ * every file would be rewritten endlessly.
  */
 const FILE_GARBAGE_SHARE_FULL = 0.02
 
 export interface GarbageInput {
   readonly files: readonly ValueFileInfo[]
-  /** All tables of the store. A merge cannot use damaged ones. */
+  /** All tables of the store. A merge cannot read the damaged tables. */
   readonly tables: readonly {
     readonly info: Pick<TableInfo, 'bytes' | 'values'>
     readonly damaged: boolean

@@ -22,16 +22,18 @@ export interface DataRun {
   readonly damaged: boolean
   /**
    * Whether a running merge uses part of this run. The store may call the picker meanwhile for a
-   * second worker, so that runs do not pile up during a full merge. The picker then only merges
-   * upper runs of similar size. Default false.
+   * second worker, so that runs do not pile up during a long merge. The picker then only merges
+   * runs of similar size, and never the largest run. Default false.
    */
   readonly busy?: boolean
 }
 
+/** A table that holds only tombstones. */
 export interface DeleteTable extends PickedTable {
   /**
-   * Whether a full merge has used or written this table, so that the values which its tombstones
-   * cover are gone. The output of a purge job is applied if all its inputs were.
+   * Whether a full merge (a merge of all runs) has used or written this table, so that the values
+   * which its tombstones delete are gone. A purge job rewrites delete tables. Its output counts as
+   * applied if all its inputs were.
    */
   readonly applied: boolean
   /**
@@ -52,13 +54,13 @@ export interface PickerInput {
   /** Whether tombstones can be purged at all. False if `TombstoneProof` never proves any. */
   readonly proofsPossible: boolean
   /**
-   * Whether the disk is full. Then even a few tombstones cause a merge, and so do overwritten
-   * values unless there are very few. Default false.
+   * Whether the disk is full. Then even a few tombstones cause a merge. Overwritten values cause a
+   * merge too, unless there are very few. Default false.
    */
   readonly needsSpace?: boolean
   /**
-   * Whether few writes arrive and merges compress the bottom run. Then the upper runs are merged
-   * into it early. Default false.
+   * Whether few writes arrive, and merges compress the bottom (largest) run. Then the upper runs,
+   * which are all the others, are merged into it early. Default false.
    */
   readonly isQuiet?: boolean
   /** Whether new tables get format 2. Then large ones of format 1 are rewritten. Default false. */
@@ -210,8 +212,9 @@ function pickTiers({ options }: PickerInput, upper: readonly DataRun[]): Compact
 }
 
 /**
- * A time series gets a full merge whenever half of it has expired, which makes most tier merges
- * useless. So tier merges are put off as long as a read has few runs to search.
+ * A time series (data that expires as fast as it arrives) gets a full merge whenever half of it has
+ * expired, which makes most tier merges useless. So tier merges are put off as long as a read has
+ * few runs to search.
  */
 function mayTiersWait(
   { deletes }: PickerInput,
@@ -275,7 +278,7 @@ function pickExpired(
   return undefined
 }
 
-/** Estimates dropped bytes from the number of partitions, which hashing makes similar in size. */
+/** Estimates dropped bytes by counting partitions, as hashing gives them similar sizes. */
 function pickDropped(input: PickerInput, undamaged: readonly DataRun[]): Compaction | undefined {
   for (const { run, tables } of undamaged) {
     const due = dueByDrops(input, tables)
@@ -302,7 +305,7 @@ function dueByDrops<Table extends PickedTable>(
   return due.filter((table) => shareOf(table) >= PURGED_SHARE)
 }
 
-/** Assumes that the upper runs compress like the bottom run. Skips a time series: it expires. */
+/** Assumes that the upper runs compress like the bottom run. A time series is left to expire. */
 function pickQuiet(
   { isQuiet }: PickerInput,
   bottom: DataRun | undefined,

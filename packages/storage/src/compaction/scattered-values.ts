@@ -1,10 +1,10 @@
 /**
- * Keeps the manifest of a store with many large values small. Pure.
+ * Keeps the manifest small when a store has many large values. Pure.
  *
  * Large values stay in the log segments to which they were written. A segment has values of all
  * partitions, so after a full merge every table refers to every segment. The manifest lists each
- * pair of table and file, and is written again for each flush. With 1 TB in tables and 1 TB in
- * segments that would be 16 million pairs.
+ * pair of a table and a file that the table refers to, and is written again for each flush. With 1
+ * TB in tables and 1 TB in segments, that would be 16 million pairs.
  *
  * So in a large store, a merge *gathers* the values of a batch of small files into a few large
  * files, in key order. A table then refers to only one or two files per batch. The cost is that
@@ -17,7 +17,7 @@ import { bytesUsed } from './garbage'
 
 /** A store gathers values once its segments would cause this many pairs: 640 KiB of manifest. */
 export const PAIRS_MAX = 65_536
-/** A gathered file has the size of this many segments. Offsets in it have 32 bits. */
+/** A gathered file is as large as this many segments, but its offsets must fit in 32 bits. */
 const GATHERED_SEGMENTS = 16
 const GATHERED_BYTES_MAX = 1024 * 1024 * 1024
 /** A value file counts as small if it is below this share of a gathered file's size. */

@@ -1,9 +1,9 @@
 /**
- * The sizes by which the compaction picker and the write throttle compare runs. Pure.
+ * The sizes by which the compaction picker and the write throttle compare sorted runs. Pure.
  *
- * The bottom run is usually compressed, and the upper runs are not. So bytes on disk say neither
- * which run has the most data, nor how long a merge takes. The uncompressed size (`plainBytes`)
- * does.
+ * The bottom run, which has the most data, is usually compressed, and the other (upper) runs are
+ * not. So bytes on disk say neither which run has the most data, nor how long a merge takes. The
+ * uncompressed size (`plainBytes`) does.
  */
 import { stampMs } from '@cassiopeia/protocol'
 import { plainBytes, type TableInfo } from '../table/table-info'
@@ -18,15 +18,16 @@ export interface SizedRun {
 }
 
 /**
- * Each byte saved by compression adds this much to the bottom run's weight (see `weightOf`). A
- * merge that compresses takes several times as long, so half of the saved space is spent on merging
- * less often. For JSON, the full merge then comes when the upper runs reach 60 % of the bottom run.
+ * All runs are merged when the upper runs reach a share of the bottom run's weight (`weightOf`).
+ * Each byte saved by compression adds this much to that weight. A merge that compresses takes
+ * several times as long, so half of the saved space is spent on merging less often. For JSON, the
+ * full merge then comes when the upper runs reach 60 % of the bottom run.
  */
 const SAVED_WEIGHT = 2
 /**
- * Multiplies the weight of a bottom run that is a time series. Half of the series has expired when
- * the upper runs reach half its size. This factor delays the full merge until then, so that one
- * merge both removes the expired half and absorbs the upper runs.
+ * Multiplies the weight of a bottom run that is a time series (`isSeries`). Half of the series has
+ * expired when the upper runs reach half its size. This factor delays the full merge until then, so
+ * that one merge both removes the expired half and absorbs the upper runs.
  */
 const SERIES_WEIGHT = 2.5
 
@@ -65,8 +66,9 @@ export function weightOf(bottom: SizedRun, upper: readonly SizedRun[]): number {
 
 /**
  * Whether most of a run is a time series: data that expires at about the rate at which it arrives.
- * A table qualifies if its writes span at least the time from its last write until half its cells
- * expire. That excludes a few keys with a long time to live that are overwritten all the time.
+ * A table qualifies if the time from its first to its last write is at least the time from its last
+ * write until half its cells expire. That excludes a table of a few long-lived keys that are
+ * overwritten all the time.
  */
 export function isSeries(run: SizedRun): boolean {
   const tables = run.tables.filter(({ info: { halfExpiredMs, minStamp, maxStamp } }) => {

@@ -1,8 +1,6 @@
 import { comparePositions, type Position } from '../table/position'
 
-/**
- * Runs are of similar size when they are at most this many times as large as the smallest of them.
- */
+/** Runs are of similar size if none is more than this many times as large as the smallest. */
 const SIMILAR_FACTOR = 3
 
 /**
@@ -28,7 +26,7 @@ export function pickTier<Run>(
   return ascending.slice(0, Math.max(tierRuns, runs.length - runsMax + 1))
 }
 
-/** The `count` smallest runs in ascending order; equal ones stay in the given order. */
+/** The `count` smallest runs, smallest first. Runs of equal size keep their order. */
 export function smallest<Run>(
   runs: readonly Run[],
   count: number,

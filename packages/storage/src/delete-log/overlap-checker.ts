@@ -20,9 +20,9 @@ interface LoadedTable extends Omit<TableRef, 'hidden'> {
 
 /**
  * Decides whether a data table may still hold a cell that a tombstone covers: a cell with the same
- * key and the same or an older stamp. The tombstones must come in key order. A table's filter is
- * loaded when the tombstones reach the table's first key, and dropped after its last key. So memory
- * holds only one filter per run, and for tables of format 2 only one section of that filter.
+ * key and the same or an older stamp. The tombstones must come in key order. A table's Bloom filter
+ * is loaded when the tombstones reach the table's first key, and dropped after its last key. So
+ * memory holds only one filter per run, and for tables of format 2 only one section of that filter.
  */
 export class OverlapChecker {
   /** The tables to check, sorted by first key. Those from index `next` on are not loaded yet. */
@@ -80,7 +80,7 @@ export class OverlapChecker {
       .sort(comparePositions)[0]
   }
 
-  /** The tombstone starts at `at`. Its key must not be below the key of the previous call. */
+  /** Whether the tombstone at `at` may cover a cell in some table. Keys must come in order. */
   mayCover(tombstone: Buffer, at: number, partition: number): boolean {
     const keyAt = at + CELL_HEADER_BYTES
     const hash = keyHash(tombstone, keyAt, keyAt + cellKeyLength(tombstone, at))

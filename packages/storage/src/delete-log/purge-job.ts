@@ -15,7 +15,7 @@ import { Purger } from './purger'
  * Merges delete tables and purges tombstones, in these steps:
  *
  * 1. `MergeIterator` yields the newest tombstone of each key, in order.
- * 2. `Purger` decides whether it is left out. All others are written to new tables.
+ * 2. `Purger` decides whether to purge that tombstone. If not, it is written to a new table.
  *
  * The outputs replace the inputs as a whole, at the end.
  *

@@ -1,4 +1,4 @@
-/** The slots take 128 KiB. After 1,000 purges, about 1 % of the other keys seem purged too. */
+/** The slots of `PurgeTimes`: 128 KiB. After 1,000 purges, some 1 % of other keys seem purged. */
 export const PURGE_SLOTS = 16_384
 
 /**

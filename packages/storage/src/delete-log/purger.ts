@@ -7,9 +7,9 @@ import { PurgeRule } from './purge-rule'
 import { PurgeTimes } from './purge-times'
 
 /**
- * Decides which dead cells a job purges (leaves out for good), and counts them. A purge job asks
- * about tombstones, and a merge about expired values. Each cell must be the newest of its key in
- * the job's inputs, and cells must come in key order.
+ * Decides which dead cells (tombstones and expired values) a job purges, that is, leaves out for
+ * good, and counts them. A purge job asks about tombstones, and a merge about expired values. Each
+ * cell must be the newest of its key in the job's inputs, and cells must come in key order.
  *
  * A dead cell is purged if:
  *
@@ -21,7 +21,7 @@ import { PurgeTimes } from './purge-times'
  * write that tombstone, and a purge job could remove it under the same three conditions. Doing both
  * in one step therefore reaches no state that the two jobs could not reach. In detail:
  *
- * - **No older version reappears.** Older versions in the inputs go with the same manifest change.
+ * - **No older version reappears.** The same manifest change removes older versions in the inputs.
  *   An older version in memory, the commit log or another table prevents the purge, by 1 and 2.
  *   Hints and repairs that bring an older version later are refused (see `tombstone-proof.ts`). An
  *   older tombstone may remain, but hides nothing new.

@@ -21,7 +21,7 @@ import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } f
  * and added modulo 2^32. Random differences go undetected with a probability of 2^-64. The hash is
  * not cryptographic, so deliberate collisions are possible.
  */
-/** The mixer of the second lane. A local constant, since it runs for each word of each cell. */
+/** The mixer of the second lane. A local alias for speed: it runs for each word of each cell. */
 const mixB = mix32
 
 const HIGH_WORD = 0x1_0000_0000
@@ -34,8 +34,8 @@ const NO_LEAVES = new Uint32Array(DIGEST_LEAVES * 2)
 const LIVE = 0
 const DEAD = 1
 /**
- * Live, with a stamp from the client. The client may have used that stamp for two values, so the
- * value is hashed too.
+ * A live cell whose stamp was chosen by the client. The client may have used that stamp for two
+ * values, so the value is hashed too.
  */
 const LIVE_BY_CLIENT = 2
 
@@ -93,7 +93,7 @@ export function rootOf(leaves: Uint8Array): Uint8Array {
 
 /** Computes the digests of partitions, one after the other. The same object is reused for each. */
 export class DigestBuilder {
-  /** Leaf `i` has the lanes `2 i` and `2 i + 1`. */
+  /** The sums of all leaves. The two lanes of leaf `i` are at `2 * i` and `2 * i + 1`. */
   private readonly sums = new Uint32Array(DIGEST_LEAVES * 2)
   private provenMs = 0
   private cells = 0

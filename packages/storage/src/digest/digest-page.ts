@@ -1,14 +1,14 @@
 import type { DigestRequest } from './digest'
 
 /**
- * A page of a digest covers some partitions, or a part of one. It differs from a whole digest
- * (`digest.ts`) in four ways:
+ * A request for one page of a digest. A page covers some partitions, or a part of one. It differs
+ * from a whole digest (`digest.ts`) in four ways:
  *
  * - It can leave out all cells up to `provenMs`. Tables that have only such cells are not read.
  * - It lists the keys whose newest cell is above `cutoffMs`, as entries (`entries.ts`).
  * - It includes the cells in memory, so nothing is flushed.
- * - It ends after a bounded amount of work. Leaves are sums, so adding up the leaves of the pages
- *   gives the leaves of the partition, wherever the pages end.
+ * - It ends after a bounded amount of work. The leaves of a digest's hash tree are sums, so adding
+ *   up the leaves of the pages gives the leaves of the partition, wherever the pages end.
  *
  * `page-builder` decides what happens to each cell, `jobs/digest-page-job` runs it on a thread.
  */
@@ -38,7 +38,7 @@ export interface DigestPageRequest extends DigestRequest {
 export type DigestScope = 'full' | 'partial' | 'later'
 
 export interface DigestPage {
-  /** One part per partition, in request order. The page may end early, but has at least one. */
+  /** One part per partition, in request order. The page may end early, after one part or more. */
   readonly parts: readonly DigestPart[]
   /** Present if the last part covers its partition only up to this key, inclusive. */
   readonly until?: Uint8Array

@@ -1,10 +1,11 @@
 /**
  * Digests of partitions, by which two replicas find out where they differ. A digest is the lowest
  * level of a hash tree with 256 leaves. The hash of a cell's key assigns the cell to a leaf. A leaf
- * is the sum of its cells' digests, so their order does not matter. `rootOf` combines the leaves.
+ * is the sum of its cells' hashes, so their order does not matter. `rootOf` combines the leaves.
  *
  * Two replicas must agree even if they have purged tombstones or merged expired cells at different
- * times. So a digest covers the newest cell of each key, with these rules:
+ * times. So a digest covers the newest cell of each key, with these rules (`provenMs` and
+ * `cutoffMs` come from the request):
  *
  * - Tombstones and expired cells are both *dead* (`isDeadIn`), and are hashed by key and stamp.
  * - Dead cells with stamps up to `provenMs` are left out: one replica may have purged them.

@@ -27,9 +27,9 @@ const CHECKSUM_AT = STAMP_AT + STAMP_BYTES
 const DEAD = 1
 
 /**
- * Whether a cell is listed when replicas compare their keys. A cell above the cutoff is listed,
- * because it may supersede a cell of another replica. A dead cell with a stamp up to `provenMs` is
- * not, because another replica may have purged it.
+ * Whether a cell is listed when replicas compare their keys. A cell with a stamp above `cutoffMs`
+ * is listed, because it may supersede a cell of another replica. A dead cell with a stamp up to
+ * `provenMs` is not listed, because another replica may have purged it.
  */
 export function isListed(
   cell: Buffer,

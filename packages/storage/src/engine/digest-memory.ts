@@ -5,7 +5,7 @@ import { Visit } from '../store'
 import { isSeparable, REFERENCE_BYTES, valueBytesOf, writeReference } from '../values/reference'
 import type { ScanRange } from './scan/scan-span'
 
-/** A page ends when the cells copied from the memtables reach this size: some 30,000 cells. */
+/** A digest page ends when its copy of memtable cells reaches this size: some 30,000 cells. */
 const MEMORY_BYTES_MAX = 2 * 1024 * 1024
 const FIRST_BYTES = 4 * 1024
 /** A placeholder reference to a value. A digest never follows references. */
@@ -28,7 +28,8 @@ export interface GatheredMemory {
 
 /**
  * Copies the memtable cells that a digest page covers, to send them to the digest thread. A digest
- * needs a value only if the client gave the stamp, so other values are replaced by references.
+ * hashes a value only if the client chose the cell's stamp, so other values are replaced by small
+ * placeholder references.
  */
 export async function gatherMemory(
   asked: DigestPageRequest,

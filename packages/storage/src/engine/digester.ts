@@ -10,7 +10,7 @@ import { gatherMemory, type ScanMemory } from './digest-memory'
 import type { TableSet } from './versions/table-set'
 import type { LiveTable } from './versions/version'
 
-/** After this time without work the thread is ended, which frees at least 10 MB. */
+/** After this time without work, the digest thread is ended, which frees at least 10 MB. */
 const IDLE_MS = 60_000
 
 export interface DigesterParts {
@@ -182,8 +182,9 @@ function checkRequest({ partitions, provenMs }: DigestRequest, count: number): v
 }
 
 /**
- * Computes a digest page from the cells that are still readable despite damage. Thread jobs stop at
- * damage, so this runs on the event loop, with the same scan that later fetches these cells.
+ * Computes a digest page from the cells that are still readable despite damage. A job on a thread
+ * would stop at the damage, so this runs on the event loop, with the same scan that later fetches
+ * these cells.
  */
 async function salvagedPage(
   request: DigestPageRequest,

@@ -10,7 +10,7 @@ export interface PartitionDropperParts {
   readonly blockSize: number
   readonly tables: TableSet
   readonly cells: CellCache
-  /** Flushes the cells of these partitions in memory. Resolves to false when there are none. */
+  /** Flushes these partitions' cells from memory. Resolves to false if memory has none. */
   readonly flushPartitions: (partitions: readonly number[]) => Promise<boolean>
   readonly scanRange: CellStore['scanRange']
   /** Called after a drop, which may make tables worth a merge. */
@@ -38,13 +38,13 @@ export class PartitionDropper {
     // first flush. Do not loop until memory has none of these cells, because clients may be writing
     // all the time.
     if (await flushPartitions(rising)) await flushPartitions(rising)
-    const held = withWholeBlocks(await this.held(rising), rising, this.parts.blockSize)
+    const held = withWholeKeyspaces(await this.held(rising), rising, this.parts.blockSize)
     if (held.length === 0) return
     await tables.drop(held, () => cells.drop(held))
     onDropped()
   }
 
-  /** Returns the given partitions that have cells, or all of them if a block is damaged. */
+  /** Returns the given partitions that have cells, or all of them if a table is damaged. */
   private async held(partitions: readonly number[]): Promise<readonly number[]> {
     const held: number[] = []
     try {
@@ -53,7 +53,7 @@ export class PartitionDropper {
         return Visit.nextPartition
       })
     } catch (error) {
-      // A damaged block may have cells of any partition.
+      // The damaged part of the table may have cells of any partition.
       if (systemCode(error) === 'CASSIO_CORRUPT') return partitions
       throw error
     }
@@ -62,22 +62,22 @@ export class PartitionDropper {
 }
 
 /**
- * Adds to `held` the empty partitions of keyspaces that are dropped as a whole. The compaction
- * picker judges a table by how many of its partitions were dropped, and would underestimate a
- * keyspace whose cells lie in only a few partitions.
+ * If a keyspace is dropped as a whole, adds its empty partitions to `held`, the partitions that
+ * have cells. The compaction picker judges a table by how many of its partitions were dropped, and
+ * would underestimate a keyspace whose cells lie in only a few partitions.
  */
-function withWholeBlocks(
+function withWholeKeyspaces(
   held: readonly number[],
   dropped: readonly number[],
   blockSize: number,
 ): readonly number[] {
-  const blockOf = (partition: number) => Math.floor(partition / blockSize)
-  const counts = new Map(held.map((partition) => [blockOf(partition), 0]))
+  const keyspaceOf = (partition: number) => Math.floor(partition / blockSize)
+  const counts = new Map(held.map((partition) => [keyspaceOf(partition), 0]))
   counts.delete(0)
   if (counts.size === 0) return held
-  for (const block of dropped.map(blockOf)) {
-    if (counts.has(block)) counts.set(block, counts.get(block)! + 1)
+  for (const keyspace of dropped.map(keyspaceOf)) {
+    if (counts.has(keyspace)) counts.set(keyspace, counts.get(keyspace)! + 1)
   }
   const isHeld = new Set(held)
-  return dropped.filter((each) => isHeld.has(each) || counts.get(blockOf(each)) === blockSize)
+  return dropped.filter((each) => isHeld.has(each) || counts.get(keyspaceOf(each)) === blockSize)
 }

@@ -3,8 +3,8 @@ import type { PartitionOf } from '../memtable/key-bytes'
 import type { StoreSettings } from '../options'
 
 /**
- * Computes the partition of a cell that is read from the log, which does not store partitions. The
- * rule that maps keys to partitions differs from feature level 3 on, and a cell must stay in the
+ * Computes the partition of a cell that is read from the log, which does not store partitions.
+ * Feature level 3 changes the rule that maps keys to partitions, but a cell must stay in the
  * partition in which it was written. So the earlier rule applies below that level, and the cells on
  * which the two rules differ must be flushed to tables before the level rises.
  */

@@ -17,8 +17,8 @@ export interface SnapshotParts {
  * Takes a snapshot by hard-linking the files of a store into `directory`.
  *
  * 1. Between two batches, seal the log, so that no segment is written again, and link the segments.
- * 2. Link all files that the manifest names, and sync the directories. There may be thousands, so
- *    writes go on meanwhile.
+ * 2. Link all files that the manifest names, and sync the directories. There may be thousands of
+ *    files, so writes resume before this step.
  * 3. Write the manifest last. After a crash before that, the directory does not open as a store, or
  *    is still empty.
  */

@@ -467,7 +467,7 @@ export class StoreEngine implements CellStore {
       await this.flusher.idle()
       this.checkOpen()
       if (this.failure !== undefined) throw this.failure
-      // Even on a full disk the flush may have succeeded, with space from the reserve.
+      // Even on a full disk the flush may have succeeded, because it may use the reserved space.
       if (!space.full || !memtables.includes(mem)) continue
       const message = 'memtables cannot be flushed: the disk is full'
       throw new CassioError('CASSIO_DISK_FULL', message)

@@ -149,7 +149,7 @@ export class JobOutput {
   }
 }
 
-/** Delete tables skip the bottom run's compression ('sampled'), because they are read often. */
+/** Tables of tombstones are read often, so the mode 'sampled' does not compress them. */
 function settingsFor(kind: TableKind, settings: TableSettings): TableSettings {
   const isPlain = kind === TableKind.tombstones && settings.compression === 'sampled'
   return isPlain ? { ...settings, compression: 'none' } : settings

@@ -1,7 +1,7 @@
 import { nextTurn, sleep, type WorkerContext } from '@cassiopeia/env'
 import type { MeteredDisk } from './metered-disk'
 
-/** Cells between two calls of `pause`: some milliseconds of work. */
+/** A job calls `pause` after this many cells, which are some milliseconds of work. */
 const CELLS_PER_TURN = 2_048
 /** The longest plausible stretch of work between two pauses. */
 const WORK_MS_MAX = 100

@@ -48,9 +48,7 @@ export interface LoggedValues {
   readonly segments: readonly SegmentSize[]
 }
 
-/**
- * A copy of a memtable that no longer changes. `memtable/memtable` describes the words of a slot.
- */
+/** A copy of a full memtable. `memtable/memtable` describes the layout of `slotPages`. */
 export interface MemtableImage {
   readonly keys: number
   readonly chunks: readonly Uint8Array[]
@@ -71,9 +69,11 @@ export interface TableRef {
 /**
  * Merges data tables into new tables, in key order. Drops a version if another input has a newer
  * version, or if a tombstone deletes it. The tombstones come from `covers`: delete tables that the
- * merge only reads. A cell that has expired at `nowMs` becomes a tombstone with the same stamp in a
- * new delete table, unless a cover or another input has something newer, or `purging` allows it to
- * be left out.
+ * merge only reads.
+ *
+ * A cell that has expired at `nowMs` becomes a tombstone with the same stamp, in a new delete
+ * table. It is left out instead if a cover or another input has something newer, or if `purging`
+ * allows that.
  *
  * Reports `MergeProgress` after each output table, so that the store can release the inputs piece
  * by piece. The result contains the last outputs.
@@ -171,8 +171,8 @@ export interface MergeProgress extends Purged {
   /** New or grown value files to which these tables refer. */
   readonly valueFiles: readonly ValueFileInfo[]
   /**
-   * Cells of the inputs up to this position no longer count. Undefined in the last report: the
-   * inputs can be removed.
+   * The inputs' cells up to this position are merged, and need not be read again. Undefined in the
+   * last report: the inputs can be removed.
    */
   readonly upTo: Position | undefined
 }

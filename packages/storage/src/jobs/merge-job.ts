@@ -50,8 +50,8 @@ const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
 export async function runMergeJob(job: MergeJob, context: WorkerContext): Promise<JobResult> {
   const disk = new MeteredDisk(context.disk)
   const output = new JobOutput(disk, job)
-  // Covers come first, because the merge prefers the first input if cells are equal. So a cell that
-  // a cover has too is dropped.
+  // Covers come first, because the merge prefers its first cursor if cells are equal. So an input's
+  // cell is dropped if a cover has the same cell.
   const covers = openCursors(disk, job.directory, job.covers, 'doubling')
   const inputs = openCursors(disk, job.directory, job.inputs, 'full')
   const merge = new MergeIterator([...covers, ...inputs])
@@ -120,7 +120,7 @@ class DataMerge {
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break
       } else if (isDead(buffer, at, nowMs)) {
-        // Report the full table first: a purge belongs in the report that releases its input cell.
+        // Report the full table first. A purge must be in the same report that releases its cell.
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         const purges = purger?.purges(buffer, at, merge.partition) ?? false
         if (!(typeof purges === 'boolean' ? purges : await purges)) {

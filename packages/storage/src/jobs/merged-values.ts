@@ -21,9 +21,10 @@ const NOTHING_MOVED: MovedValues = Object.freeze({
 })
 
 /**
- * Decides where the large values of a merge go. Most stay where they are. Values from files that
- * are being emptied, and large values in tables, are written to a value file in key order. A moved
- * value below `bytesMin`, or any if value files are switched off, goes into the table instead.
+ * Decides where the large values of a merge go. Most stay where they are. Two kinds are moved to a
+ * value file, in key order: values from files that are being emptied, and large values that lie in
+ * tables. But a moved value goes into the output table if it is smaller than `bytesMin`, or if
+ * value files are switched off.
  */
 export class MergedValues {
   private writer: ValueWriter | undefined

@@ -21,8 +21,8 @@ const PASS_BYTES_MAX = 16 * 1024
 const NO_KEY = Buffer.alloc(0)
 
 /**
- * Walks once over the cells of some partitions, in rising order. A partition without cells costs
- * nothing, because the merge is already at the next cell after it.
+ * Walks once over the cells of some partitions, in rising order, by merging the tables. An empty
+ * partition costs nothing, because the merge is already at the first cell beyond it.
  */
 export class PartitionWalk {
   /** The monotonic time at which the walk last resumed after a pause. */
@@ -66,7 +66,7 @@ export class PartitionWalk {
     for (const { damage } of this.cursors) if (damage !== undefined) await reach.note(damage)
   }
 
-  /** Whether a partition that was visited may have lacked cells. */
+  /** Whether damage may have hidden some cells of a partition that was visited. */
   isDamaged(partition: number): boolean {
     return this.reach.hides(partition)
   }
@@ -114,7 +114,7 @@ export class PartitionWalk {
     this.resumedMs = this.context.clock.monotonicMs()
   }
 
-  /** Whether no input has ended at damage. If one has, the merge lacks that input's later cells. */
+  /** Whether no input has met damage. After damage, the merge lacks that input's later cells. */
   private isWhole(): boolean {
     return this.cursors.every(({ damage }) => damage === undefined)
   }
@@ -196,6 +196,7 @@ export class StopAtDamageCursor implements CellCursor {
   }
 }
 
+/** The partitions that may have cells in one damaged block. */
 interface Reach extends PartitionRange {
   /** Partitions that were dropped from this table, so damage to their cells does not matter. */
   readonly hidden: PartitionSet | undefined
@@ -218,7 +219,7 @@ export class DamagedRanges {
     )
   }
 
-  /** Adds damage, unless it is known. @throws the disk's own errors. */
+  /** Records damage, unless it is already recorded. @throws the disk's own errors. */
   async note(error: TableCorruption): Promise<void> {
     const { table, at, bytes } = error
     if (this.damages.some((known) => known.table === table && known.at === at)) return

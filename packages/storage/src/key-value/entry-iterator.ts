@@ -13,7 +13,7 @@ const PAGE_ENTRIES_MAX = 4_096
 const PAGE_BYTES_MIN = 4 * 1024
 const PAGE_BYTES_MAX = 512 * 1024
 const PAGE_GROWTH = 4
-/** The iterator yields after this many range reads and skipped tombstones: about 2 ms. */
+/** After this many range reads and skipped tombstones (about 2 ms), other work may run. */
 const TURN_WORK = 4_096
 
 /** How an iteration turns entries into items, and which parts of each entry that needs. */
@@ -70,7 +70,7 @@ const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
  */
 export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private page: EntryPage
-  /** Receives the next page. */
+  /** The second page, into which the next entries are loaded. */
   private spare: EntryPage
   /** Index of the next entry in the page. */
   private index = 0
@@ -83,10 +83,11 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   /** How many more entries may be returned, besides those of the page. */
   private left: number
   private isDone: boolean
-  /** `ahead` resolves when `spare` is loaded, `turning` when it has become the current page. */
+  /** `ahead` resolves when `spare` is loaded, `turning` when `spare` has become `page`. */
   private ahead: Promise<void> | undefined
   private turning: Promise<void> | undefined
   private pages = 0
+  /** Whether the caller has ended the iteration early, with `return`. */
   private isLeft = false
   /** Why the last scan stopped: it passed the upper bound, or the page is full. */
   private sawEnd = false
@@ -174,11 +175,12 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     this.pageBytes = Math.min(this.pageBytes * PAGE_GROWTH, PAGE_BYTES_MAX)
     this.isFull = false
     const { reverse, lower, firstPartition, lastPartition } = this.span
-    // Without a lower bound, one scan is quicker than a short range in each of many partitions.
+    // A scan seeks in each partition only if there is a lower bound. Otherwise one scan is quicker
+    // than a range read in each of many partitions.
     const seeks = lower !== undefined || firstPartition === lastPartition
-    const isShort = reverse || (this.pages === 0 && seeks)
+    const usesRangeReads = reverse || (this.pages === 0 && seeks)
     try {
-      while (!this.isFull && !this.isDone) await (isShort ? this.readOn() : this.scanOn())
+      while (!this.isFull && !this.isDone) await (usesRangeReads ? this.readOn() : this.scanOn())
     } catch (error) {
       this.end()
       throw error

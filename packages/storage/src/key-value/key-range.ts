@@ -71,7 +71,7 @@ export function isEmptySpan({ lower, upper, limit }: IterationBounds): boolean {
   return lower !== undefined && upper !== undefined && Buffer.compare(lower, upper) >= 0
 }
 
-/** The key just below a bound would end in endless 0xff bytes. This many stand in for them. */
+/** `keyBelow` appends this many 0xff bytes, in place of an endless row of them. */
 const PADDING_BYTES = 32
 
 /**

@@ -227,7 +227,7 @@ export class KeyValueStore {
     else this.encoder.addValue(operation.key, operation.value, operation.ttlMs, wallMs)
   }
 
-  /** Passes the encoder's `count` cells to the store. */
+  /** Writes the `count` cells that the encoder holds to the `CellStore`. */
   private give(count: number): Promise<void> {
     const { cells, writes, parts } = this
     const { buffer, end } = this.encoder

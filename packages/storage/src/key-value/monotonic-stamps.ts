@@ -10,9 +10,10 @@ import {
 const HIGH_WORD = 2 ** 32
 
 /**
- * Makes the stamps of a store's own writes. Each stamp is above all earlier stamps and above
- * `newest`, whatever the clock does, so that the later write always wins. While the clock stands
- * still or is behind, the counter rises; when the counter is full, the milliseconds rise.
+ * Makes the stamps of a store's own writes from milliseconds and a counter. Each stamp is above all
+ * earlier stamps in the store, whatever the clock does, so that the later write always wins. While
+ * the clock stands still or is behind, the counter rises; when the counter is full, the
+ * milliseconds rise.
  */
 export class MonotonicStamps {
   private ms: number

@@ -18,6 +18,7 @@ export class MultiGet implements ReadSink {
   private readonly values: (Buffer | undefined)[]
   private next = 0
   private waiting = 0
+  /** Whether `give`, which starts reads, is running. It must not be entered twice. */
   private isGiving = false
   private resolve!: (values: (Buffer | undefined)[]) => void
   private reject!: (error: unknown) => void

@@ -37,7 +37,7 @@ export class PendingWrites implements WriteSink {
 
   onWritten(token: number, newest: Buffer | undefined): void {
     if (newest === undefined) this.written[token]! += 1
-    else this.errors[token] ??= overtaken()
+    else this.errors[token] ??= newerVersionError()
     this.answer(token)
   }
 
@@ -81,7 +81,7 @@ export class PendingWrites implements WriteSink {
   }
 }
 
-function overtaken(): CassioError {
+function newerVersionError(): CassioError {
   const message = 'broken invariant: the write met a newer version, but only this store may write'
   return new CassioError('CASSIO_INTERNAL', message)
 }

@@ -1,4 +1,4 @@
-/** Below this size a JavaScript loop is quicker than a call into native code. */
+/** Up to these sizes a JavaScript loop is quicker than a call into native code. */
 const LOOP_BYTES_MAX = 32
 const LOOP_TEXT_MAX = 20
 const ASCII_MAX = 0x7f
@@ -26,7 +26,7 @@ export function writeText(target: Buffer, at: number, text: string, what: string
     if (i === length) return at + length
   }
   const bytes = target.write(text, at, 'utf8')
-  // With as many bytes as units the text is ASCII, and need not be checked.
+  // If each UTF-16 unit took one byte, the text is ASCII and need not be checked.
   if (bytes !== length && !text.isWellFormed()) {
     throw new TypeError(`the ${what} has a lone surrogate, which UTF-8 cannot carry`)
   }

@@ -8,8 +8,8 @@ interface ListedTable {
 }
 
 /**
- * The dropped partitions in rising order. For each, `tables` has a table number: the partition's
- * cells are hidden in all tables with lower numbers. Immutable. Pure.
+ * Lists the dropped partitions in rising order. For each partition, `tables` has a table number:
+ * the partition's cells are hidden in all tables with lower numbers. Immutable. Pure.
  */
 export class Drops {
   static readonly none = new Drops(new Uint32Array(0), new Float64Array(0))

@@ -68,6 +68,7 @@ export interface ValueFileInfo {
 export interface ManifestState {
   readonly nextNumber: number
   readonly nextRun: number
+  /** The number of the oldest commit log segment that is still needed. */
   readonly logFirst: number
   /** Fixed for the life of a store, because it determines where a key lies. */
   readonly partitions: number
@@ -75,7 +76,7 @@ export interface ManifestState {
   readonly drops: Drops
   /** In rising order. */
   readonly valueFiles: readonly ValueFileInfo[]
-  /** A program below this level cannot open the store. The level never falls; absent while 0. */
+  /** A program must support this level to open the store. It never falls; absent while 0. */
   readonly featureLevel?: number
 }
 

@@ -4,7 +4,7 @@ import { ChunkPool } from './chunk-pool'
 /** Chunk sizes double from the first to the maximum, so that an idle store uses little memory. */
 const CHUNK_BYTES_FIRST = 64 * 1024
 const CHUNK_BYTES_MAX = 4 * 1024 * 1024
-/** A chunk has at most this share of the arena's expected size: the last one may go unused. */
+/** The largest chunk, as a share of the expected size. The last chunk may stay almost empty. */
 const CHUNK_SHARE = 1 / 8
 const CHUNK_BYTES_MIN = 4 * 1024
 

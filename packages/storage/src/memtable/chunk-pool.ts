@@ -1,8 +1,8 @@
 /**
- * The pool keeps up to this many times a memtable's size. A memtable can outgrow its size while the
- * previous memtable is flushed, and large cells leave gaps.
+ * The pool keeps free memory of up to this many times a memtable's size. A memtable can outgrow its
+ * size while the previous memtable is flushed, and large cells leave gaps.
  */
-const SURPLUS = 1.5
+const KEPT_SIZE_FACTOR = 1.5
 
 /**
  * Reuses the memory of released memtables for new memtables. The garbage collector would free that
@@ -21,7 +21,7 @@ export class ChunkPool {
 
   /** @param memtableBytes Size of a memtable. The pool keeps about one memtable's memory. */
   constructor(memtableBytes: number) {
-    this.bytesMax = memtableBytes * SURPLUS
+    this.bytesMax = memtableBytes * KEPT_SIZE_FACTOR
   }
 
   /** Returns memory that is not zeroed. */
@@ -35,8 +35,8 @@ export class ChunkPool {
   }
 
   /**
-   * The pool's memory outside the live memtables, whose size is `bytes`. This includes a flushed
-   * memtable that is not released yet.
+   * Returns how much of the pool's memory lies outside the live memtables, which hold `bytes`. The
+   * result includes a flushed memtable that is not released yet.
    */
   bytesOutside(bytes: number): number {
     return Math.max(this.bytes, this.bytes + this.usedBytes - bytes)
@@ -67,7 +67,7 @@ export class ChunkPool {
     }
   }
 
-  /** Releases memory. It may not be read afterwards, unless it was lent. */
+  /** Gives memory back to the pool. It may not be read afterwards, unless it was lent. */
   give(memory: ArrayBuffer): void {
     const bytes = memory.byteLength
     const isLent = this.used.get(memory) !== 0

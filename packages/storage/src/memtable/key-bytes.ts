@@ -58,7 +58,7 @@ export function sharedBytes(
 export function commonPrefix(lower: Buffer, upper: Buffer | undefined): Buffer {
   let length = 0
   while (length < lower.length && lower[length] === upper?.[length]) length += 1
-  // The range of all keys with a prefix ends at that prefix with its last byte raised by one.
+  // If `upper` is `lower` with its last byte raised by one, all keys begin with `lower`.
   const isPrefix = length + 1 === lower.length && upper?.length === lower.length
   return isPrefix && upper[length] === lower[length]! + 1 ? lower : lower.subarray(0, length)
 }

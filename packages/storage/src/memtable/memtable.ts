@@ -21,7 +21,10 @@ const mix = mix32
 /** No slot: the key does not exist, or the list has ended. */
 export const NO_SLOT = -1
 
-/** A slot has five 32-bit words. Links hold a slot's number plus one; 0 ends a list. */
+/**
+ * A slot is one key's entry in the index. It has five 32-bit words: the key's hash (its tag), its
+ * cell's address, and two links. A link is a slot's number plus one; 0 ends a list.
+ */
 const SLOT_TAG = 0
 export const SLOT_CHUNK = 1
 export const SLOT_OFFSET = 2
@@ -70,8 +73,8 @@ export class Memtable {
   private readonly bucketPages: Uint32Array[]
   private buckets = BUCKETS_MIN
   /**
-   * Selects the low bits of a key's 32-bit hash (its tag), which choose the bucket: 2^n − 1, with
-   * 2^n at least `buckets`. If that bucket does not exist yet, one bit less is used.
+   * Selects the low bits of a key's tag, which choose the bucket. It is 2^n − 1, with 2^n at least
+   * `buckets`. If that bucket does not exist yet, one bit less is used.
    */
   private bucketMask = BUCKETS_MIN * 2 - 1
   private partitionHeads = new Uint32Array(64)

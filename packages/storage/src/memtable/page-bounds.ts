@@ -18,7 +18,7 @@ export class PageBounds {
   /** For each page, the slot with the lowest key; undefined until the page is computed. */
   private readonly lowest: number[] = []
   private readonly highest: number[] = []
-  /** Covers all computed pages. */
+  /** One filter for the keys of all pages whose bounds are computed. */
   private prefixFilter: PrefixFilter | undefined
 
   constructor(private readonly memtable: Memtable) {}
@@ -27,7 +27,7 @@ export class PageBounds {
     return this.lowest[page] !== undefined
   }
 
-  /** Whether a full page may have keys from `lower` to below `upper`. */
+  /** Whether the page, which must be full, may have keys from `lower` to below `upper`. */
   mayHave(page: number, lower: Buffer, upper: Buffer | undefined): boolean {
     if (this.lowest[page] === undefined) this.compute(page)
     if (this.compareTo(this.highest[page]!, lower) < 0) return false

@@ -6,7 +6,7 @@ import { PAGE_SLOTS, type PageBounds } from './page-bounds'
 /** Pages of slots that one step searches: about a millisecond. */
 const STEP_PAGES = 8
 /** Computing the bounds of one page takes as long as searching this many pages. */
-const COMPUTING_PAGES = 8
+const BOUNDS_COST_IN_PAGES = 8
 /** With more matching keys than this, it is quicker to search each partition. */
 const FOUND_MAX = 256
 
@@ -42,7 +42,7 @@ export class RangeFinder {
     const { lower, upper } = this.range
     for (let pages = 0; pages < STEP_PAGES && this.next < end && !this.foundMany; ) {
       const from = this.next
-      pages += bounds.isComputed(from / PAGE_SLOTS) ? 1 : COMPUTING_PAGES
+      pages += bounds.isComputed(from / PAGE_SLOTS) ? 1 : BOUNDS_COST_IN_PAGES
       this.next = Math.min(end, from + PAGE_SLOTS)
       const isFull = this.next - from === PAGE_SLOTS
       if (!isFull || bounds.mayHave(from / PAGE_SLOTS, lower, upper)) this.search(from, this.next)

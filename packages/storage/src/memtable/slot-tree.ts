@@ -6,7 +6,10 @@ import type { Memtable } from './memtable'
 /** No entry: a search or a walk has passed the first or the last one. */
 export const NO_ENTRY = -1
 
-/** A node has 64 words: a header of four, then its entries' heads (see `SlotTree`) and slots. */
+/**
+ * A tree node has 64 words: a header of four, then for each entry 4 bytes of its key (the *head*),
+ * then each entry's memtable slot. The constants below are offsets of words in a node.
+ */
 const NODE_BITS = 6
 const NODE_MASK = (1 << NODE_BITS) - 1
 const COUNT = 0
@@ -15,7 +18,7 @@ const SHARED = 1
 /** A leaf has the addresses of its neighbours. */
 const PREVIOUS = 2
 const NEXT = 3
-/** An inner node has the address of a second node, whose words are the children's addresses. */
+/** An inner node has the address of an extra node that lists its children's addresses. */
 const CHILDREN = 2
 const HEADS = 4
 const ENTRIES_MAX = 30

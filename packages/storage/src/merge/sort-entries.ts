@@ -6,9 +6,10 @@ import { KeySorter } from './sort-keys'
 const PAGE_MASK = (1 << PAGE_BITS) - 1
 
 /**
- * The cells of a memtable image in the order (partition, key). Begins at the first cell, if there
- * is one. The cells are not copied. Pure. The constructor sorts everything in one go, some millions
- * of cells in a second, so it should run on a thread.
+ * A cursor over the cells of a memtable image (a copy of a memtable), in the order (partition,
+ * key). It begins at the first cell, if there is one. The cells are not copied. Pure. The
+ * constructor sorts everything in one go, some millions of cells in a second, so it should run on a
+ * thread.
  */
 export class SortedEntries {
   readonly count: number

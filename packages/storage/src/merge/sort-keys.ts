@@ -89,7 +89,7 @@ export class KeySorter {
     return aLength > bLength
   }
 
-  /** How many bytes from `depth` on all keys of the group have in common. */
+  /** The number of bytes after the first `depth` that all keys of the group have in common. */
   private common(order: Uint32Array, from: number, to: number, depth: number): number {
     const { buffers, bufferOf, starts, lengths } = this.keys
     const first = order[from]!

@@ -2,8 +2,10 @@ import { invariant } from '@cassiopeia/protocol'
 import { FILTER_PIECE_BYTES } from './filters/filter-pieces'
 
 /**
- * A *piece* is a cached part of a table; data blocks are the pieces from 0 on. This number is for
- * the top index in format 2, and for the index together with the filter or locator in format 1.
+ * A *piece* is a cached part of a table. Data blocks have the piece numbers from 0 on. This number
+ * stands for a table's metadata: in table format 2 the top index (the index's upper level), in
+ * format 1 the whole index with the filter or locator (the hash table that delete tables have
+ * instead of a filter).
  */
 export const META_PIECE = -1
 
@@ -25,7 +27,10 @@ export interface ExtraOwner {
   forgetExtra(): void
 }
 
-/** Entries are allocated in groups: either the frames of one slab, or entries with own buffers. */
+/**
+ * Cache entries are allocated in groups. A group's entries either share one buffer, a *slab*, of
+ * which each takes an equal *frame*, or each has a buffer of its own (`single`).
+ */
 const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
 const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2, smallSlab: 3 })
@@ -37,7 +42,7 @@ const TRAILER_DIVISOR = 8
 const FRAME_STEP = 64
 /** The cache has space for at least this many slabs. */
 const SLABS_MIN = 16
-/** An entry without hits survives at most this many rounds of the clock's hand. */
+/** An entry without hits survives at most this many rounds of eviction (CLOCK). */
 const CHANCES_MAX = 3
 /** Top indexes are never evicted while they take at most this share of the initial budget. */
 const TOP_INDEX_SHARE = 1 / 4
@@ -49,19 +54,18 @@ const NO_MEMORY = Buffer.alloc(0)
  * The cache that all tables of a store share, with one budget for data blocks, filters, locators
  * and indexes. Evicts entries that were not used recently, by the CLOCK algorithm.
  *
- * Memory is allocated in *slabs*, which are divided into *frames* of equal size. Blocks of the
- * usual size are copied to frames, which are reused, so that reads produce no garbage. So are the
- * pieces of indexes and filters of format 2; filter pieces get slabs with smaller frames. A larger
- * block keeps its own buffer. Each table remembers the cache entries of its pieces, and `onEvicted`
- * tells the table when an entry is evicted.
+ * Blocks of the usual size are copied to frames, which are reused, so that reads produce no
+ * garbage. The pieces of indexes and filters of format 2 are copied to frames too; filter pieces
+ * get slabs with smaller frames. A larger block keeps its own buffer. Each table remembers the
+ * cache entries of its pieces, and `onEvicted` tells the table when an entry is evicted.
  *
  * The cache exceeds its budget only by what running lookups need, and by top indexes while
  * memtables have taken most of the budget.
  */
 export class BlockCache {
   /**
-   * Allocated bytes by purpose: blocks and free frames; filters, locators and outlines; indexes
-   * and prefix filters.
+   * Allocated bytes by purpose: blocks and free frames; filters, locators and outlines (filters of
+   * key prefixes in format 2); indexes and the prefix filters of format 1.
    */
   blockBytes = 0
   filterBytes = 0
@@ -427,7 +431,7 @@ function grown<T extends { set(from: T): void }>(from: T, to: T): T {
 
 /** The most buffers that are kept for later reads. */
 const KEPT_MAX = 16
-/** A buffer has this many bytes more than a usual payload, for the frame's header. */
+/** A scratch buffer exceeds a usual payload by this much, for the block's header on disk. */
 const EXTRA_BYTES = 64
 
 /** Lends buffers for reading blocks of the usual size. Larger buffers are newly allocated. */

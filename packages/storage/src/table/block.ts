@@ -14,7 +14,7 @@ import { sameBytes, sharedBytes } from '../memtable/key-bytes'
  * @see docs/internals/formats/table.md
  */
 const COUNTS_BYTES = 4
-/** In this file, a *section* is the cells of one partition in a block. This is its entry's size. */
+/** The size of the entry for one *section*: here, the cells of one partition in a block. */
 const SECTION_BYTES = 6
 
 /** Makes 16 bits from a key's hash, independent of the bits that the table's filter uses. */

@@ -18,9 +18,9 @@ export interface PartitionRange {
  * For each damaged piece of a table, finds the partitions that may have cells in it:
  *
  * - a block: the partitions from its index entry to that of the next block;
- * - a piece of the index: the partitions of its section;
+ * - a piece of the index: the partitions of the section (group of blocks) that it indexes;
  * - a whole index, a top index or a footer: all partitions of the table;
- * - a filter or an outline: undefined, because its damage hides no cell.
+ * - a filter of keys or of key prefixes: undefined, because its damage hides no cell.
  *
  * @throws the disk's own errors.
  */

@@ -139,7 +139,7 @@ export function frameCells(frame: Buffer, at: number): number {
   return frame.readUInt16BE(at + 14)
 }
 
-/** The block kind of a filter's pieces. `LOCATOR_PROBES` as `probes` marks a locator. */
+/** The block kind of a filter with `probes` hash probes. `LOCATOR_PROBES` marks a locator. */
 export function pieceKind(probes: number): BlockKind {
   return probes === LOCATOR_PROBES ? BlockKind.locator : BlockKind.filter
 }

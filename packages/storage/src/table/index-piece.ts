@@ -150,7 +150,10 @@ export class IndexPieceBuilder {
   private readonly keyEnds = new NumberList()
   /** Three numbers for each block: the fields of its `CellTimes`. */
   private readonly blockTimes = new NumberList()
-  /** All separator keys. `filled` of them are not empty, and those share `shared` leading bytes. */
+  /**
+   * The keys of all separators. `filled` counts the keys that are not empty, and `shared` is the
+   * length of their common prefix.
+   */
   private keys = Buffer.allocUnsafeSlow(1024)
   private keyBytes = 0
   private filled = 0

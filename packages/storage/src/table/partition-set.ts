@@ -28,7 +28,7 @@ export class PartitionSet {
   }
 }
 
-/** The dropped share of the partitions from a table's first visible cell to its last cell. */
+/** The share of a table's partitions that are dropped. Those before `after` do not count. */
 export function droppedShare(table: {
   readonly info: Pick<TableInfo, 'first' | 'last'>
   readonly after: Position | undefined
@@ -40,29 +40,33 @@ export function droppedShare(table: {
   return hidden.length / (info.last.partition - first + 1)
 }
 
-/** The estimate for a table that had a whole keyspace dropped. 1 would mean no visible cell. */
+/**
+ * The dropped share that is assumed for a table once a whole keyspace in it is dropped. It is below
+ * 1, because 1 means that the table has no visible cell.
+ */
 export const PURGED_SHARE = 0.99
 
 /**
- * Estimates the dropped share of a table's bytes. Partitions are of similar size only within a
- * keyspace, which has `blockSize` of them. If the table spans several keyspaces, any one may have
- * nearly all the bytes, so the keyspace with the highest dropped share decides.
+ * Estimates the share of a table's bytes that are dropped. Each keyspace has `keyspaceSize`
+ * partitions, and only partitions of the same keyspace are of similar size. If the table spans
+ * several keyspaces, any one may have nearly all the bytes, so the keyspace with the highest
+ * dropped share decides.
  */
 export function droppedBytesShare(
   table: Parameters<typeof droppedShare>[0],
-  blockSize: number,
+  keyspaceSize: number,
 ): number {
   const share = droppedShare(table)
   const { info, after, hidden } = table
-  if (hidden === undefined || share === 1 || info.last.partition < blockSize) return share
+  if (hidden === undefined || share === 1 || info.last.partition < keyspaceSize) return share
   const counts = new Map<number, number>()
   for (const partition of hidden) {
-    const start = partition - (partition % blockSize)
+    const start = partition - (partition % keyspaceSize)
     counts.set(start, (counts.get(start) ?? 0) + 1)
   }
   const first = Math.max(info.first.partition, after?.partition ?? 0)
   const shares = [...counts].map(([start, count]) => {
-    const end = Math.min(start + blockSize, info.last.partition + 1)
+    const end = Math.min(start + keyspaceSize, info.last.partition + 1)
     return count / (end - Math.max(start, first))
   })
   return Math.min(PURGED_SHARE, Math.max(...shares))

@@ -40,7 +40,7 @@ export class ReadAhead {
     if (length < bytes || length > Math.max(bytes, bytesMax)) {
       this.memory = Buffer.allocUnsafeSlow(Math.max(bytes, wantedBytes))
     }
-    // The last read of a table is short, which should not slow down the next table.
+    // Count at least `wantedBytes`, or a table's short last read would shrink the next read.
     this.lastBytes = Math.max(bytes, wantedBytes)
     return this.memory.subarray(0, bytes)
   }

@@ -35,7 +35,7 @@ export class TableCursor implements CellCursor {
   private readonly opened = new OpenedBlock()
   private source: Source | undefined
   private closed = false
-  /** The index of the current section; undefined until the first one is read. */
+  /** The index of the current section (a group of blocks); undefined until one is read. */
   private index: BlockIndex | undefined
   private section = -1
   /** The current block, and the blocks in `chunk`: from `chunkFrom` to below `chunkTo`. */

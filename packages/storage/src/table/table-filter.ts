@@ -15,7 +15,7 @@ import { Hashed, type TopIndex } from './top-index'
  * damaged, `has` returns true. Methods throw only the disk's own errors.
  */
 export class TableFilter {
-  /** The position from which on `reach` must be called again; undefined: never. */
+  /** Keys at or above this position need another call of `reach`. Undefined: no key does. */
   until: Position | undefined
   private whole: KeyFilter | undefined
   private top: TopIndex | undefined

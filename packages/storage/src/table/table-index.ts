@@ -13,7 +13,10 @@ export interface BlockIndex {
   frameBytes(block: number): number
   /** The partition of the block's first cell. */
   partitionOf(block: number): number
-  /** The last block whose separator is not above the position; at most `firstBlock` if none is. */
+  /**
+   * The last block whose separator (a lower bound of its cells) is not above the position. If there
+   * is no such block, the result is at most `firstBlock`.
+   */
   find(partition: number, key: Buffer, from: number, to: number): number
   /** Only in format 2. */
   timesOf?(block: number): CellTimes

@@ -57,7 +57,7 @@ export function storedBytes({ bytes, values }: Pick<TableInfo, 'bytes' | 'values
 /** Caches the sums: a table may refer to thousands of value files, and its size is needed often. */
 const valueSums = new WeakMap<readonly ValueUse[], number>()
 
-/** About the size that the file would have without compression. Never less than `bytes`. */
+/** Estimates the size that the file would have without compression; at least `bytes`. */
 export function plainBytes(info: Pick<TableInfo, 'bytes' | 'cellBytes' | 'values'>): number {
   const valueBytes = storedBytes(info) - info.bytes
   return Math.max(info.bytes, info.cellBytes - valueBytes)
@@ -77,9 +77,9 @@ export interface TableSettings {
   readonly tableBytes: number
   /** Absent for format 1, which ignores the next two fields. */
   readonly format?: 2 | undefined
-  /** Which key prefixes go into outlines (see `filters/outline`). Default: no outlines. */
+  /** Which key prefixes go into *outlines*, the Bloom filters for scans. Default: none. */
   readonly beginnings?: readonly BeginningRule[] | undefined
-  /** The size of the pieces of index and outlines. Default `blockBytes`. */
+  /** The size of each piece of the index and of the outlines. Default `blockBytes`. */
   readonly pieceBytes?: number | undefined
 }
 

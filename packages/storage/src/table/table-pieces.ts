@@ -7,9 +7,9 @@ export const NO_ENTRY = -1
 
 export interface LoadWaiter {
   /**
-   * Called when the piece that `find` needed is loaded, or is known to be damaged. Call `find`
-   * again immediately, before the piece can be evicted. With an error, which is the disk's own,
-   * nothing was loaded. Must not throw.
+   * Called when the piece of the table that `Table.find` needed is loaded, or is known to be
+   * damaged. Call `find` again immediately, before the piece can be evicted. With an error, which
+   * is the disk's own, nothing was loaded. Must not throw.
    */
   onLoaded(error: Error | undefined): void
 }
@@ -17,7 +17,7 @@ export interface LoadWaiter {
 /** What `TablePieces` needs from its `Table`. */
 export interface PieceSource {
   readonly source: { readonly file: DiskFile; readonly seed: number }
-  /** Whether the table's `META_PIECE` stays in memory even when no load needs it. */
+  /** Whether `META_PIECE`, the table's top-level metadata, stays when no load needs it. */
   readonly keepsMeta: boolean
   /** Takes the frames of `META_PIECE`, of which `filled` bytes were read. */
   takeMeta(frames: Buffer, filled: number): void

@@ -13,11 +13,11 @@ export interface FilePiece {
 }
 
 /**
- * Reads a table's index section by section, without the cache. A table of format 1 counts as a
- * single section. Errors are the disk's own.
+ * Reads a table's index without the cache, one *section* (a group of blocks) at a time. A table of
+ * format 1 counts as a single section. Errors are the disk's own.
  */
 export class TableSections {
-  /** Undefined in format 1. */
+  /** The index of the sections. Undefined in format 1. */
   readonly top: TopIndex | undefined
 
   private constructor(

@@ -26,14 +26,14 @@ export const Find = Object.freeze({
   absent: -1,
   /** Something must be loaded first, by `loadSync` or `load`. Then call `find` again. */
   load: -2,
-  /** The block that may hold the key is damaged, or the index that names it. */
+  /** The block that may hold the key, or the index that names that block, is damaged. */
   damaged: -3,
 })
 
 /**
- * The most eviction rounds that a piece survives in the cache without a hit; pieces of delete
- * tables survive one more. A block gains a round with each hit, so blocks that were read once are
- * evicted before frequently read blocks.
+ * The most eviction rounds that a piece of a table (a block, index or filter) survives in the cache
+ * without a hit; pieces of delete tables survive one more. A block gains a round with each hit, so
+ * blocks that were read once are evicted before frequently read blocks.
  */
 const CHANCES = 2
 
@@ -55,7 +55,7 @@ const CHANCES = 2
  * `writer/` makes tables, and `filters/` has the structures that rule out keys without a read.
  */
 export class Table implements PieceSource {
-  /** Only in format 1: built once range scans have often searched this table. */
+  /** Only in format 1. It is built after range scans have searched this table often. */
   prefixFilter: PrefixFilter | undefined
   /** The buffer with the cell that `find` found. Valid until any table or the cache is called. */
   block: Buffer = Buffer.alloc(0)
@@ -442,7 +442,7 @@ export class Table implements PieceSource {
     return at
   }
 
-  /** The cache entry of a hash's filter or outline piece, or a `Find` code (absent if none). */
+  /** The cache entry of the filter or outline piece that covers a hash; else a `Find` code. */
   private hashedEntry(top: TopIndex, section: number, part: Hashed, mixed: number): number {
     const pieces = top.pieces(section, part)
     if (pieces === 0) return Find.absent

@@ -66,9 +66,9 @@ export function isReference(cell: Buffer, at: number): boolean {
 }
 
 /**
- * Like `reconcile`, for cells that may be references, whose values cannot be compared. A value with
- * a client-given stamp that equals a reference's stamp is a repeat of the same write. The repeat
- * wins unless the reference has a SERIAL record (from an atomic operation), just as it would
+ * Like `reconcile`, for cells that may be references, whose values cannot be compared. A cell with
+ * a client-given stamp that equals a reference's stamp is a *repeat* of the same write. The repeat
+ * wins, unless the reference comes from an atomic (SERIAL) operation. The outcome is the same as
  * against the whole cell.
  */
 export function reconcileStored(a: Buffer, aAt: number, b: Buffer, bAt: number): number {

@@ -104,9 +104,9 @@ function zstdDecompressor(path: string): NodeJS.ReadWriteStream {
   throw noZstd(`zstd -dc ${path} | cassio import -`)
 }
 
-export function noZstd(instead: string): CassioError {
+export function noZstd(workaround: string): CassioError {
   return invalid(
     `Node ${process.version} cannot read and write zstd`,
-    `Use Node 22.15 or later, or ${instead}`,
+    `Use Node 22.15 or later, or ${workaround}`,
   )
 }

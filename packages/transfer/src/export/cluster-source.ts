@@ -25,8 +25,9 @@ export interface ClusterSourceOptions {
 
 /**
  * Reads a cluster's keys from a cut, which is a snapshot of all nodes at one moment, or by a scan
- * if no cut can be taken. Both return keys in the same order, and a position is a key in Base64. So
- * if the cut is lost, the export continues from its last key, but is no longer a snapshot.
+ * if no cut can be taken. Both return keys in the same order, and both can resume after any key,
+ * given in Base64. So if the cut is lost, the export continues from its last key, but is no longer
+ * a snapshot.
  */
 export class ClusterSource implements ExportSource {
   /** Why the export is not a snapshot of one moment; undefined if it is. */
@@ -107,7 +108,7 @@ export class ClusterSource implements ExportSource {
   private async *scanBatches(after: string | undefined): AsyncGenerator<ExportBatch, void> {
     const { client, retryPolicy } = this
     const { prefix, keyspace } = this.options
-    // A keyspace's own level may be too low to find all keys.
+    // A keyspace's own consistency level may be too low to find all keys.
     const level = keyspace !== undefined && { consistency: 'QUORUM' as const }
     const request = { ...level, ...this.options.request }
     const partitions = 2 ** client.clusterMap().partitionBits

@@ -38,7 +38,7 @@ async function* pageLines(
   request: TransferRequest,
   retryPolicy: RetryPolicy,
 ): AsyncGenerator<StoredEntry, boolean> {
-  // Hold each page back: the final page may be empty, and then this one must be marked `last`.
+  // Yield each page one step late: if the final page is empty, the one before it is `last`.
   let held: StoredValue | undefined
   let page = 0
   try {

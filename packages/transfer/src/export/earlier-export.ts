@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path'
 import { fileError } from '../common/errors'
 import { openInput } from '../common/open-input'
 
-/** Enough to reach the cluster's id, which the header has before any user-supplied text. */
+/** Enough of an export's header to reach the cluster's id, which precedes any user's text. */
 const HEAD_BYTES = 1_024
 
 /**

@@ -90,8 +90,8 @@ export async function runExport(
 }
 
 /**
- * Writes the keys of a backup as an export, except those that belong to leases. Needs no cluster. A
- * checkpoint is valid only for a run on the same backup.
+ * Writes the keys of one backup (`point`) as an export, except those that belong to leases. Needs
+ * no cluster. A checkpoint is valid only for a run on the same backup.
  */
 export function exportPoint(
   point: CellSource & Pick<Moment, 'takenAtMs'>,

@@ -14,7 +14,7 @@ import {
 } from '../formats/table-notation'
 import type { ExportTarget } from './export-file'
 
-/** Limits the columns for fields. An object that needs more becomes one cell of JSON. */
+/** The most columns for objects' fields. An object that needs more becomes one cell of JSON. */
 const FIELDS_MAX = 250
 /** Text is written in blocks of this size. */
 const BLOCK_LENGTH = 1024 * 1024
@@ -31,7 +31,7 @@ export interface TableTotals {
   readonly rows: number
   /** The length of the longest cell, in characters. */
   readonly longestCell: number
-  /** The number of cells that got an apostrophe, so that spreadsheets see no formula. */
+  /** The number of cells that got a leading apostrophe, so that spreadsheets see no formula. */
   readonly apostrophes: number
   /** The number of collections left out because they are too large for one value. */
   readonly omitted: number
@@ -120,7 +120,7 @@ class TableLayout {
     }
   }
 
-  /** Whether the table needs a `$types` column. Use this and the rest only after the last `add`. */
+  /** Whether a `$types` column is needed. Use this and the methods below after the last `add`. */
   get needsTypes(): boolean {
     return this.layout.needsTypes
   }
@@ -175,7 +175,7 @@ export function lineOf(cells: readonly string[], separator: string): string {
   return `${cells.map((cell) => quoted(cell, separator)).join(separator)}\r\n`
 }
 
-/** Quotes a cell with any common separator, since readers guess which one is in use. */
+/** Quotes a cell if it contains any common separator, since readers guess which is in use. */
 function quoted(cell: string, separator: string): string {
   const isPlain = !/[",;|\t\r\n]|^\s|\s$/.test(cell) && !cell.includes(separator)
   return isPlain ? cell : `"${cell.replaceAll('"', '""')}"`

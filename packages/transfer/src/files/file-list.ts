@@ -9,7 +9,7 @@ import { defaultReadOptions, readRecords } from '../formats/read-records'
 
 /** The index of a folder written by `cassio files --save`. The files are named by their keys. */
 const LIST_NAME = 'files.jsonl'
-/** Files are copied concurrently, because latency dominates for small files. */
+/** How many files are copied at a time. For small files, latency dominates. */
 const CONCURRENCY = 4
 
 export interface ListedFile extends Pick<FileInfo, 'key' | 'type' | 'name' | 'references'> {

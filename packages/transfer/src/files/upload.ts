@@ -9,7 +9,7 @@ import { fileError } from '../common/errors'
 import type { ListedFile } from './file-list'
 
 const READ_BYTES = 256 * 1024
-/** How many derived upload ids to try before falling back to an upload that cannot resume. */
+/** How many upload ids from `uploadIdOf` to try before an upload that cannot resume. */
 const ATTEMPTS_MAX = 4
 
 /** Stores a file under a derived upload id, so that a repeated command sends only the rest. */
@@ -74,7 +74,7 @@ function uploadIdOf({ path, size, mtimeMs, ino }: FoundFile, attempt: number): s
   return createHash('sha256').update(what).digest('hex').slice(0, 32)
 }
 
-/** Uploads a file of a saved folder, and checks its content against its key. */
+/** Uploads a file that `cassio files --save` wrote, and checks its content against its key. */
 export async function loadFile(
   client: FilesClient,
   { key, type, name, references }: ListedFile,

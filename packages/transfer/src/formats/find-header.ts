@@ -8,7 +8,7 @@ export interface TableStart {
   /** The number of lines above the column names, which are not part of the table. */
   readonly skippedLines: number
   readonly skippedBytes: number
-  /** The first skipped line, unless the only one is a `sep=` declaration. */
+  /** The first skipped line; undefined if none, or only Excel's `sep=` line, was skipped. */
   readonly title: string | undefined
 }
 
@@ -37,8 +37,9 @@ const ROW = /(?:"(?<=(?:^|[,;\t|] *)")(?:[^"]|"")*"(?= *(?:[,;\t|]|$))|[^\r\n])*
  * Finds the row of column names in a CSV file. Usually that is the first row. If `isHeader` rejects
  * the first row and accepts exactly one later row, the lines above are skipped as a title. Pure.
  *
- * They are not skipped if they look like the start of a table themselves. In that case the user has
- * named the wrong column, and a value merely happens to equal that name.
+ * Those lines are not skipped if they look like the start of a table themselves. In that case the
+ * user has asked for a column that does not exist, and `isHeader` has merely found its name in a
+ * value.
  *
  * @param head The beginning of the text.
  * @param given The separator, if the user has named it.

@@ -38,13 +38,13 @@ export class InputWarnings {
     const remarks = [...this.others]
     if (spacedKeys !== undefined) {
       remarks.push(
-        `${number(spacedKeys, 'key begins or ends', 'keys begin or end')} with a space, the first in ` +
+        `${countPhrase(spacedKeys, 'key begins or ends', 'keys begin or end')} with a space, the first in ` +
           `${spacedKeys.first}. Such a key is found only if the space is typed, too. --trim removes these spaces.`,
       )
     }
     if (shortRows !== undefined) {
       remarks.push(
-        `${number(shortRows, 'row has', 'rows have')} fewer cells than there are columns, the first in ` +
+        `${countPhrase(shortRows, 'row has', 'rows have')} fewer cells than there are columns, the first in ` +
           `${shortRows.first}. The missing cells were read as empty.`,
       )
     }
@@ -58,6 +58,6 @@ function counted(found: Found | undefined, first: () => string): Found {
   return found
 }
 
-function number({ count }: Found, one: string, many: string): string {
+function countPhrase({ count }: Found, one: string, many: string): string {
   return count === 1 ? `1 ${one}` : `${count.toLocaleString('en')} ${many}`
 }

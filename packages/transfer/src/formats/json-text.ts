@@ -121,7 +121,7 @@ export class ObjectScanner {
   }
 }
 
-/** Enough for a value of 16 MiB with every character escaped, and the rest of the element. */
+/** The largest JSON element: a value of 16 MiB with every character escaped, plus the rest. */
 export const ELEMENT_BYTES_MAX = 112 * 1024 * 1024
 
 export type JsonKind = 'array' | 'object' | 'lines'

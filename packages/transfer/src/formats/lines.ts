@@ -18,7 +18,10 @@ import { readNotation, toNotation } from './notation'
  */
 
 export const FORMAT = 'cassiopeia-export'
-/** The header's version. Old releases can thus read any export without pages or fences. */
+/**
+ * The version in the header. It stays 1, so that old releases can read any export that has no pages
+ * of collections and no fencing tokens.
+ */
 export const VERSION = 1
 /** The version written in each line that has a fencing token or a page of a collection. */
 const LINE_VERSION = 2
@@ -59,7 +62,10 @@ export interface TransferEntry {
   readonly changing?: boolean | undefined
 }
 
-/** Whether a line completes a key. A collection without a `last` page is ignored. */
+/**
+ * Whether a line completes a key: it has a whole value, or a collection's last page. Readers ignore
+ * a collection whose last page is missing.
+ */
 export function endsKey({ page, last }: Pick<TransferEntry, 'page' | 'last'>): boolean {
   return page === undefined || last === true
 }
@@ -69,7 +75,7 @@ export interface StoredEntry extends TransferEntry {
   readonly value: StoredValue
 }
 
-/** Counts keys and checksums lines. Lines are summed with \n, so CRLF does not change the sum. */
+/** Counts keys and checksums lines. Each line end counts as \n, so CRLF gives the same sum. */
 export class LineSum {
   constructor(
     public keys = 0,

@@ -1,7 +1,7 @@
 import { invalid } from '@cassiopeia/protocol'
 import { keyBytes, type TransferRecord } from './lines'
 
-/** Checks that each collection's pages come in order. Page 0 always starts afresh. Pure. */
+/** Checks that each collection's pages come in order. Page 0 is accepted at any time. Pure. */
 export class PageSequence {
   private key: Buffer | undefined
   private next = 0

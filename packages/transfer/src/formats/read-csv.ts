@@ -92,7 +92,7 @@ export async function* readTable(
     skip_empty_lines: true,
     max_record_size: ROW_LENGTH_MAX,
   })
-  const source = Readable.from(after(chunks, start.skippedBytes), { objectMode: false })
+  const source = Readable.from(skipBytes(chunks, start.skippedBytes), { objectMode: false })
   source.on('error', (error) => parser.destroy(error))
   source.pipe(parser)
   const rows = parser as AsyncIterable<ParsedRow>
@@ -105,7 +105,7 @@ export async function* readTable(
   }
 }
 
-async function* after(chunks: AsyncIterable<Buffer>, bytes: number): AsyncGenerator<Buffer> {
+async function* skipBytes(chunks: AsyncIterable<Buffer>, bytes: number): AsyncGenerator<Buffer> {
   let left = bytes
   for await (const chunk of chunks) {
     if (chunk.length > left) yield chunk.subarray(left)
@@ -242,7 +242,7 @@ class Columns {
     return Object.fromEntries(row)
   }
 
-  /** Accepts a value in an unnamed column if that is the only one. It usually numbers the rows. */
+  /** Accepts a value in an unnamed column (usually row numbers) if no other column is unnamed. */
   private unnamed(cell: string, i: number, location: string): [name: string, cell: string] {
     if (this.names.indexOf('') === this.names.lastIndexOf('')) return ['', cell]
     throw invalid(

@@ -21,8 +21,8 @@ const END_PREFIX = Buffer.from('\n{"end":')
 
 export interface ExportReadOptions {
   /**
-   * Skips the check of the closing line's key count and checksum. Without this, a file that is cut
-   * off, edited or damaged causes an error at its end.
+   * Skips the check of the closing line's key count and checksum. With the check, a file that is
+   * cut off, edited or damaged causes an error at its end.
    */
   readonly unchecked: boolean
   readonly onHeader: (header: ExportHeader) => void
@@ -154,7 +154,7 @@ const TAIL_BYTES = 1024
 
 /**
  * Refuses an export that lacks its closing line, before anything is imported. A compressed file
- * passes this check, and is found to be cut off only when it has been read.
+ * always passes this check, so a missing end shows only after the whole file has been read.
  */
 export async function checkTail(path: string): Promise<void> {
   const file = await open(path)

@@ -20,11 +20,11 @@ export async function* readJson(
   const path = kind === 'lines' ? '$' : '$.*'
   const parser = new TokenParser({ paths: [path], keepStack: false, ...separator })
   let count = 0
-  let sinceBytes = 0
+  let bytesSinceElement = 0
   let batch: TransferRecord[] = []
   parser.onValue = ({ value, key }) => {
     count += 1
-    sinceBytes = 0
+    bytesSinceElement = 0
     const location = locationOf(count, kind === 'object' ? key : undefined)
     const member = { key: String(key), value: value as unknown }
     const entry =
@@ -51,13 +51,13 @@ export async function* readJson(
     return invalid(`after element ${count}: ${message}`, ADVICE)
   }
   for await (const chunk of chunks) {
-    sinceBytes += chunk.length
+    bytesSinceElement += chunk.length
     try {
       if (chunk.length > 0) tokenizer.write(chunk)
     } catch (error) {
       throw explain(error)
     }
-    if (sinceBytes > ELEMENT_BYTES_MAX) {
+    if (bytesSinceElement > ELEMENT_BYTES_MAX) {
       throw invalid(`element ${count + 1} is longer than ${ELEMENT_BYTES_MAX} bytes`)
     }
     yield batch

@@ -20,7 +20,7 @@ import { entryOfRow, keyOf, type RowShape } from './rows'
  */
 
 export const KEY = 'key'
-/** The column for non-object values. It is `MIXED_VALUE` if objects have their own columns. */
+/** The column for non-object values. If objects' fields have columns, `MIXED_VALUE` is used. */
 export const VALUE = 'value'
 export const MIXED_VALUE = '$value'
 export const TYPES = '$types'
@@ -116,7 +116,7 @@ function dateCell(notation: unknown): string | undefined {
   return date !== undefined && DATE.test(date) ? date : undefined
 }
 
-/** Returns the text of `{[name]: text}`. An object with more fields is user data: undefined. */
+/** Returns the text of `{[name]: text}`; undefined if it has more fields, as user data may. */
 function textNamed(name: string, notation: unknown): string | undefined {
   const fields = (notation ?? {}) as Readonly<Record<string, unknown>>
   const text = fields[name]

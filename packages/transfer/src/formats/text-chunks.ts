@@ -5,7 +5,7 @@ import { checkedText, invalid, ToUtf8 } from '@cassiopeia/protocol'
 const NEWLINE = 0x0a
 /** Enough to recognise the format, and to find the column names. */
 const HEAD_BYTES = 64 * 1024
-const OTHERWISE = 'or name the encoding, such as --encoding windows-1252'
+const ENCODING_ADVICE = 'or name the encoding, such as --encoding windows-1252'
 
 /**
  * Converts a file to UTF-8 without a byte-order mark, in pieces that end between characters. It
@@ -110,7 +110,7 @@ class TextChecker {
       const newline = text.indexOf(NEWLINE, from)
       const to = newline === -1 ? text.length : newline
       const { encoding } = this.source
-      const location = { what: `line ${this.line}`, encoding, otherwise: OTHERWISE }
+      const location = { what: `line ${this.line}`, encoding, otherwise: ENCODING_ADVICE }
       checkedText(text.subarray(from, to), { ...location, mayHaveZeros: false })
       this.line += 1
       from = to + 1

@@ -68,7 +68,7 @@ function toBuffer(text: string | Buffer): Buffer {
 const SAVE_EVERY_MS = 1_000
 
 interface SavedState extends ImportCheckpoint {
-  /** Version 1 has no checksum. Its `terms` include the file's size and mtime instead. */
+  /** Version 1 has no checksum. Instead it adds the file's size and mtime to the options. */
   readonly version: 1 | 2
   readonly terms: string
 }
@@ -107,8 +107,8 @@ export class CheckpointFile {
   }
 
   /**
-   * @returns undefined if no import was interrupted.
-   * @throws CassioError if its options were different.
+   * @returns the checkpoint of an interrupted import; undefined if there is none.
+   * @throws CassioError if that import had other options.
    */
   async load(): Promise<ImportCheckpoint | undefined> {
     for (const path of this.paths) {

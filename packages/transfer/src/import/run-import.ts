@@ -21,7 +21,7 @@ export interface ImportOptions {
   readonly skipsFences?: boolean | undefined
   /** The time to live of entries without an expiry. */
   readonly ttlMs: number | undefined
-  /** Whether to bypass the keyspace's default time to live. Called like `hasUniqueKeys`. */
+  /** Whether to bypass the keyspace's default time to live. Called after the first read. */
   readonly ignoresDefaultTtl?: (() => boolean) | undefined
   /** A prefix that is added to every key. */
   readonly prefix: string
@@ -108,7 +108,7 @@ class ImportRun {
   private plain: TransferWrite | undefined
   private readonly sums: ImportChecksums | undefined
   private seen: KeySet | undefined
-  /** By key: the batch's last entry, until it is written. Undefined if keys are unique. */
+  /** The last entry of each key in the batch, until it is written. Undefined for unique keys. */
   private latest: Map<string, TransferRecord> | undefined
   private number = 0
   private readonly sequence = new PageSequence()
@@ -237,7 +237,7 @@ class ImportRun {
     return undefined
   }
 
-  /** Writes one page of a collection. Pages go in sequence, and a resumed run restarts at 0. */
+  /** Writes one page of a collection, in sequence. A resumed run starts again at page 0. */
   private async takePage(record: TransferRecord): Promise<void> {
     const { client, totals, sums, retryPolicy } = this
     const { skip, prefix, request, withStamps } = this.options
@@ -315,8 +315,8 @@ class ImportRun {
 
   /**
    * Returns the writer for keys with fencing tokens, once the cluster's clock has passed the time
-   * of the export. New tokens then also exceed those whose holders had not yet written at that
-   * time.
+   * of the export. Tokens grow with that clock. So new tokens then exceed all tokens issued before
+   * the export, even those that the file lacks because their holders had not written yet.
    */
   private async fences(): Promise<FenceWriter> {
     const { clock, exportedAtMs } = this.options

@@ -239,7 +239,10 @@ function timeText(ms: number | undefined): string {
   return ms === undefined ? 'never' : new Date(ms).toISOString()
 }
 
-/** A node replaces a stamp's all-zero tag when it writes. Old exports may have such stamps. */
+/**
+ * Compares stamps. Old exports may have stamps with a node tag of zeros. A node replaces that tag
+ * when it writes, so it matches any tag.
+ */
 function isStampOf(stored: string, given: string | undefined): boolean {
   const time = given?.replace(/-0{16}$/, '-')
   return stored === given || (time !== undefined && time !== given && stored.startsWith(time))

@@ -66,7 +66,7 @@ export interface RedisCopyTotals {
   /** Keys that were written because SCAN listed them. */
   keys: number
   bytes: number
-  /** Listed keys that were already the same in the cluster. */
+  /** Keys that SCAN listed and that were already the same in the cluster. */
   same: number
   /** Keys that were written or deleted because they changed later. */
   changes: number
@@ -92,6 +92,7 @@ export class RedisCopy {
     copyMs: 0,
     upToMs: 0,
   }
+  /** The keys that were left out of the copy. */
   readonly left = new SkippedKeys()
   private readonly source: RedisSource
   private readonly retryPolicy: RetryPolicy
@@ -260,7 +261,8 @@ export class RedisCopy {
       onNote(
         `Redis no longer has ${gone} of the ${all} keys that were copied. They stay in the cluster; --verify --extra lists them.`,
       )
-      // Keep the missing keys for good. Another pass records the keys that Redis still has.
+      // Forget all copied keys, so that the missing ones are never deleted from the cluster.
+      // Another pass records the keys that Redis still has.
       copied.forget()
       this.needsPass = true
       return

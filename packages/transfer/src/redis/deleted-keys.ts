@@ -4,7 +4,7 @@ import type { RedisSource } from './source'
 
 /** How many keys are looked up in Redis at a time. */
 const BATCH_KEYS = 1_000
-/** Fewer missing keys than this always count as deletions; see `hasLostItsData`. */
+/** Fewer missing keys than this count as ordinary deletions, not as data lost by Redis. */
 const LOST_MIN = 100
 
 export interface DeletionSearch {

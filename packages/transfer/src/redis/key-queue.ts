@@ -42,7 +42,7 @@ export class KeyQueue {
   /** One iterator is kept, because each new one would have to skip all deleted entries. */
   private queue: Iterator<[string, Job]> = this.waiting.entries()
   private readonly running = new KeyMap<Job>()
-  /** The number of unfinished jobs by epoch. Each call of `done` begins a new epoch. */
+  /** The number of unfinished jobs in each epoch. An epoch lasts from one `done` to the next. */
   private readonly open = new Map<number, number>()
   private epoch = 0
   private barriers: Barrier[] = []

@@ -19,6 +19,7 @@ export interface SkippedGroup {
 interface Group {
   readonly reason: Reason
   readonly keys: Set<string>
+  /** The number of further keys, which did not fit into `keys`. */
   uncounted: number
 }
 

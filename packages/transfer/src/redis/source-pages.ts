@@ -27,8 +27,8 @@ export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
   ['hash', { whole: ['HGETALL'], count: 'HLEN', scan: 'HSCAN', step: 2, store: storedHash }],
   ['list', { whole: ['LRANGE', '0', '-1'], count: 'LLEN', step: 1, store: storedList }],
   ['set', { whole: ['SMEMBERS'], count: 'SCARD', scan: 'SSCAN', step: 1, store: storedSet }],
-  // Read in order, not by ZSCAN: in random order, each member would update different rank counts
-  // when it is stored.
+  // Read in order, not by ZSCAN. The cluster keeps counts to find a member's rank, and members that
+  // arrive in random order would each update different counts.
   [
     'zset',
     { whole: ['ZRANGE', '0', '-1', 'WITHSCORES'], count: 'ZCARD', step: 2, store: sortedSetOf },

@@ -18,7 +18,7 @@ export interface SourceCollection extends Pick<SourceValue, 'expiresAtMs'> {
   pages(): AsyncIterable<Buffer>
 }
 
-/** Why a key cannot be copied at all. */
+/** The result for a key that is left out of the copy, with the reason. */
 export interface Unreadable {
   readonly left: Reason
 }
@@ -31,13 +31,16 @@ export interface SourcePage {
 
 export const SCAN_START = '0'
 const PAGE_KEYS = '1000'
-/** The largest MEMORY USAGE to read whole. Small items take many times their size in Redis. */
+/**
+ * No key with a larger MEMORY USAGE is read whole. This is above the limit for values, because
+ * small items take many times their size in Redis.
+ */
 const READ_BYTES_MAX = 16 * VALUE_BYTES_MAX
 /** A collection with a larger MEMORY USAGE is read in pages, if the cluster supports that. */
 const WHOLE_BYTES_MAX = 4 * DATA_TYPE_BYTES_MAX
 /** The assumed memory per item, if Redis does not support MEMORY USAGE. */
 const ITEM_BYTES = 128
-/** A smaller clock offset is ignored, because the request that measures it may take as long. */
+/** Ignore it if Redis's clock is off by less than this: measuring it may take as long. */
 const SAME_CLOCK_MS = 1_000
 
 /**

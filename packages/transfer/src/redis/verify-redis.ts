@@ -42,6 +42,7 @@ const SAME_EXPIRY_MS = 1_000
 export class RedisVerify {
   /** The number of keys of Redis that were compared. */
   compared = 0
+  /** The keys that were left out of the comparison. */
   readonly left = new SkippedKeys()
   /** The differences found, by the key's name in Redis. */
   readonly differences = new KeyMap<RedisDifference>()

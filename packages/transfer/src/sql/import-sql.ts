@@ -32,7 +32,7 @@ export interface SqlImportOptions extends FileOptions {
   readonly timeoutMs: number
   readonly signal: AbortSignal
   readonly clock: RetryClock
-  /** `keys` counts bytes while the file is being read, and then rows. */
+  /** In the step 'read', `Progress.keys` counts bytes. In the step 'write' it counts rows. */
   onProgress(step: 'read' | 'write', progress: () => Progress): void
 }
 
@@ -144,7 +144,7 @@ class SqlImport {
   ): Promise<SqlSchemaPlan | undefined> {
     if (additions.length === 0) return undefined
     // The schema may have changed while the file was read. A change after this check is harmless:
-    // without `drop`, no table is removed.
+    // `applySchema` removes no table unless it gets the option `drop`.
     const { sql: present } = await this.sql.schema(this.request)
     if (present !== before.sql) {
       throw invalid('the schema has changed meanwhile', 'Nothing was imported. Repeat the command.')

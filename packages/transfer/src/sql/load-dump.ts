@@ -78,8 +78,9 @@ class DumpRunner {
     staging.borrow(schema, table)
     const id = staging.idColumn(table)
     if (id === undefined) return true
-    // Refuse rows without an id: the empty copy would number them from 1, and collide with the
-    // cluster's rows. A BEFORE trigger sees -1 for an id that is not chosen yet, so the ids differ.
+    // Refuse rows without an id: the empty copy would number them from 1, and they would collide
+    // with the cluster's rows. To detect such a row, compare its id in a BEFORE and an AFTER
+    // trigger. The BEFORE trigger sees -1 if the row has no id.
     const [name, column, asked] = [table, id, `${table} asked`].map(quoted)
     const message = `the row has no value for ${id}, which an import needs`.replaceAll("'", "''")
     const statements = [

@@ -21,7 +21,10 @@ export interface TablePlan {
   readonly columns: readonly string[]
   /** The indexes in `columns` of the primary key's columns. */
   readonly key: readonly number[]
-  /** A query for each row's parameters: its values, then the type flags that `values` uses. */
+  /**
+   * A query that returns each row's parameters for `values`: first the row's values, then flags
+   * that say which of them are of type REAL.
+   */
   readonly select: string
   /** The expression for each column, made of numbered parameters. */
   readonly values: readonly string[]
@@ -45,7 +48,7 @@ const ROW_ID = 'rowid'
 const TABLE_CONSTRAINTS = ['CONSTRAINT', 'UNIQUE', 'CHECK', 'FOREIGN']
 /** The size limit of one write, less space for its statement and column names. */
 const ROW_BYTES_MAX = 1_000 * 1024
-/** What a node's SQLite view of the tables charges for each row, besides its values. */
+/** What a row costs, besides its values, in the *view*: a node's SQLite copy of the tables. */
 const ROW_OVERHEAD_BYTES = 300
 
 /**

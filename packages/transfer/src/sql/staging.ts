@@ -7,7 +7,7 @@ import { constraintsOf } from './statements'
 export interface StagingOrigin {
   /** Seeds `random()`. */
   readonly seed: string
-  /** The time that defaults and statements see. */
+  /** The current time, as the file's statements and the columns' defaults see it. */
   readonly wallMs: number
   /** The first id given to CSV rows that have no value for their primary key. */
   firstId?: string
@@ -31,7 +31,7 @@ export interface StagedObject {
 
 export type Affinity = 'INTEGER' | 'TEXT' | 'BLOB' | 'REAL' | 'NUMERIC'
 
-/** By module: the name suffixes of the shadow tables that store a virtual table's data. */
+/** For each module of virtual tables: the name suffixes of the shadow tables with their data. */
 const SHADOW_ENDINGS: readonly (readonly [module: RegExp, endings: readonly string[]])[] = [
   [/^FTS[34]$/, ['CONTENT', 'SEGMENTS', 'SEGDIR', 'DOCSIZE', 'STAT']],
   [/^FTS5$/, ['CONTENT', 'DATA', 'IDX', 'DOCSIZE', 'CONFIG']],
@@ -63,7 +63,7 @@ export class Staging {
     for (const sql of constraintsOf(schema, table)) this.db.run(sql)
   }
 
-  /** All objects in the order of their creation, without SQLite's own and virtual tables. */
+  /** All objects in the order of their creation, except internal and virtual tables. */
   objects(): StagedObject[] {
     const rows = this.db.run(
       "SELECT type, name, tbl_name, sql, rootpage FROM sqlite_schema WHERE sql NOTNULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid",
@@ -81,10 +81,10 @@ export class Staging {
   columns(table: string): StagedColumn[] {
     return this.db
       .run(`PRAGMA table_info(${quoted(table)})`)
-      .map(([, name, type, isSet, , pk]) => ({
+      .map(([, name, type, notNull, , pk]) => ({
         name: name as string,
         type: asciiUpper(type as string),
-        isNullable: isSet === 0,
+        isNullable: notNull === 0,
         keyPosition: pk as number,
       }))
   }

@@ -17,7 +17,7 @@ const BEGIN_LENGTH = 400
 /** Finds the statements in SQL text that arrives in pieces. Pure. */
 export class StatementSplitter {
   private rest = ''
-  /** `rest` is searched again only at this length. Doubling it keeps the total cost linear. */
+  /** `rest` is searched again once it has doubled to this length. That keeps the cost linear. */
   private awaitedLength = 0
   private line = 1
 

@@ -76,7 +76,7 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   }
 }
 
-/** The plan of a running cluster. @throws CassioError CASSIO_CONFIG when none runs. */
+/** Returns a running cluster's plan (its nodes and settings). @throws CassioError CASSIO_CONFIG */
 export async function runningPlan(
   flags: PlanFlags,
 ): Promise<{ plan: ClusterPlan; state: ClusterState }> {
@@ -122,7 +122,7 @@ async function startNodes(
   }
 }
 
-/** Finds free ports. Skips those whose directories held a member: that node cannot rejoin. */
+/** Finds free ports. Skips a port whose directory has a former member's data: it cannot rejoin. */
 async function freePortsAfter({ directory, ports }: ClusterPlan, count: number): Promise<number[]> {
   const free: number[] = []
   for (let port = ports.at(-1)! + 1; free.length < count; port += 1) {

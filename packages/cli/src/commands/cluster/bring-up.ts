@@ -34,7 +34,7 @@ export interface RunningCluster {
   readonly absentPorts: readonly number[]
 }
 
-/** Starts the nodes that do not run yet, and reports those that cannot. */
+/** Starts the nodes that are not running yet, and reports the nodes that cannot start. */
 export async function bringUp(
   flags: BringUpFlags,
   io: Io,
@@ -92,15 +92,15 @@ export async function bringUp(
   }
 }
 
-/** Nodes make their certificates from the secret, so TLS needs one. */
+/** Adds a secret file if the plan has TLS but no secret: nodes derive certificates from it. */
 function withSecretForTls(plan: ClusterPlan, io: Io): ClusterPlan {
   const hasSecret = (plan.secretFile ?? io.environment.CASSIO_SECRET) !== undefined
   return plan.tls && !hasSecret ? { ...plan, secretFile: secretPath(plan.directory) } : plan
 }
 
 /**
- * Explains that nodes have lost their data, and what to type. Restoring an old copy of the data
- * would not be safe.
+ * Explains that nodes have lost their data, and what to type. It does not suggest restoring an old
+ * copy of the data, which would not be safe.
  */
 function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
   const data = shellWord(plan.directory)
@@ -116,7 +116,7 @@ function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
   ].join('\n')
 }
 
-/** How long nodes may take to reach each other before the start continues without waiting. */
+/** The longest that the start waits for the nodes to reach each other. */
 const CONNECTING_MS_MAX = 5_000
 
 /**

@@ -7,8 +7,8 @@ import { configError } from '../secret'
 /**
  * Runs `work` while no other `cassio cluster` command uses `directory`.
  *
- * If the disk is full the lock cannot be written. An existing cluster can then still be started and
- * stopped, as its nodes have their own locks.
+ * If the disk is full, the lock cannot be written. For an existing cluster `work` then runs without
+ * the lock, so that the cluster can still be started and stopped. Its nodes have their own locks.
  *
  * @throws CassioError CASSIO_LOCKED when another command uses the directory.
  */

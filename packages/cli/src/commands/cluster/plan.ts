@@ -131,7 +131,7 @@ function planNodes(
   }
 }
 
-/** The error for a start on other ports. Nodes and clients know the members by their ports. */
+/** The error for starting a cluster on other ports than before. Ports identify its members. */
 function otherCluster(directory: string, formed: readonly Founding[]): CassioError {
   const clusters = formed.map(({ ports }) => {
     return `${ports.length} ${ports.length === 1 ? 'node' : 'nodes'} on ${describePorts(ports)}`

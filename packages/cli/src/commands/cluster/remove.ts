@@ -68,7 +68,7 @@ export async function remove(
   }
 }
 
-/** Finds a node by port or address. @throws CassioError CASSIO_CONFIG that lists the nodes. */
+/** Returns the port of the node that `name` gives by port or address. @throws CassioError */
 function portNamed(name: string, { directory, ports }: ClusterPlan): number {
   const port = ports.find((each) => name === String(each) || name === addressOf(each))
   if (port !== undefined) return port
@@ -91,13 +91,13 @@ async function untilLeft(directory: string, ports: readonly number[]): Promise<v
     const nodes = readState(directory)?.nodes ?? []
     const listed = nodes.map(({ port }) => port)
     const members = foundingOf(await findFoundings(directory, listed), listed)?.ports ?? ports
-    const left = nodes.filter((node) => {
+    const remaining = nodes.filter((node) => {
       return ports.includes(node.port) && (isNodeRunning(node) || members.includes(node.port))
     })
-    if (left.length === 0) return
+    if (remaining.length === 0) return
     if (performance.now() > deadlineMs) {
-      const addresses = left.map(({ port }) => addressOf(port)).join(', ')
-      const logs = left.map(({ port }) => nodeLogPath(directory, port)).join(', ')
+      const addresses = remaining.map(({ port }) => addressOf(port)).join(', ')
+      const logs = remaining.map(({ port }) => nodeLogPath(directory, port)).join(', ')
       const message = `${addresses} handed over all data, but did not end; see ${logs}`
       throw new CassioError('CASSIO_UNAVAILABLE', message)
     }

@@ -14,14 +14,14 @@ const LATENCY_MS_MAX = 1_000
 
 /** Expands a list such as `east=3,west=3` to the datacenter of each node, in port order. */
 export function parseSites(text: string): string[] {
-  const sizes = explained('--datacenters', () => parseFactorList(text))
+  const sizes = parseForFlag('--datacenters', () => parseFactorList(text))
   if (sizes.some(([, count]) => count === 0)) {
     throw configError('--datacenters: each datacenter needs a node')
   }
   return sizes.flatMap(([name, count]) => Array<string>(count).fill(name))
 }
 
-/** Builds the node option `replicas`. `rf` is one number for all datacenters, or a list. */
+/** Builds the node option `replicas`. `rf` is a replication factor, or a list like `east=3`. */
 export function foundingReplicas(sites: readonly string[], rf: string | undefined): string {
   if (rf?.includes('=')) return rf
   const factor = rf === undefined ? undefined : parseWholeNumber('--rf', rf, 1, 255)
@@ -35,17 +35,17 @@ export function replicasRequest(
   rf: string | undefined,
 ): Pick<MembersRequest, 'replicationFactor' | 'factors'> {
   if (rf === undefined) return {}
-  if (rf.includes('=')) return { factors: explained('--rf', () => parseFactors(rf)) }
+  if (rf.includes('=')) return { factors: parseForFlag('--rf', () => parseFactors(rf)) }
   return { replicationFactor: parseWholeNumber('--rf', rf, 1, 255) }
 }
 
 export function parseLatency(text: string): number {
-  const ms = text === '0' ? 0 : explained('--latency', () => parseDuration(text, 0))
+  const ms = text === '0' ? 0 : parseForFlag('--latency', () => parseDuration(text, 0))
   if (ms > LATENCY_MS_MAX) throw configError('--latency is at most 1s')
   return ms
 }
 
-function explained<Result>(flag: string, parse: () => Result): Result {
+function parseForFlag<Result>(flag: string, parse: () => Result): Result {
   try {
     return parse()
   } catch (error) {

@@ -41,8 +41,8 @@ export async function start(given: StartFlags, io: Io): Promise<number> {
     const cluster = await whileLocked(flags.data, () => bringUp(flags, io, options))
     announce(cluster, flags, io)
     const code = await keepRunning(cluster, flags, io, stop.signal)
-    // A signal cuts a --shell script short, so it is a failure. Without --shell, a signal is the
-    // normal way to stop the cluster.
+    // With --shell, a signal may cut a script short, so it counts as a failure. Without --shell, a
+    // signal is the normal way to stop the cluster.
     return flags.shell ? stop.exitCode(code) : code
   } catch (error) {
     if (!stop.signal.aborted || !isAborted(error)) throw error

@@ -11,8 +11,8 @@ import { readNodeSecrets } from '../secret'
 import type { PlanFlags } from './plan'
 
 /**
- * Writes DIR/ca.crt. Also creates DIR/secret, if the cluster uses that file and it is missing.
- * @param isRunning If nodes are running, no secret is created, because they would refuse it.
+ * Writes `ca.crt` in the cluster's directory, and `secret` if that file is needed and missing.
+ * @param isRunning Whether nodes are running. They would refuse a new secret, so none is created.
  */
 export async function writeTlsFiles(
   plan: ClusterPlan,
@@ -38,9 +38,9 @@ export async function writeTlsFiles(
 }
 
 /**
- * Normalizes PEM text for comparison. The CA that is derived from a secret has a different
- * signature each time it is generated, so it is replaced by its subject. Such a CA is recognized by
- * its expiry in the year 9999.
+ * Normalizes PEM text for comparison. A CA that is derived from a secret gets a different signature
+ * each time it is generated. So this replaces such a CA with its subject, and recognizes such a CA
+ * by its expiry in the year 9999.
  */
 function withoutSignatures(pem: string): string {
   return pem.replace(

@@ -2,7 +2,10 @@
 
 export interface AgentFlag {
   readonly name: string
-  /** The value's placeholder; none for a switch. A PATH in a settings file is relative to it. */
+  /**
+   * The value's placeholder in help; a switch has none. In a settings file, a PATH is relative to
+   * the file's directory.
+   */
   readonly value?: string
   readonly summary: string
   /** Whether the flag may be repeated, and the setting may be a list. */

@@ -44,7 +44,7 @@ export async function readAgentFile(path: string): Promise<AgentFile> {
   const lineAt = (offset = 0) => Math.max(1, lineCounter.linePos(offset).line)
   const options = { schema: 'failsafe', prettyErrors: false, lineCounter } as const
   const document = parseDocument(text, options)
-  // Only the first error is reported, because it causes the later ones.
+  // Only the first error is reported, because the later errors follow from it.
   const [error] = [...document.errors, ...document.warnings]
   if (error !== undefined) {
     const line = lineAt(error.pos[0])
@@ -77,11 +77,11 @@ export async function readAgentFile(path: string): Promise<AgentFile> {
   return file
 }
 
-/** @throws Error that says what is wrong. */
+/** Adds one setting to `file.flags`. @throws Error that says what is wrong with the setting. */
 function addSetting(file: AgentFile, name: string, given: unknown, directory: string): void {
   const wanted = normalizedName(name) === 'labels' ? 'label' : normalizedName(name)
   const flag = SETTINGS.find((each) => normalizedName(each.name) === wanted)
-  if (flag === undefined) throw unknown(name)
+  if (flag === undefined) throw unknownSettingError(name)
   const attribute = attributeName(flag.name)
   if (attribute in file.flags) throw new Error(`${name} is already set`)
   let values = flag.many && Array.isArray(given) ? given : [given]
@@ -104,7 +104,7 @@ function addSetting(file: AgentFile, name: string, given: unknown, directory: st
   else if (first !== 'false') throw new Error(`${name}: expected true or false`)
 }
 
-function unknown(name: string): Error {
+function unknownSettingError(name: string): Error {
   if (['secret', 'password', 'token'].includes(normalizedName(name))) {
     return new Error(`this belongs in a file of its own; name that with \`${name}-file: PATH\``)
   }

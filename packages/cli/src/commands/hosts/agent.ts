@@ -153,6 +153,7 @@ async function readOptions(flags: AgentFlags, login: ConnectSettings): Promise<A
   }
 }
 
+/** Returns the TLS options with which the agent verifies the relays that it follows. */
 async function relayTrust({ relayCa }: AgentFlags, { tls, secret }: ConnectSettings) {
   const read = async () => ({ ca: await readTlsFile('--relay-ca', relayCa, readPemFile) })
   const own = await read()
@@ -163,7 +164,7 @@ async function relayTrust({ relayCa }: AgentFlags, { tls, secret }: ConnectSetti
   return ca === undefined ? true : { ca }
 }
 
-/** Port 0 selects a free port. */
+/** Parses an address to listen on. It may have port 0, which selects a free port. */
 function parseListen(name: string, text: string) {
   try {
     const isAny = text.endsWith(':0')

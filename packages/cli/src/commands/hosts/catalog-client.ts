@@ -5,8 +5,9 @@ export interface KeyspaceFlag {
 }
 
 /**
- * Opens a client for --keyspace, at QUORUM whatever the keyspace's default level. Records are
- * written under leases in the home datacenters, and a mirror at a lower level could miss them.
+ * Opens a client for the catalog of services and hosts. With --keyspace it uses QUORUM, whatever
+ * the keyspace's default consistency level. Records are written under leases in the keyspace's home
+ * datacenters, and a mirror that reads at a lower level could miss them.
  */
 export function openCatalogClient(
   settings: ConnectSettings,

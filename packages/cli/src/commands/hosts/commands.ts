@@ -45,7 +45,7 @@ export function addHostCommands(
 ): void {
   const define = (name: string, flags: readonly AgentFlag[], examples: readonly string[]) => {
     const command = program.command(name)
-    // Flags are defined only when needed, because defining them all would slow down every start.
+    // Only the command in use gets its flags, because defining all would slow down every start.
     if (!args.includes(name) && !args.includes('--man-page')) return command
     for (const flag of flags) addFlag(command, flag)
     addConnectOptions(command)

@@ -33,7 +33,7 @@ export function runServices(name: string | undefined, flags: ListFlags, io: Io):
   if (name !== undefined && !isServiceName(name)) {
     throw configError(`${JSON.stringify(name)} is not the name of a service`)
   }
-  // Names match in any case, so no key prefix selects a service: scan all services, and filter.
+  // Service names ignore case, so no key prefix selects a service. Scan all services and filter.
   const isShown = (key: string) => name === undefined || serviceNameIn(key) === name.toLowerCase()
   return withClient(flags, io, async (client) => {
     if (flags.follow) return follow(client, isShown, flags, io)

@@ -37,8 +37,8 @@ export interface RenderFlags extends ConnectFlags, KeyspaceFlag {
   readonly json?: boolean
 }
 
-const DATA_TIMEOUT_MS = 30_000
-/** A warning is not repeated within this time, because a mirror warns at every reconnect. */
+const DATA_WAIT_MS_DEFAULT = 30_000
+/** A warning is not repeated within this time. A mirror of keys would warn at every reconnect. */
 const SAME_WARNING_MS = 60_000
 /** How many different warnings are remembered. */
 const WARNINGS_MAX = 100
@@ -55,7 +55,7 @@ export async function runRender(
     throw configError(`${JSON.stringify(host)} is no host name; give --host NAME`)
   let template = await readTemplate(settings)
   const connection = await findConnection(flags, io.environment, askHiddenOnTerminal(io))
-  const { timeoutMs = DATA_TIMEOUT_MS } = connection
+  const { timeoutMs = DATA_WAIT_MS_DEFAULT } = connection
   const { client, connected } = openCatalogClient(connection, flags)
   const logger = warningsTo(io, flags.json === true)
   logLogins(client, logger)
@@ -139,7 +139,7 @@ function lineOf(event: RenderEvent, { file }: FileSettings, { json }: RenderFlag
   return event.type === 'written' ? `wrote ${file}\n` : `${file} is current\n`
 }
 
-/** Returns a logger for warnings. It escapes them, since they may quote arbitrary keys. */
+/** Returns a logger for warnings. It escapes their text, which may quote arbitrary keys. */
 export function warningsTo(io: Io, isJson: boolean): Logger {
   const said = new Set<string>()
   let sinceMs = performance.now()

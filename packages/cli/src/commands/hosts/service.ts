@@ -37,7 +37,7 @@ export interface ServiceFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
 /** Forwarded to the child program, which may reload its settings or reopen its logs. */
 const FORWARDED_SIGNALS = ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
-/** Signals within this time count as one, because both the terminal and npm send a Ctrl-C. */
+/** Signals within this time count as one: one Ctrl-C arrives twice, from the terminal and npm. */
 const ONE_KEY_PRESS_MS = 400
 
 /** Runs `cassio service`. @returns the exit code of the command. */
@@ -76,7 +76,7 @@ export async function runService(
     definition,
     identity,
     ttlMs,
-    // A refusal is fatal only before the first registration, not if the grant is revoked later.
+    // A refusal is fatal only before the first registration. A grant revoked later is not fatal.
     onRefused: (error) => registration.wasRegistered || refuse(error),
   })
   try {
@@ -190,7 +190,10 @@ interface Child {
   forward(name: NodeJS.Signals): void
 }
 
-/** Starts a program in its own process group, so that Ctrl-C cannot stop it before the drain. */
+/**
+ * Starts a program in its own process group, so that Ctrl-C does not reach it directly. The service
+ * must first be drained: marked as stopping, so that its clients move away.
+ */
 function startChild(
   [program, ...args]: readonly string[],
   env: NodeJS.ProcessEnv,

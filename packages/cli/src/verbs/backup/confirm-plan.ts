@@ -5,7 +5,10 @@ import { askerOf } from './point-choice'
 import { proposalToJson, renderProposals, undecided } from './render-plan'
 import { renderChanges } from './render-restore'
 
-/** Prints warnings about the backup to restore, and the proposals that need the user's answer. */
+/**
+ * Prints warnings about the backup to restore, and the proposals: choices, such as an earlier
+ * backup, that the restore suggests and that the user must confirm.
+ */
 export function showPlan(
   { note }: VerbCall,
   source: RepositorySource,

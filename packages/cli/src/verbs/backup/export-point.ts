@@ -75,6 +75,6 @@ async function openTarget(path: string, point: SavedPoint, call: VerbCall): Prom
   const kept = await keepExportOfOtherCluster(found.path, point.clusterId)
   if (kept !== undefined)
     call.note(`${path} is an export of another cluster. It is kept as ${kept}`)
-  // Tagging the file with the backup's name keeps `export --resume` from continuing it.
+  // Tag the unfinished file with the backup's name, so that `export --resume` cannot continue it.
   return (await ExportFile.open(found.path, point.name, false, processClock.nowMs)).target
 }

@@ -22,6 +22,7 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
     progress.update(readBytes)
   }
   const points: CheckedPoint[] = []
+  // A "line" is the series of backups of one cluster.
   const lines = await matchingLines(repository, input.text('cluster'))
   for (const line of lines) {
     for await (const point of checkPoints(repository, line, { readsAll, inPlace, onRead })) {
@@ -86,18 +87,21 @@ function row([taken, kind, ...rest]: readonly string[]): string {
 /** Describes each problem that makes the command exit with 1. */
 function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): string[] {
   const remarks: string[] = []
-  const share = (is: (point: CheckedPoint) => unknown, what: string) => {
+  const addCount = (is: (point: CheckedPoint) => unknown, what: string) => {
     const { length } = points.filter(is)
     if (length > 0) remarks.push(`${length} of ${counted(points.length, 'point')} ${what}`)
   }
   const isLatest = (i: number) => points[i]!.line !== points[i + 1]?.line
   const areOlder = points.every(({ problem }, i) => problem === undefined || !isLatest(i))
-  share(
+  addCount(
     ({ problem }) => problem,
     `cannot be restored.${areOlder ? ' The latest one is not among them.' : ''}`,
   )
-  share(({ inPlace }) => inPlace?.gone, 'would restore without some files that were left in place.')
-  share(
+  addCount(
+    ({ inPlace }) => inPlace?.gone,
+    'would restore without some files that were left in place.',
+  )
+  addCount(
     ({ inPlace }) => inPlace?.problem,
     "cannot be checked without access to the nodes' bucket. To do without: --skip-in-place",
   )

@@ -6,7 +6,7 @@ import { invalid } from '@cassiopeia/protocol'
 import { configError, readSecretFile } from '../../commands/secret'
 import type { VerbCall } from '../verb'
 
-/** Keys get no key stretching, unlike passwords, so they must be too long to guess. */
+/** The shortest backup key. Keys get no key stretching, so they must be too long to guess. */
 const KEY_LENGTH_MIN = 32
 
 export function backupPorts(): Ports {

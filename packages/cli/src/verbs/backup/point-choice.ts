@@ -44,18 +44,19 @@ export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
     ...{ ports, scratch, cluster },
     atMs: input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs())),
     choice: JSON.stringify([input.text('cluster'), input.text('at')]),
-    // --once restores into a new cluster. Ignore any backups that it has already saved here.
+    // --once restores into a new cluster. Ignore any backups that this new cluster has saved.
     skipsOwn: input.flag('once'),
     isReadOnly: input.flag('dry-run'),
     chooseLine: (lines) => askForLine(call, parts, lines),
   })
 }
 
-/** Returns how to ask the user. `--once` is for unattended jobs, so it never asks. */
+/** Returns the function that asks the user, or undefined with `--once`, which runs unattended. */
 export function askerOf({ input, ask }: VerbCall): VerbCall['ask'] {
   return input.flag('once') ? undefined : ask
 }
 
+/** Asks which "line" to restore from. A line is the series of backups of one cluster. */
 async function askForLine(
   call: VerbCall,
   { repository: { address }, ownId }: SourceParts,

@@ -10,7 +10,7 @@ const LOG_EVERY_MS = 30_000
 
 type Pass = Parameters<NonNullable<RestoreOptions['onPass']>>
 
-/** Shows the progress of each pass of a restore. */
+/** Shows the progress of a restore's passes. A pass either compares data or writes it. */
 export class RestoreProgress {
   hasWritten = false
   private readonly startedMs = processClock.nowMs()

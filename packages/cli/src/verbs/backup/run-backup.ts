@@ -22,7 +22,7 @@ import { backupPorts, keyFileOf, openRepository, readKey } from './open-reposito
 import { backupToJson, renderBackup, warningsOf } from './render-backup'
 
 const EVERY_MS_MIN = 1_000
-/** A shorter `--keep` is probably a mistake, such as 6m for six months. */
+/** A `--keep` below this gets a warning. It is probably a mistake, such as 6m for six months. */
 const KEEP_MS_USUAL = 86_400_000
 
 /** `cassio backup ADDRESS`: saves one backup, or with `--every` one at each interval. */
@@ -87,8 +87,8 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
 }
 
 /**
- * Returns a runner that rereads the key file before each backup, so that scheduled backups pick up
- * a new key. A file that can be read only once, such as a pipe, is not reread.
+ * Returns a backup runner that rereads the key file before each backup, so that scheduled backups
+ * pick up a new key. A file that can be read only once, such as a pipe, is not reread.
  */
 function withCurrentKey(
   call: VerbCall,
@@ -103,7 +103,7 @@ function withCurrentKey(
       const path = keyFileOf(call)
       if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile()) {
         const next = current.withKey(readKey(call)!)
-        // A runner remembers its chain of increments, which must not continue under a new key.
+        // Use a new runner: the old one would continue its chain of increments under the new key.
         if (next !== current) runner = create(next)
         current = next
       }

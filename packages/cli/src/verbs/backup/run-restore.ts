@@ -97,8 +97,8 @@ async function restoreToFile(
 }
 
 /**
- * For a damaged backup object, returns the error with advice on an earlier point to restore, since
- * repeating the command would not help. Returns undefined for any other error.
+ * If an object of the backup is damaged, returns the error with the advice to restore an earlier
+ * point, since repeating the command would not help. Returns undefined for any other error.
  */
 async function withWayOut(error: unknown, source: RepositorySource, hasWritten: boolean) {
   if (!(error instanceof DamagedObject)) return undefined
@@ -136,7 +136,10 @@ function checkOptions(input: VerbInput): void {
   }
 }
 
-/** Refuses to guess the scope while a keyspace is selected: either guess could surprise. */
+/**
+ * Requires `--keyspace` if the shell or CASSIO_KEYSPACE has selected a keyspace. Without the option
+ * it is unclear whether the user wants to restore that keyspace or all.
+ */
 function checkKeyspaceIsNamed({ input, hostKeyspace = DEFAULT_KEYSPACE }: VerbCall): void {
   if (hostKeyspace === DEFAULT_KEYSPACE || input.flag('keyspace')) return
   throw invalid(

@@ -30,18 +30,22 @@ import { atOption } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
 import { RestoreProgress } from './restore-progress'
 
-/** The temporary node's memory is small and fixed, as a real node may run on this machine. */
+/** The test runs a temporary node. It gets little memory, as a real node may share the machine. */
 const NODE_MEMORY_BYTES = 256 * 2 ** 20
 
-/** The cluster that the command is connected to, and its series of backups at the address. */
+/** The cluster that the command is connected to, if it has saved backups at the given address. */
 interface Owner {
   readonly client: CassioClient
+  /** The name of the cluster's series of backups at that address. */
   readonly line: string
   /** The time of the cluster's last backup there, if that backup is missing from the address. */
   readonly vanishedAtMs: number | undefined
 }
 
-/** `cassio backups ADDRESS --test`: restores a backup into a temporary node, and compares. */
+/**
+ * `cassio backups ADDRESS --test`: restores the latest backup (a "point") into a temporary node,
+ * and compares the node's data with the backup. Returns 'missing' if the test fails.
+ */
 export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   const { input, note } = call
   if (input.flag('verify')) throw invalid('--test and --verify exclude each other')
@@ -79,7 +83,10 @@ export async function runTest(call: VerbCall): Promise<VerbOutcome> {
   }
 }
 
-/** Finds the cluster to report the test to. A test needs none, so an error is just returned. */
+/**
+ * Finds the cluster to report the result to. A test can run without a cluster, so an error in
+ * reaching the cluster is returned, not thrown.
+ */
 async function findOwner(call: VerbCall, repository: Repository, ports: Ports) {
   try {
     const client = (await call.connect()) as CassioClient

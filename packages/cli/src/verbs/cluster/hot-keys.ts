@@ -19,7 +19,7 @@ export const hotKeys: Verb = {
     const shown = keys.map(({ key, ...rates }) => ({ ...rates, key: textOrBytes(key) }))
     const text = renderHotKeys(
       requests,
-      shown.map((each) => ({ ...each, key: renderValue(each.key) + placeOf(each) })),
+      shown.map((each) => ({ ...each, key: renderValue(each.key) + keyspaceSuffix(each) })),
       style,
     )
     const json = shown.map(({ key, keyspace, keyBytes, reads, writes }) => {
@@ -31,6 +31,6 @@ export const hotKeys: Verb = {
   },
 }
 
-function placeOf({ keyspace }: { readonly keyspace?: string }): string {
+function keyspaceSuffix({ keyspace }: { readonly keyspace?: string }): string {
   return keyspace === undefined ? '' : ` in ${keyspace}`
 }

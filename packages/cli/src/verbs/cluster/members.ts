@@ -90,7 +90,7 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
   const client = await call.connect()
   const status = await askStatus(client, call.request)
   const move = status.move ?? null
-  // Only a lost quorum is shown here, because changing the members can fix it.
+  // Of all problems, show only a lost quorum, because changing the members can fix it.
   const problems = (status.problems ?? []).filter(({ kind }) => kind === 'no-quorum')
   const parts = [
     renderProblems(problems, style),
@@ -103,14 +103,14 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
     toJson({ epoch, replicationFactor, ...(scheme && { scheme }), members: status.members, move }),
   )
   if (move === null) for (const advice of adviseOnMembers(status)) note(advice)
-  if (move !== null && input.flag('wait')) await follow(call, client, epoch)
+  if (move !== null && input.flag('wait')) await showMoveUntilDone(call, client, epoch)
   return 'found'
 }
 
 async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcome> {
   const { input, print, style } = call
-  const isAsked = !input.flag('yes') && !input.flag('plan')
-  if (isAsked && call.ask === undefined) {
+  const needsConfirmation = !input.flag('yes') && !input.flag('plan')
+  if (needsConfirmation && call.ask === undefined) {
     const advice = 'Add --yes to make the change, or --plan to only show it.'
     throw invalid('members asks for confirmation, but there is no terminal', advice)
   }
@@ -120,12 +120,12 @@ async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcom
     const planned = await askVoters(client, { action: 'plan', wish: requested }, call.request)
     await print(renderMembersPlan(planned.plan!, style), toJson(planned))
     if (input.flag('plan')) return 'found'
-    if (isAsked && !isYes(await call.ask!('Make this change? [y/N] '))) {
+    if (needsConfirmation && !isYes(await call.ask!('Make this change? [y/N] '))) {
       await print('nothing was changed', { changed: false })
       return 'missing'
     }
     const begun = await beginChange(client, requested, planned, call.request)
-    if (begun !== undefined) return follow(call, client, begun.epoch)
+    if (begun !== undefined) return showMoveUntilDone(call, client, begun.epoch)
     call.note('The members have changed since. The new plan is:')
   }
 }
@@ -140,10 +140,14 @@ async function cancel(call: VerbCall): Promise<VerbOutcome> {
     throw withAdviceIfUnknown(error)
   })
   call.note('cancelled: data that has moved is moved back')
-  return follow(call, client, epoch)
+  return showMoveUntilDone(call, client, epoch)
 }
 
-async function follow(call: VerbCall, client: VerbClient, epoch: number): Promise<VerbOutcome> {
+async function showMoveUntilDone(
+  call: VerbCall,
+  client: VerbClient,
+  epoch: number,
+): Promise<VerbOutcome> {
   const { request, note, showProgress, print } = call
   const sayMoveContinues = () => note('the move continues; see its progress with: cassio members')
   request.signal.addEventListener('abort', sayMoveContinues, { once: true })

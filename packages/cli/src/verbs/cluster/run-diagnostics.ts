@@ -55,19 +55,19 @@ export async function runProfile(call: VerbCall): Promise<VerbOutcome> {
   const durationMs = input.durationMs('for')
   const given = input.text('output')
   if (given === '-' && input.flag('json')) throw invalid('--json needs a file as --output')
-  const finding = addressOf(call, String(input.operands[0]))
-  const address = await abortable(finding, request.signal, 'none')
+  const addressLookup = addressOf(call, String(input.operands[0]))
+  const address = await abortable(addressLookup, request.signal, 'none')
   const onProgress = (leftMs: number) =>
     showProgress(`profiling ${address}: ${Math.ceil(leftMs / 1_000)}s left`)
-  const take = () => call.client.profile(address, { ...request, durationMs, onProgress })
+  const takeProfile = () => call.client.profile(address, { ...request, durationMs, onProgress })
   if (given === '-') {
-    await call.printRaw(await take())
+    await call.printRaw(await takeProfile())
     return 'found'
   }
   const file = given ?? defaultName(address)
   const isNew = await checkWritable(file)
   try {
-    const bytes = await take()
+    const bytes = await takeProfile()
     await writeFile(file, bytes)
     const text = `wrote ${file}, ${formatBytes(bytes.length)}`
     await print(text, { address, file, bytes: bytes.length })
@@ -107,8 +107,8 @@ async function allAddresses({ connect }: VerbCall): Promise<string[]> {
 /** Resolves a node's name, which is an address or a prefix of its id, to its address. */
 async function addressOf({ client, connect, request }: VerbCall, name: string): Promise<string> {
   if (!/^[0-9a-f-]+$/.test(name)) {
-    // Try the node before connecting, as a contact point answers even while the cluster is still
-    // forming. For any other node, connect to get the cluster map.
+    // The name is an address. Try it before connecting, as a contact point answers even while the
+    // cluster is still forming. Any other node is known only from the cluster map, so then connect.
     await client.logLevel(name, request).catch((error: unknown) => {
       const code = error instanceof CassioError ? error.code : undefined
       return code === 'CASSIO_INVALID' || code === 'CASSIO_CONNECTION' ? connect() : undefined

@@ -38,7 +38,7 @@ export async function runKeyspace(call: VerbCall): Promise<VerbOutcome> {
   const action = actionOf(input)
   const settings = settingsOf(input)
   const isPurge = input.flag('purge')
-  if (action === 'drop' && isPurge && !(await confirms(call, name))) {
+  if (action === 'drop' && isPurge && !(await askToConfirm(call, name))) {
     await call.print('nothing was changed', { changed: false })
     return 'missing'
   }
@@ -97,7 +97,7 @@ function settingsOf(input: VerbInput): KeyspaceSettings {
   }
 }
 
-async function confirms({ input, ask }: VerbCall, name: string): Promise<boolean> {
+async function askToConfirm({ input, ask }: VerbCall, name: string): Promise<boolean> {
   if (input.flag('yes')) return true
   if (ask === undefined) {
     const advice = 'Add --yes, or leave out --purge to keep the data.'
@@ -108,7 +108,7 @@ async function confirms({ input, ask }: VerbCall, name: string): Promise<boolean
 
 async function show(call: VerbCall, name: string): Promise<VerbOutcome> {
   const client = await call.connect()
-  if (call.input.flag('wait')) await follow(call, 0)
+  if (call.input.flag('wait')) await showMoveUntilDone(call, 0)
   const all = await client.keyspaces.list({ ...call.request, sizes: true })
   const named = all.filter((each) => each.name === name)
   if (named.length === 0) {
@@ -133,12 +133,12 @@ async function report(call: VerbCall, done: string, answer: KeyspaceAnswer): Pro
     )
   }
   if (!isShown || keyspace.movingPartitions === 0) return 'found'
-  if (call.input.flag('wait')) await follow(call, epoch)
+  if (call.input.flag('wait')) await showMoveUntilDone(call, epoch)
   else call.note('Its data moves now. See the progress with: cassio members --wait')
   return 'found'
 }
 
-async function follow(call: VerbCall, epoch: number): Promise<void> {
+async function showMoveUntilDone(call: VerbCall, epoch: number): Promise<void> {
   await followMove(await call.connect(), epoch, call.request, (move) =>
     call.showProgress(renderMoveProgress(move)),
   )

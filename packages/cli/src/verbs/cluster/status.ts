@@ -3,7 +3,7 @@ import { renderStatus } from '../../output/status'
 import { toJson } from '../../output/value'
 import type { Verb } from '../verb'
 
-/** Limits the wait for the sizes of keyspaces. The status is then shown without them. */
+/** How long to wait for the sizes of keyspaces. If they are late, the status omits them. */
 const SIZES_MS = 2_000
 
 export const status: Verb = {
@@ -38,7 +38,7 @@ export const status: Verb = {
       }
     }
     let found = await ask()
-    // Measure sizes only if all members are alive. Otherwise it is slow and may miss data.
+    // Measure sizes only if all members are alive. Otherwise measuring is slow and may miss data.
     if (found.keyspaces && found.members.every(({ state }) => state === 'alive')) {
       const listing = client.keyspaces.list({ sizes: true, timeoutMs: SIZES_MS })
       found = { ...found, keyspaces: (await listing.catch(() => undefined)) ?? found.keyspaces }

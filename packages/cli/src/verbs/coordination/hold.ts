@@ -8,7 +8,7 @@ import type { VerbClient } from '../client'
 import type { Verb, VerbCall, VerbOption, VerbOutcome } from '../verb'
 
 /**
- * Verbs that hold a lock or something similar while a program runs, or until they are interrupted.
+ * Verbs that hold a lock, a semaphore's seat or leadership until a program ends, or until Ctrl-C.
  */
 
 const HOLD_OPTIONS: readonly VerbOption[] = [
@@ -161,7 +161,7 @@ async function holdFor(
     if (command !== undefined) return outcomeOf(await runHeld(call, held, command, killing))
     await call.print(`OK (fence ${held.fence})`, { fence: String(held.fence) })
     await untilFired([call.request.signal, held.signal])
-    if (held.signal.aborted) throw lost(held)
+    if (held.signal.aborted) throw lostError(held)
     return 'found'
   } finally {
     await held.release()
@@ -177,11 +177,11 @@ async function runHeld(
   const environment = { CASSIO_FENCE: String(held.fence) }
   const stop = AbortSignal.any([call.request.signal, held.signal])
   const code = await call.runProgram(String(command), { ...killing, environment, stop })
-  if (held.signal.aborted) throw lost(held)
+  if (held.signal.aborted) throw lostError(held)
   return code
 }
 
-/** Every failure of the program becomes exit code 1, as 2 and 3 mean errors of `cassio`. */
+/** Maps any failure of the program to 'missing' (exit code 1), as 2 and 3 are `cassio`'s errors. */
 export function outcomeOf(exitCode: number): VerbOutcome {
   return exitCode === 0 ? 'found' : 'missing'
 }
@@ -193,7 +193,7 @@ export function killOptions({ input, note }: VerbCall): KillOptions {
   }
 }
 
-function lost({ signal }: Held): CassioError {
+function lostError({ signal }: Held): CassioError {
   const { code, message } = signal.reason as CassioError
   return new CassioError(
     code === 'CASSIO_UNAUTHORIZED' ? code : 'CASSIO_TIMEOUT',

@@ -134,12 +134,14 @@ export const workers: Verb = {
     refuseEmpty(command)
     const killing = killOptions(call)
     const worker = await group.join(input.text('name'), options)
-    const asked = new AbortController()
-    void worker.asked.then(() => asked.abort())
+    const stopRequest = new AbortController()
+    void worker.asked.then(() => stopRequest.abort())
     try {
-      const stop = AbortSignal.any([call.request.signal, asked.signal])
+      const stop = AbortSignal.any([call.request.signal, stopRequest.signal])
       const code = await call.runProgram(String(command), { ...killing, environment: {}, stop })
-      return asked.signal.aborted && code !== exitCodeOf('SIGKILL') ? 'found' : outcomeOf(code)
+      return stopRequest.signal.aborted && code !== exitCodeOf('SIGKILL')
+        ? 'found'
+        : outcomeOf(code)
     } finally {
       await worker.release()
     }

@@ -18,8 +18,8 @@ const NOTES =
   'deleted.'
 
 /**
- * `delete-prefix` and `delete-all` are separate verbs, so that an unset variable in a script never
- * deletes everything.
+ * `delete-prefix` and `delete-all` are separate verbs. In a script, an unset variable gives an
+ * empty prefix, and that must not delete everything.
  */
 export const deletePrefix: Verb = {
   name: 'delete-prefix',

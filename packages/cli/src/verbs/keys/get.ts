@@ -26,7 +26,8 @@ export const get: Verb = {
     const key = call.input.operands[0]!
     const entry = await client.getEntry(key, call.request).catch(async (error: CassioError) => {
       if (error.code !== 'CASSIO_VALUE_TOO_LARGE') throw error
-      // The error advises an SDK method. Replace it with one that advises the command `items`.
+      // The error recommends an SDK method. Throw an error that recommends the verb `items`
+      // instead.
       for await (const { collection } of client.itemPages(key, { ...call.request, pageSize: 1 })) {
         if (collection !== undefined) throw omittedError(collection, 'the command items')
       }

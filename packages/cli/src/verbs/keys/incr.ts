@@ -43,7 +43,7 @@ export const incr: Verb = {
   },
 }
 
-/** Parses a bound, which may be negative. @throws CassioError CASSIO_INVALID. */
+/** Parses --min or --max, which may be negative. @throws CassioError CASSIO_INVALID. */
 function boundOf(input: VerbInput, name: 'min' | 'max'): number | undefined {
   const text = input.text(name)
   if (text === undefined) return undefined

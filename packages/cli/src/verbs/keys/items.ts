@@ -20,6 +20,7 @@ export const items: Verb = {
     const pageSize = Math.min(limit, PAGE_ITEMS_DEFAULT)
     const client = await connect()
     let left = limit
+    // Stays undefined if there is no page, which means that the key was not found.
     let isChanged: boolean | undefined
     for await (const page of client.itemPages(key, { ...request, pageSize })) {
       const some = page.items.slice(0, left)

@@ -115,11 +115,11 @@ export const mset: Verb = {
     const options = writeOptions(call)
     const client = await call.connect()
     const receipts = await client.setMany(entries, options)
-    let finding: VerbOutcome = 'found'
+    let outcome: VerbOutcome = 'found'
     for (const [i, receipt] of receipts.entries()) {
-      if ((await printReceipt(call, entries[i]![0], receipt)) === 'missing') finding = 'missing'
+      if ((await printReceipt(call, entries[i]![0], receipt)) === 'missing') outcome = 'missing'
     }
-    return finding
+    return outcome
   },
 }
 
@@ -136,12 +136,12 @@ export const del: Verb = {
   async run(call) {
     const options = writeOptions(call)
     const client = await call.connect()
-    let finding: VerbOutcome = 'found'
+    let outcome: VerbOutcome = 'found'
     for (const key of call.input.operands) {
       const receipt = await client.del(key, options)
-      if ((await printReceipt(call, key, receipt)) === 'missing') finding = 'missing'
+      if ((await printReceipt(call, key, receipt)) === 'missing') outcome = 'missing'
     }
-    return finding
+    return outcome
   },
 }
 

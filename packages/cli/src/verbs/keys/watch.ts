@@ -77,7 +77,7 @@ export const watch: Verb = {
   },
 }
 
-/** An interruption ends the watch without an error. */
+/** Yields the events, and ends without an error if the user interrupts the watch. */
 async function* untilInterrupted<Event>(
   events: AsyncIterable<Event>,
   signal: AbortSignal,

@@ -83,9 +83,11 @@ export async function copyKeys(
   return { ...totals, elapsedMs: meter.elapsedMs, isSnapshot: notSnapshotBecause === undefined }
 }
 
+/** Returns a way to take a cut (a snapshot of the cluster), or a text that says why it cannot. */
 function cutterOf(client: CassioClient, { request, permissions }: ExportCall): Cutter {
   const { consistency = 'QUORUM', signal } = request
-  // A snapshot reads at QUORUM: it could fail where ONE succeeds, or miss what only ALL finds.
+  // A snapshot is always read at QUORUM. It could fail where a read at ONE succeeds, or miss data
+  // that only a read at ALL finds.
   if (consistency !== 'QUORUM') return `that needs the level QUORUM, not ${consistency}`
   if (!permissions.has('backup')) return 'that needs the grant backup'
   if ((client.clusterMap().featureLevel ?? 0) < FeatureLevel.cuts) {

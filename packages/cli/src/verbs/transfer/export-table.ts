@@ -61,7 +61,7 @@ export async function exportTable(
   if (found === undefined || found.isStream) return exportToStream(path, separator, client, call)
   if (found.earlier?.isDirectory()) throw invalid(`${path} is a directory`, 'Name a file.')
   const keysPath = `${found.path}.keys`
-  const copied = await copyTo(keysPath, true, client, call)
+  const copied = await copyKeysTo(keysPath, true, client, call)
   const { target } = await ExportFile.open(found.path, '', false, processClock.nowMs)
   const totals = await convert(keysPath, target, separator, call)
   if (!totals.complete) {
@@ -83,7 +83,7 @@ async function exportToStream(
   const folder = await mkdtemp(join(tmpdir(), 'cassio-export-'))
   try {
     const keysPath = join(folder, 'keys')
-    const copied = await copyTo(keysPath, false, client, call)
+    const copied = await copyKeysTo(keysPath, false, client, call)
     const totals = await convert(keysPath, await streamTarget(path, call), separator, call)
     if (!totals.complete) throw interrupted(call, undefined)
     return { ...copied, keys: totals.rows, elapsedMs: copied.elapsedMs + totals.elapsedMs }
@@ -93,7 +93,7 @@ async function exportToStream(
 }
 
 /** Copies the keys, unless an earlier run has already done that. */
-async function copyTo(
+async function copyKeysTo(
   keysPath: string,
   canResume: boolean,
   client: TransferClient,
@@ -101,14 +101,14 @@ async function copyTo(
 ): Promise<CopyTotals> {
   const header = headerOf(client, call)
   if (call.input.flag('resume') && (await isExport(keysPath, header))) {
-    // The keys are counted when the table is made.
+    // The count of keys is not needed here: the conversion to CSV counts them.
     return { keys: 0, bytes: (await stat(keysPath)).size, elapsedMs: 0 }
   }
   const { target, checkpoint } = await openExport(keysPath, header, call)
   return copyKeys(client, { target, checkpoint, header, canResume }, call)
 }
 
-/** Whether the file is an export with the same options. */
+/** Whether the file is an export that was made with the same options as in `header`. */
 async function isExport(path: string, header: ExportHeader): Promise<boolean> {
   const file = await open(path).catch(() => undefined)
   if (file === undefined) return false
@@ -136,7 +136,7 @@ async function convert(
     })
     if (totals.complete) {
       await target.finish(Buffer.alloc(0))
-      remark(totals, call)
+      noteCaveats(totals, call)
     } else await target.suspend()
     return { ...totals, elapsedMs: meter.elapsedMs }
   } catch (error) {
@@ -153,7 +153,7 @@ async function* entriesOf(path: string): AsyncGenerator<readonly EntryInNotation
   yield* readExportLines(chunks, reading, (text) => JSON.parse(text) as EntryInNotation)
 }
 
-function remark(totals: TableTotals, { note }: VerbCall): void {
+function noteCaveats(totals: TableTotals, { note }: VerbCall): void {
   const { rows, longestCell, apostrophes, omitted } = totals
   const number = (count: number) => count.toLocaleString('en')
   if (omitted > 0) {

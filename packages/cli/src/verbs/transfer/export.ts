@@ -71,7 +71,7 @@ async function hasFiles({ files }: VerbClient): Promise<boolean> {
   try {
     for await (const _ of files.list()) return true
   } catch {
-    // This check only decides on a hint, so its failure must not fail the export.
+    // The result only decides whether a note is shown, so an error must not fail the export.
   }
   return false
 }

@@ -25,11 +25,11 @@ export interface ImportSource {
   records(): RecordBatches
   /** The fraction that has been read, from 0 to 1; undefined if the size is unknown. */
   share(): number | undefined
-  /** The checkpoint file for an import into this cluster; undefined if it cannot be resumed. */
+  /** The checkpoint file for an import into this cluster; undefined if the import cannot resume. */
   state(clusterId: string): Promise<CheckpointFile | undefined>
-  /** The prefix of all keys in the source. Valid, like `isCopy`, once records have been read. */
+  /** The prefix of all keys in the source. It and `isCopy` are known only after reading begins. */
   scope(): string | Buffer
-  /** Whether the source is a database dump: keys are unique, and no expiry means "never". */
+  /** Whether the source is a database dump: keys are unique, and a missing expiry means "never". */
   isCopy(): boolean
   /** When the export was made. Undefined if the source is not an export. */
   exportedAtMs(): number | undefined
@@ -76,9 +76,7 @@ export class FileSource implements ImportSource {
     }
   }
 
-  /**
-   * @throws CassioError CASSIO_INVALID when the input is not text, or an export that is cut off.
-   */
+  /** @throws CassioError CASSIO_INVALID if the input is not text, or is a truncated export. */
   static async open(
     path: string,
     { input, standardInput, keyspace }: VerbCall,
@@ -104,7 +102,8 @@ export class FileSource implements ImportSource {
     const { format, separator, encoding, keyColumn, valueColumn, trim, columns } = this.reading
     const as = input.choice('as', VALUE_TYPES)
     const how: unknown[] = [format, separator, encoding, keyColumn, valueColumn, as]
-    // Added only if given, so that checkpoints of releases without these options still match.
+    // These two options are added only if given, so that checkpoints from older releases still
+    // match.
     if (trim || columns !== undefined) how.push(trim, columns)
     const prefix = input.text('prefix') ?? ''
     const withStamps = input.flag('stamps')

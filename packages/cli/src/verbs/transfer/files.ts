@@ -68,7 +68,7 @@ export async function runPut(call: VerbCall): Promise<VerbOutcome> {
   return 'found'
 }
 
-/** Returns the file's base name, with the control characters that the cluster refuses replaced. */
+/** Returns the file's base name. Control characters become _, as the cluster refuses them. */
 function nameOf(path: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: these are what it is about.
   return basename(path).replaceAll(/[\x00-\x1f\x7f]/g, '_')
@@ -125,8 +125,8 @@ export async function runFetch(call: VerbCall): Promise<VerbOutcome> {
     file: destination.shown,
     elapsedMs: Math.round(elapsedMs),
   })
-  const isNew = file.name !== '' && !destination.isInFolder
-  if (isNew && call.isWatched)
+  const shouldShowName = file.name !== '' && !destination.isInFolder
+  if (shouldShowName && call.isWatched)
     note(`The file was stored under the name ${JSON.stringify(file.name)}.`)
   return 'found'
 }
@@ -139,7 +139,7 @@ async function destinationOf(
   const destination = await inspectOutput(output)
   if (!destination.earlier?.isDirectory())
     return { ...destination, shown: output, isInFolder: false }
-  const path = join(output, ownNameOf(file))
+  const path = join(output, safeNameOf(file))
   const inside = await inspectOutput(path)
   if (inside.earlier === undefined) return { ...inside, shown: path, isInFolder: true }
   // The user did not choose this name, so an existing file is not replaced.
@@ -147,7 +147,7 @@ async function destinationOf(
 }
 
 /** Returns the stored name, or the key if that name is empty, hidden or contains a path. */
-function ownNameOf({ name, key }: FileInfo): string {
+function safeNameOf({ name, key }: FileInfo): string {
   const isPlain = name !== '' && basename(name) === name && !/^\.|\\/.test(name)
   return isPlain ? name : key
 }

@@ -24,7 +24,7 @@ import { interrupted, meterOf } from './progress'
 
 /** The options of `cassio import` that are valid with a Redis source. */
 const OPTIONS = new Set(['prefix', 'verify', 'extra', 'resume', 'once', 'password-file'])
-/** Below this replication lag, the user can switch from Redis to the cluster. */
+/** If the cluster lags Redis by less than this, it is "in step": the user can switch to it. */
 const IN_STEP_MS = 1_000
 /** With --json, the replication lag is printed at this interval. */
 const STATUS_EVERY_MS = 10_000
@@ -130,8 +130,8 @@ async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<V
     clock: processClock,
     onProgress: (progress) => meter.update(progress),
     onCopied: (followsChanges) => {
-      if (!once) note(`${textOf(run.totals)}. ${followsChanges ? FOLLOWS : COMPARES}`)
-      else if (!followsChanges) note(ONCE)
+      if (!once) note(`${textOf(run.totals)}. ${followsChanges ? FOLLOWING_NOTE : COMPARING_NOTE}`)
+      else if (!followsChanges) note(SINGLE_PASS_NOTE)
     },
     onFollowed,
     onNote: note,
@@ -173,15 +173,15 @@ async function copy(call: VerbCall, login: Login, target: CopyTarget): Promise<V
   return left.isEmpty ? 'found' : 'missing'
 }
 
-const FOLLOWS =
+const FOLLOWING_NOTE =
   'Now copying changes. To switch to Cassiopeia, stop writing to Redis, wait until this is in step, then press Ctrl-C.'
-const COMPARES =
+const COMPARING_NOTE =
   'Redis does not report changes, so all keys are compared repeatedly. To switch to Cassiopeia, stop writing to Redis and press ' +
   'Ctrl-C. The keys are then compared one last time.'
-const ONCE =
+const SINGLE_PASS_NOTE =
   'Redis does not report changes, so recent writes may be missing. Repeat the command to copy them.'
 
-/** Returns `in step, you can switch now: 4ms behind  changes followed: 1,234`. Pure. */
+/** Returns a line such as `in step, you can switch now: 4ms behind  changes followed: 1,234`. */
 function renderStatus({ behindMs, changes }: FollowStatus): string {
   const lag = `${formatDuration(behindMs)} behind`
   const text = behindMs < IN_STEP_MS ? `in step, you can switch now: ${lag}` : lag

@@ -46,15 +46,16 @@ function checkFlags(input: VerbInput, path: string): void {
 }
 
 /**
- * Refuses to import into an SQL table's prefix with one of its primary key columns as --key. The
- * import removes that column from the value, so the table would skip every imported row.
+ * Refuses an import if --prefix is the key prefix of an SQL table and --key is one of the table's
+ * primary key columns. The import removes the --key column from each value, so the table would skip
+ * every imported row.
  * @throws CassioError CASSIO_INVALID
  */
 async function refuseRowsAsKeys({ input, client }: VerbCall, prefix: string): Promise<void> {
   const key = input.text('key')?.toLowerCase()
   const ofSql = KEY_KINDS.sql.prefix
   if (!prefix.startsWith(ofSql) || key === undefined || input.flag('value')) return
-  // This fails on nodes without SQL, which have no tables to protect.
+  // On nodes without SQL, reading the schema fails. They have no tables to protect.
   const schema = await client.sql.schema().catch(() => undefined)
   const table = schema?.tables.find(({ name }) => prefix === `${ofSql}${encodeURIComponent(name)}/`)
   if (!table?.primaryKey.some((column) => column.toLowerCase() === key)) return
@@ -146,7 +147,8 @@ class ImportJob {
     const records = source.records()
     const scope = () => prefixed(source.scope(), prefix)
     let mustCheck = input.flag('extra')
-    // The scope is known once the source has read its header.
+    // --extra must be allowed to read all keys with the source's prefix (its scope). That prefix is
+    // known only once the source has read its header.
     const checkScope = async () => {
       if (mustCheck) await requireKeys(call, 'read', scope(), '--extra')
       mustCheck = false
@@ -240,7 +242,7 @@ function explainPartial(
   const error = toCassioError(cause)
   const message = `${error.message}; ${renderKeys(imported)} were already imported`
   const next = state?.canResume ? 'Then continue with --resume.' : ''
-  const isPlain = error.advice === ERROR_CODES.CASSIO_INVALID
-  const advice = [isPlain ? 'Correct the file.' : error.advice, next].join(' ').trim()
+  const hasDefaultAdvice = error.advice === ERROR_CODES.CASSIO_INVALID
+  const advice = [hasDefaultAdvice ? 'Correct the file.' : error.advice, next].join(' ').trim()
   return asUnknown(error, { message, advice })
 }

@@ -23,6 +23,7 @@ export class FileProgress {
 
   update(bytes: number): void {
     const { totalBytes } = this
+    // The meter computes its rate from `keys`, so the bytes are passed as keys too.
     this.meter.update(() => ({ keys: bytes, bytes, share: totalBytes && bytes / totalBytes }))
   }
 }
@@ -35,7 +36,7 @@ export function transferSignal({ request }: VerbCall): AbortSignal {
     : AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])
 }
 
-/** Shows the progress of a transfer of keys. */
+/** Returns a meter that shows the progress of a transfer of keys. */
 export function meterOf({ isWatched, showProgress }: VerbCall): ProgressMeter {
   return new ProgressMeter(processClock.nowMs, (...progress) => {
     if (isWatched) showProgress(renderTransfer(...progress))

@@ -1,6 +1,6 @@
 import { type ConsistencyCode, ConsistencyLevel, consistencyName } from '@cassiopeia/protocol'
 
-/** The levels to send to an older node, which does not know the datacenter levels. */
+/** The consistency levels to send to an older node, which lacks those for datacenters. */
 const EARLIER_LEVELS: Readonly<Record<string, ConsistencyLevel | undefined>> = Object.freeze({
   LOCAL_ONE: 'ONE',
   LOCAL_QUORUM: 'QUORUM',

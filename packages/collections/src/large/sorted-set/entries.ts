@@ -56,7 +56,7 @@ function commonLength(a: Entry, b: Entry): number {
   return same
 }
 
-/** Returns the shortest entry that is above `below`, but not above `above`. */
+/** Returns the entry with the shortest member such that `below` < entry <= `above`. */
 export function separatorOf(below: Entry, above: Entry): Entry {
   const length = below.score === above.score ? commonLength(below, above) + 1 : 0
   return entryOf(above.score, above.bytes.subarray(above.from, above.from + length))
@@ -64,7 +64,7 @@ export function separatorOf(below: Entry, above: Entry): Entry {
 
 /**
  * Applies changes to sorted entries. An entry is only added if it is absent, and only removed if it
- * is present. So the sum of its signs says whether it remains, whatever the order of the changes.
+ * is present. So its signs add up to 1 if it remains and to 0 if not, in any order.
  * @param changes Is sorted in place.
  */
 export function applied(entries: Entry[], changes: Entry[]): Entry[] {

@@ -17,14 +17,15 @@ import { OrderWriter } from './order-writer'
 import { pickMembers } from './picks'
 import { storeSummary, summaryOf } from './summary'
 
-/** Beyond these sizes, a read runs as a `Collection.scan`, and a removal trims the tree. */
+/** Reading or removing a range beyond these sizes takes a slower path: a `scan`, or a trim. */
 const SHORT_MEMBERS_MAX = 256
 const SHORT_BYTES_MAX = 256 * 1024
-/** A scan looks up this many members in the order tree before it lets other work run. */
+/** A scan looks up this many members in the score-ordered tree before it lets other work run. */
 const SEARCHES_MAX = 512
 /**
- * A command runs one step of `tidy` per this many bytes that it adds, up to `TIDIES_MAX` steps. A
- * step can free a whole leaf, which is larger, so the table of a sliding window does not grow.
+ * `tidy` cleans up after the removal of a long range. A command runs one step of it per this many
+ * bytes that it adds, up to `TIDIES_MAX` steps. A step can free a whole leaf, which is larger, so a
+ * set that is used as a sliding window does not grow.
  */
 const TIDY_EVERY_BYTES = 1_024
 const TIDIES_MAX = 4
@@ -94,7 +95,8 @@ export class LargeSortedSet implements SortedMembers {
       compareEntries(entry, entryOf(score, bound)) < Number(isEqualBefore)
     const { score } = runNow(this.reader.at(0))
     if (score === runNow(this.reader.at(count - 1)).score) {
-      // All members have `score`. Separators may not, so they are compared as if they had.
+      // All members have `score`. The tree's separators may have others, so their scores are
+      // ignored.
       return runNow(this.reader.search((entry) => isBefore(entry, score))).count
     }
     // Redis leaves mixed scores unspecified. This mirrors the small form's binary search.
@@ -129,8 +131,8 @@ export class LargeSortedSet implements SortedMembers {
   update(states: readonly StoredState[]): undefined {
     const changes: Entry[] = []
     const removed: Buffer[] = []
-    const paid = () => Math.floor(this.tableState.bytes / TIDY_EVERY_BYTES)
-    const paidBefore = paid()
+    const tidyUnits = () => Math.floor(this.tableState.bytes / TIDY_EVERY_BYTES)
+    const tidyUnitsBefore = tidyUnits()
     for (const { member, stored, scoreBefore, score } of states) {
       if (score === scoreBefore) continue
       if (scoreBefore !== undefined) changes.push(entryOf(scoreBefore, member, -1))
@@ -141,7 +143,7 @@ export class LargeSortedSet implements SortedMembers {
       }
     }
     if (changes.length === 0) return
-    let tidies = Math.min(paid() - paidBefore, TIDIES_MAX)
+    let tidies = Math.min(tidyUnits() - tidyUnitsBefore, TIDIES_MAX)
     this.change(changes, removed)
     while (tidies > 0 && this.tidy()) tidies -= 1
   }

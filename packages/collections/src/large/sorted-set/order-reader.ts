@@ -11,7 +11,7 @@ const TOGETHER_BYTES_MAX = 256 * 1024
 /** A scan gives way to other work after this many entries. */
 const STEP_ENTRIES = 1_024
 
-/** The entries before a bound. */
+/** The result of a search: the entries that lie before the bound. */
 export interface Prefix {
   readonly count: number
   /** The last of these entries, if it is in the leaf where the search ended. */
@@ -19,8 +19,8 @@ export interface Prefix {
 }
 
 /**
- * Reads one version of the order tree. A reader caches pages, which may be wrong guesses (see
- * `Collection`), so each scan needs its own reader.
+ * Reads one version of a sorted set's tree. A reader caches pages, which may be outdated guesses
+ * (see `Collection`), so each scan needs its own reader.
  */
 export class OrderReader {
   private readonly root: Part

@@ -47,7 +47,7 @@ export interface Subtree {
   readonly height: number
   /** The number of subtrees in its page; 0 for a leaf. */
   readonly width: number
-  /** The separator between this subtree and the previous one. Unused for a page's first subtree. */
+  /** The separator: the subtree's lower bound. Unused for the first subtree of a page. */
   readonly low: Entry
   readonly count: number
   readonly bytes: number
@@ -59,7 +59,10 @@ export interface OrderTree {
   readonly root: Subtree
   /** The highest number that a page ever had. */
   readonly lastPage: number
-  /** The top page of a stack of subtrees that trims have cut off; 0 if there are none. */
+  /**
+   * Removing a long range (a trim) cuts off whole subtrees. They wait on a stack of pages until
+   * they are deleted. This is the top page; 0 if the stack is empty.
+   */
   readonly trimmed: number
 }
 

@@ -25,9 +25,9 @@ import {
   withPending,
 } from './order-tree'
 
-/** Limits a subtree's pending changes. The root's are rewritten with every header. */
+/** Limits the changes that a subtree buffers. The root's buffer is rewritten by every command. */
 const PENDING_BYTES_MAX = 768
-/** Limits a leaf, unless it has one entry. Such a leaf is decoded in a few microseconds. */
+/** The size limit of a leaf with more than one entry. A full leaf decodes in a few microseconds. */
 const LEAF_BYTES_MAX = 4_096
 /** The most subtrees in a branch. Ten million short members need four levels of branches. */
 const WIDTH_MAX = 24
@@ -111,8 +111,9 @@ export class OrderWriter {
   }
 
   /**
-   * A page that is not fetched yet looks missing. That aborts the command, which then runs again.
-   * The other parts are tried first, so that all missing pages of a level share one round trip.
+   * Pushes each part. A page that is not fetched yet looks missing, which aborts the command so
+   * that it runs again. The error is thrown only after all parts were tried, so that all missing
+   * pages of a level are fetched in one round trip.
    */
   private pushEach(parts: readonly Part[]): Subtree[][] {
     let missing: unknown

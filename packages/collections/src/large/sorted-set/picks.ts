@@ -6,7 +6,7 @@ import { pause, sortInSteps } from '../steps'
 import { scoredOf } from './entries'
 import type { OrderReader } from './order-reader'
 
-/** The largest count for `pickCounted`, which cannot pause. It takes a few milliseconds. */
+/** Up to this many picks are made in one go by `pickCounted`, which takes a few milliseconds. */
 const AT_ONCE_MAX = 8_192
 /** The scan pauses after reading this many members, or after considering `STEP_INDEXES`. */
 const STEP_MEMBERS = 512

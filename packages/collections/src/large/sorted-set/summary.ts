@@ -4,7 +4,7 @@ import type { TableState } from '../member-table'
 import { LOWEST, NOTHING } from './entries'
 import { EMPTY_LEAF, type OrderTree } from './order-tree'
 
-/** @see docs/internals/formats/collections.md */
+/** Offsets in a large sorted set's summary. @see docs/internals/formats/collections.md */
 const Field = Object.freeze({
   page: 0,
   height: 6,
@@ -19,7 +19,7 @@ const Field = Object.freeze({
 
 export interface Summary {
   readonly tree: OrderTree
-  /** The member table's state. It counts trimmed members too, until `tidy` deletes them. */
+  /** The state of the member-to-score table. It counts trimmed members until their cleanup. */
   readonly table: TableState
 }
 

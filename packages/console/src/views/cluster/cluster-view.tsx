@@ -18,6 +18,7 @@ import { TrafficCharts } from './traffic-charts'
 interface ClusterViewProps {
   readonly status: Poll<NodeStatus>
   readonly traffic: TrafficHistory
+  /** Changes whenever the colour theme does, so that the charts are drawn again. */
   readonly theme: number
   readonly onKey: (key: KeyName, keyspace?: string) => void
 }

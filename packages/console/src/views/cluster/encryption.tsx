@@ -4,7 +4,7 @@ import { formatTime } from '../../format'
 import { Table } from '../../parts/table'
 import { expiryOf, plainText } from '../../tls-summary'
 
-const STATES = { good: '', warn: 'stale', bad: 'silent' } as const
+const CLASS_BY_TONE = { good: '', warn: 'stale', bad: 'silent' } as const
 
 /** Each member's TLS mode, its certificate, and its connections in plain text. */
 export function Encryption({ status }: { readonly status: NodeStatus }) {
@@ -56,7 +56,7 @@ function Cells({ tls }: { readonly tls: TlsStatus }) {
         {tls.certificate === 'secret' ? 'from the secret, renewed by the node' : 'from files'}
       </td>
       <td title={formatTime(tls.expiresAtMs)}>
-        <span class={`state ${STATES[tone]}`}>{text}</span>
+        <span class={`state ${CLASS_BY_TONE[tone]}`}>{text}</span>
       </td>
       <td title={tls.plainHosts.join(', ')}>{plainText(tls.plain)}</td>
     </>

@@ -13,7 +13,7 @@ interface HotKeysAnswer {
   readonly keys: readonly {
     /** Absent for the default keyspace. */
     readonly keyspace?: string
-    /** Only the beginning of a long key. */
+    /** The key, or only its beginning if it is long. `keyBytes` is its full length. */
     readonly key: KeyName
     readonly keyBytes: number
     readonly reads: number

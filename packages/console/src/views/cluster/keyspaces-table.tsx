@@ -4,10 +4,10 @@ import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 /** Sizes are polled less often than the status, because all nodes have to measure them. */
-const SIZES_MS = 30_000
+const SIZES_EVERY_MS = 30_000
 
 export function KeyspacesTable({ keyspaces }: { readonly keyspaces: readonly KeyspaceInfo[] }) {
-  const measured = usePoll<KeyspaceList>('/v1/keyspaces?sizes=true', SIZES_MS, true).answer
+  const measured = usePoll<KeyspaceList>('/v1/keyspaces?sizes=true', SIZES_EVERY_MS, true).answer
   return (
     <section aria-labelledby="keyspaces-title">
       <h2 id="keyspaces-title">Keyspaces</h2>

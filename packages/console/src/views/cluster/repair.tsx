@@ -7,7 +7,7 @@ import { usePoll } from '../../parts/use-poll'
 
 const EVERY_MS = 2_000
 
-/** How well replicas agree, and the hints for those that missed writes. */
+/** Shows how well replicas agree, and the hints: writes kept for replicas that missed them. */
 export function Repair({ status }: { readonly status: NodeStatus }) {
   const { repair, hints } = status
   const { answer: run } = usePoll<RepairProgress>('/v1/repair', EVERY_MS, true)
@@ -41,7 +41,7 @@ export function Repair({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-/** Formats the age of a node's oldest comparison, among the partitions whose repair it leads. */
+/** Formats the longest time for which a partition that the node repairs has not been compared. */
 function sinceComparison(unverifiedMs: number | undefined): string {
   if (unverifiedMs === undefined) return NONE
   return unverifiedMs < 0 ? 'not all compared yet' : `${formatSpan(unverifiedMs)} ago`
@@ -87,7 +87,7 @@ interface Reason {
   readonly nodes: string[]
 }
 
-/** Groups failures by reason, ignoring digits, because each names its own partition number. */
+/** Groups failures by reason. Digits are ignored, since each reason contains a partition number. */
 function reasonsOf(failures: RepairProgress['failures']): readonly Reason[] {
   const found = new Map<string, Reason>()
   for (const { node, reason } of failures) {

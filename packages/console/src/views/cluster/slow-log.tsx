@@ -21,7 +21,7 @@ interface SlowRequests {
     readonly level: string
     readonly outcome: string
     readonly keyspace?: string
-    /** Only the beginning of a long key. */
+    /** The key, or only its beginning if it is long. */
     readonly key?: KeyName
   }[]
 }

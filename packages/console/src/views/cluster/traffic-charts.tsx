@@ -5,6 +5,7 @@ import { ProblemNote } from '../../parts/problem-note'
 
 interface TrafficChartsProps {
   readonly traffic: TrafficHistory
+  /** Changes whenever the colour theme does, so that the charts are drawn again. */
   readonly theme: number
 }
 

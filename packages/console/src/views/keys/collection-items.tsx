@@ -16,7 +16,7 @@ import { RemoveItemDialog } from './remove-item-dialog'
 interface CollectionItemsProps {
   readonly name: KeyName
   readonly collection: Collection
-  /** The page is read again when this changes. */
+  /** The collection's version. The page of items is read again when it changes. */
   readonly etag: string
   readonly mayWrite: boolean
   /** @param said What has changed, as a sentence. */
@@ -38,7 +38,7 @@ const FIRST: readonly Start[] = [{ cursor: '', skipped: 0, index: 0 }]
 
 interface Page {
   readonly items: readonly Item[]
-  /** The starts of the earlier pages, and of this one. Absent for the result of a search. */
+  /** Where each page up to this one begins. Absent for the result of a search. */
   readonly starts?: readonly Start[]
   readonly next?: Start | undefined
   readonly note?: string | undefined
@@ -54,7 +54,7 @@ export function CollectionItems(props: CollectionItemsProps) {
   const [isReverse, setReverse] = useState(false)
   const [draft, setDraft] = useState('')
   const [wanted, setWanted] = useState('')
-  const [work, setWork] = useState<{ readonly item?: Item; readonly isRemoval?: true }>()
+  const [dialog, setDialog] = useState<{ readonly item?: Item; readonly isRemoval?: true }>()
 
   const readPage = async (signal: AbortSignal): Promise<Page> => {
     const { cursor, skipped, index } = starts.at(-1)!
@@ -90,7 +90,7 @@ export function CollectionItems(props: CollectionItemsProps) {
     isReverse,
     etag,
   ])
-  const close = () => setWork(undefined)
+  const close = () => setDialog(undefined)
   const finish = (verb: string) => {
     close()
     // The new element may lie before this page, which would shift its indexes.
@@ -143,7 +143,7 @@ export function CollectionItems(props: CollectionItemsProps) {
           </>
         )}
         {mayWrite && (
-          <button type="button" class="main" onClick={() => setWork({})}>
+          <button type="button" class="main" onClick={() => setDialog({})}>
             Add {words.item}…
           </button>
         )}
@@ -152,13 +152,13 @@ export function CollectionItems(props: CollectionItemsProps) {
       {answer?.note !== undefined && <p class="quiet">{answer.note}</p>}
       {answer !== undefined && answer.items.length > 0 && (
         <ItemTable
-          // A new key remounts the table, so that each page starts scrolled to the top.
+          // A new `key` prop remounts the table, so that each page starts scrolled to the top.
           key={first}
           type={type}
           items={answer.items}
           mayWrite={mayWrite}
-          onOpen={(item) => setWork({ item })}
-          onRemove={(item) => setWork({ item, isRemoval: true })}
+          onOpen={(item) => setDialog({ item })}
+          onRemove={(item) => setDialog({ item, isRemoval: true })}
         />
       )}
       {wanted === '' && (starts.length > 1 || answer?.next !== undefined) && (
@@ -187,27 +187,27 @@ export function CollectionItems(props: CollectionItemsProps) {
           </button>
         </nav>
       )}
-      {work?.item !== undefined && work.isRemoval && (
+      {dialog?.item !== undefined && dialog.isRemoval && (
         <RemoveItemDialog
           name={name}
           collection={collection}
-          item={work.item}
+          item={dialog.item}
           onClose={close}
           onDone={() => finish('removed')}
         />
       )}
-      {work !== undefined && !work.isRemoval && (
+      {dialog !== undefined && !dialog.isRemoval && (
         <Dialog
-          title={`${work.item === undefined ? 'New' : isEditable ? 'Edit this' : 'The'} ${words.item}`}
+          title={`${dialog.item === undefined ? 'New' : isEditable ? 'Edit this' : 'The'} ${words.item}`}
           onClose={close}
         >
           <ItemEditor
             name={name}
             type={type}
-            item={work.item}
+            item={dialog.item}
             mayWrite={mayWrite}
             onCancel={close}
-            onDone={() => finish(work.item === undefined ? 'added' : 'changed')}
+            onDone={() => finish(dialog.item === undefined ? 'added' : 'changed')}
           />
         </Dialog>
       )}

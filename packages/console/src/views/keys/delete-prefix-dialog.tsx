@@ -15,7 +15,7 @@ import { EMPTY_USAGE } from '../../usage-sums'
 
 interface DeletePrefixDialogProps {
   readonly filter: KeyFilter
-  /** The name of the filter's type, if it has one. */
+  /** The display name of the key type that the filter selects, if it selects one. */
   readonly typeName: string | undefined
   readonly onClose: () => void
 }

@@ -17,7 +17,7 @@ interface FoundKeysProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** Lists the keys and folders that match a filter, and links to the hidden system prefixes. */
+/** Lists the keys and folders that match a filter. The keys of SQL and services are only linked. */
 export function FoundKeys(props: FoundKeysProps) {
   const { filter, layout, permits, round, selected, onSelect, onFolder } = props
   const { keyspace, prefix, type, except } = filter

@@ -15,6 +15,7 @@ import { ProblemNote } from '../../parts/problem-note'
 import { draftOf, type WordDraft, WordField, wordOf } from '../../parts/word-field'
 
 interface ItemEditorProps {
+  /** The key of the collection. */
   readonly name: KeyName
   readonly type: CollectionType
   /** Absent for a new item. */

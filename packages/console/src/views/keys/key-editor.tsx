@@ -11,9 +11,9 @@ import { ValueText } from '../../parts/value-text'
 import { covers, type Permits } from '../../permits'
 
 interface KeyEditorProps {
-  /** Absent for a new key. */
+  /** The name of the key to edit. Absent for a new key. */
   readonly name?: KeyName
-  /** Set for a new key. A user who may write but not read the key overwrites any value. */
+  /** The user's permits, for a new key only. Without read access, the write is unconditional. */
   readonly permits?: Permits
   /** The version that is edited. */
   readonly value?: KeyValue
@@ -30,14 +30,14 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
   const [ttl, setTtl] = useState(
     value?.expiresAtMs === undefined ? '' : formatTtl(value.expiresAtMs - Date.now()),
   )
-  const [seen, setSeen] = useState(value?.etag)
+  const [seenEtag, setSeenEtag] = useState(value?.etag)
   /** The value that another client has written meanwhile. */
   const [other, setOther] = useState<KeyValue>()
   const [problem, setProblem] = useState<Problem>()
   const [isBusy, setBusy] = useState(false)
   const key = name ?? newName
   const isBlind = permits !== undefined && covers(permits.write, key) && !covers(permits.read, key)
-  const ends = value?.form === 'text' ? lineEndsOf(value.text) : '\n'
+  const lineEnds = value?.form === 'text' ? lineEndsOf(value.text) : '\n'
   const isUntyped = value?.kind === 'untyped' && form === value.form
 
   const write = async (event: Event) => {
@@ -46,18 +46,19 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
     setProblem(undefined)
     try {
       if (isUnaddressable(key)) throw new Problem(400, 'browsers cannot send a URL with this key')
-      const whole = form === 'text' && ends === '\r\n' ? text.replaceAll('\n', ends) : text
+      const textToWrite =
+        form === 'text' && lineEnds === '\r\n' ? text.replaceAll('\n', lineEnds) : text
       await writeKey(
         keyspace,
         key,
-        { form, text: whole, ttl: ttl.trim(), isUntyped },
-        isBlind ? null : seen,
+        { form, text: textToWrite, ttl: ttl.trim(), isUntyped },
+        isBlind ? null : seenEtag,
       )
       onDone(key)
     } catch (error) {
-      const given = problemOf(error)
-      if (given.status === 412) await showConflict()
-      else setProblem(given)
+      const failure = problemOf(error)
+      if (failure.status === 412) await showConflict()
+      else setProblem(failure)
       setBusy(false)
     }
   }
@@ -65,13 +66,13 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
     try {
       const present = await readKey(keyspace, key)
       setOther(present)
-      setSeen(present?.etag)
+      setSeenEtag(present?.etag)
       setProblem(
         new Problem(
           412,
           present === undefined
             ? 'this key was deleted since you opened it; nothing was written'
-            : seen === undefined
+            : seenEtag === undefined
               ? 'this key already has a value; nothing was written'
               : 'this key has changed since you opened it; nothing was written',
           'Press Set again to replace the current value.',
@@ -96,8 +97,8 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
             value={newName}
             onInput={(event) => {
               setNewName(event.currentTarget.value)
-              // The ETag in `seen` belongs to the previous name.
-              setSeen(undefined)
+              // // `seenEtag` belongs to the previous name.
+              setSeenEtag(undefined)
               setOther(undefined)
             }}
           />

@@ -29,8 +29,8 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
   const keyspace = useKeyspace()
   const id = escapeKey(name)
   const heading = useRef<HTMLHeadingElement>(null)
-  const [work, setWork] = useState<'edit' | 'delete'>()
-  const [done, setDone] = useState('')
+  const [action, setAction] = useState<'edit' | 'delete'>()
+  const [doneMessage, setDoneMessage] = useState('')
   /** Counts the changes made in this panel. */
   const [changes, setChanges] = useState(0)
   /** Counts reloads: each increment reads the value and its replicas again. */
@@ -41,12 +41,12 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
     isAddressable ? (signal) => readKey(keyspace, name, signal) : undefined,
     [id, reloads],
   )
-  useChange(name, id, work !== undefined, reload)
+  useChange(name, id, action !== undefined, reload)
   // Focus the heading after a change, because the element that had the focus may be gone.
   useEffect(() => heading.current?.focus(), [changes])
-  const finish = (said: string) => {
-    setWork(undefined)
-    setDone(said)
+  const finish = (message: string) => {
+    setAction(undefined)
+    setDoneMessage(message)
     setChanges(changes + 1)
     reload()
     onChange()
@@ -63,7 +63,7 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
         </button>
       </header>
       <p role="status" class="done">
-        {done}
+        {doneMessage}
       </p>
       {!isAddressable && (
         <p>Browsers cannot send a URL with this key. The cassio command can read and write it.</p>
@@ -72,7 +72,7 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
       {isAddressable && !isPending && answer === undefined && problem === undefined && (
         <p class="empty">This key has no value.</p>
       )}
-      {answer !== undefined && work !== 'edit' && (
+      {answer !== undefined && action !== 'edit' && (
         <>
           {answer.collection === undefined && <ValueText value={answer} />}
           <Facts value={answer} />
@@ -89,24 +89,24 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
           {answer.collection?.type === 'stream' && <StreamGroups name={name} etag={answer.etag} />}
         </>
       )}
-      {answer !== undefined && work === 'edit' && (
+      {answer !== undefined && action === 'edit' && (
         <KeyEditor
           name={name}
           value={answer}
-          onCancel={() => setWork(undefined)}
+          onCancel={() => setAction(undefined)}
           onDone={() => finish('The value is set.')}
         />
       )}
-      {work !== 'edit' && isAddressable && (
+      {action !== 'edit' && isAddressable && (
         <div class="buttons">
           {mayWrite && answer !== undefined && (
             <>
               {isEditable(answer) && (
-                <button type="button" class="main" onClick={() => setWork('edit')}>
+                <button type="button" class="main" onClick={() => setAction('edit')}>
                   Edit
                 </button>
               )}
-              <button type="button" onClick={() => setWork('delete')}>
+              <button type="button" onClick={() => setAction('delete')}>
                 Delete…
               </button>
             </>
@@ -116,12 +116,12 @@ export function KeyPanel({ name, mayWrite, onChange, onClose, onPlacement }: Key
           </button>
         </div>
       )}
-      {work === 'delete' && answer !== undefined && (
+      {action === 'delete' && answer !== undefined && (
         <DeleteDialog
           name={name}
           value={answer}
           onClose={() => {
-            setWork(undefined)
+            setAction(undefined)
             reload()
           }}
           onDone={() => finish('The key is deleted.')}

@@ -19,7 +19,7 @@ interface KeySizesProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** The largest folders and keys under a prefix. System prefixes count too: they take space. */
+/** The largest folders and keys under a prefix. System keys are included: they take space too. */
 export function KeySizes({ filter, round, onSelect, onFolder }: KeySizesProps) {
   const { state, problem, isRunning, stop } = useSteps(
     (signal) => measure({ ...filter, except: [] }, SEPARATORS, signal),

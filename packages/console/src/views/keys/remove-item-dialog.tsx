@@ -32,11 +32,12 @@ export function RemoveItemDialog(props: RemoveItemDialogProps) {
       await changeItems(keyspace, name, commandsToRemove(type, item, { count, marker }))
       onDone()
     } catch (error) {
-      const given = problemOf(error)
+      const failure = problemOf(error)
       const changed = `this ${noun} has changed, moved or gone since you saw it; nothing was removed`
-      setProblem(isConflict(given) ? new Problem(409, changed) : given)
-      // Allow no retry if it may have been applied: an equal element may be at this index by now.
-      setBusy(given.mayBeApplied)
+      setProblem(isConflict(failure) ? new Problem(409, changed) : failure)
+      // // Allow no retry if the item may be gone: the retry could remove an equal one at its
+      // index.
+      setBusy(failure.mayBeApplied)
     }
   }
   return (

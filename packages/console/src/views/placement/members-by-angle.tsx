@@ -3,11 +3,12 @@ import { numeric, Table } from '../../parts/table'
 
 interface MembersByAngleProps {
   readonly neighbours: readonly Neighbour[]
+  /** The id of the member that is highlighted in the star chart. */
   readonly lit: string | undefined
   readonly onLight: (id: string | undefined) => void
 }
 
-/** The star chart's content as a table. */
+/** Lists the members by their angle from a partition: the content of `StarChart` as a table. */
 export function MembersByAngle({ neighbours, lit, onLight }: MembersByAngleProps) {
   const replicas = neighbours.filter(({ isReplica }) => isReplica).length
   const areNearest = neighbours.slice(0, replicas).every(({ isReplica }) => isReplica)

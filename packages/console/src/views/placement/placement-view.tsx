@@ -25,7 +25,7 @@ interface PlacementViewProps {
   readonly onSelect: (key: KeyName) => void
 }
 
-/** Where keys are stored: the vectors of nodes and keys, seen from the partition of one key. */
+/** Charts where keys are stored. The partition of one key is at the centre of the chart. */
 export function PlacementView({ permits, keyspaces, selected, onSelect }: PlacementViewProps) {
   const keyspace = useKeyspace()
   const [draft, setDraft] = useState(selected === undefined ? '' : showKey(selected))

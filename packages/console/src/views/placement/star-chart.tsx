@@ -20,9 +20,7 @@ interface StarChartProps {
 
 const RINGS = [30, 60, 90] as const
 
-/**
- * Draws all vectors less than 90° from the partition. `MembersByAngle` shows the same as a table.
- */
+/** Draws the vectors within 90° of the partition of `centre`. `MembersByAngle` is its table. */
 export function StarChart(props: StarChartProps) {
   const { centre, members, neighbours, others, lit, onSelect } = props
   const { partitionVector, vector: keyVector } = centre.where
@@ -32,7 +30,7 @@ export function StarChart(props: StarChartProps) {
     replicas.map(({ vector }) => vector),
   )
   const numbers = new Map(neighbours.map(({ member }, i) => [member.id, i + 1]))
-  const counting = new Set(neighbours.map(({ vector }) => vector))
+  const nearestVectors = new Set(neighbours.map(({ vector }) => vector))
   const key = sky.place(keyVector)
   const names = replicas.map(({ member }) => member.address).join(', ')
   return (
@@ -54,7 +52,7 @@ export function StarChart(props: StarChartProps) {
       {members.flatMap((member) =>
         member.vectors.flatMap((vector, i) => {
           const { x, y, angle } = sky.place(vector)
-          if (angle > 90 || counting.has(vector)) return []
+          if (angle > 90 || nearestVectors.has(vector)) return []
           const isLit = member.id === lit
           return (
             <circle

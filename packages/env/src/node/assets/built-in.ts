@@ -4,8 +4,9 @@ import { runInThisContext } from 'node:vm'
 import { Worker, type WorkerOptions } from 'node:worker_threads'
 
 /**
- * Reads the files that ship with the program. They lie next to the modules, unless `npm run binary`
- * has built a single executable, which embeds Node.js and each file under its base name.
+ * Reads the files that ship with the program. They usually lie next to the modules. But `npm run
+ * binary` builds a single executable, which contains Node.js and these files. There each file is
+ * found by its base name.
  */
 
 /** The module `node:sea` of Node.js 20.12 and later. */

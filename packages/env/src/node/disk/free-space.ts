@@ -3,7 +3,7 @@ import { promises } from 'node:fs'
 import { resolve } from 'node:path'
 import { IS_WINDOWS } from '../platform'
 
-/** The result of `fs.statfs`. It has `frsize` only in Node.js 26, and where backported. */
+/** The result of `fs.statfs`. It has `frsize` only in Node.js 26 and in backports. */
 export interface FileSystemSize {
   /**
    * The number of free blocks for ordinary users. `bfree` also counts those reserved for the
@@ -21,8 +21,8 @@ export interface FileSystemSize {
 }
 
 /**
- * A `bsize` up to this value is the block size. File systems whose `bsize` is not the block size
- * report a buffer size, 64 KiB or more.
+ * A `bsize` up to this value is surely the block size. A file system that reports a buffer size as
+ * `bsize` instead reports 64 KiB or more.
  */
 const UNIT_BYTES_SURE = 4_096
 const DF_MS_MAX = 5_000

@@ -13,7 +13,10 @@ import { basename, dirname, join, resolve } from 'node:path'
 import type { ConfigFiles, FileAccess, FileFacts } from '../../ports/config-files'
 import { IS_WINDOWS } from '../platform'
 
-/** Shell script: if its stdin closes without a line, the parent has died, and it restores $1. */
+/**
+ * A shell script that restores the file $1 from the backup $2 if its parent process dies, which it
+ * notices when stdin closes without a line. If $3 is set, it copies the backup in place.
+ */
 const AT_DEATH = `trap '' HUP INT TERM PIPE; echo; read -r line ||
   if [ -z "$2" ]; then rm -f -- "$1"
   elif [ -n "$3" ] || ! mv -f -- "$2" "$1"; then cat < "$2" > "$1" && rm -f -- "$2"; fi`

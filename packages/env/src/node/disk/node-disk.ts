@@ -49,8 +49,8 @@ const fs = {
     }),
 }
 
-// 'append' does not use O_APPEND. The position is tracked here, so that the next write follows a
-// truncation.
+// // The mode 'append' does not use O_APPEND. `NodeDiskFile` tracks the write position itself, and
+// moves it to the new end after a truncation.
 const openFlags = {
   read: constants.O_RDONLY,
   append: constants.O_RDWR | constants.O_CREAT,
@@ -58,7 +58,7 @@ const openFlags = {
 } as const
 
 const ZEROS = Buffer.alloc(64 * 1024)
-/** How many buffers one call may write. */
+/** The most `ZEROS` buffers that one write call takes. */
 const ZEROS_MAX = 64
 
 /**
@@ -68,7 +68,7 @@ const ZEROS_MAX = 64
 const NO_DIRECTORY_SYNC: readonly unknown[] = ['EINVAL', 'ENOTSUP']
 
 export class NodeDisk implements Disk {
-  /** Stop writes once a directory's lock is lost. `ThreadWorkers` passes them on to its threads. */
+  /** These guards stop writes once a directory's lock is lost. `ThreadWorkers` passes them on. */
   readonly guards = new LockGuards()
   private readonly freeSpace = new FreeSpace()
   private hasWarned = false
@@ -325,8 +325,9 @@ class NodeDiskFile implements DiskFile {
 const OTHERS_MODE = 0o007
 
 /**
- * Makes a file private if all users have access, as earlier releases allowed. A file that is open
- * only to its group was set so on purpose, and is left alone, as are files of other users.
+ * Makes a file private if all users have access to it, as they had in earlier releases. If only its
+ * group has access, that was set on purpose, so the file is left alone. Files of other users are
+ * left alone too.
  */
 async function makePrivate(descriptor: number, { mode, uid }: Stats): Promise<void> {
   if ((mode & OTHERS_MODE) === 0 || uid !== process.getuid?.()) return

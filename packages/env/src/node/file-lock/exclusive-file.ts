@@ -2,7 +2,7 @@
  * An operating-system lock for macOS and Windows: a file that a process keeps open exclusively. The
  * lock ends when the process dies, but not when it is merely paused.
  *
- * The file accompanies the process's *sign*, the heartbeat file of `sign-of-life.ts`. It is a
+ * The file accompanies the process's *sign*, the heartbeat file of `lock-heartbeat.ts`. It is a
  * separate, empty file, because on Windows no other process can read a locked file. The sign keeps
  * its heartbeat counter for processes that cannot see this lock: earlier releases, containers and
  * other hosts.
@@ -43,8 +43,8 @@ const BY_SYSTEM: Readonly<Partial<Record<NodeJS.Platform, ExclusiveOpen>>> = Obj
 })
 
 /**
- * The file's extension is the owner's platform if the file is on that machine's own disk. Other
- * disks may be shared with hosts that do not see the lock; there the file has this extension.
+ * The exclusive file's extension on a disk that other hosts may share, since they do not see the
+ * lock. On the machine's own disk, the extension is the owner's platform, such as 'darwin'.
  */
 const ANY_DISK = 'held'
 const ENDINGS: readonly string[] = Object.freeze([ANY_DISK, ...Object.keys(BY_SYSTEM)])
@@ -58,7 +58,7 @@ export async function holdExclusively(sign: string): Promise<(() => Promise<void
   if (system === undefined) return undefined
   const path = `${sign}.${(await isOnOwnDisk(sign)) ? process.platform : ANY_DISK}`
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | system.hold
-  // Errors are ignored: one that is not about the lock recurs when the sign is created.
+  // // Errors are ignored. An error unrelated to locking recurs when the sign is created.
   const descriptor = await fs.open(path, flags, PRIVATE_FILE).catch(() => undefined)
   const release = async (): Promise<void> => {
     if (descriptor !== undefined) await fs.close(descriptor)
@@ -102,7 +102,7 @@ async function isHeld(path: string, system: ExclusiveOpen): Promise<boolean | un
   }
 }
 
-/** Compares devices with the temporary directory: file system type numbers vary here. */
+/** Compares with the temporary directory's device, as file system type numbers vary here. */
 async function isOnOwnDisk(sign: string): Promise<boolean> {
   try {
     const [there, own] = await Promise.all([promises.stat(dirname(sign)), promises.stat(tmpdir())])

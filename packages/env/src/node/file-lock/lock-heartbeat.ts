@@ -52,14 +52,15 @@ export interface BeatTimes {
 export const BEAT_TIMES: BeatTimes = Object.freeze({ beatMs: 1_000, silenceMs: 10_000 })
 
 /**
- * The texts of a sign that is held by flock. Earlier releases know only `LOCKED_OWNER`, and write
- * it even before they own the lock. Both have the same length, so one overwrites the other.
+ * The texts of a sign that is held by flock. An *asker* is a process that does not own the lock
+ * yet. Earlier releases write `LOCKED_OWNER` even as askers. Both texts have the same length, so
+ * one overwrites the other.
  */
 const LOCKED_OWNER = 'flock\n'
 const LOCKED_ASKER = 'asker\n'
 /**
- * A counter has this many characters; the process's claim follows. If the process does not own the
- * lock yet, the counter begins with a letter.
+ * In a sign without flock, the counter has this many characters. The text of the process's lock
+ * file follows it. The counter of an asker begins with the letter `ASKER`.
  */
 const COUNTER_LENGTH = 16
 const ASKER = 'a'
@@ -97,7 +98,7 @@ export async function isAbandoned(directory: string, id: string): Promise<boolea
   const path = signPath(directory, id)
   const text = await readIfExists(path)
   if (text === undefined || text === '') return false
-  if (isForLocked(text)) return !(await isLocked(path))
+  if (isFlockText(text)) return !(await isLocked(path))
   const isHeld = await isHeldExclusively(path)
   return isHeld === undefined ? hasEnded(text) : !isHeld
 }
@@ -185,7 +186,8 @@ export class LockHeartbeat {
       if (systemCode(error) === 'ENOENT') return true
       throw error
     }
-    // The path may now name another file, so check our own. File systems with flock count links.
+    // // Another file may have replaced ours, so check our link count. It is reliable where flock
+    // is.
     return this.isLocked && (await fs.fstat(this.descriptor)).nlink === 0
   }
 
@@ -272,16 +274,16 @@ export async function showsLife(
   const path = signPath(directory, id)
   const text = await readIfExists(path)
   if (text === undefined) return undefined
-  if (isForLocked(text)) return isLocked(path)
+  if (isFlockText(text)) return isLocked(path)
   const isHeld = await isHeldExclusively(path)
   if (isHeld !== undefined) return isHeld
   if (stopped.get(id) === text || (await hasEnded(text))) return false
-  if (await beats(path, text, times)) return true
+  if (await keepsBeating(path, text, times)) return true
   stopped.set(id, text)
   return false
 }
 
-function isForLocked(text: string): boolean {
+function isFlockText(text: string): boolean {
   return text === LOCKED_OWNER || text === LOCKED_ASKER
 }
 
@@ -343,7 +345,7 @@ async function isLocked(path: string): Promise<boolean> {
   }
 }
 
-async function beats(path: string, first: string, times: BeatTimes): Promise<boolean> {
+async function keepsBeating(path: string, first: string, times: BeatTimes): Promise<boolean> {
   for (let waitedMs = 0; waitedMs < times.silenceMs; waitedMs += times.beatMs) {
     await pause(times.beatMs)
     const text = await readIfExists(path)

@@ -20,8 +20,8 @@ export const LOG_BOUNDS: LogBounds = Object.freeze({ bytesMax: 8 * 1024 * 1024, 
 
 /**
  * A log file of limited size, written synchronously. Rotation copies the file and then empties it,
- * instead of renaming it. When the process crashes, Node.js writes the reason through its own
- * descriptor, and that text should end up in the current file.
+ * instead of renaming it. When the process crashes, Node.js writes the reason through a descriptor
+ * of its own, which would still point to a renamed file.
  *
  * A line that cannot be written, for example because the disk is full, is lost without an error.
  */

@@ -3,18 +3,18 @@ import { IS_WINDOWS } from '../platform'
 
 export const STANDARD_ERROR = 2
 
-/** How many bytes of lines to keep for a slow reader. Further lines are dropped. */
+/** How many bytes of lines to queue for a slow reader. Further lines are dropped. */
 const QUEUED_BYTES_MAX = 256 * 1024
-/** How often to try again to write the kept lines. */
+/** How often to try again to write the queued lines. */
 const RETRY_MS = 100
-/** How long a write may block while nothing is queued. The reader may only lack CPU time. */
+/** How long a write may block before its line is queued. The reader may only lack CPU time. */
 const PATIENCE_MS = 5
-/** How long the process waits at its end for the kept lines to be read. */
+/** How long the process waits at its end for the queued lines to be read. */
 const EXIT_WAIT_MS = 200
 
 /**
  * Writes lines to a pipe, socket or terminal synchronously, but does not wait for its reader. Lines
- * that do not fit are kept for a while, then dropped and counted.
+ * that the reader does not take are queued. Once the queue is full, lines are dropped and counted.
  */
 export class UnreadOutput {
   private queue: Buffer[] = []

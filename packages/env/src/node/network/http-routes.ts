@@ -24,7 +24,7 @@ interface TunnelOptions extends RequestOptions {
 export class HttpRoutes {
   private readonly agents = new Map<string, Agent>()
 
-  /** @param abandoned Closes a tunnel that the proxy has not opened yet. */
+  /** @param abandoned Aborts if the request is given up. That closes a tunnel not yet open. */
   open(request: HttpClientRequest, abandoned: AbortSignal): ClientRequest {
     const { method, headers, ca, cert, key } = request
     const url = new URL(request.url)

@@ -14,7 +14,7 @@ import { HAS_PROCESS_GROUPS, killWindowsTree } from '../process/process-tree'
 
 // The modules of Node.js are loaded when first needed, since most processes use none of this.
 
-/** How much of a check's output is kept. Consul keeps the same. */
+/** How much of a health check's output is kept. Consul keeps the same amount. */
 const OUTPUT_BYTES_MAX = 4_096
 
 /** How long to wait for output that arrives after a command has exited. */

@@ -4,14 +4,14 @@ import type { Connection } from '../../ports/network'
 
 /** Reads the state of a TCP socket, for plain and encrypted connections. */
 
-/** How long `end` waits for the peer to close, once everything has been sent. */
+/** How long a connection waits after its `end` for the peer to close, once all output is sent. */
 const lingerMs = 5_000
-/** How long `end` waits for a peer that has stopped reading while output is still queued. */
+/** How long it waits if output is still queued and the peer has stopped reading. */
 const unreadMs = 60_000
 
 /** Fields of a socket's handle that `node:net` does not expose. */
 interface StreamHandle {
-  /** How many bytes the handle was given, and how many of them the system has not accepted yet. */
+  /** How many bytes the handle was given, and how many the kernel has not accepted yet. */
   readonly bytesWritten: number
   readonly writeQueueSize: number
 }
@@ -20,9 +20,9 @@ function handleOf(socket: Socket): Partial<StreamHandle> {
   return (socket as unknown as { _handle: Partial<StreamHandle> | null })._handle ?? {}
 }
 
-/** How many bytes the system has accepted so far. */
+/** How many bytes the kernel has accepted so far. */
 export function sentBytesOf(socket: Socket): number {
-  // The handle counts a write as soon as the system has accepted a part of it.
+  // // The handle counts a write as soon as the kernel has accepted a part of it.
   const { bytesWritten, writeQueueSize } = handleOf(socket)
   if (bytesWritten !== undefined && writeQueueSize !== undefined) {
     return bytesWritten - writeQueueSize
@@ -30,7 +30,7 @@ export function sentBytesOf(socket: Socket): number {
   return socket.bytesWritten - socket.writableLength
 }
 
-/** Whether the system has accepted everything that the handle was given. */
+/** Whether the kernel has accepted everything that the handle was given. */
 export function isFlushed(socket: Socket): boolean {
   return handleOf(socket).writeQueueSize === 0
 }

@@ -14,7 +14,7 @@ import { Linger, localOf, remoteOf, sentBytesOf, withMessage } from './socket-st
  */
 export const received = Buffer.allocUnsafeSlow(64 * 1024)
 
-/** Wraps a socket. `node:net` calls back in a later tick, except where noted here. */
+/** A `Connection` on a TCP socket. `node:net` calls back in a later tick, except where noted. */
 export class TcpConnection implements Connection {
   private handlers: ConnectionHandlers | undefined
   private failure: Error | undefined

@@ -21,8 +21,8 @@ import { received, TcpConnection } from './tcp-connection'
 /** After this much silence, TCP keep-alive starts to probe an idle connection. */
 const keepAliveDelayMs = 10_000
 /**
- * How long to try each address of a host name before the next; the last has no limit. Node's
- * default of 250 ms is too short for a slow link, where only the last address would be reached.
+ * How long to try each address of a host name before the next. The last address has no limit.
+ * Node.js's default of 250 ms is too short: on a slow link, every attempt but the last would fail.
  */
 const attemptTimeoutMs = 2_000
 

@@ -16,8 +16,9 @@ const ROOT = '/sys/fs/cgroup'
 const MEMORY_FILES: readonly string[] = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
 
 /**
- * Returns the lowest limit on this process's memory. A parent group's limit is reported as the
- * machine's size, because other programs share it: for example all pods of a Kubernetes node.
+ * Returns the lowest limit on this process's memory. If that is a parent group's limit, its
+ * `source` is 'machine', because other programs share it: for example all pods of a Kubernetes
+ * node.
  */
 export function findMemoryLimit(
   read: ReadText = readText,
@@ -64,7 +65,7 @@ function groupsOf(controller: string, read: ReadText): string[] {
   return [...names.map((_, up) => [root, ...names.slice(0, names.length - up)].join('/')), root]
 }
 
-/** Without a limit, a file has the word 'max', or in version 1 a very large number. */
+/** Parses a limit. A group without a limit has 'max', or in version 1 a very large number. */
 function limitIn(text: string | undefined): number {
   const limit = Number(text)
   return limit > 0 ? limit : Number.POSITIVE_INFINITY

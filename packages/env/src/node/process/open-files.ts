@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { IS_WINDOWS } from '../platform'
 
-/** File descriptors kept for tables, logs and threads, but never more than half of the limit. */
+/** How many descriptors to reserve for tables, logs and threads, up to half of all allowed. */
 const OWN_FILES_MAX = 1_024
 
 /**
- * How many connections this process can have while enough files are left for its own use; a store
- * that cannot open its files must stop. Undefined if there is no limit.
+ * How many connections this process can have without running out of descriptors for its files. That
+ * matters because a store that cannot open its files must stop. Undefined if there is no limit.
  */
 export function connectionsPossible(openFilesMax = readOpenFilesMax()): number | undefined {
   if (openFilesMax === undefined) return undefined

@@ -56,7 +56,7 @@ export async function startIdentified(
   return { child, identity: { pid: child.pid!, startedAs: pipe } }
 }
 
-/** Identifies a process by its pid. On Windows that is impossible, so it counts as ended. */
+/** Identifies a process by its pid. On Windows that is impossible: it will count as ended. */
 export function identityOf(pid: number): ProcessIdentity {
   return { pid, startedAs: (IS_WINDOWS ? undefined : startedAs(pid)) ?? null }
 }
@@ -107,7 +107,7 @@ function startedAs(pid: number, isLocal = false): string | undefined {
   return process.platform === 'linux' ? startOf(pid) : startFromPs(pid, isLocal)
 }
 
-/** @param isLocal Whether to use the user's time zone and language, which may change at any time. */
+/** @param isLocal Uses the user's time zone and language, which may change, instead of UTC. */
 function startFromPs(pid: number, isLocal: boolean): string | undefined {
   const { spawnSync } = require('node:child_process') as typeof import('node:child_process')
   const env = { ...process.env, ...(!isLocal && { TZ: 'UTC0', LC_ALL: 'C' }) }

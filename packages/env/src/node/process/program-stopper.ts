@@ -18,8 +18,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 /**
  * Stops a program and its descendants: first with a signal that they can handle, then with SIGKILL.
  * If the program has its own process group, the whole group is signalled. If it shares our group,
- * its descendants are the group's processes that have inherited its descriptor 3; only Linux can
- * list those.
+ * the descendants are recognized by the pipe that they inherit from the program as descriptor 3.
+ * Only Linux can list them.
  *
  * Windows has no signal that a program can handle, so there the first signal kills.
  */
@@ -42,7 +42,8 @@ export class ProgramStopper {
     if (signal !== undefined) this.send(signal)
     const { killAfterMs, onKill } = this.options
     if (this.timer !== undefined || killAfterMs > TIMER_MS_MAX) return
-    // If we exit early, as on a second signal, the program must not run on without our lock.
+    // // If we exit early, as on a second signal, kill the program. It must not keep running
+    // without the lock that we hold for it.
     process.once('exit', this.kill)
     this.timer = setTimeout(() => {
       this.kill()

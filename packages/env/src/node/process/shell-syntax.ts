@@ -1,6 +1,9 @@
 import { IS_WINDOWS } from '../platform'
 
-/** Formats shell commands that our messages suggest. A `value` is a `variable` or `fileText`. */
+/**
+ * Formats the shell commands that our messages suggest. A parameter named `value` takes the result
+ * of `variable` or `fileText`.
+ */
 export interface ShellSyntax {
   /** Text that names the shell, to append to a heading such as 'for HTTP'. Empty for POSIX. */
   readonly note: string

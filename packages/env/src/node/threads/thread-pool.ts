@@ -11,7 +11,7 @@ import { findThreadsLeft, type ReadText, readText } from '../process/control-gro
 
 const USUAL_THREADS = 4
 const THREADS_MAX = 1_024
-/** A node's pool size. With 48 threads for reads, a 50 ms disk serves 960 reads a second. */
+/** A node's pool size. Reads get 48 threads: 960 reads a second if each takes 50 ms. */
 const NODE_THREADS = 64
 /** libuv aborts if it cannot start a thread, so the pool takes this share of the thread limit. */
 const ALLOWED_SHARE = 1 / 4

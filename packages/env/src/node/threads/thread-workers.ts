@@ -19,9 +19,10 @@ import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './th
 const bootstrap = join(__dirname, 'worker-thread.js')
 
 /**
- * Runs each handle on a thread of its own, from its first job until `close`. Threads can load only
- * compiled code. If the entry's module is a '.ts' file, as in tests that run from sources, its jobs
- * run inline with the given ports. A thread keeps the process alive only while it has a job.
+ * Runs the jobs of each `WorkerHandle` on a thread of its own, from the first job until `close`.
+ * Threads can load only compiled code. If the module of a `WorkerEntry` is a '.ts' file, as in
+ * tests that run from sources, its jobs run on the event loop with the given ports. A thread keeps
+ * the process alive only while it has a job.
  */
 export class ThreadWorkers implements Workers {
   private readonly inline: InlineWorkers

@@ -1,6 +1,6 @@
 /**
- * The first module of each thread of `ThreadWorkers`. It loads the entry's module and runs the jobs
- * that arrive. An error outside a job ends the thread, which `ThreadWorkers` notices.
+ * The first module of each thread of `ThreadWorkers`. It loads the module of a `WorkerEntry` and
+ * runs its jobs. An error outside a job ends the thread, which `ThreadWorkers` notices.
  */
 import { setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
@@ -16,8 +16,8 @@ import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './th
 if (parentPort === null) throw new Error('worker-thread is only for threads of ThreadWorkers')
 const port = parentPort
 /**
- * At this nice level a thread gets about a third of a normal thread's processor time. At a lower
- * priority, writes would wait for flushes whenever other programs keep the machine busy.
+ * At this nice level a thread gets about a third of a normal thread's processor time. With less,
+ * memtable flushes would be too slow on a busy machine, and writes would wait for them.
  */
 const NICE = 5
 const { module: path, name, cancelledId } = workerData as ThreadData

@@ -23,24 +23,24 @@ export function isPartOfRecord(bytes: Buffer): boolean {
 /** The protocols that the first record names by ALPN. Empty if it cannot be read. */
 export function protocolsIn(record: Buffer): string[] {
   let at = RECORD_HEAD_BYTES + FIXED_BYTES
-  const number = (width: number): number => {
+  const readNumber = (width: number): number => {
     at += width
     return record.readUIntBE(at - width, width)
   }
-  const field = (width: number): Buffer => {
-    const length = number(width)
+  const readField = (width: number): Buffer => {
+    const length = readNumber(width)
     at += length
     return record.subarray(at - length, at)
   }
   try {
     // The session id, the cipher suites and the compression methods.
-    for (const width of [1, 2, 1]) field(width)
-    const extensionsEnd = number(2) + at
-    while (at < extensionsEnd && number(2) !== ALPN) field(2)
+    for (const width of [1, 2, 1]) readField(width)
+    const extensionsEnd = readNumber(2) + at
+    while (at < extensionsEnd && readNumber(2) !== ALPN) readField(2)
     if (at >= extensionsEnd) return []
-    const namesEnd = number(2) + at
+    const namesEnd = readNumber(2) + at
     const names: string[] = []
-    for (at += 2; at < namesEnd; ) names.push(field(1).toString('latin1'))
+    for (at += 2; at < namesEnd; ) names.push(readField(1).toString('latin1'))
     return names
   } catch {
     // A length points beyond the record. Leave it to OpenSSL to judge the message.

@@ -14,7 +14,7 @@ export const Tag = Object.freeze({
   set: 0x31,
   /** Add a field's number to get its context-specific tag, if the field has a simple value. */
   field: 0x80,
-  /** Likewise, if the field contains other elements. */
+  /** Add a field's number to get its context-specific tag, if the field contains other elements. */
   wrapper: 0xa0,
 })
 

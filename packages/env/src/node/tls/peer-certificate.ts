@@ -23,7 +23,7 @@ export const CHAIN_LENGTH_MAX = 10
 
 type Verifier = TlsContext & { readonly store: TrustStore }
 
-/** @param use 'server' if this side has dialled. */
+/** @param use The role of the peer's certificate: 'server' if this side has dialled. */
 export function channelOf(secure: TLSSocket, use: CertificateUse, context: Verifier): Channel {
   const binding = secure.exportKeyingMaterial(32, 'EXPORTER-Channel-Binding', Buffer.alloc(0))
   const { servername } = secure as { servername?: string | false | null }
@@ -48,7 +48,7 @@ class PresentedCertificate implements PeerCertificate {
   readonly fingerprint: string
   readonly commonName: string
   readonly problem: string | undefined
-  /** The path to a CA of the handshake's store. Found lazily, as it repeats OpenSSL's work. */
+  /** Caches the chain to a CA of `store`. It is found lazily, as that repeats OpenSSL's work. */
   private found: { readonly path: readonly X509Certificate[] | undefined } | undefined
 
   /** @param failure OpenSSL's error code; undefined if OpenSSL verified the certificate. */
@@ -88,7 +88,7 @@ class PresentedCertificate implements PeerCertificate {
     return path ? datesProblem(path.map(infoOf), Date.now()) : CERTIFICATE_PROBLEMS.unknownCa
   }
 
-  /** Explains OpenSSL's code, which is only its last finding and names no link of the chain. */
+  /** Explains OpenSSL's code, which names only the last error and not its certificate. */
   private explain(code: string): string {
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
       const { expired, early } = CERTIFICATE_PROBLEMS
@@ -121,7 +121,7 @@ function commonNameOf(certificate: X509Certificate): string {
   return typeof name === 'string' ? name : ''
 }
 
-/** The common name never counts as a host name: in a client's certificate it names a user. */
+/** Checks the alternative names only: in a client's certificate, the common name names a user. */
 function hasName(certificate: X509Certificate, name: string): boolean {
   if (name.includes('\0')) return false
   // Node.js writes a comma within a name as an escape, so no name can pose as two.

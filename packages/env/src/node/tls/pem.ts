@@ -1,7 +1,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { describeNonPem } from './non-pem'
 
-/** Reads PEM as people save it, and says what is wrong with it. OpenSSL's own errors do not. */
+/** Reads PEM however people have saved it. Unlike OpenSSL, it says what is wrong with a file. */
 
 type Pem = string | Uint8Array
 
@@ -25,9 +25,9 @@ export function pemText(given: Pem): string {
 }
 
 /**
- * Reads all certificates in a text; there must be at least one. A plain certificate that is cut off
- * is an error, because the file may be half written. Other flaws are only warnings, provided that
- * there is a good certificate.
+ * Reads all certificates in a text; there must be at least one. It throws if a block labelled just
+ * "CERTIFICATE" is cut off, because the file may be half written. Other flaws are only warnings,
+ * provided that there is a good certificate.
  * @param what How messages refer to the text, such as its path.
  */
 export function readCertificateBlocks(
@@ -39,11 +39,11 @@ export function readCertificateBlocks(
   const found = all.filter(({ label }) => CERTIFICATE.test(label))
   const count = (pattern: string) => text.split(new RegExp(pattern)).length - 1
   const flaws: string[] = []
-  const cut = `${what} contains a certificate that is cut off, or whose dashes were changed`
+  const cutOffMessage = `${what} contains a certificate that is cut off, or whose dashes were changed`
   const plain = found.filter(({ label }) => label === 'CERTIFICATE')
-  if (plain.length < count('-----BEGIN CERTIFICATE(?! REQUEST)')) throw new Error(cut)
+  if (plain.length < count('-----BEGIN CERTIFICATE(?! REQUEST)')) throw new Error(cutOffMessage)
   const edges = ['BEGIN', 'END'].map((edge) => count(`${edge} [A-Z\\d ]{0,8}CERTIFICATE(?! [A-Z])`))
-  if (found.length < Math.max(...edges)) flaws.push(cut)
+  if (found.length < Math.max(...edges)) flaws.push(cutOffMessage)
   if (all.some(({ label }) => label === 'PKCS7')) {
     const command = 'openssl pkcs7 -print_certs -in FILE -out NEW'
     flaws.push(`${what} contains certificates as PKCS #7; convert them with: ${command}`)
@@ -124,7 +124,7 @@ export function pemBlock(label: string, bytes: Buffer): string {
   return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
 }
 
-/** Line ends may be missing, or be written as `\n`, as they often are in variables and in JSON. */
+/** Finds PEM blocks. Line ends may be missing or escaped, as is common in variables and JSON. */
 function blocksIn(text: string): { label: string; bytes: Buffer }[] {
   const blocks = text.matchAll(/-----BEGIN ([A-Z\d ]{1,40})-----([^-]*)-----END \1-----/g)
   return [...blocks].map(([, label, body]) => {

@@ -13,7 +13,7 @@ import { type Issuer, NEVER_MS, newIssuer, writeCertificate } from './x509'
 
 const SALT = 'cassiopeia 1 certificate authority'
 const COST = Object.freeze({ N: 16_384, r: 8, p: 1 })
-/** The order of P-256. A private key is a number from 1 to below it. */
+/** The order of the curve P-256. A private key is a number from 1 to `ORDER` - 1. */
 const ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n
 /** 16 bytes more than a key, so that reducing modulo `ORDER` adds no bias (FIPS 186-5, A.2.1). */
 const DERIVED_BYTES = 48

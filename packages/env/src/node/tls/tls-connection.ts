@@ -14,11 +14,10 @@ const PLAIN_ANSWER = /wrong version number|packet length too long/
 /**
  * A connection with TLS on a TCP socket.
  *
- * Node.js never reports an encrypted write as complete before the end of the event-loop turn,
- * although it encrypts the bytes immediately and usually passes them to the system too. If such a
- * write counted in `bufferedBytes`, callers could never reuse their buffers. So this class has its
- * own queue, and gives Node.js one batch at a time. That batch counts as buffered only until the
- * system has accepted it.
+ * Callers may reuse their buffers only while `bufferedBytes` is 0. But Node.js never reports an
+ * encrypted write as complete before the end of the event-loop turn, although it encrypts the bytes
+ * immediately and usually passes them to the kernel too. So this class has its own queue, and gives
+ * Node.js one batch at a time. That batch counts as buffered only until the kernel has accepted it.
  */
 export class TlsConnection implements Connection {
   channel: Channel | undefined
@@ -41,7 +40,7 @@ export class TlsConnection implements Connection {
 
   /** Wraps an accepted socket. Call `answer` to begin the handshake. */
   static accepted(socket: Socket, remote: string, handlers: ConnectionHandlers): TlsConnection {
-    // Otherwise the connection would stay open if the caller leaves during the handshake.
+    // // Otherwise the connection would stay open if the peer leaves during the handshake.
     socket.allowHalfOpen = false
     return new TlsConnection(socket, remote, handlers)
   }
@@ -77,7 +76,7 @@ export class TlsConnection implements Connection {
     socket.on('close', () => this.onClose())
   }
 
-  /** @param offered The protocols that the caller has named by ALPN. */
+  /** Answers the handshake. `offered` lists the protocols that the peer has named by ALPN. */
   answer(context: NodeTlsContext, offered: readonly string[]): void {
     context.accept(this.socket, offered, (secure, failure) => {
       secure.allowHalfOpen = true

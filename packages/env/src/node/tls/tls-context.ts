@@ -25,13 +25,13 @@ export class NodeTlsContext implements TlsContext {
   private readonly hasCas: boolean
   private readonly protocols: readonly string[]
   private readonly secureContext: SecureContext
-  /** The handshake servers, keyed by whether they offer ALPN protocols. */
+  /** The TLS servers that answer handshakes, keyed by whether they offer ALPN protocols. */
   private readonly servers = new Map<boolean, Server>()
   private readonly handshakes = new WeakMap<Socket, OnHandshake>()
 
   constructor({ cert, key, ca, trustsPublicCas, protocols = [] }: TlsMaterial) {
     if ((cert === undefined) !== (key === undefined)) throw new Error('cert and key go together')
-    // Without this function a login could not be bound to its connection.
+    // // Without `exportKeyingMaterial`, a login could not be bound to its connection.
     if (nodeTls().TLSSocket.prototype.exportKeyingMaterial === undefined) {
       const advice = 'use Node.js, or switch TLS off'
       throw new Error(`TLS needs exportKeyingMaterial, which this runtime lacks: ${advice}`)

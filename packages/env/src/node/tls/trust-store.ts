@@ -4,13 +4,14 @@ import { childrenOf, element, objectId, sequence, Tag } from './der'
 import { nameOf, pemBlock, readCertificateBlocks } from './pem'
 
 /**
- * The CAs of a bundle, and the paths from certificates to those CAs.
+ * Holds the CAs of a bundle, and finds the *path* of issuers from a certificate to one of them.
  *
- * OpenSSL ends a path only at a self-signed CA, or at a CA whose trust settings name the use
- * (server or client). Node's `allowPartialTrustChain` would lift that rule, but servers ignore it,
- * and Node.js 20.3 lacks it. So we add such settings to an intermediate CA whose issuer is not in
- * the bundle. OpenSSL then checks neither that CA's extended key usage nor its dates. To make up
- * for that, the settings name only the uses that the CA allows, and `channelOf` checks the dates.
+ * OpenSSL ends a path only at a self-signed CA, or at a CA with *trust settings*: data attached to
+ * its certificate that says whether to trust it for servers or clients. Node's
+ * `allowPartialTrustChain` would lift that rule, but servers ignore it, and Node.js 20.3 lacks it.
+ * So we add such settings to an intermediate CA whose issuer is not in the bundle. OpenSSL then
+ * checks neither that CA's extended key usage nor its dates. To make up for that, the settings name
+ * only the uses that the CA allows, and `channelOf` checks the dates.
  *
  * Only OpenSSL grants trust, in a handshake. `pathOf` ignores name constraints and path length
  * limits, so it serves only to withdraw trust later, or to explain a refusal.
@@ -64,7 +65,8 @@ export class TrustStore {
       else return { certificate, ...lists, settingsBytes: settings.length }
       return []
     })
-    // Copies with trust settings come first: OpenSSL keeps the first, and a rejection must win.
+    // // A CA may be listed twice, and OpenSSL keeps the first copy. So copies with trust settings
+    // come first, or their rejections would be lost.
     usable.sort((a, b) => b.settingsBytes - a.settingsBytes)
     const cas = usable.map(({ certificate }) => certificate)
     this.authorities = usable.map((each) => authorityOf(each.certificate, each, cas))

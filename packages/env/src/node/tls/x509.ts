@@ -98,20 +98,21 @@ function distinguishedName(commonName: string): Buffer {
 }
 
 function extensionsOf({ role, names, publicKey }: Subject, { keyId }: Issuer): Buffer[] {
-  const yes = element(Tag.boolean, Buffer.of(0xff))
-  const usual = (id: string, value: Buffer) => sequence(objectId(id), element(Tag.octets, value))
+  const derTrue = element(Tag.boolean, Buffer.of(0xff))
+  const nonCritical = (id: string, value: Buffer) =>
+    sequence(objectId(id), element(Tag.octets, value))
   const critical = (id: string, value: Buffer) =>
-    sequence(objectId(id), yes, element(Tag.octets, value))
-  const extensions = [usual(Id.subjectKeyId, element(Tag.octets, keyIdOf(publicKey)))]
+    sequence(objectId(id), derTrue, element(Tag.octets, value))
+  const extensions = [nonCritical(Id.subjectKeyId, element(Tag.octets, keyIdOf(publicKey)))]
   if (keyId !== undefined) {
-    extensions.push(usual(Id.authorityKeyId, sequence(element(Tag.field, keyId))))
+    extensions.push(nonCritical(Id.authorityKeyId, sequence(element(Tag.field, keyId))))
   }
   if (role === 'authority') {
     const noFurtherCas = element(Tag.integer, Buffer.of(0))
     const signsCertificatesAndLists = element(Tag.bits, Buffer.of(1, 0x06))
     return [
       ...extensions,
-      critical(Id.basicConstraints, sequence(yes, noFurtherCas)),
+      critical(Id.basicConstraints, sequence(derTrue, noFurtherCas)),
       critical(Id.keyUsage, signsCertificatesAndLists),
     ]
   }
@@ -120,10 +121,10 @@ function extensionsOf({ role, names, publicKey }: Subject, { keyId }: Issuer): B
   extensions.push(
     critical(Id.basicConstraints, sequence()),
     critical(Id.keyUsage, signsHandshakes),
-    usual(Id.extendedKeyUsage, sequence(...uses.map(objectId))),
+    nonCritical(Id.extendedKeyUsage, sequence(...uses.map(objectId))),
   )
   if (names.length > 0) {
-    extensions.push(usual(Id.alternativeNames, sequence(...names.map(alternativeName))))
+    extensions.push(nonCritical(Id.alternativeNames, sequence(...names.map(alternativeName))))
   }
   return extensions
 }

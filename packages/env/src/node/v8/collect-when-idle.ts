@@ -30,8 +30,8 @@ export function collectWhenIdle(collect = collectGarbage, checkEveryMs = CHECK_E
 }
 
 /**
- * Also returns memory to the system that V8 would keep for new objects. Node.js 20 ignores the
- * options, and so frees little.
+ * Options for a collection that also returns to the system the memory that V8 keeps for new
+ * objects. Node.js 20 ignores the options, and so frees little.
  */
 const FULL_COLLECTION = { type: 'major', execution: 'sync', flavor: 'last-resort' }
 

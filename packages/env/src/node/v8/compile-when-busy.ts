@@ -21,7 +21,7 @@ import { letSmallHeapGrow } from './let-small-heap-grow'
  * declined to compile.
  */
 
-/** Idle cluster members read less often. A busy client causes this many reads in about 10 ms. */
+/** An idle node makes fewer socket reads. A busy client causes this many in about 10 ms. */
 const READS_BUSY = 20
 /** A busy replica may make few reads, because each read brings the changes of many keys. */
 const BYTES_BUSY = 256 * 1024

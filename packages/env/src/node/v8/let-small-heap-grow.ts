@@ -1,8 +1,8 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 
-/** The heap may reach four times its live size before it is collected: the most that V8 chooses. */
+/** A small heap may grow by this much between full collections. V8 itself never allows more. */
 const GROWING_PERCENT = 300
-/** With a larger old generation, V8 chooses the growth. So this costs at most 96 MiB. */
+/** `GROWING_PERCENT` applies up to this size of the old generation, so it costs 96 MiB at most. */
 const SMALL_BYTES_MAX = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 1_000
 /** In a process with little memory, the heap and its buffers grow by only this much. */

@@ -14,8 +14,8 @@ export interface ClockProblem {
   /** When the problem began, by the monotonic clock. */
   readonly sinceMs: number
   /**
-   * 'all': the node serves nothing. 'writes': as many clocks agree with this node's as disagree, so
-   * it is uncertain which are right, and reads continue.
+   * With 'all', the node serves nothing. With 'writes', it still serves reads: as many clocks agree
+   * with this node's as disagree, so it is uncertain which are right.
    */
   readonly refuses: 'all' | 'writes'
 }

@@ -1,7 +1,7 @@
 /** A node's report of its clocks. */
 export interface ClockReading {
   readonly wallMs: number
-  /** The time by which the node issues stamps, and checks those of others: see `StampTime`. */
+  /** The time by which the node issues stamps and checks other nodes' stamps: see `StampTime`. */
   readonly stampTimeMs: number
 }
 
@@ -21,7 +21,7 @@ export interface ReadBetween {
   readonly latestMs: number
 }
 
-/** A lower bound for what a peer's clocks show `ms` after this reading. */
+/** Returns a lower bound for a peer's clocks, `ms` milliseconds after the given reading. */
 export function readingAfter({ wallMs, stampTimeMs }: ClockReading, ms: number): ClockReading {
   const laterMs = wallMs + ms
   return { wallMs: laterMs, stampTimeMs: Math.max(stampTimeMs, laterMs) }

@@ -22,7 +22,7 @@ export class HybridClock {
   private lastCounter = STAMP_COUNTER_MAX
 
   /**
-   * @param tag The node's tag, 8 bytes.
+   * @param tag The 8 bytes that identify this node in its stamps.
    * @param reservedMs The last reservation on disk. No stamp up to it is issued again.
    * @param aheadMaxMs How far ahead a stamp from elsewhere may be.
    */
@@ -86,8 +86,8 @@ export class HybridClock {
   }
 
   /**
-   * Returns the time up to which to reserve next, if less than half of `aheadMs` is left. Otherwise
-   * undefined.
+   * Returns the time up to which to reserve next. Undefined while the reservation still reaches at
+   * least half of `aheadMs` into the future.
    */
   reservationDue(nowMs: number, aheadMs: number): number | undefined {
     const frontMs = Math.max(nowMs, this.lastMs)

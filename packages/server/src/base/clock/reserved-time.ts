@@ -17,11 +17,11 @@ const VERSION = 1
 const CRC_AT = 12
 
 /**
- * Stores the time up to which a node may issue stamps (see `HybridClock`). That time advances twice
- * a second, whether stamps are needed or not, so a write must be cheap: one more entry in a
- * preallocated file, and one sync. If there is no such file yet, or it is full, the time goes to a
- * second file, the *record*, which is replaced atomically. That takes ten system calls and two
- * syncs.
+ * Stores the *reservation*: the time up to which a node may issue stamps (see `HybridClock`). That
+ * time advances twice a second, whether stamps are needed or not, so a write must be cheap: one
+ * more entry in a preallocated file, and one sync. If there is no such file yet, or it is full, the
+ * time goes to a second file, the *record*, which is replaced atomically. That takes ten system
+ * calls and two syncs.
  *
  * @see docs/internals/formats/reserved-time.md
  */
@@ -77,7 +77,8 @@ export class ReservedTime {
   async end(ms: number): Promise<void> {
     await this.release()
     await this.replace(ms)
-    // This must come last: before the record is replaced, it may be older than the entries.
+    // The entries must be removed last: until the record is replaced, it may be older than they
+    // are.
     await removeIfThere(this.disk, entriesPath(this.path))
   }
 
@@ -96,8 +97,8 @@ export class ReservedTime {
   }
 
   /**
-   * Begins a new file of entries. The record includes everything that the old one had. If there is
-   * no disk space for the file, the record is replaced each time.
+   * Begins a new file of entries. The old file is no longer needed, because the record is up to
+   * date. If there is no disk space for a new file, each reservation replaces the record.
    */
   private async begin(): Promise<void> {
     const { disk, path } = this
@@ -128,7 +129,7 @@ function entriesPath(path: string): string {
   return `${path}.entries`
 }
 
-/** Returns the highest intact entry; 0 without a file. A torn entry was never granted. */
+/** Returns the highest intact entry, or 0. No stamp was issued under a torn entry. */
 async function readLatest(disk: Disk, path: string): Promise<number> {
   const entries = (await unlessMissing(disk.readFile(path))) ?? Buffer.alloc(0)
   let latestMs = 0

@@ -1,6 +1,6 @@
 /**
- * The year 6429. A later wall clock is capped at this. Stamps end in the year 10889, so they never
- * run out.
+ * The year 6429. A later wall clock is capped at this. A stamp can hold times up to the year 10889,
+ * so stamps never run out.
  */
 export const STAMP_TIME_MS_MAX: number = 2 ** 47
 /** While the stamp time is ahead of the wall clock, it runs at this speed until they meet. */

@@ -16,21 +16,23 @@ export interface StamperPorts {
 }
 
 export interface StamperOptions {
-  /** The node's tag, 8 bytes. */
+  /** The 8 bytes that identify this node in its stamps. */
   readonly tag: Buffer
+  /** Stamps stay below a time that is reserved on disk, this far in advance. */
   readonly reserveAheadMs: number
   /**
    * After this time without a stamp, no more time is reserved, so that the disk can rest. The next
    * stamp then waits for one sync. Default: never.
    */
   readonly restAfterMs?: number | undefined
+  /** Stamps that are further ahead than this are refused. */
   readonly clockAheadMaxMs: number
   readonly clockWatch: ClockWatch
   /** The time of the newest cell in this node's files; 0 if there is none. */
   readonly newestMs: number
   /**
-   * Returns the highest current repair cutoff of this node's partitions. Stamps must be above it,
-   * or replicas refuse them.
+   * Returns the highest current repair cutoff of this node's partitions. Replicas refuse writes
+   * whose stamps are not above the cutoff.
    */
   readonly closedMs: () => number
 }
@@ -75,7 +77,7 @@ export class Stamper {
   private readonly startedMs: number
   /** The wall clock's time when a stamp was last asked for. */
   private askedMs: number
-  /** Whether the reservation was left to run out, and has not been renewed since. */
+  /** Whether the idle node has let the reservation run out, and has not renewed it since. */
   private hasRested = false
   /** The stamp time when the last rest ended. Only a reservation beyond it clears `hasRested`. */
   private restEndMs = 0
@@ -141,8 +143,8 @@ export class Stamper {
 
   /**
    * A time that has certainly passed. Values that have expired by then may be removed for good,
-   * which must never happen because a clock is ahead. While no other node has confirmed the wall
-   * clock, this is an earlier time, or 0.
+   * which must never happen because a clock is ahead. So while no other node has confirmed the wall
+   * clock, the result is earlier than that clock's time, or 0.
    */
   get passedMs(): number {
     this.compareClocks()
@@ -199,8 +201,8 @@ export class Stamper {
   }
 
   /**
-   * Returns what `hybridMs` will be after `ms` of real time. That is less than `ms` ahead while the
-   * stamp time runs slowly, so that the wall clock can catch up.
+   * Returns what `hybridMs` will be after `ms` of real time. The increase is less than `ms` while
+   * the stamp time runs slowly to let the wall clock catch up.
    */
   hybridMsAfter(ms: number): number {
     const { time } = this
@@ -210,7 +212,6 @@ export class Stamper {
     return Math.max(this.clock.frontMs, nowMs) + stepMs
   }
 
-  /** This node's report of its clocks. */
   get reading(): ClockReading {
     const wallMs = this.ports.clock.wallMs()
     return { wallMs, stampTimeMs: this.timeAt(wallMs) }
@@ -281,11 +282,11 @@ export class Stamper {
   }
 
   /**
-   * Like `isTooFarAhead`, for all users but root, with half of `clockAheadMaxMs` as the limit. The
-   * node itself may be ahead of most others by the other half. If the sum exceeded the whole,
-   * `compareClocks` would continue the stamp time from the user's stamp, and all nodes would
-   * follow. So a user could move the cluster's time forward again and again. A stamp below the
-   * latest that this node has seen moves nothing.
+   * Like `isTooFarAhead`, but for stamps from users other than root. The limit is only half of
+   * `clockAheadMaxMs`, because this node may be ahead of most others by the other half. If the two
+   * leads together exceeded `clockAheadMaxMs`, `compareClocks` would continue the stamp time from
+   * the user's stamp, and all nodes would follow. A user could then move the cluster's time forward
+   * again and again. A stamp below the latest that this node has seen moves nothing.
    */
   isTooFarForUser(stamps: Buffer, at: number): boolean {
     const ms = stampMs(stamps, at)
@@ -433,8 +434,8 @@ export class Stamper {
 
   /**
    * Returns the time up to which to reserve now. Undefined if enough is reserved. Nothing is
-   * reserved by a clock that may be wrong: after a crash this node would continue from there, and
-   * all others would follow.
+   * reserved while the clock may be wrong: after a crash this node would continue from the wrong
+   * time, and all others would follow.
    */
   private reservationDue(): number | undefined {
     if (this.isClockWrong()) return undefined

@@ -7,10 +7,10 @@ export class Counters {
   reads = 0
   writes = 0
   hedges = 0
-  /** Reads and writes of several cells of one partition, which large collections use. */
+  /** Reads (slices) and writes (mutations) of several cells of a large collection. */
   slices = 0
   mutations = 0
-  /** How often a replica was asked for the cells of a slice, because their hash had differed. */
+  /** How often a slice was fetched from a replica, because the replica's hash differed. */
   sliceMismatches = 0
   /** How often a partition was marked for repair, because reads had passed many tombstones. */
   tombstonePiles = 0
@@ -20,15 +20,16 @@ export class Counters {
   /** Reads at QUORUM in the background, which check some of the reads at lower levels. */
   backgroundReads = 0
   restamps = 0
-  /** Plain writes and reads that conflicted with a SERIAL operation, and were done as one. */
+  /** Plain writes and reads that met a SERIAL operation, and so were redone at SERIAL. */
   serialWrites = 0
   serialReads = 0
   /** Atomic operations and transactions that were forwarded to a node in a home datacenter. */
   forwardedHome = 0
   /** Entries removed from full streams, although MAXLEN ~ N would have kept them. */
   entriesSqueezed = 0
-  /** Large collections found deleted, replaced or expired; cells removed; removals finished. */
+  /** Large collections that were found deleted, replaced or expired. */
   generationsEnded = 0
+  /** Cells removed from such collections, and collections removed completely. */
   elementsRemoved = 0
   generationsRemoved = 0
   timeouts = 0
@@ -55,7 +56,7 @@ export class Counters {
   repairSessions = 0
   partitionsVerified = 0
   partitionsDiffered = 0
-  /** The verified partitions of which only the cells newer than the last proof were compared. */
+  /** Verified partitions in which only cells since the last proof of equality were compared. */
   partitionsVerifiedPartially = 0
   /** Keys that were copied because only some replicas had a cell above a comparison's cutoff. */
   keysOvertaken = 0
@@ -71,7 +72,7 @@ export class Counters {
   bytesMoved = 0
   partitionsJoined = 0
   partitionsLeft = 0
-  /** How often repair has proven a partition of this node equal up to a later stamp. */
+  /** How often repair has proven a partition's replicas equal up to a later stamp than before. */
   partitionsProven = 0
   /** Cells that were sent to this node, although all replicas had agreed that they do not exist. */
   lateArrivals = 0

@@ -5,7 +5,7 @@ import { invariant } from '@cassiopeia/protocol'
 export interface Due {
   /** By the monotonic clock. It must not change while the work is in `Deadlines`. */
   readonly dueMs: number
-  /** Belongs to `Deadlines`: the index in its heap, or -1. */
+  /** The work's index in the heap of `Deadlines`, or -1. Only `Deadlines` sets it. */
   dueIndex: number
   /** Called at the deadline, after the work was removed from `Deadlines`. */
   onDue(): void

@@ -1,6 +1,6 @@
 /** The usual size of a page. Larger requests get a page of the next power of two. */
 export const PAGE_BYTES: number = 64 * 1024
-/** The limit for free pages that are kept. Others are left to the garbage collector. */
+/** The pool keeps at most this many bytes of free pages. The rest is garbage-collected. */
 const FREE_BYTES_MAX = 8 * 1024 * 1024
 
 /** A piece of memory, kept for as long as its content is needed. */
@@ -35,7 +35,7 @@ export class MemoryPage {
  * allocating and garbage-collecting buffers costs more than all other work on them. Pure.
  */
 export class MemoryPages {
-  /** The page in which `reserve` has reserved memory. Valid until its next call. */
+  /** The page that holds the latest reservation. The next call of `reserve` may change it. */
   page: MemoryPage
   /** The offset of the next reservation, unless that needs another page. */
   at = 0

@@ -39,7 +39,7 @@ export interface MemoryOptions {
   readonly answerBytesMax?: number | undefined
   readonly outputBytesMax?: number | undefined
   readonly sqlBytesMax?: number | undefined
-  /** Whether the node has the option `files`. */
+  /** Whether the node has the option `files`, and so moves files to a bucket. */
   readonly movesFiles?: boolean | undefined
 }
 
@@ -53,14 +53,20 @@ interface Budget {
   readonly option?: Exclude<keyof MemoryOptions, 'movesFiles'>
 }
 
-/** The store's full size, unless the total is large. Several other full sizes derive from it. */
+/**
+ * The full size of the store's budget, unless the total is large. The full sizes of several other
+ * budgets derive from it.
+ */
 export const STORE_BYTES: number = 256 * MIB
 /** The memtable's size stays at this when the store grows, so that log replay gets no longer. */
 export const MEMTABLE_BYTES: number = STORE_BYTES / 8
 
-/** Moving files to a bucket holds one object, a quarter as much again, and the chunks read. */
+/** Memory for moving files to a bucket: 1.25 times an object's size, plus the chunks read. */
 export const BUCKET_MOVER_BYTES: number = 22 * MIB
-/** For chunks being read from a bucket. Without the option `files`, the program's share pays. */
+/**
+ * The least memory for chunks being read from a bucket. Without the option `files` there is no
+ * budget for them, and they count as part of the program.
+ */
 export const BUCKET_READS_BYTES_MIN: number = 4 * MIB
 
 /** Defines all budgets. docs/reference/limits.md says what happens when each of them is full. */
@@ -77,19 +83,19 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     store: budget(Math.max(32 * MIB, 8 * memtableBytes), storeBytes, 58, {
       option: 'memoryBytesMax',
     }),
-    /** Counts twice: for requests in flight, and for as many that wait. */
+    /** Counts twice: once for requests in flight, and once for those that wait. */
     operations: budget(Math.max(6 * MIB, cell), operationBytesMax, 6, {
       copies: 2,
       option: 'operationBytesMax',
     }),
     /** Large requests that are arriving. */
     input: budget(4 * MIB, requests, 3),
-    /** Calls of the SDK. One client may take half, and a call counts encoded and decoded. */
+    /** Calls of the SDK. One client may take half. A call counts both encoded and decoded. */
     calls: budget(Math.max(18 * MIB, 4 * cell), requests, 2),
     httpBodies: budget(2 * MIB, 64 * MIB, 1),
     /** Some answers are counted after they were made, and may fill the budget a second time. */
     answers: budget(6 * MIB, answers, 6, { copies: 2, option: 'answerBytesMax' }),
-    /** The output of one connection. The two other replicas of a key may both fall behind. */
+    /** One connection's output. Counts twice: a key's two other replicas may both fall behind. */
     output: budget(Math.max(10 * MIB, Math.ceil(1.25 * cell)), 64 * MIB, 2, {
       copies: 2,
       option: 'outputBytesMax',
@@ -106,7 +112,7 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     /** Recorded changes, and six times as much for the names of their filters. */
     watchJournal: budget(MIB, 16 * MIB, 1, { copies: 7 }),
     watchExpiries: budget(MIB, 32 * MIB, 0.5),
-    /** The present values of watches over HTTP. */
+    /** The current values of the keys that are watched over HTTP. */
     watchValues: budget(2 * MIB, 256 * MIB, 3),
     uploads: budget(5 * MIB, 160 * MIB, 2),
     downloads: budget(8 * MIB, 512 * MIB, 3),
@@ -133,7 +139,7 @@ export interface MemoryPlan {
   readonly limits: Readonly<Omit<Sizes, 'bucket'> & Partial<Sizes>>
   /** The part of the total that each budget takes, and that of the `program`. */
   readonly shares: Readonly<Sizes & { program: number }>
-  /** The budgets that only a higher total would raise. */
+  /** The budgets that are below their full size. Only a higher total would raise them. */
   readonly reduced: readonly BudgetName[]
   /** Set if the shares exceed the memory: says by how much, and what to change. */
   readonly problem: string | undefined
@@ -144,11 +150,11 @@ const PROGRAM_BYTES = 160 * MIB
 /** The allowance for garbage and for freed memory that the allocator keeps. */
 const GARBAGE_SHARE = 1 / 8
 const GARBAGE_BYTES_MAX = 512 * MIB
-/** The rest of a machine is left to its system. */
+/** The largest share of a machine that a node takes. The rest is for the operating system. */
 const MACHINE_SHARE_MAX = 3 / 4
 /** The share of a large machine that a node takes. The file cache serves reads nearly as well. */
 const MACHINE_SHARE = 1 / 4
-/** The store's full size as a share of a large total, and the most that it gets. */
+/** With a large total, the store's full size is the first share, and its limit the second. */
 const STORE_SHARE = 1 / 4
 const STORE_SHARE_MAX = 1 / 2
 /** The highest `memoryBytesMax`. */

@@ -41,8 +41,8 @@ export interface NodeOptions {
    */
   readonly members?: readonly string[] | undefined
   /**
-   * Nodes of the cluster that this node joins, HOST:PORT. A name may stand for several nodes. The
-   * node never founds a cluster, unless `members` names it and it has found none for 10 s.
+   * Nodes of the cluster to join, HOST:PORT. A name may stand for several nodes. The node founds a
+   * cluster only if `members` names it and it has seen no cluster for 10 s.
    */
   readonly join?: readonly string[] | undefined
   /**
@@ -58,15 +58,14 @@ export interface NodeOptions {
   /** Founds a cluster with this node alone, which others can join. Default false. */
   readonly found?: boolean | undefined
   /**
-   * Skips the wait in which an empty founding member listens for a cluster that it has belonged to.
-   * For clusters that are certainly new, such as those of tests. Default false.
+   * Skips the wait in which a founding member without data listens for its former cluster. For
+   * clusters that are certainly new, such as those of tests. Default false.
    */
   readonly foundImmediately?: boolean | undefined
   /**
-   * For a cluster that has lost most of its Raft voters for good, so that its members cannot
-   * change. This node decides on members from now on, and removes the lost voters. `true` works
-   * once. For a further recovery, give the `epoch` of the cluster map for which it is meant.
-   * Default false.
+   * For a cluster that cannot change its members, because most Raft voters are lost for good. This
+   * node removes the lost voters, and decides on members from now on. `true` works once. For a
+   * further recovery, give the cluster map's `epoch`. Default false.
    */
   readonly recover?: boolean | number | undefined
   /**
@@ -93,7 +92,7 @@ export interface NodeOptions {
    * 'east,west'. Default: the first in `replicas`.
    */
   readonly home?: string | undefined
-  /** The key space is divided into 2 to this power of partitions. 10 to 20; default 12. */
+  /** The key space is divided into 2 ** partitionBits partitions. 10 to 20; default 12. */
   readonly partitionBits?: number | undefined
   /**
    * Nodes in a rack can fail together, so replicas use different racks if possible. Default
@@ -110,8 +109,7 @@ export interface NodeOptions {
   readonly secretsAlso?: readonly string[] | undefined
   /**
    * Where the content of files of 512 KiB or more is stored: s3://BUCKET/PREFIX, or 'local' for the
-   * replicas. It takes effect when all members have the same. Default: the cluster's present
-   * setting.
+   * replicas. It takes effect once all members agree. Default: the cluster's current setting.
    */
   readonly files?: string | undefined
   /** How long the objects of a deleted file stay in the bucket, such as '12h'. Default '30d'. */
@@ -192,7 +190,7 @@ export interface NodeOptions {
    * `compression` is given.
    */
   readonly compressBottomRun?: boolean | undefined
-  /** Only removals are accepted while the disk has fewer bytes free. 0 to 1 TiB; default 64 MiB. */
+  /** With fewer bytes free on disk, only removals are accepted. 0 to 1 TiB; default 64 MiB. */
   readonly diskReserveBytes?: number | undefined
   /**
    * The limit for hints that are kept for other nodes, in bytes. 0 (none) to 1 TiB; default 1 GiB.
@@ -208,11 +206,11 @@ export interface NodeOptions {
   /** Milliseconds until a partition is compared again. 100 to 2,592,000,000; default 600,000. */
   readonly repairIntervalMs?: number | undefined
   /**
-   * Milliseconds between two comparisons of a partition that also read the data on which the
-   * replicas have agreed before. 100 to 31,536,000,000; default 604,800,000, which is a week.
+   * Milliseconds between full comparisons of a partition, which also read the data that the
+   * replicas have agreed on before. 100 to 31,536,000,000; default 604,800,000, a week.
    */
   readonly repairFullIntervalMs?: number | undefined
-  /** Newer data is left out of the comparison, in milliseconds. 10 to 3,600,000; default 10,000. */
+  /** Repair skips data younger than this many milliseconds. 10 to 3,600,000; default 10,000. */
   readonly repairLagMs?: number | undefined
   /** The largest share of the time that comparisons may take, in percent. 1 to 100; default 10. */
   readonly repairShare?: number | undefined
@@ -240,7 +238,7 @@ export interface NodeOptions {
    */
   readonly smallCollectionBytesMax?: number | undefined
   /**
-   * Stamps that are further ahead are refused, in milliseconds. 1,000 to 3,600,000; default 10,000.
+   * Stamps more than this many milliseconds ahead are refused. 1,000 to 3,600,000; default 10,000.
    */
   readonly clockAheadMaxMs?: number | undefined
   /** @deprecated The former name of `clockAheadMaxMs`. */
@@ -259,13 +257,12 @@ export interface NodeOptions {
   /** The suspicion (phi) at which a silent member counts as down. 1 to 100; default 8. */
   readonly phiThreshold?: number | undefined
   /**
-   * Milliseconds that a read waits at least before it asks another replica. 1 to 60,000; default
-   * 10.
+   * The shortest wait before a read asks another replica, in milliseconds. 1 to 60,000; default 10.
    */
   readonly hedgeMinMs?: number | undefined
   /**
-   * Milliseconds that a read waits at most before it asks another replica. For a distant replica it
-   * waits longer: twice that replica's usual time. 1 to 60,000; default 100.
+   * The longest wait before a read asks another replica, in milliseconds. A distant replica gets
+   * longer: twice its usual time. 1 to 60,000; default 100.
    */
   readonly hedgeMaxMs?: number | undefined
   /** Percentage of reads below QUORUM that are compared in the background. 0 to 100; default 10. */
@@ -290,13 +287,13 @@ export interface NodeOptions {
    */
   readonly connectionBytesMax?: number | undefined
   /**
-   * With more unread output, a connection is no longer read from. In bytes, 64 KiB to 1 GiB;
-   * default 8 MiB.
+   * The node stops reading from a connection with more unread output than this. In bytes, 64 KiB to
+   * 1 GiB; default 8 MiB.
    */
   readonly outputPauseBytes?: number | undefined
   /**
-   * With more unread output, a connection is dropped. In bytes, 1 KiB to 4 GiB; default 64 MiB,
-   * and on a small node less for peers and subscribers.
+   * The node drops a connection with more unread output. In bytes, 1 KiB to 4 GiB; default 64 MiB,
+   * on a small node less for peers and subscribers.
    */
   readonly outputBytesMax?: number | undefined
   /** @deprecated The former name of `outputBytesMax`. */
@@ -823,7 +820,7 @@ export type NodeSettings = {
   /** The setting that `files` and `filesKeep` ask for. The cluster map has the one in effect. */
   readonly filesSetting: FilesSetting | undefined
   readonly memory: MemoryPlan
-  /** `outputBytesMax` before a small total lowers it. See `LinkLimits`. */
+  /** `outputBytesMax` before it is lowered to fit a small node's memory. See `LinkLimits`. */
   readonly clientOutputBytesMax: number
 }
 
@@ -897,7 +894,7 @@ function memoryLimitOf(ports: Ports | undefined): MemoryLimit {
   return (ports === undefined ? new NodeUsage() : ports.usage)?.memoryLimit?.() ?? ORDINARY_MEMORY
 }
 
-/** A total that is too small is an error if the user gave it. Otherwise the node only warns. */
+/** Too little memory is an error if the user gave the total. Otherwise the node only warns. */
 function memoryViolations(parsed: NodeSettings, options: NodeOptions): string[] {
   const rows = Object.entries(NODE_OPTION_TABLE)
   const areNumbers = rows.every(([name, { type }]) => {

@@ -9,7 +9,7 @@ export class Rotation<Item> {
 
   constructor(private readonly random: Random) {}
 
-  /** @returns `count` distinct items of `items`; all of them if there are no more. */
+  /** Returns `count` distinct items of `items`, or all of them if there are at most `count`. */
   next(items: readonly Item[], count: number): readonly Item[] {
     if (items.length <= count) return items
     const chosen: Item[] = []

@@ -7,6 +7,7 @@ export interface SchemeOptions {
 }
 
 /**
+ * Parses the options into a scheme: the replicas per datacenter, and the home datacenters.
  * @returns undefined if the options name no datacenters.
  * @throws RangeError, which names the option that is wrong.
  */

@@ -9,7 +9,7 @@ export interface TlsSettings {
   readonly tlsNames: readonly string[] | undefined
 }
 
-/** Each further secret adds a proof to the handshake, whose messages have a size limit. */
+/** Each secret in `secretsAlso` adds a proof to the handshake, whose size is limited. */
 const SECRETS_ALSO_MAX = 8
 
 /** Whether the options ask for TLS explicitly. The node then cannot run without it. */

@@ -1,2 +1,2 @@
-/** The release of this package, for `status` and WELCOME. A test compares it with package.json. */
+/** The release, for `status` and the handshake. A test compares it with package.json. */
 export const VERSION = '0.4.0'

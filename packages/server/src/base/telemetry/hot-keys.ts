@@ -7,8 +7,9 @@ import {
 } from '@cassiopeia/protocol'
 import { FrequentKeys } from './frequent-keys'
 
-/** How many keys are counted. Keys with `SHARE_LEAST` of all requests are always among them. */
+/** How many keys are counted. That is enough to catch each key with 1 % of the requests. */
 const SIZE = 128
+/** Keys with a smaller share of all requests are not reported. */
 const SHARE_LEAST = 0.01
 /** Reports cover one to two times this period. */
 const SPAN_MS = 30_000

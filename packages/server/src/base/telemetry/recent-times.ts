@@ -3,12 +3,12 @@ import type { RequestTimes, Verb } from './request-times'
 import { percentileMs, TIME_BUCKETS } from './time-buckets'
 
 const EVERY_MS = 2_000
-/** The stored counts cover ten seconds. */
+/** How many copies of the counts are kept. One is taken every `EVERY_MS`: ten seconds in all. */
 const KEPT = 5
 
-/** How long requests of some verbs have taken in the last ten seconds. */
+/** How long requests of the given kinds (`verbs`) have taken in the last ten seconds. */
 export class RecentTimes {
-  /** The counts at earlier times, the oldest first. */
+  /** Earlier copies of the request counts by time bucket, the oldest first. */
   private readonly earlier: Float64Array[] = [new Float64Array(TIME_BUCKETS)]
   private takenMs = Number.NEGATIVE_INFINITY
   private changes = 0
@@ -46,7 +46,6 @@ export class RecentTimes {
   }
 }
 
-/** Rounds to microseconds. */
 function rounded(ms: number | null): number | null {
   return ms === null ? null : Math.round(ms * 1000) / 1000
 }

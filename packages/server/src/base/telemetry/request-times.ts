@@ -35,9 +35,9 @@ export const SERIAL = 0
 export const LEVELS: readonly string[] = Object.freeze(['SERIAL', ...CONSISTENCY_LEVELS])
 
 const SERIES = VERBS.length * LEVELS.length * OUTCOMES.length
-/** The most groups of ended requests that wait to be counted in one batch. */
+/** Ended requests are counted in batches. A batch holds at most this many groups of them. */
 const ENDED_MAX = 512
-/** At most this share of a request's time is attributed to `distanceMs`, an estimate. */
+/** The estimated round trip to another datacenter counts for at most this share of a request. */
 const DISTANCE_SHARE_MAX = 0.99
 
 const OUTCOME_OF: Readonly<Partial<Record<ErrorCode, Outcome>>> = Object.freeze({
@@ -75,7 +75,7 @@ export interface RequestSeries {
  * and the clock is read once for all requests that end in the same turn of the event loop.
  */
 export class RequestTimes {
-  /** The requests between `begin` and `endLate`. */
+  /** The number of requests for which `begin` was called, but not yet `endLate`. */
   inProgress = 0
   /**
    * Called for `count` requests that began together, and have succeeded or timed out. `ended` is
@@ -119,7 +119,7 @@ export class RequestTimes {
     else if (at === ENDED_MAX - 1) this.settle()
   }
 
-  /** Runs `run`, and counts its result as a request. @param key If the request has exactly one. */
+  /** Runs `run`, and counts it as a request. Give `key` if the request has exactly one key. */
   watch<Result>(
     verb: Verb,
     level: LevelCode,
@@ -199,6 +199,7 @@ export class RequestTimes {
     return this.counts.subarray(series * TIME_BUCKETS, (series + 1) * TIME_BUCKETS)
   }
 
+  /** Counts the batch of ended requests. */
   private readonly settle = (): void => {
     if (this.ended === 0) return
     const { counts, sumsMs, endedSeries, endedStartsMs, endedCounts, ended } = this

@@ -6,7 +6,7 @@ export const SLOW_REQUESTS_KEPT = 128
 const KEY_BYTES_SHOWN = 120
 
 export interface SlowRequest {
-  /** Rises from 0. `forget` does not reset it. */
+  /** A sequence number, from 0. `SlowRequests.forget` does not reset it. */
   readonly id: number
   readonly atMs: number
   readonly tookMs: number

@@ -1,7 +1,7 @@
 /**
- * Sorts durations into buckets with fixed limits, four for each doubling. So a percentile is at
- * most an eighth off. The smallest unit is 1/64 ms, so that powers of two in whole milliseconds are
- * limits of buckets. Pure.
+ * The number of buckets into which durations are sorted. The buckets have fixed limits, four for
+ * each doubling. So a percentile is at most an eighth off. The smallest unit is 1/64 ms, so that
+ * powers of two in whole milliseconds are limits of buckets. Pure.
  */
 export const TIME_BUCKETS = 77
 const LAST = TIME_BUCKETS - 1

@@ -13,8 +13,8 @@ import type { ReadSink, WriteSink } from '@cassiopeia/storage'
  *   layers and waits. The buffer *carries* the span: `Span.carry` and `Tracing.spanOf`. A copy of
  *   the key carries nothing, so the worst outcome is a missing span.
  *
- * Rejected: `AsyncLocalStorage`, which slows every promise of the process, and would give a round
- * that serves many requests to the one that happened to begin it.
+ * Rejected: `AsyncLocalStorage`. It slows every promise of the process. And when one round of
+ * messages serves many requests, it would attribute the round only to the request that began it.
  */
 
 /** Must never contain a key, a value, or the message of an error, which may quote them. */
@@ -24,7 +24,7 @@ export type SpanAttributes = Readonly<Record<string, string | number>>
 export interface Span extends TraceContext {
   /** @returns undefined if the node has begun too many spans. */
   child(name: string, attributes?: SpanAttributes): Span | undefined
-  /** Attaches this span to an object for `Tracing.spanOf`, unless it carries another span. */
+  /** Attaches this span to an object for `Tracing.spanOf`, unless the object already has a span. */
   carry(carrier: object): void
   /** Only the first call counts. */
   end(attributes?: SpanAttributes): void
@@ -73,7 +73,7 @@ export interface Tracing {
   ): Span | undefined
   /** Reads the monotonic clock, without the effects of `LoopTime.refresh`. */
   nowMs(): number
-  /** The span that an object carries, or its nearest ancestor that has not ended. */
+  /** The span that an object carries. If that has ended, its nearest ancestor that has not. */
   spanOf(carrier: object): Span | undefined
   /**
    * Begins a child span in each request whose span one of these keys carries. The keys carry the

@@ -20,7 +20,7 @@ import { type Protocol, protocolOf } from './protocol-of'
 import type { TransportPorts } from './transport-ports'
 
 export interface AcceptorOwner extends InboundConnectionOwner {
-  /** Takes over a connection that speaks neither the native protocol nor HTTP, as Redis. */
+  /** Takes over a connection that is neither native nor HTTP, and serves it as a Redis client. */
   adoptText(connection: Connection): InboundConnection
   /**
    * @param askAdmission Call it before the caller gets any data. Returns whether one more client
@@ -33,7 +33,7 @@ export interface AcceptorOwner extends InboundConnectionOwner {
   ): InboundConnection
 }
 
-/** The text that Redis sends. */
+/** The error that a Redis server sends when it has too many clients. */
 const TOO_MANY = '-ERR max number of clients reached\r\n'
 
 /** Ignores everything from a caller that was refused, until its connection has closed. */
@@ -79,8 +79,9 @@ export class Acceptor {
   /** The connections that have presented a trusted certificate. */
   private readonly certified = new Set<Visitor>()
   /**
-   * Connections that may be closed to make space, the oldest first: those that have sent nothing,
-   * that were refused or wait for a login by the SDK, or that have asked for no data by HTTP.
+   * Connections that may be closed to make space, the oldest first. Such a connection has sent
+   * nothing, was refused, is waiting for its SDK login to be checked, or speaks HTTP and has not
+   * asked for data yet.
    */
   private readonly dispensable = new Set<Visitor>()
   private clients = 0
@@ -162,7 +163,7 @@ export class Acceptor {
     })
   }
 
-  /** Ends the connections whose certificates have lapsed. Call this once a second. */
+  /** Ends the connections whose certificates are no longer trusted. Call this once a second. */
   endDistrusted(): void {
     for (const visitor of this.certified) {
       const problem = this.ports.tls!.trust.lapseOf(visitor.connection.channel!.certificate)
@@ -172,7 +173,6 @@ export class Acceptor {
     }
   }
 
-  /** Call it when a connection has set up TLS. */
   onEncrypted(visitor: Visitor, channel: Channel): void {
     this.ports.tls!.noteHandshake(channel)
     if (channel.certificate?.isTrusted === true) this.certified.add(visitor)
@@ -188,7 +188,7 @@ export class Acceptor {
     invariant(this.clients >= 0, 'a client leaves once')
   }
 
-  /** @returns the handler for a protocol. */
+  /** Returns the handler for a connection whose protocol has just been recognised. */
   introduce(visitor: Visitor, protocol: Protocol): InboundConnection {
     this.dispensable.delete(visitor)
     const { connection } = visitor
@@ -300,11 +300,11 @@ export class Acceptor {
 
 /** An accepted connection. Its protocol is unknown at first, then a handler takes over. */
 export class Visitor {
-  /** Whether it counts as a client. */
   isClient = false
   private inbound: InboundConnection | undefined
   /** The bytes so far, while they do not show the protocol. */
   private received: Buffer = NOTHING
+  /** Limits the wait for the bytes that show the protocol. */
   private patience: Timer | undefined
 
   constructor(
@@ -392,7 +392,7 @@ export class Visitor {
       return
     }
     const received = this.received.length === 0 ? chunk : Buffer.concat([this.received, chunk])
-    // ALPN does not decide: a proxy may name HTTP/2, and then pass on what its client sends.
+    // ALPN is ignored: a proxy may name HTTP/2, and then pass on whatever its client sends.
     const protocol = protocolOf(received)
     if (protocol !== undefined) {
       this.introduce(protocol, received)

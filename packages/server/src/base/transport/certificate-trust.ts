@@ -9,7 +9,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { endOf } from './reload-check'
 
 interface Verdict {
-  /** The TLS context, with the node's CAs, in which `path` was searched. */
+  /** The TLS context whose CAs were searched for `path`, the certificate's chain of trust. */
   readonly context: TlsContext
   readonly path: readonly CertificateInfo[] | undefined
   readonly endMs: number
@@ -33,8 +33,8 @@ export class CertificateTrust {
   ) {}
 
   /**
-   * Why a certificate is not trusted now, like `PeerCertificate.problem`; undefined if it is.
-   * Its path is searched at the first call, and again after the CAs have changed.
+   * Returns why a certificate is not trusted now, or undefined if it is. Its chain of trust is
+   * searched at the first call, and again after the CAs have changed.
    */
   problemOf(certificate: PeerCertificate): string | undefined {
     if (!certificate.isTrusted) return certificate.problem ?? 'is not trusted'

@@ -1,8 +1,8 @@
 import { CassioError, type ErrorCode, invariant } from '@cassiopeia/protocol'
 
 /**
- * Each account may hold this much even if the budget is used up. So a few clients that take all of
- * it do not stop the small transactions and subscriptions of the others.
+ * Each connection may hold this much even if the budget is used up. So a few clients that take the
+ * whole budget do not stop the small transactions and subscriptions of the others.
  */
 const FREE_BYTES = 16 * 1024
 
@@ -17,8 +17,8 @@ export class ClientBudget {
   bytes = 0
 
   /**
-   * @param what The things that it counts, for errors.
-   * @param option The node's option that sets `bytesMax`, for errors.
+   * @param what Names the things that the budget counts, for error messages.
+   * @param option The node's option that sets `bytesMax`, for error messages.
    */
   constructor(
     readonly bytesMax: number,
@@ -59,6 +59,7 @@ export class ClientAccount {
     throw new CassioError(isOwnLimit ? ownCode : 'CASSIO_OVERLOADED', message)
   }
 
+  /** Gives back bytes that `take` has counted. */
   give(bytes: number): void {
     this.count(-bytes)
     invariant(this.bytes >= 0 && this.budget.bytes >= 0, 'clients return the bytes that they took')

@@ -34,7 +34,7 @@ export class Flusher {
     this.earlyBytes = tuningOf(ports).threshold('transport.early-bytes', EARLY_BYTES, 1)
   }
 
-  /** Do not request an item again before its `flush` has run. */
+  /** Flushes the item at the end of this turn. Do not request it again before then. */
   request(item: Flushable): void {
     if (this.waiting.push(item) === 1) this.timers.soon(this.run)
   }

@@ -6,7 +6,7 @@ export class HeldMessages {
   private sends: (() => void)[] = []
   private bytes = 0
 
-  /** @param outputBytesMax The link's output limit. Half of it may be held, so it fits later. */
+  /** @param outputBytesMax The link's output limit. Half may be held, to fit once it opens. */
   constructor(private readonly outputBytesMax: number) {}
 
   /** A single message always fits, as on an open link. */

@@ -33,7 +33,8 @@ export interface InboundConnection {
   leave(why: CassioError): void
   /**
    * TLS has become required, and this connection is in plaintext. Requests in progress get their
-   * answers. New requests, and those that only wait, get an error that says how to connect.
+   * answers. New requests, and requests that are just waiting, get an error that says how to
+   * connect.
    */
   retire?(): void
   /** Called some seconds after `retire`: the connection ends even if its caller is silent. */
@@ -48,8 +49,8 @@ export interface InboundConnection {
 export interface InboundConnectionOwner {
   /**
    * Called when the caller has proven its identity. If this throws a CassioError, the caller gets
-   * that, and the connection is closed.
-   * @param login As for `adopt`, which follows in the same turn.
+   * that error, and the connection is closed.
+   * @param login The result of `logIn`. `adopt` gets it too, in the same turn.
    */
   welcome(hello: Hello, login?: object): Welcome
   /**
@@ -68,7 +69,7 @@ export interface InboundConnectionOwner {
 
 /** The limits for a handshake message, whose sender is unknown. */
 const HANDSHAKE_LIMITS = { elementsMax: 64, depthMax: 4 }
-/** The most unread output before the handshake has ended. PING is answered even then. */
+/** The limit for unread output during the handshake. PINGs are answered even then. */
 const HANDSHAKE_OUTPUT_BYTES_MAX = 64 * 1024
 
 /**
@@ -85,6 +86,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
   private isRefused = false
   /** Set if the caller is another node. */
   private peerAddress: string | undefined
+  /** The link's owner after the handshake. */
   private successor: LinkOwner | undefined
   private watch: { cancel(): void }
 

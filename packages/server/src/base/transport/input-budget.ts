@@ -11,15 +11,16 @@ export interface InputHolder {
 
 /** A connection may hold this much of its requests without being counted. Most are smaller. */
 export const INPUT_FREE_BYTES: number = 64 * 1024
-/** A request waits this long for memory, like a body of HTTP. */
+/** A request waits at most this long for memory. HTTP bodies have the same limit. */
 const WAIT_MS_MAX = 5_000
 
 /**
  * Limits the memory of large requests that are arriving or in progress, over all connections.
  *
- * Above the limit, the node stops reading from connections in the middle of a large request. These
- * could wait for each other for ever, so one connection at a time may finish its request, unless
- * the complete requests alone exceed the limit. Connections with small requests never wait.
+ * Above the limit, the node stops reading from connections that are in the middle of a large
+ * request. Each of them could then wait for ever for the memory that the others hold. So one
+ * connection at a time may finish its request, unless the complete requests alone exceed the limit.
+ * Connections with small requests never wait.
  */
 export class InputBudget {
   bytes = 0
@@ -37,7 +38,6 @@ export class InputBudget {
     private readonly option = 'operationBytesMax',
   ) {}
 
-  /** See `InputShare.count`. */
   count(share: InputShare, partialBytes: number, completeBytes: number): void {
     const bytes = partialBytes + completeBytes
     const hasFinished = partialBytes < share.bytes - share.completeBytes

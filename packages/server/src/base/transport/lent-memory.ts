@@ -2,13 +2,13 @@ import type { CellStore } from '@cassiopeia/storage'
 
 /** A connection that sends values directly from the store's memory. */
 export interface LentMemoryHolder {
-  /** Bytes that it has to send, and that the system has not taken yet. */
+  /** Bytes that it has to send, and that the operating system has not taken yet. */
   readonly outputBytes: number
 }
 
 type Lender = Pick<CellStore, 'lend' | 'takeBack'>
 
-/** At most this many holders are checked when there is no space. */
+/** When the limit is reached, at most this many holders are polled for memory to return. */
 const CHECKS_MAX = 4
 
 /**
@@ -45,7 +45,7 @@ export class LentMemory {
     return true
   }
 
-  /** Call it when the system has taken everything that the holder had to send. */
+  /** Returns the holder's pieces. Call it once the operating system has taken all its output. */
   settle(holder: LentMemoryHolder, store: Lender): void {
     const own = this.holders.get(holder)
     if (own === undefined) return

@@ -68,8 +68,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
   readonly reader: FrameReader
   closed = false
   /**
-   * When the last whole message arrived, in monotonic milliseconds. Bytes alone do not count: if
-   * the length of a frame is damaged, everything that follows is taken for its body.
+   * When the last whole message arrived, in monotonic milliseconds. Bytes alone are no sign of a
+   * working link: if a frame's length is damaged, everything that follows is taken for its body.
    */
   lastReceivedMs: number
   /** The size of answers that are still being put together. */
@@ -104,12 +104,12 @@ export class Link implements InputHolder, OutputHolder, Progress {
     return this.connection.remote
   }
 
-  /** Bytes that were accepted for sending, and that the system has not taken yet. */
+  /** Bytes that were accepted for sending, and that the operating system has not taken yet. */
   get outputBytes(): number {
     return this.connection.bufferedBytes + this.writer.pendingBytes
   }
 
-  /** Whether more output is waiting than allowed. */
+  /** Whether too much output is waiting, or some answers are waiting for memory. */
   get isFull(): boolean {
     return this.pausedForOutput || this.isAwaitingMemory
   }
@@ -164,8 +164,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
   }
 
   /**
-   * @returns the offset in `writer.buffer` at which the body of `bodyBytes` begins. The caller
-   * fills all of it.
+   * Begins a frame. The caller must fill its whole body.
+   * @returns the offset in `writer.buffer` at which the body begins.
    */
   begin(type: number, bodyBytes: number): number {
     if (this.writer.pendingBytes >= this.flusher.earlyBytes) this.push()

@@ -10,7 +10,7 @@ export class LoopTime {
   reading = 0
   private lastWallMs = 0
   private wallReading = -1
-  /** The node's hybrid time, which is sent to peers and clients. */
+  /** Returns `Stamper.hybridMs`, the time of the node's stamps. It is sent to peers and clients. */
   hybridMs: () => number = () => 0
 
   constructor(private readonly clock: Clock) {

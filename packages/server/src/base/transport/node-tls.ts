@@ -70,13 +70,13 @@ export class NodeTls {
   readonly trust: CertificateTrust
   /** The host of the node's address. Empty until `certify`. */
   host = ''
-  /** Set if the nodes check each other's certificates. */
+  /** The other nodes. Set only if the nodes check each other's certificates. */
   peers: CheckingPeers | undefined
-  /** Closes connections whose certificates have lapsed. Runs each second, and after a reload. */
+  /** Closes connections whose certificates lost their trust. Runs each second and on reloads. */
   endLapsed: (() => void) | undefined
   private isRequiredByMap = false
   private lasting: readonly CertificateInfo[] | undefined
-  /** See `ReloadTerms.earlierCa`. */
+  /** The CAs that the node had when it loaded its current certificate. */
   private earlierCa: TlsMaterial['ca']
   /** When clients last asked for each name of the certificate, by the wall clock. */
   private readonly askedMs = new BoundedMap<number>({ entriesMax: NAMES_KEPT_MAX })
@@ -143,7 +143,7 @@ export class NodeTls {
     return this.lasting
   }
 
-  /** How to dial a peer. Any certificate will do: the secret's proofs are bound to the channel. */
+  /** How to dial a peer. Any certificate will do: the peer proves the secret on this channel. */
   get dial(): DialTls {
     return { context: this.context }
   }

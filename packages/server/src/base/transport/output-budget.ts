@@ -18,15 +18,16 @@ export interface OutputHolder {
   onStalled(): void
 }
 
-/** Each connection may have this much output waiting uncounted. Most answers are small. */
+/** Each connection may have this much uncounted output waiting. Most answers are small. */
 const FREE_BYTES = 8 * 1024
+/** A connection's part of the budget grows in steps of this size. */
 const STEP_BYTES = 64 * 1024
 /**
- * If several connections hold answers, the limit for each is an equal share divided by this. The
- * rest is left for further connections.
+ * A connection's limit is an equal share of the budget among the connections that hold answers,
+ * divided by this factor. The rest is left for further connections.
  */
 const CROWD_FACTOR = 16
-/** Answers that are counted after they were made may fill the budget this many times. */
+/** Answers that are counted only once they exist may fill the budget this many times. */
 const OVERDRAFT_FACTOR = 2
 /** While a connection waits for memory, those that hold some are checked at this interval. */
 const CHECK_INTERVAL_MS = 500
@@ -73,8 +74,7 @@ export class OutputBudget {
     const isExempt = isSendable && (!othersHold || share === this.exempt)
     if (this.bytes + more > max && !isExempt) return false
     if (isSendable && share === this.exempt) this.exempt = undefined
-    // This may be more than the answer needs, because many small ones may follow before the next
-    // flush.
+    // The lease is rounded up, because many small answers may follow before the next flush.
     const roundBytes = Math.ceil(neededBytes / STEP_BYTES) * STEP_BYTES
     const hasMore = this.bytes + roundBytes - share.lease <= max
     this.lease(share, hasMore ? roundBytes : neededBytes)

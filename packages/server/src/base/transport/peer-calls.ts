@@ -64,7 +64,7 @@ export class PeerCalls {
     })
   }
 
-  /** Returns an id for a call, or for another request that FAULT may answer. */
+  /** Returns an id for a call, or for another request that a FAULT message may answer. */
   newId(): number {
     this.lastId = (this.lastId + 1) >>> 0
     return this.lastId

@@ -39,7 +39,7 @@ export interface PeerLinkOwner {
    */
   onPeerOpen(peer: PeerLink, welcome: Welcome): void
   onPeerMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void
-  /** An open connection was lost, or a resting link has dropped the messages that it held. */
+  /** An open connection was lost, or messages waiting for it to reopen were dropped. */
   onPeerLost(peer: PeerLink): void
   /** An attempt to connect has failed before `onPeerOpen`. `lastError` says why. */
   onPeerUnreached(peer: PeerLink): void
@@ -79,7 +79,7 @@ export class PeerLink implements LinkOwner {
   open = false
   /** The connection was closed for being idle. True until the next dial succeeds or fails. */
   isResting = false
-  /** The link must not rest before this monotonic time: its latest deadline or use. */
+  /** The link must stay open until this monotonic time: its last use or latest request deadline. */
   neededUntilMs = 0
   readonly pace: PingPace
   readonly tracing: Tracing | undefined
@@ -88,7 +88,7 @@ export class PeerLink implements LinkOwner {
    * to other nodes.
    */
   isLeaving = false
-  /** The peer's index in the cluster map; -1 until there is one. */
+  /** The peer's index in the cluster map; -1 until it is known. */
   member = -1
   /** The node id from the latest handshake. It is kept while the connection is down. */
   nodeId: string | undefined
@@ -112,7 +112,7 @@ export class PeerLink implements LinkOwner {
   knowsGroups: boolean | undefined
   /** Whether the peer hides the keys of leases. Undefined until it has been reached. */
   knowsLeases: boolean | undefined
-  /** Whether the peer knows the call `serial-accept-change`. */
+  /** Whether the peer knows `serial-accept-change`, a call that sends a cell as a difference. */
   takesDifferences = false
   /** Why the latest attempt has failed, for errors and status. */
   lastError: CassioError | undefined
@@ -122,7 +122,7 @@ export class PeerLink implements LinkOwner {
    */
   private answers = new LatencyEstimate()
   readonly clock = new RemoteClock()
-  /** The peer's monotonic clock is at most this far ahead of this node's, by its latest answer. */
+  /** An upper bound for how far the peer's monotonic clock is ahead of this node's. */
   clockAheadMaxMs = Number.POSITIVE_INFINITY
   /** When the latest attempt to connect began, by the monotonic clock. */
   dialledMs = 0
@@ -259,7 +259,7 @@ export class PeerLink implements LinkOwner {
     this.answers.onAnswer(sequence, this.ports.time.nowMs)
   }
 
-  /** Converts a local monotonic time to the lowest time that the peer's clock can show then. */
+  /** Converts a local monotonic time to the earliest time that the peer's clock can show then. */
   deadlineFor(localMs: number): number {
     return this.clock.at(localMs)
   }
@@ -368,7 +368,7 @@ export class PeerLink implements LinkOwner {
     if (channel === undefined && this.ports.tls !== undefined) {
       const refusal = this.plainRefusal()
       if (refusal !== undefined) throw refusal
-      // The peer was upgraded between the two attempts. The next one will be encrypted.
+      // The peer has gained TLS since the attempt just before. The next one will be encrypted.
       if (handshake.hasMissedTls) throw new Error('it has TLS, but has just answered in plain text')
     }
     this.link!.sendPacked(MessageType.PROOF, proof)

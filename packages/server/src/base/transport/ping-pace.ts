@@ -1,6 +1,6 @@
 /** An idle link waits this many intervals between pings. */
 const IDLE_INTERVALS = 5
-/** A slower pong is a poor reading of the peer's clock, so the link keeps pinging often. */
+/** A pong that takes longer tells the peer's clock only roughly, so pings stay frequent. */
 const PROMPT_MS = 250
 
 /**

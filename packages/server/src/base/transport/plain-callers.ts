@@ -1,7 +1,7 @@
 import type { Logger } from '@cassiopeia/env'
 import { CassioError, isLoopbackHost, type PlainConnections } from '@cassiopeia/protocol'
 
-/** Every heartbeat lists the hosts with plaintext connections, so only a few are named. */
+/** How many hosts with plaintext connections are named. Few, as every heartbeat lists them. */
 const HOSTS_SHOWN_MAX = 5
 /** Plaintext connections from other machines are logged at most this often. */
 const REPORT_MS = 3_600_000

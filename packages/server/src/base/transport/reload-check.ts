@@ -149,7 +149,7 @@ async function refusalByPeers(earlier: TlsContext, next: TlsContext, terms: Relo
   return `${refusers.join(', ')} would refuse ${path}: add the CA "${issuer}" to --tls-ca there`
 }
 
-/** Tests with the node's own CAs and the public CAs, if they accepted the earlier chain. */
+/** Tries the new chain as a client would, with each set of CAs that accepted the earlier one. */
 async function refusalByClients(earlier: LoadedFiles, next: LoadedFiles, terms: ReloadTerms) {
   const { tls, earlierCa, path } = terms
   const own = earlierCa === undefined ? [] : [{ ca: `${earlierCa}\n${next.material.ca}` }]

@@ -3,13 +3,14 @@
  * between. `await` alone does not do that: a read that this node answers from memory resolves in
  * the same turn.
  *
- * The jobs of one protocol share one slice of time in each turn, and the oldest job goes first.
- * Each waiting job is woken by a separate `timers.soon` callback. So the job's promises have run,
- * and their time is counted, before the next job is considered.
+ * Each piece of long work is a *job*. The jobs of one protocol share one slice of time in each
+ * turn, and the oldest job goes first. Each waiting job is woken by a separate `timers.soon`
+ * callback. So the job's promises have run, and their time is counted, before the next job is
+ * considered.
  *
  * Rejected:
  * - A slice for each job: a hundred jobs would take a hundred slices in one turn.
- * - One waiter in each turn: cheap jobs would queue on a busy node.
+ * - Waking only one job in each turn: cheap jobs would queue on a busy node.
  * - Round robin: partial answers would fill the memory for answers before any was complete.
  * - One queue for all protocols: a WATCH would become overdue behind the pages of HTTP lists.
  */

@@ -15,6 +15,7 @@ import type { Timers } from '@cassiopeia/env'
 
 /** Work that can be interrupted lets other clients be served after this long. */
 export const SLICE_MS = 20
+/** The share of a slice that work gets once other work has used up a slice in this turn. */
 const LATE_SHARE = 1 / 4
 
 export class TurnClock {

@@ -24,11 +24,11 @@ import type { Login } from './login'
 import type { Need } from './needs/need'
 import { type DigestedPassword, describeEdit, parseEdit } from './parse-edit'
 
-/** How long a change waits for each member to confirm that it uses the new map. */
+/** How long a change of users waits for each member to confirm that it has the new cluster map. */
 const CONFIRM_MS = 2_000
-const REFUSALS_MS = 1_000
+const REFUSALS_TIMEOUT_MS = 1_000
 
-/** The Raft leader's answer to an edit. */
+/** The Raft leader's answer to an edit: a change of users, tokens or the TLS mode. */
 export type EditDecision = Omit<AccessAnswer, 'pending'>
 
 export interface AccessCallsParts {
@@ -47,7 +47,7 @@ export interface AccessCallsParts {
 export class AccessCalls {
   constructor(private readonly parts: AccessCallsParts) {}
 
-  /** @returns undefined for other methods. `checkCall` has already checked the permissions. */
+  /** Answers a client's call, which `checkCall` has permitted. Undefined for unknown methods. */
   answerClient(method: string, params: unknown, deadlineMs: number, login: Login): unknown {
     if (method === 'whoami') return login.whoami()
     if (method === 'users') return this.users()
@@ -64,7 +64,7 @@ export class AccessCalls {
     return this.parts.access.issueToken(login, String(user), Number(ttlMs))
   }
 
-  /** @returns undefined for other methods. */
+  /** Answers another node's call. Returns undefined for unknown methods. */
   answerPeer(method: string, params: unknown): unknown {
     if (method === 'refusals') return this.parts.access.audit.refusals
     return method === 'has-map' ? this.hasMap((params as { epoch: number }).epoch) : undefined
@@ -145,9 +145,9 @@ export class AccessCalls {
     const salt = access.saltOf(edit.name)
     const hashed = async (rule: UserRule<DigestedPassword>): Promise<UserRule<HashedPassword>> => {
       if (!('sha256' in rule)) return rule
-      // Edits have their own queue, so that they do not wait behind guesses from the same host.
-      const line = `${hostOf(login.origin)} edits`
-      return { do: rule.do, hash: await access.hasher.hash(rule.sha256, salt, line) }
+      // Edits have their own queue, so they do not wait behind password guesses from the same host.
+      const queueName = `${hostOf(login.origin)} edits`
+      return { do: rule.do, hash: await access.hasher.hash(rule.sha256, salt, queueName) }
     }
     return { ...edit, rules: await Promise.all(edit.rules.map(hashed)) }
   }
@@ -166,7 +166,7 @@ export class AccessCalls {
 
   private async refusalsOfAll(): Promise<AuditEntry[]> {
     const own = async () => this.parts.access.audit.refusals
-    const answers = await this.askAll('refusals', null, REFUSALS_MS, own)
+    const answers = await this.askAll('refusals', null, REFUSALS_TIMEOUT_MS, own)
     const entries = answers.flatMap(({ answer }) => (answer ?? []) as AuditEntry[])
     return entries.sort((a, b) => b.atMs - a.atMs).slice(0, REFUSALS_KEPT)
   }
@@ -229,8 +229,9 @@ function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
 }
 
 /**
- * Whether the caller revokes this id as its owner, and not as an administrator. A token may revoke
- * itself only if it has no caveats: a narrowed token shares its id with the original.
+ * Whether the caller revokes this token or session as its owner, and not as an administrator. A
+ * token may revoke itself only if it has no caveats (restrictions added to a copy), because such a
+ * copy shares its id with the original.
  */
 function revokesOwn(id: string, login: Login): boolean {
   const { user, principal, permissions } = login

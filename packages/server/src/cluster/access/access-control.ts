@@ -55,7 +55,7 @@ export type Credentials =
   | {
       readonly user?: string | undefined
       readonly password: string | Uint8Array
-      /** Another reading of the password, if its encoding is uncertain. */
+      /** The password decoded in another way, if its encoding is uncertain. */
       readonly passwordAlso?: string | undefined
     }
   | 'certificate'
@@ -72,8 +72,8 @@ export interface AccessParts {
 }
 
 /**
- * The stamp clock may be a little ahead of the wall clock. The error for an expired token mentions
- * this lead only if it is larger than this.
+ * Tokens expire by the time of the node's stamps, which may be ahead of the wall clock. The error
+ * for an expired token mentions this lead only if it exceeds this value.
  */
 const LEAD_SHOWN_MS = 10_000
 const WRONG_SECRET = 'the shared secret is missing or wrong'
@@ -272,7 +272,7 @@ export class AccessControl implements LoginOwner {
     this.judgeAgain(() => true)
   }
 
-  /** Call this once a second. It ends the logins of tokens and certificates that have lapsed. */
+  /** Call this once a second. It ends logins whose token or certificate is no longer valid. */
   tick(): void {
     this.audit.tick()
     if (this.followers.size === 0) return
@@ -282,6 +282,7 @@ export class AccessControl implements LoginOwner {
     this.judgeAgain((login) => login.ended === undefined && hasLapsed(login))
   }
 
+  /** Keeps a login current until the returned function is called: see `Login.follow`. */
   follow(login: Login, onChange: () => void): () => void {
     if (!canEnd(login.principal)) return () => {}
     const listener = () => onChange()

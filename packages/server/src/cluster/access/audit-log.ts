@@ -15,7 +15,7 @@ export type AuditEvent = Omit<AuditEntry, 'atMs' | 'firstMs' | 'count' | 'node'>
 export const REFUSALS_KEPT = 128
 /** Repetitions of an event within this time are merged into one further line. */
 const WINDOW_MS = 60_000
-/** How many distinct events of one kind are tracked in a window. */
+/** How many distinct events of one kind are tracked within `WINDOW_MS`. */
 const COUNTED_MAX = 1_024
 
 export interface AuditOptions {
@@ -37,7 +37,7 @@ export class AuditLog {
   readonly prefixes: PrefixSet
   /** The latest refusals, the newest last. The key is the event as JSON (see `note`). */
   private readonly latest = new BoundedMap<AuditEntry>({ entriesMax: REFUSALS_KEPT })
-  /** The events of this window, by kind and then by JSON, with their unwritten repetitions. */
+  /** This minute's events, by kind and then by JSON, each with its unwritten repetitions. */
   private readonly counted = new Map<string, Map<string, AuditEntry | undefined>>()
   private dropped = 0
   private windowStartMs: number

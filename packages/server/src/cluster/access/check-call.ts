@@ -6,7 +6,10 @@ import { REDIS_NEEDS } from './needs/redis'
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** Scans and watches are filtered to readable keys later, and `AccessCalls` checks edits. */
+/**
+ * Calls that need only a login here. Scans and watches are filtered to readable keys later, and
+ * `AccessCalls` checks the edits of the call `access`.
+ */
 const CHECKED_LATER: ReadonlySet<string> = new Set(['scan', 'scan-by-key', 'watch', 'access'])
 
 /**

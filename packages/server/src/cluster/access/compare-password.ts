@@ -15,7 +15,10 @@ const BY_SECRET: Principal = Object.freeze({
 /** A wrong secret is hashed only so that it costs as much as a wrong password. */
 const SECRET_SALT = Buffer.from(ROOT_USER)
 
-/** @param secrets The SHA-256 of each accepted secret. */
+/**
+ * @param digests The SHA-256 of each possible decoding of the caller's password.
+ * @param secrets The SHA-256 of each accepted secret.
+ */
 export function compareSecret(digests: readonly Buffer[], secrets: readonly Buffer[]): Comparison {
   const isSecret = (digest: Buffer) => secrets.some((each) => proofMatches(each, digest))
   return {

@@ -27,12 +27,13 @@ import { keyText } from './key-text'
  */
 export const USERS_MAX = 1_000
 export const ACCESS_BYTES_MAX = 256 * 1024
-/** A scan asks the replicas once for each prefix that its caller may read. */
+/** Limits a user's grants with a prefix, since a scan asks the replicas once for each prefix. */
 export const GRANTS_MAX = 64
 export const PASSWORDS_MAX = 8
 /**
- * Users can revoke their own tokens, and log out, only up to these numbers of revoked ids: per
- * user, and in total. That leaves most of `ACCESS_BYTES_MAX` to administrators.
+ * A user can revoke its own tokens, or log out, only while the revoked ids are below these limits:
+ * the first per user, the second in total. That leaves most of `ACCESS_BYTES_MAX` to
+ * administrators.
  */
 export const OWN_REVOKED_MAX = 256
 export const ALL_REVOKED_MAX = 4_096
@@ -46,7 +47,7 @@ export interface EditContext {
   readonly epoch: number
   /** A time that has certainly passed. */
   readonly passedMs: number
-  /** The map's keyspaces. Grants in any other keyspace are removed, since ids are not reused. */
+  /** The map's keyspaces. Grants for purged keyspaces are removed: their ids never return. */
   readonly keyspaces?: readonly Keyspace[] | undefined
 }
 
@@ -124,8 +125,9 @@ function apply(access: ClusterAccess, edit: AccessEdit<HashedPassword>, epoch: n
 }
 
 /**
- * Restores users from a backup, without their saved epochs. An existing user keeps its epochs, so
- * it stays logged in and its revoked tokens do not return. Revoked ids and the TLS mode stay too.
+ * Restores users from a backup, but not their saved `sinceEpoch` and `tokenEpoch`. An existing user
+ * keeps its own values, so it stays logged in and its revoked tokens do not return. The revoked ids
+ * and the TLS mode stay as they are.
  */
 function restoreUsers(
   access: ClusterAccess,
@@ -203,7 +205,8 @@ const CATEGORIES_OF: Readonly<Partial<Record<GrantKind, readonly Category[]>>> =
 })
 
 /**
- * Allows the Redis ACL categories that new grants need, if `ACL SETUSER` has withheld them.
+ * A grant has no effect while `ACL SETUSER` withholds a Redis ACL category that it needs. This
+ * allows the categories that the new grants need.
  * @throws CassioError CASSIO_REFUSED if that would also activate an earlier grant.
  */
 function withEffect(user: User, granted: readonly Grant[]): User {

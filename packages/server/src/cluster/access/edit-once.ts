@@ -5,14 +5,16 @@ import { type EditContext, type EditResult, editAccess, type HashedPassword } fr
  * Makes each edit of users or keyspaces take effect at most once.
  *
  * Clients and nodes resend an edit when its answer is late, while the first attempt may still be on
- * its way. That attempt can reach the leader after the caller's next edit: a grant would come back
- * after its revocation was confirmed. So the cluster map keeps the ids of the latest edits. An edit
- * is answered only once the map has its id, and every later attempt finds the id there.
+ * its way. That attempt can reach the Raft leader after the caller's next edit: a grant would come
+ * back after its revocation was confirmed. So the cluster map keeps the ids of the latest edits. An
+ * edit is answered only once the map has its id, and every later attempt finds the id there.
  *
- * An unanswered edit may have no id in the map. The leader proposes it only until its deadline.
+ * An unanswered edit may have no id in the map. So the leader proposes an edit only until the
+ * caller's deadline.
  *
- * An edit that changes nothing is recorded too, since its other attempt could change something
- * later. The exception is a map without `access`: it stays so, for earlier releases to read.
+ * An edit that changes nothing is recorded too, since another attempt of it could change something
+ * later. The exception is a map that has no `access` field yet. Such an edit does not add the
+ * field, so that earlier releases can still read the map.
  */
 
 /** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */

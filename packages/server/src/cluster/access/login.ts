@@ -81,7 +81,8 @@ export class Login {
     const { principal, user } = this
     if (!('token' in principal)) return 'fixed' in principal ? principal.sessionId : undefined
     const ids = principal.token.caveats.flatMap((each) => ('id' in each ? [each.id] : []))
-    // A holder can add any caveat, also one with the id of another user's token.
+    // A token's holder can add any caveat (restriction) to it, even one with the id of another
+    // user's token. So only this user's session ids count.
     return ids.find((id) => isIdOf(id, 'session', user))
   }
 
@@ -143,7 +144,7 @@ export class Login {
     return readable
   }
 
-  /** Records a refusal. @param name The key, prefix or channel. @returns the error to throw. */
+  /** Records a refusal, and returns the error to throw. `name` is the key, prefix or channel. */
   refuse(given: Need, what: string, name?: Uint8Array): CassioError {
     if (this.ended !== undefined) return this.ended
     const isOfKey = name !== undefined && ['read', 'write', 'update'].includes(given)

@@ -7,13 +7,14 @@ import type { PasswordHasher } from './password-hasher'
  * Ensures that passwords cannot be guessed faster than the node computes hashes.
  *
  * Delaying refusals is not enough. A login has two shortcuts: a remembered password is accepted
- * without a hash, and a login may share a hash that is already pending. If a right password were
- * always accepted immediately, an attacker without an answer after a millisecond would know that
- * the guess is wrong, and try the next on another connection. So the shortcuts are allowed only if:
+ * without a hash, and a login may share a hash that is already pending. Suppose that a right
+ * password were always accepted immediately. An attacker who has no answer after a millisecond
+ * would then know that the guess is wrong, and try the next on another connection. So the shortcuts
+ * are allowed only in two cases:
  *
  * 1. No other password is being checked for the user name. A wrong password counts as being checked
  *    until it is refused, so this allows one guess a second.
- * 2. Or the host or connection has sent the right password for the name, and no other since. This
+ * 2. The host or connection has sent the right password for the name, and no other since. This
  *    allows one guess for each login that has waited in the hasher's queue.
  *
  * Every other attempt waits in the hasher's queue before anything is compared. A remembered
@@ -21,14 +22,15 @@ import type { PasswordHasher } from './password-hasher'
  * depends on whether the user exists.
  *
  * Rejected: to lock a name or a host after some failures, which lets a stranger lock a user out.
- * Here guesses delay a user by one hash for each guessing host, once. A guesser on the user's own
- * host can add more delay, but only by opening connections faster than the node hashes: connections
- * that have failed before have a separate queue, and each queue serves newcomers early.
+ * With this design, guesses delay a user only once, by one hash for each guessing host. A guesser
+ * on the user's own host can add more delay, but only by opening connections faster than the node
+ * hashes: connections that have failed before have a separate queue, and each queue serves
+ * newcomers early.
  */
 
 /** A wrong password, secret or token is refused after this time, whether or not the user exists. */
 const REFUSAL_MS = 1_000
-/** The capacity of `proven` and of `refused`. Beyond it the oldest entry is dropped. */
+/** How many callers `PasswordGuard` remembers as proven, and as refused. The oldest go first. */
 const CALLERS_MAX = 8_192
 
 export interface PasswordAttempt {
@@ -72,8 +74,10 @@ export class PasswordGuard {
 
   /** @returns a promise unless the password is remembered. @throws what `fail` returns. */
   check(attempt: PasswordAttempt): Principal | Promise<Principal> {
-    const isOpen = this.inProgress.size === 0 || this.mayUseShortcuts(attempt)
-    return (isOpen ? attempt.recall() : undefined) ?? this.checkSlowly(attempt, isOpen)
+    const allowsShortcuts = this.inProgress.size === 0 || this.mayUseShortcuts(attempt)
+    return (
+      (allowsShortcuts ? attempt.recall() : undefined) ?? this.checkSlowly(attempt, allowsShortcuts)
+    )
   }
 
   /** Throws the error when the delay for a wrong guess is over. */
@@ -90,7 +94,10 @@ export class PasswordGuard {
     return callersOf(attempt).some((caller) => this.proven.has(caller))
   }
 
-  private async checkSlowly(attempt: PasswordAttempt, isOpen: boolean): Promise<Principal> {
+  private async checkSlowly(
+    attempt: PasswordAttempt,
+    allowsShortcuts: boolean,
+  ): Promise<Principal> {
     const [name, password, callers] = [nameOf(attempt), passwordOf(attempt), callersOf(attempt)]
     const startMs = this.ports.clock.monotonicMs()
     for (const caller of callers) this.proven.delete(caller)
@@ -100,10 +107,12 @@ export class PasswordGuard {
     same.count += 1
     try {
       let overload: CassioError | undefined
-      const principal = await this.compare(attempt, same, isOpen).catch((error: CassioError) => {
-        overload = error
-        return undefined
-      })
+      const principal = await this.compare(attempt, same, allowsShortcuts).catch(
+        (error: CassioError) => {
+          overload = error
+          return undefined
+        },
+      )
       if (principal !== undefined) {
         for (const caller of callers) this.proven.set(caller, true)
         return principal
@@ -121,17 +130,17 @@ export class PasswordGuard {
   private async compare(
     attempt: PasswordAttempt,
     same: SameAttempts,
-    isOpen: boolean,
+    allowsShortcuts: boolean,
   ): Promise<Principal | undefined> {
     const { hasher } = this
     const { origin, digests, salt } = attempt
-    const line = hostOf(origin) + (this.refused.has(origin.remote) ? ' again' : '')
+    const queueName = hostOf(origin) + (this.refused.has(origin.remote) ? ' again' : '')
     const accept = (hashes: readonly Buffer[]) =>
       hashes.map((hash, i) => attempt.accept(digests[i]!, hash)).find(Boolean)
-    if (isOpen) {
-      return accept(await Promise.all(digests.map((each) => hasher.hash(each, salt, line))))
+    if (allowsShortcuts) {
+      return accept(await Promise.all(digests.map((each) => hasher.hash(each, salt, queueName))))
     }
-    return hasher.inTurn(line, async () => {
+    return hasher.inTurn(queueName, async () => {
       const known = attempt.recall()
       if (known !== undefined) return known
       same.hashes ??= hasher.compute(digests, salt)
@@ -140,7 +149,7 @@ export class PasswordGuard {
   }
 }
 
-/** All names that no user can have count as one, so that their length costs no memory. */
+/** All invalid user names count as one empty name, so that a long name costs no memory. */
 function nameOf({ name }: PasswordAttempt): string {
   return isUserName(name) ? name : ''
 }

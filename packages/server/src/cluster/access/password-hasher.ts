@@ -10,10 +10,10 @@ import {
 
 /** Hashes share the thread pool with disk I/O, which must keep some of the threads. */
 const RUNNING_MAX = 2
-/** The most hashes that may wait per host. Beyond this the oldest is refused. */
+/** How many hashes may wait for one host. Beyond this the oldest is refused. */
 const WAITING_MAX = 256
 const HOSTS_MAX = 1_024
-/** Enough for all passwords of all users. Beyond this the oldest entry is dropped. */
+/** How many hashes are remembered: enough for all passwords of all users. The oldest go first. */
 const KNOWN_MAX = 8_192
 
 /**
@@ -26,10 +26,10 @@ interface Line {
 }
 
 /**
- * Computes the hashes of passwords. A correct password is hashed once: the result is remembered
- * under a keyed hash of it. Callers that ask for the same hash share the work, and hosts take
- * turns, so one host that guesses passwords delays the others by one hash at most. `PasswordGuard`
- * decides which logins may use `recall` and the shared work.
+ * Computes the slow hashes of passwords. A correct password is hashed only once: the result is
+ * remembered, and found again by a fast keyed hash of the password. Callers that ask for the same
+ * hash share the work. Hosts take turns, so one host that guesses passwords delays the others by
+ * one hash at most. `PasswordGuard` decides which logins may use `recall` and the shared work.
  */
 export class PasswordHasher {
   private readonly known = new BoundedMap<Buffer>({ entriesMax: KNOWN_MAX })

@@ -8,7 +8,7 @@ import { CassioError, invariant, type User, type UserLimits } from '@cassiopeia/
 
 export type LimitName = keyof UserLimits
 
-/** Refusals come by the thousand, so the audit log records one per limit in this time. */
+/** Refusals come by the thousand, so each limit gets at most one audit entry in this time. */
 const RECORD_EVERY_MS = 1_000
 
 const WORDS = Object.freeze({
@@ -77,7 +77,7 @@ export class UserQuota {
   }
 }
 
-/** The numbers of a user with limits, for metrics. */
+/** The limits and the usage of one user, for metrics. */
 export interface QuotaUsage extends Pick<UserQuota, 'limits' | 'refusals'> {
   readonly user: string
   readonly connections: number

@@ -1,6 +1,6 @@
 import type { NodeLoad } from '@cassiopeia/protocol'
 
-/** A node's description of itself. Other nodes pass it on, but only its owner changes it. */
+/** A node's description of itself. Other nodes pass it on, but never change it. */
 export interface EndpointState {
   readonly id: string
   /** Rises with each start of the node. */

@@ -11,13 +11,14 @@ import {
 import { PhiAccrual } from './phi-accrual'
 
 /**
- * Below `FeatureLevel.seatGossip`, nodes exchange heartbeats in three messages: `syn` lists what the
- * sender knows. The receiver answers with `ack`, which has the states that the sender lacks, and
- * asks for those that the receiver lacks. `ack2` delivers these.
+ * Clusters whose feature level is below `seatGossip` exchange heartbeats in three messages. `syn`
+ * lists the versions of the node states that the sender knows. The receiver answers with `ack`,
+ * which has the states that the sender lacks, and asks for those that the receiver lacks. `ack2`
+ * delivers these.
  *
- * In a small cluster, each node sends its own state to all others instead, and everything that it
- * knows with every fifth heartbeat. This is an `ack2` without a preceding `syn`, and needs no
- * answer.
+ * In a small cluster, each node instead sends its own state to all others. With every fifth
+ * heartbeat it sends all states that it knows. Such a message is an `ack2` without a preceding
+ * `syn`, and needs no answer.
  *
  * @see van Renesse et al., "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols",
  * LADIS 2008 (the digest exchange, as in Cassandra's gossip).
@@ -32,11 +33,13 @@ export type GossipMessage =
   | { readonly type: 'ack2'; readonly states: readonly EndpointState[] }
 
 export interface GossipOptions {
+  /** A node is suspected once phi, the measure of how unusual its silence is, reaches this. */
   readonly phiThreshold: number
+  /** How many gaps between heartbeats the failure detector remembers. */
   readonly phiWindow: number
   /** Longer gaps between heartbeats are outages, and do not count for the failure detector. */
   readonly gapMaxMs: number
-  /** The interval of heartbeats. */
+  /** The interval between heartbeats. The failure detector assumes no shorter mean gap. */
   readonly gapMinMs?: number
   /** Whether this node accepts no writes from clients. */
   readonly readOnly?: boolean

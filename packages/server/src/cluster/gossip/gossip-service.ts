@@ -34,7 +34,7 @@ import { UnchangedShares } from './unchanged-shares'
 const REPORTED_PEERS_MAX = 8
 /** With more than `REPORTED_PEERS_MAX` peers, every heartbeat goes to this many of them. */
 const FANOUT = 3
-/** Every fifth heartbeat with `SeatCounters` also carries the sender's `EndpointState`. */
+/** Every fifth heartbeat also carries the sender's `EndpointState`, besides the counters. */
 const BEATS_TO_STATE = 5
 /** A node passes on the states of at most this many members that are down. */
 const RELAYED_STATES_MAX = 8
@@ -46,6 +46,7 @@ const STALL_INTERVALS = 5
 
 /** The failure detector ignores heartbeat gaps of more than this many intervals, as outages. */
 const GAP_MAX_INTERVALS = 2
+/** How many gaps between heartbeats the failure detector remembers. */
 const PHI_WINDOW = 100
 
 export function gossipCoreFor(
@@ -62,7 +63,7 @@ export function gossipCoreFor(
   })
 }
 
-/** The load is computed only this often, because it costs more than the rest of a heartbeat. */
+/** The load report is computed only this often: it costs more than the rest of a heartbeat. */
 const LOAD_EVERY_MS = 1_000
 
 /** A connection that a peer has dialled, on which its gossip arrives. */
@@ -135,9 +136,10 @@ export class GossipService {
   /** Heartbeats with a state have their own rotation, so that each peer gets one regularly. */
   private readonly stateTargets: Rotation<PeerLink>
   private usesSeats = false
-  /** The number of heartbeats with seat counters, and when the last one was sent. */
+  /** The number of heartbeats with seat counters that this node has sent. */
   private beats = 0
   private readonly shares = new UnchangedShares()
+  /** When the last heartbeat with seat counters was sent. */
   private beatMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly parts: GossipServiceParts) {
@@ -178,13 +180,14 @@ export class GossipService {
     this.peerReadiness.begin(this.parts.ports.time.nowMs)
   }
 
-  /** Names the peers whose clocks count. A resting link sends no clock, so it is left out. */
+  /** Sets the peers whose clocks count. A peer whose idle link is closed reports no clock. */
   private setClockPeers(view: ClusterView): void {
     const isHeard = (seat: number) => seat !== view.ownIndex && !view.peers[seat]?.isResting
     const addresses = view.everyone.filter(isHeard).map((seat) => view.addressOf(seat))
     const { partners } = this.links
-    // Only this datacenter's reports are expected, so that it can confirm its clocks when it is cut
-    // off. A node that is alone in its datacenter still needs one report.
+    // The clock check waits only for reports from this datacenter, so that the datacenter can
+    // confirm its clocks when it is cut off. A node that is alone in its datacenter still needs one
+    // report.
     const regular = view.everyone.filter((seat) => partners?.has(seat) ?? isHeard(seat))
     const near = regular.filter((seat) => !view.isRemote(seat)).length
     this.parts.clocks.setPeers(new Set(addresses), Math.min(regular.length, Math.max(1, near)))
@@ -197,7 +200,8 @@ export class GossipService {
 
   /**
    * Returns this node's state, and the states of members that are down. Those members cannot be
-   * asked, but operators need their loads, and `refuseOldCopy` needs their `diskMark`.
+   * asked, but operators need their loads. `refuseOldCopy` also needs their `diskMark`, to detect a
+   * member that returns with an old copy of its disk.
    */
   states(): EndpointState[] {
     const { core, membership } = this.parts
@@ -268,10 +272,10 @@ export class GossipService {
    * live, and which members this node considers live.
    */
   greet(peer: PeerLink): void {
-    const rumours = this.usesSeats
+    const content = this.usesSeats
       ? this.seatHeartbeat(this.states())
       : { type: 'ack2', states: this.states(), uses: this.usedSeats() }
-    peer.link!.send(MessageType.GOSSIP, this.packed(rumours))
+    peer.link!.send(MessageType.GOSSIP, this.packed(content))
   }
 
   /** Announces to all peers that this node will stop, so that they send requests elsewhere. */
@@ -296,10 +300,10 @@ export class GossipService {
     const { nowMs } = ports.time
     const isSmall = peers.length <= this.reportedPeersMax
     const isOverdue = this.usesSeats && nowMs > this.beatMs + STALL_INTERVALS * intervalMs
-    const rumours = this.usesSeats ? this.seatBeat(nowMs) : this.digestBeat(isSmall)
-    const message = this.packed(rumours)
+    const content = this.usesSeats ? this.seatBeat(nowMs) : this.digestBeat(isSmall)
+    const message = this.packed(content)
     const open = peers.filter((peer) => peer.open)
-    const rotation = 'states' in rumours ? this.stateTargets : this.targets
+    const rotation = 'states' in content ? this.stateTargets : this.targets
     const targets = isSmall || isOverdue ? open : rotation.next(open, FANOUT)
     for (const { link } of targets) link!.send(MessageType.GOSSIP, message)
     membership.tick()
@@ -323,6 +327,7 @@ export class GossipService {
     return { counters, ...(unused.length > 0 && { unused }), ...(states && { states }) }
   }
 
+  /** The seats of the members that this node does not count as live, and sends no requests. */
   private unusedSeats(): number[] {
     const { view } = this.parts.membership
     return view?.everyone.filter((seat) => !view.isLive(seat)) ?? []
@@ -339,12 +344,12 @@ export class GossipService {
   }
 
   /** Adds the fields that both formats of heartbeats share, and encodes the message. */
-  private packed(rumours: object): Buffer {
+  private packed(content: object): Buffer {
     const { clocks, membership, serial } = this.parts
     const { stampTimeMs, ...both } = clocks.timedReading
     const isImplied = membership.view?.hasBaseline === true
     return pack({
-      ...rumours,
+      ...content,
       ...both,
       ...(stampTimeMs !== both.wallMs && { stampTimeMs }),
       epoch: membership.epoch,

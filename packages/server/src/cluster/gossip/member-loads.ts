@@ -7,7 +7,7 @@ import type { GossipCore } from './gossip-core'
 
 /** A member that has not answered within this time is shown with its earlier load. */
 const ANSWER_MS = 1_000
-/** A load of this age counts as current, so that many callers cause few calls. */
+/** A load up to this age counts as current, so that many callers cause few calls. */
 const CURRENT_MS = 2_000
 
 export interface MemberLoadsParts {
@@ -28,7 +28,6 @@ export class MemberLoads {
 
   constructor(private readonly parts: MemberLoadsParts) {}
 
-  /** The load that a member last reported. */
   readonly of = (nodeId: string): NodeLoad | undefined => this.parts.core.stateOf(nodeId)?.load
 
   /** A number that changes when the member restarts. */
@@ -41,7 +40,7 @@ export class MemberLoads {
     return this.parts.core.arrivedMs(nodeId)
   }
 
-  /** Fetches the loads of live members that are not current. Never rejects. */
+  /** Fetches the load of each live member whose known load is not current. Never rejects. */
   refresh(): Promise<void> {
     const seats = this.asking === undefined ? this.olderThan(CURRENT_MS) : []
     if (seats.length === 0) return this.asking ?? Promise.resolve()

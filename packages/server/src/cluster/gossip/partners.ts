@@ -1,6 +1,6 @@
 import type { ClusterView } from '../topology/cluster-view'
 
-/** The distances on the ring are the powers of this number. */
+/** Members form a ring. A node's partners are at distances that are powers of this number. */
 const RING_BASE = 2
 
 /**

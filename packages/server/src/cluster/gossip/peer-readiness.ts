@@ -14,9 +14,9 @@ type UsesSeat = (seat: number) => boolean
  *
  * A starting node reaches the others before all of them reach it. If an operator stops a second
  * node at that moment, a third node has too few replicas. So a started node becomes ready only when
- * it uses every live member, and every live member uses it. Once met, this is never checked again:
- * a broken link between two nodes would otherwise make both unready, although both can serve
- * requests through the third.
+ * it uses every live member, and every live member uses it. Once this condition is met, it is never
+ * checked again. Otherwise a broken link between two nodes would make both unready, although both
+ * can serve requests through the third.
  */
 export class PeerReadiness {
   /** By node id: which members that node uses; undefined if its release does not report that. */

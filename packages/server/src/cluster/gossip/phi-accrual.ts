@@ -1,6 +1,6 @@
-/** A relayed heartbeat more than this many intervals late was sent late, not delayed in transit. */
+/** A relayed heartbeat that is over this many intervals late was sent late by its node. */
 const DELAY_MAX_INTERVALS = 5
-/** A peer's heartbeats may slow down by this factor from one to the next. */
+/** The gap between a peer's heartbeats may grow by this factor from one heartbeat to the next. */
 const SLOWING = 1.05
 
 /**

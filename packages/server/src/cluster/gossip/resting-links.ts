@@ -3,13 +3,14 @@ import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
 import { partnersOf } from './partners'
 
-/** A link rests after being idle this long. One handshake in this time costs next to nothing. */
+/** A link rests (closes) after being idle this long. Reopening it so rarely costs little. */
 const IDLE_MS = 600_000
 /** With at most this many peers, all links stay open, and ping at the usual pace. */
 const MESH_PEERS_MAX = 8
 /**
- * The most links that one heartbeat wakes to check their members. A node that has just started, or
- * was stalled, doubts nearly all members, and must not cause a storm of handshakes.
+ * How many resting links are woken at a time, to check whether their members are down. A node that
+ * has just started, or was stalled, doubts nearly all members, and must not cause a storm of
+ * handshakes.
  */
 const CHECKS_MAX = 4
 
@@ -26,7 +27,7 @@ const CHECKS_MAX = 4
  *   gets heartbeats from the members that it talks to, with their clocks and shutdown notices.
  */
 export class RestingLinks {
-  /** Undefined while no link may rest. */
+  /** The seats of the members whose links always stay open. Undefined while no link may rest. */
   partners: ReadonlySet<number> | undefined
   private view: ClusterView | undefined
   private readonly idleMs: number

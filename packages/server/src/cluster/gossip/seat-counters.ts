@@ -45,7 +45,6 @@ export class SeatCounters {
     this.ownSeat = ownSeat
   }
 
-  /** Raises this node's own counter. */
   beat(): void {
     this.set(this.ownSeat, (this.at(this.ownSeat) % COUNTER_MAX) + 1)
   }
@@ -87,7 +86,6 @@ export class SeatCounters {
   }
 }
 
-/** Returns the number of seats in encoded counters. */
 export function seatsIn(counters: Uint8Array): number {
   return Math.floor(counters.length / COUNTER_BYTES)
 }

@@ -5,7 +5,7 @@ import { withKnownShares } from './unchanged-shares'
 
 /** A heartbeat from `FeatureLevel.seatGossip` on. It has no answer. */
 export interface SeatHeartbeat {
-  /** See `SeatCounters`. */
+  /** A heartbeat counter for each seat (a member's number in the cluster map). */
   readonly counters: Uint8Array
   /** The seats of the members that the sender does not count as live. Absent if there are none. */
   readonly unused?: readonly number[]

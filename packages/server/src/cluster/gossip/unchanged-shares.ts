@@ -1,15 +1,15 @@
 import type { KeyspaceBytes } from '@cassiopeia/protocol'
 import type { EndpointState } from './endpoint-state'
 
-/** Sent instead of the keyspace sizes if they are the same as in the previous state. */
+/** Replaces the keyspace sizes in a node's gossiped state if they have not changed. */
 const UNCHANGED: KeyspaceBytes = '='
 /** The sizes are left out of at most this many states in a row, in case a heartbeat was lost. */
 const OMISSIONS_MAX = 11
 
 /**
  * Leaves a node's shares (the bytes that it holds of each keyspace) out of its heartbeats while
- * they do not change. With many quotas they are most of a heartbeat. Only for states that go to all
- * peers. Pure.
+ * they do not change. If many keyspaces have quotas, the shares are most of a heartbeat. Use this
+ * only for states that go to all peers. Pure.
  */
 export class UnchangedShares {
   private sent: KeyspaceBytes | undefined

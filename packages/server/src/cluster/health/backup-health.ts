@@ -14,7 +14,7 @@ import type { Finding } from './own-problems'
 /** Backups are late after this many intervals. One failed or slow backup is no cause for alarm. */
 const INTERVALS_LATE = 3
 
-/** The fields of the status about backups and restores. Pure. */
+/** Returns the fields about backups and restores for a node's status report. Pure. */
 export function backupStatus(
   state: ClusterBackups | undefined,
   wallMs: number,
@@ -84,7 +84,7 @@ function lateBackups(late: readonly RepositoryRecord[], wallMs: number): Finding
         : `the last backup to ${to} is ${formatDuration(msSince(takenAtMs, wallMs))} old`
     return `${last}, and one is due every ${formatDuration(everyMs!)}`
   })
-  // The duration comes from the record, if that has a usable time, so it survives restarts.
+  // The problem's duration comes from the record's times, if usable, so it survives restarts.
   const sinceMs = Math.round(Math.max(...late.map((record) => lateMs(record, wallMs))))
   return {
     kind: 'backup-late',

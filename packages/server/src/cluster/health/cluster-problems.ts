@@ -17,8 +17,9 @@ export interface ClusterState {
   /** Describes the keys in the unavailable partitions. */
   readonly unavailableKeys: string
   readonly epoch: number
-  /** The data that was lost with the voters that `--recover` has removed; undefined if none was. */
+  /** The data that was lost when `--recover` removed dead voters; undefined if none was. */
   readonly loss?: { readonly message: string; readonly advice: string } | undefined
+  /** The datacenters in which no node answers. */
   readonly silence?: SilentDatacenters | undefined
   /** null if no data has to move. */
   readonly move: Pick<MoveProgress, 'waiting'> | null
@@ -81,8 +82,8 @@ function adviceOn({ names, command }: SilentDatacenters): string {
 }
 
 function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacenters): Finding {
-  // A datacenter of one node that no quorum needs gets the usual advice for a single node.
-  const isWithAll =
+  // If the silent datacenter is just this node, and no quorum needs it, the usual advice applies.
+  const isDatacenterOutage =
     silence?.addresses.includes(address) === true &&
     (silence.blocksQuorum || silence.addresses.length > 1)
   return {
@@ -91,7 +92,7 @@ function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacent
     message: isConnected
       ? 'it is connected and does not answer: the process hangs, or the network loses what it sends'
       : 'it does not answer',
-    advice: isWithAll
+    advice: isDatacenterOutage
       ? adviceOn(silence)
       : `Start it again. If its data is lost, start an empty node and type: ` +
         `cassio members --replace ${address}=NEW`,

@@ -20,7 +20,7 @@ import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { silentDatacenters } from './silent-datacenters'
 
-/** Limits on the refused joins that are remembered, because their texts come from callers. */
+/** Refused joins are remembered up to this number and length, as callers choose the texts. */
 const JOINS_MAX = 256
 const JOIN_CHARACTERS_MAX = 8 * 1024
 
@@ -39,7 +39,7 @@ export interface HealthParts {
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
 }
 
-/** How long a node whose join was refused is reported. It asks again about every second. */
+/** A node whose join was refused is reported for this long. It asks again about every second. */
 const JOINING_MS = 30_000
 
 interface Refused {
@@ -102,7 +102,6 @@ export class NodeHealth {
     )
   }
 
-  /** The problems of this node only, for its heartbeats. */
   ownProblems(nowMs: number): readonly Problem[] {
     return this.own.problems(nowMs)
   }
@@ -111,7 +110,7 @@ export class NodeHealth {
   problems(nowMs: number): readonly Problem[] {
     const { membership, gossip } = this.parts
     const { view } = membership
-    // The last report of a member whose link rests may be days old.
+    // A member whose idle link is closed sends no reports, so its last one may be days old.
     const isHeard = (seat: number) => view!.isLive(seat) && view!.peers[seat]?.open === true
     const seats = view?.everyone.filter(isHeard) ?? []
     const others = seats.flatMap((seat) => {

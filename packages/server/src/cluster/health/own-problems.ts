@@ -10,7 +10,7 @@ export type Finding = Omit<Problem, 'sinceMs'> & Partial<Pick<Problem, 'sinceMs'
 export interface OwnState {
   readonly address: string
   readonly store: Pick<StoreStats, 'diskFull' | 'slowestSyncMs' | 'damages'>
-  /** The fault of the node's clock; undefined if it has none. */
+  /** Describes what is wrong with the node's clock; undefined if nothing is. */
   readonly clock: string | undefined
 }
 

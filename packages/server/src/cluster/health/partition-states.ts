@@ -19,8 +19,8 @@ interface PartitionCount {
 
 /**
  * Caches the states of partitions as long as the same nodes are live. In a large cluster almost
- * every partition has different replicas. Counting 65,536 of them takes about 20 ms, in which the
- * node serves no requests.
+ * every partition has different replicas. Counting 65,536 partitions then takes about 20 ms, in
+ * which the node serves no requests.
  */
 export class PartitionWatch {
   private count: PartitionCount | undefined
@@ -94,7 +94,7 @@ function datacenterStates(view: ClusterView): ReadonlyMap<string, PartitionState
   return all
 }
 
-/** Yields each distinct replica set, its partitions per keyspace, and those keyspaces. */
+/** Yields each distinct replica set, its partition count per keyspace, and the keyspaces. */
 function* countRows(
   view: ClusterView,
 ): Iterable<[row: Row, partitions: number, keyspaces: readonly number[]]> {

@@ -5,9 +5,9 @@ import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { GoalRows, placementTableOf } from '../topology/goal-rows'
 
 /**
- * Why a load balancer should send requests of this level to another node; undefined if this node
- * can serve them. Problems that all nodes may have at the same time, such as full disks, are no
- * reason: reads still work, and some node must serve them.
+ * Returns why a load balancer should send requests at this consistency level to another node;
+ * undefined if this node can serve them. Problems that all nodes may have at the same time, such as
+ * full disks, are no reason: reads still work, and some node must serve them.
  *
  * @param level With datacenters the default is LOCAL_QUORUM, so that a datacenter that is cut off
  * from the others keeps its nodes in the load balancer.
@@ -25,13 +25,15 @@ export function unreadiness(
 }
 
 /**
- * Why a node that has lost its disk and joined again is not ready; undefined once it has the data
- * of the former member at its address. Otherwise a rolling restart would go on to the next node.
+ * Returns why a node that has lost its disk and joined again is not ready; undefined once it has
+ * the data of the former member at its address. If the node were ready without that data, a rolling
+ * restart would go on and stop the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
   const { members, removed, seats, rows, before } = view.map
   const { address, phase } = view.memberAt(view.ownIndex)!
-  // Only earlier seats count. A later member at this address merely stood in for this node.
+  // Only members that joined before this node count. A later member at this address merely stood in
+  // for this node.
   const isFormer = (each: { readonly id: string; readonly address: string }) =>
     each.address === address && seats.indexOf(each.id) < view.ownIndex
   const former = removed.filter(isFormer).map(({ id }) => id)
@@ -78,8 +80,8 @@ function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
 }
 
 /**
- * Whether at least one key can be read. If only some keys cannot be read, other nodes would have
- * the same problem.
+ * Whether at least one key can be read. That is enough: if only some keys cannot be read, other
+ * nodes would have the same problem.
  */
 function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
   const isReadable = (row: Row) =>

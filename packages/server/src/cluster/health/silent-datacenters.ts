@@ -5,7 +5,6 @@ import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 /** The datacenters that hold replicas, but in which no node answers. */
 export interface SilentDatacenters {
   readonly names: readonly string[]
-  /** The addresses of their members. */
   readonly addresses: readonly string[]
   /** Whether some partition lacks a quorum, and would have one with these datacenters. */
   readonly blocksQuorum: boolean

@@ -18,7 +18,7 @@ export interface DatacenterObservation {
   readonly silentMs?: number
 }
 
-/** Announces that the member with this seat is about to begin a `Takeover` at this epoch. */
+/** Announces that a member is about to take over from lost Raft voters: see `Takeover`. */
 export interface TakeoverClaim {
   readonly seat: number
   readonly epoch: number
@@ -30,11 +30,11 @@ export interface SurveyAnswer {
   readonly datacenter: string
   readonly isLeader: boolean
   readonly sightings: readonly DatacenterObservation[]
-  /** Seats that have claimed a `Takeover` at this epoch; the sender's only while that runs. */
+  /** Seats that claim a takeover at this epoch. The sender lists itself only during its own. */
   readonly candidates: readonly number[]
 }
 
-/** The call that a member serves for the node that plans a change. */
+/** The call by which the node that plans a change of members asks another member what it sees. */
 export interface SurveyPeer {
   look(call: TakeoverClaim | null): Promise<SurveyAnswer>
 }

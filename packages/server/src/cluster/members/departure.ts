@@ -38,7 +38,7 @@ export interface FormerMember {
   readonly hasHandedOver: boolean
 }
 
-/** The cluster as the leader of its voters reports it. */
+/** The cluster's current state, as its Raft leader reports it. */
 export interface ClusterNow {
   readonly map: Pick<ClusterMap, 'clusterId' | 'epoch' | 'members' | 'placement' | 'tables'>
   readonly isMoving: boolean
@@ -90,7 +90,7 @@ function partitionsAtRisk({ map, nodeId }: FormerMember, members: ReadonlySet<st
       continue
     }
     const left = replicaBits(replicas, (seat) => !isGone(seat))
-    // The move may have ended since, and later writes then needed only the new replicas.
+    // The partition may have finished moving since. Later writes needed only the new replicas.
     const { present, next } = majoritiesOf(row)
     if (!present.isWitnessed(left) || !next.isWitnessed(left)) count += 1
   }

@@ -24,7 +24,7 @@ import { targetChange, targetOf } from './plan/plan-target'
 import { replicasOf } from './plan/replications'
 
 /**
- * Applies the edits of users to the keyspaces of the cluster map. Pure.
+ * Applies an operator's edits to the keyspaces of the cluster map. Pure.
  *
  *   create ──> serving ── drop ──> dropped ── purge ──> gone; its number is free
  *                 ^────── undrop ─────┘
@@ -116,7 +116,7 @@ function change(map: ClusterMap, known: Keyspace, settings: KeyspaceSettings): E
   if (isSame(keyspace, known)) return { change: undefined, id: known.id }
   if (isSameBlockGoal(keyspace, known)) return replace(map, keyspace)
   const target = targetChange(map, { keyspaces: replaced(map, keyspace) })
-  // `members --cancel` goes back to `before`.
+  // `before` records the earlier target placement, to which `members --cancel` goes back.
   const before = map.before === undefined && { before: targetOf(map) }
   return { change: { epoch: map.epoch, ...target, ...before }, id: known.id }
 }
@@ -135,7 +135,7 @@ function replaced(map: ClusterMap, keyspace: Keyspace): Keyspace[] {
   return map.keyspaces!.map((each) => (each.id === keyspace.id ? keyspace : each))
 }
 
-/** A new keyspace has the default keyspace's replicas, unless `factors` names its datacenters. */
+/** A new keyspace has the default keyspace's replicas, unless `factors` gives its own. */
 function newReplicas(map: ClusterMap, settings: KeyspaceSettings): Replicas {
   const { factors } = settings
   if (factors === undefined || map.scheme === undefined) return changedReplicas(map, map, settings)

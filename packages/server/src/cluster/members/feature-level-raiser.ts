@@ -13,11 +13,11 @@ import { LevelCore, type LevelRequest, reservesKeys } from '../topology/feature-
 import type { Membership } from '../topology/membership'
 import { PeerInterface } from '../topology/peer-interface'
 
-/** The call that a member serves for the node that raises the feature level. */
+/** The calls that a member serves for the node that raises the feature level. */
 export interface LevelPeer {
   /** Writes the level into the member's manifest. @returns the level that is stored then. */
   store(call: { readonly level: number }): Promise<number>
-  /** @throws CassioError CASSIO_REFUSED if the member holds keys that the level reserves. */
+  /** @throws CassioError CASSIO_REFUSED if the member has keys with a newly reserved prefix. */
   check(call: { readonly level: number }): Promise<null>
 }
 
@@ -86,9 +86,10 @@ export class LevelRaiser implements LevelPeer {
   }
 
   /**
-   * Returns the feature level for the map that `--recover` makes. If this node has stored a higher
-   * level than its map has, the lost voters may have committed that level, and nodes may have used
-   * it. So it is kept, unless a live member disproves that by not supporting or not storing it.
+   * Returns the feature level for the map that `--recover` makes. This node may have stored a
+   * higher level than its map has. The lost voters may then have committed that level, and nodes
+   * may have used it. So the higher level is kept, unless a live member does not support it or
+   * cannot store it, which proves that it was never committed.
    *
    * @throws CassioError if a member's answer is lost.
    */
@@ -116,7 +117,8 @@ export class LevelRaiser implements LevelPeer {
       try {
         await this.memberWith(id).check({ level })
       } catch (error) {
-        // Earlier nodes do not know the call. Those of 0.4.0 refuse it because it has no epoch.
+        // Older nodes do not know the call `check`, which counts as consent. Nodes of release 0.4.0
+        // refuse it because it has no epoch.
         const { code } = error as CassioError
         if (code === 'CASSIO_INVALID' || code === 'CASSIO_STALE_MAP') return true
         this.onFailed(id, level, error as Error)

@@ -15,8 +15,8 @@ import { ACCESS_FORMAT } from '../topology/map-format'
 import { refuse } from './plan/plan-input'
 
 /**
- * Returns the change that adds a node as a member without data, or gives a member another address;
- * undefined if the map contains it already.
+ * Returns the change that adds a node as a member without data, or gives a member another address.
+ * Returns undefined if the map already has the node at this address.
  *
  * @param isLive Whether the member with this id answers at the address of the joining node.
  * @throws CassioError if the node cannot join; the message says why.
@@ -40,8 +40,8 @@ export function joinedMap(
   if (known?.address === address) return undefined
   const twin = map.members.find((each) => each.id !== id && each.address === address)
   if (twin !== undefined && isLive(twin.id)) {
-    // The client retries after this error. A node that lost its disk may be back before the others
-    // notice that its old member is gone.
+    // The joining node retries after this error. A node that lost its disk may be back under a new
+    // id before the others notice that its old id is gone.
     throw new CassioError(
       'CASSIO_UNAVAILABLE',
       `${address} is the address of node ${twin.id}, which answers: give this one another`,

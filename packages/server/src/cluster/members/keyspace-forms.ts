@@ -16,7 +16,7 @@ import {
 
 /** Converts between keyspaces in the cluster map and in calls. Pure. */
 
-/** Cassandra's limit. A name begins with a letter, so it cannot be taken for a number. */
+/** The length limit is Cassandra's. A name begins with a letter, so it is never a number. */
 const NAME = /^[A-Za-z][\w-]{0,47}$/
 
 interface Field {

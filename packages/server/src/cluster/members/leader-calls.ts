@@ -47,7 +47,7 @@ export const BAD_REPORT = 'the report is malformed, or its sender is not a membe
 
 const TIMEOUT_MS = 10_000
 
-/** The calls that any node accepts and forwards to the leader of the voters. */
+/** The calls that any node accepts and forwards to the Raft leader. */
 export const LEADER = new PeerInterface<Leader>(
   {
     members: { method: 'members', timeoutMs: TIMEOUT_MS, isAnswer: hasEpoch },

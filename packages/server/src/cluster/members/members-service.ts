@@ -54,7 +54,7 @@ import { isAloneInGroup, isSchemeMove } from './rebalance/row-moves'
 import { VoterRecovery } from './recovery'
 import { successorOf, Takeover } from './takeover'
 
-/** A voter that has been silent for this long is replaced by another member. */
+/** A Raft voter that has been silent for this long is replaced by another member. */
 const VOTER_SILENCE_MS = 300_000
 const RETRY_MS = 300
 /** A call is forwarded to the leader, and once more if the leader has changed meanwhile. */
@@ -96,7 +96,7 @@ export interface MembersServiceParts {
   readonly tuning?: Tuning | undefined
 }
 
-/** How a call came here: the id of the node that asked, and how often it was forwarded. */
+/** How a call reached this node: the id of the node that asked, and how often it was forwarded. */
 interface Passed {
   readonly from: string
   readonly hops: number
@@ -123,7 +123,7 @@ export class MembersService {
   private term = 0
   /** By seat: when the node last answered. */
   private readonly seenMs: number[] = []
-  /** The epoch of the last change of members that this node knows of. */
+  /** The epoch of the last known change of members or keyspaces. Older plans are refused. */
   private goalEpoch = 0
   private isMoving = false
   private isAnnouncing = false
@@ -406,7 +406,7 @@ export class MembersService {
     return { epoch }
   }
 
-  /** Ends expired backup holds on tombstones; or all holds, if this node's disk is too low. */
+  /** Ends expired holds, which keep tombstones for backups; all holds if the disk is low. */
   private tendHolds(map: ClusterMap): void {
     const { membership, store, stamper, identity, logger } = this.parts
     if (this.isEndingHolds) return
@@ -468,7 +468,7 @@ export class MembersService {
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
   }
 
-  /** Plans or carries out `--lost` when most voters are lost too, so there is no leader. */
+  /** Plans or makes the removal of lost datacenters that had most voters, so no node leads. */
   private async giveUp(
     view: ClusterView,
     { action, wish }: MembersParams,
@@ -484,7 +484,7 @@ export class MembersService {
     return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
   }
 
-  /** See `TIMELY`. @throws CassioError CASSIO_TIMEOUT. */
+  /** Stops a change whose caller has given up: see `TIMELY`. @throws CassioError CASSIO_TIMEOUT. */
   private checkDeadline(deadlineMs = Number.POSITIVE_INFINITY): void {
     if (this.parts.time.refresh() < deadlineMs) return
     const message = 'the time was up before the voters could decide on the change'

@@ -6,7 +6,7 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import type { CheckingPeers } from '../../base/transport/reload-check'
 import type { Membership } from '../topology/membership'
 
-/** A reload of certificates waits this long for other nodes. Silence counts as consent. */
+/** How long peers get to say if they accept a new certificate. Silence counts as consent. */
 const ANSWER_MS = 2_000
 
 export interface PeerCertificatesParts {
@@ -19,8 +19,8 @@ export interface PeerCertificatesParts {
 /**
  * Moves a node's links to renewed certificates, if it runs with `tlsPeers: 'certificate'`.
  *
- * A link ends when its certificate lapses. After a renewal, all links still have the earlier
- * certificates, and would end together when these expire or their CA is removed. Each node
+ * A link ends when its certificate is no longer trusted. After a renewal, all links still have the
+ * earlier certificates, and would end together when these expire or their CA is removed. Each node
  * therefore redials its links: after its own renewal, and when a peer connects with a different
  * certificate. It redials one link at a time, so that it keeps its quorums.
  */

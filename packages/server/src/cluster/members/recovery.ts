@@ -28,7 +28,7 @@ export interface RecoveryParts {
   readonly logger: Logger
 }
 
-/** Which values of `recover` have been used, even if there was nothing to recover. */
+/** The used values of the option `recover`. A use counts even if nothing was recovered. */
 export interface UsedRecovery {
   /** `--recover` without an epoch (the value `true`) has been used. This is never reset. */
   readonly bare: boolean
@@ -40,15 +40,15 @@ export interface UsedRecovery {
 
 const UNUSED: UsedRecovery = Object.freeze({ bare: false, epoch: 0 })
 
-/** The record after this value has been used. Pure. */
+/** Returns the record as it is after this value of `recover` has been used. Pure. */
 export function afterUse(used: UsedRecovery, recover: boolean | number): UsedRecovery {
   if (recover === true) return { ...used, bare: true }
   return { ...used, epoch: recover === false ? 0 : recover }
 }
 
 /**
- * Whether this value has been used. If the option stays in a settings file, it must not remove
- * nodes at a later start. Pure.
+ * Whether this value has been used. A used value is ignored, so that an option that stays in a
+ * settings file does not remove nodes at a later start. Pure.
  */
 export function isUsed(used: UsedRecovery, recover: boolean | number): boolean {
   return recover === true ? used.bare : used.epoch === recover

@@ -9,12 +9,16 @@ import type { LevelRaiser } from './feature-level-raiser'
 import type { PlannedChange } from './plan/plan'
 import { refuse } from './plan/plan-input'
 
-/** This many keyspace ids are skipped: the lost voters may have given some to clients or tokens. */
+/**
+ * A takeover from lost voters skips this many keyspace ids. The lost voters may have created
+ * keyspaces that the survivors do not know, and clients or tokens may have their ids.
+ */
 const SKIPPED_KEYSPACES = 10_000
 
 /**
- * Returns the member that carries out `--lost` if the surviving voters cannot elect a leader: the
- * live member with the lowest seat outside the lost datacenters. Undefined if they can. Pure.
+ * Returns the member that gives up the `lost` datacenters if the surviving voters cannot elect a
+ * leader. It is the live survivor with the lowest seat (number in the cluster map). Returns
+ * undefined if the voters can elect a leader. Pure.
  */
 export function successorOf(view: ClusterView, lost: readonly string[]): number | undefined {
   if (lost.length === 0) return undefined

@@ -39,7 +39,7 @@ export function checkMember(
   if (map.members.some(({ id }) => id === nodeId)) return
   const removed = map.removed.find(({ id }) => id === nodeId)
   if (removed !== undefined) throw removedError(removed.epoch)
-  // The node's map is newer than this one, so it may have joined since.
+  // The connecting node has a newer map, so it may have joined without this node knowing yet.
   if (epoch > map.epoch) return
   const member = map.members.find((each) => each.address === address)
   throw new CassioError(

@@ -26,8 +26,8 @@ import { applyChange } from './map-change'
 import { foundingVoters } from './voters'
 
 /**
- * A tick is one heartbeat of gossip, 200 ms by default. So a leader sends heartbeats every second,
- * and is replaced after 2 to 4 seconds of silence.
+ * Raft's timeouts. A tick is one gossip interval, 200 ms by default. So a leader sends heartbeats
+ * every second, and is replaced after 2 to 4 seconds of silence.
  */
 const HEARTBEAT_TICKS = 5
 const ELECTION_TICKS = 10
@@ -38,7 +38,7 @@ const ENTRY_BYTES_MAX = 256 * 1024
 /** After a write failed on a full disk, it is tried again after this many ticks. */
 const RETRY_TICKS = 25
 
-/** `recover` raises term and index by this much, more than they grow between recoveries. */
+/** `recover` adds this to term and index: more than either grows between two recoveries. */
 const RECOVERY_STEP = 1_000_000
 
 type RaftState = State<Buffer, Buffer>
@@ -135,7 +135,7 @@ export class Authority {
     this.begin(record.state as RaftState)
   }
 
-  /** Starts Raft if this node is one of the first voters, which all founders compute alike. */
+  /** Starts Raft in a new cluster if this node is one of its first voters. */
   found(map: ClusterMap): void {
     if (this.raft !== undefined || map.epoch !== 1) return
     const voters = foundingVoters(map)
@@ -400,8 +400,9 @@ export class Authority {
 }
 
 /**
- * Returns a term or index above that of every other voter. This node's own may predate earlier
- * recoveries, or be 0. But each recovery removed a node, so `removed` bounds their number.
+ * Returns a term or index above that of every other voter. This node's value (`own`) may be 0, or
+ * predate earlier recoveries. But each recovery removed a node, so there were at most
+ * `removed.length` of them.
  */
 function aheadOfVoters(own: number, { removed }: ClusterMap): number {
   return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * removed.length)

@@ -28,7 +28,7 @@ export interface Row {
   readonly readReplicas: readonly number[]
   /** The nodes that receive writes: the read replicas, then the joining node. */
   readonly targets: readonly number[]
-  /** The replication factor by which consistency levels among the read replicas are computed. */
+  /** The replication factor from which quorums of the read replicas are computed. */
   readonly factor: number
   /** The factor in each datacenter that quorums use; undefined if datacenters are ignored. */
   readonly scheme?: Scheme | undefined
@@ -56,11 +56,11 @@ export function quorumOf(row: Row, level: ConsistencyCode): RowQuorum {
  * and each partition's replicas. Only the links change, when a member turns up at another address.
  */
 export class ClusterView {
-  /** The only placement table, or that of the first home datacenter. It covers one keyspace. */
+  /** The placement table; with one table per datacenter, that of the first home datacenter. */
   readonly table: PlacementTable
   /** Where replicas should be. `rowOf` returns where they are now. */
   readonly goal: GoalRows
-  /** Whether replicas are set by datacenter, which is permanent. If not, no node is remote. */
+  /** Whether replicas are set by datacenter. Until they are, no node counts as remote. */
   readonly hasDatacenters: boolean
   readonly ownDatacenter: string
   readonly ownIndex: number
@@ -68,8 +68,8 @@ export class ClusterView {
   readonly membersEpoch: number
   readonly everyone: readonly number[]
   /**
-   * Whether the feature level guarantees all abilities that the handshake can announce, even for
-   * members that are down. What peers have announced then no longer matters.
+   * Whether the cluster's feature level guarantees that all members have the abilities of 0.3.0.
+   * Then it no longer matters what each peer has announced in its handshake.
    */
   readonly hasBaseline: boolean
   private readonly isAlone: boolean
@@ -312,8 +312,8 @@ export class ClusterView {
   }
 
   /**
-   * Whether a message to the member is likely to be answered: its link is open or resting, and it
-   * is neither suspected nor about to stop.
+   * Whether a message to the member is likely to be answered: its link is usable, and the member is
+   * neither suspected of having failed nor about to stop.
    */
   isLive(member: number): boolean {
     if (member === this.ownIndex) return true

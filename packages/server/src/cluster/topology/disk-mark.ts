@@ -2,7 +2,7 @@ import type { Disk } from '@cassiopeia/env'
 import { CassioError, type Hello, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 
-/** While a node receives writes, its mark rises this often. */
+/** While a node receives writes, its `DiskMark` rises this often. */
 const RISE_EVERY_MS = 10_000
 
 /**
@@ -42,7 +42,7 @@ export class DiskMark {
       .then(() => {
         this.value = next
       })
-      // The mark rises later. Other parts of the node report a full or failing disk.
+      // A later tick tries again. Other parts of the node report a full or failing disk.
       .catch(() => {})
       .finally(() => {
         this.isWriting = false

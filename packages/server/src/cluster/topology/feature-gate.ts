@@ -21,10 +21,10 @@ import { type Announced, blockersOf, reservesKeys } from './feature-level-core'
  * before any map has it.
  */
 export class FeatureGate {
-  /** Returns the addresses of members that still hold old keys with a prefix now reserved. */
+  /** Returns the addresses of members whose old keys use a prefix that this release reserves. */
   withLeftovers: () => readonly string[] = () => []
 
-  /** @param ownMax The level that this node announces. */
+  /** @param ownMax The highest feature level that this node supports, and announces. */
   constructor(
     private readonly membership: { readonly view: ClusterView | undefined },
     readonly ownMax: number,

@@ -7,12 +7,12 @@ import {
   type MapChange,
 } from '@cassiopeia/protocol'
 
-/** The level that a member announces, by its id; undefined if it does not answer. */
+/** Returns the highest feature level that a member supports; undefined if it does not answer. */
 export type Announced = (id: string) => number | undefined
 
 type LevelMap = Pick<ClusterMap, 'epoch' | 'members' | 'featureLevel'>
 
-/** Step 1 of `LevelCore`: these members must store the level. */
+/** The feature level that these members must store, in step 1 of `LevelCore`. */
 export interface LevelRequest {
   readonly level: number
   readonly members: readonly string[]
@@ -24,9 +24,9 @@ export interface LevelRequest {
  *   idle ── all members announce more ──> asking ── all have confirmed ──> a change of the map
  *    ^──────────── any has failed ──────────┘
  *
- * 1. Each member writes the level into its store's manifest, and confirms. From then on no release
- *    without that level starts on its directory.
- * 2. The leader proposes the level, for the epoch in which it has asked.
+ * 1. The leader asks each member to write the level into its store's manifest, and to confirm. From
+ *    then on no release without that level starts on the member's directory.
+ * 2. The leader proposes the level, for the epoch of the cluster map in which it has asked.
  *
  * Invariant: when the voters commit a level, every member of that map has it on its disk. The
  * change takes effect only at the epoch of step 1, so the members are those that have confirmed,
@@ -37,8 +37,8 @@ export interface LevelRequest {
  * Nothing here is durable. A new leader begins again, and members confirm again.
  *
  * Rejected: raising by the announcements alone, because a member can be downgraded just after its
- * announcement. Also rejected: asking before all members announce the level, because that would
- * rule out their downgrade although the level cannot rise.
+ * announcement. Also rejected: asking before all members announce the level, because the asked
+ * members could no longer be downgraded, although the level cannot rise yet.
  */
 export class LevelCore {
   private attempt: Attempt | undefined

@@ -22,7 +22,8 @@ import type { Goal } from './goal-rows'
  * The cluster's id is a hash of these facts, so other facts give another id.
  *
  * @throws CassioError CASSIO_IDENTITY when two members have the same node id, or the same `nodeTag`
- * (which breaks ties between stamps); CASSIO_CONFIG when the founders do not fit the scheme.
+ * (which breaks ties between stamps); CASSIO_CONFIG when the founders' datacenters do not fit the
+ * replicas that are configured for each datacenter.
  */
 export function foundCluster(
   view: FoundingView,

@@ -13,7 +13,7 @@ export interface Founder {
 /** One founding member's view of all founders: by address, a `Founder` as canonical JSON. */
 export type FoundingView = Readonly<Record<string, string>>
 
-/** Releases before 0.3.0 ignore a founder with a level, so they never agree with it. */
+/** Releases before 0.3.0 ignore a text with a `featureLevel`, so they never agree to found. */
 export function encodeFounder({ id, rack, datacenter, weight, featureLevel }: Founder): string {
   return JSON.stringify([id, rack, datacenter, weight, ...(featureLevel ? [featureLevel] : [])])
 }
@@ -55,7 +55,7 @@ export interface FoundingMessage {
  * Decides when the founding members may form their cluster: once it is known that every founding
  * member has the same, complete view of the members. Then all of them compute the same map.
  *
- * 1. A founder sends its own description to all, once it reaches all.
+ * 1. Once a founder has reached all others, it sends them its own description.
  * 2. When it has all descriptions, it sends the digest of that view to all.
  * 3. When all digests equal its own, the founders have agreed.
  *
@@ -64,9 +64,9 @@ export interface FoundingMessage {
  *
  * Each description includes a feature level, so the founders agree on the level of the first map. A
  * founder may restart with another level. So all describe themselves with the lowest level that
- * they have seen, and levels may fall even in a complete view. That cannot give two maps: a founder
- * that has formed the cluster reports no other view afterwards, and it has reported no lower level
- * before, because its level never rises.
+ * they have seen, and levels may fall even in a complete view. That cannot give two maps, since a
+ * second map needs a lower level from every founder. A founder that has formed the cluster reports
+ * no other view afterwards, nor did it report a lower level before: its level never rises.
  *
  * Rejected: founding at level 0 and raising the level afterwards, because every new cluster would
  * wait for an election first. Also rejected: sending the view whenever it changes, which takes N³

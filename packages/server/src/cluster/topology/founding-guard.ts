@@ -3,13 +3,13 @@ import { isLoopbackHost, parseAddress } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
 
 /**
- * How long a founder waits after a cluster has dialled it, or if it has the option `join`. The time
- * also covers host names that resolve to a former address for some seconds.
+ * How long a node waits before it founds a cluster, if a member of an existing cluster has dialled
+ * it or the option `join` is set. This also outlasts a host name's stale address of some seconds.
  */
 const LONG_WAIT_MS = 10_000
-/** The time that a member needs for its handshake, in addition to its back-off. */
+/** The time that a member needs to dial this node and shake hands, after its back-off. */
 const CALL_MS = 500
-/** On one machine, members redial a closed port with each heartbeat: see `Membership.tick`. */
+/** The wait on one machine, in heartbeats: `Membership.tick` redials there with each one. */
 const LOOPBACK_BEATS = 3
 /** The wait is counted in steps, so that time in which this process stalls does not count. */
 const STEP_MS = 100

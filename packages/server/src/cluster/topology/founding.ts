@@ -18,8 +18,8 @@ import { FoundingGuard } from './founding-guard'
 /** With each heartbeat, a founder repeats its message to this many others. */
 const REPEATS_PER_BEAT = 8
 /**
- * More founders than this take turns to compute the map, because that takes up to seconds. Usually
- * the first founder has sent the map to all before it is the second one's turn.
+ * Above this many founders, they take turns to compute the map, because that can take seconds.
+ * Usually the first founder has sent the map to all before it is the second one's turn.
  */
 const SIMULTANEOUS_FOUNDERS_MAX = 9
 const BEATS_PER_TURN = 5
@@ -69,7 +69,7 @@ export class Founding {
     })
   }
 
-  /** Call it once the links dial. A sole founder has formed its cluster when this resolves. */
+  /** Call it once this node dials its peers. A sole founder has its cluster when this resolves. */
   async start(): Promise<void> {
     const { members, join } = this.settings
     this.describe()
@@ -107,7 +107,7 @@ export class Founding {
     void this.foundIfAgreed()
   }
 
-  /** Call it with each heartbeat. Repeats the message, so that a peer with a map sends that. */
+  /** Call it with each heartbeat. Repeats the message, so that a peer with a map sends the map. */
   tick(): void {
     if (this.isOver) return
     this.send(this.repeats.next(this.owner.peers, REPEATS_PER_BEAT))

@@ -10,7 +10,7 @@ import {
 /** The parts of a cluster map that say where replicas should be. */
 export type Goal = Omit<TargetPlacement, 'members'>
 
-/** The replicas that one keyspace should have. */
+/** The replicas that one keyspace should have. A block is the partitions of one keyspace. */
 export interface BlockGoal {
   readonly replicationFactor: number
   readonly scheme?: Scheme | undefined
@@ -22,7 +22,7 @@ interface SeatedTable {
   readonly seats: readonly number[]
 }
 
-/** The row of a partition whose keyspace number is not in use. */
+/** The replicas (row) of a partition that no keyspace uses. */
 const UNUSED_ROW: ReplicaRow = Object.freeze({ holders: Object.freeze([]), factor: 1 })
 
 /**

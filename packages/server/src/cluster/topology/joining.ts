@@ -30,7 +30,7 @@ import { CHANGING_FORMAT } from './map-format'
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
 const PAUSE_MS = 1_000
-/** Besides its seeds, a node asks at most this many members that have dialled it. */
+/** Besides its seeds (option `join`), a node asks at most this many members that dialled it. */
 const CALLERS_MAX = 8
 
 /**
@@ -120,7 +120,8 @@ export class Joining implements PeerLinkOwner {
   }
 
   onPeerOpen(peer: PeerLink, { epoch }: Welcome): void {
-    // One name may stand for several nodes, including this one. The next attempt tries another.
+    // Epoch 0: the peer has no map. Its name may stand for several nodes, even this one, so the
+    // next attempt may reach another.
     if (epoch === 0) {
       peer.refuse(
         new CassioError('CASSIO_UNAVAILABLE', `${peer.name} has not joined a cluster itself yet`),
@@ -157,7 +158,7 @@ export class Joining implements PeerLinkOwner {
       for (const link of this.links) {
         try {
           if (method === 'join' && link.open && link.mapFormat < CHANGING_FORMAT)
-            throw earlier(link)
+            throw oldVersionError(link)
           const answer = await this.calls.call(link, method, params, CALL_TIMEOUT_MS)
           return { answer: read(answer, link), link }
         } catch (error) {
@@ -183,7 +184,7 @@ function asMapBytes(answer: unknown, { name }: PeerLink): Buffer {
   throw new CassioError('CASSIO_PROTOCOL', `${name}: the answer contains no cluster map`)
 }
 
-function earlier({ name }: PeerLink): CassioError {
+function oldVersionError({ name }: PeerLink): CassioError {
   const message = `${name} runs an earlier version, which cannot accept new members: upgrade it`
   return new CassioError('CASSIO_UNAVAILABLE', message)
 }

@@ -3,7 +3,7 @@ import type { ClusterView, Row } from './cluster-view'
 /** A partition whose repair this node leads at the moment. */
 export interface LedPartition {
   readonly partition: number
-  /** The seats of the other live replicas. */
+  /** The seats (member numbers) of the other live replicas. */
   readonly others: readonly number[]
   /** Addresses of replicas that are not live. Without them repair cannot prove consistency. */
   readonly absent: readonly string[]
@@ -13,7 +13,8 @@ export interface LedPartition {
  * The partitions whose repair this node leads: those of which it is the first live replica in the
  * order of `Row.holders`. Two nodes that consider each other dead may both lead a partition for a
  * while. That costs work, but does no harm. Moving partitions have no leader, because repair cannot
- * prove their tombstones. `led` and `held` cover the default keyspace; for others, use `among`.
+ * prove that all their replicas have a tombstone. `led` and `held` cover the default keyspace; for
+ * others, use `among`.
  */
 export class Leadership {
   private known: readonly LedPartition[] = []

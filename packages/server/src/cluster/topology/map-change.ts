@@ -14,8 +14,8 @@ import { type Goal, GoalRows, hasSameTables, isSameBlockGoal } from './goal-rows
 
 /**
  * Applies a change to the cluster map. All nodes compute the same result. A new placement alone
- * moves nothing: a partition keeps its replicas until a change has a new row for it. Only a new
- * keyspace gets its replicas immediately, since it has no data. Pure.
+ * moves nothing: a partition keeps its replicas until a change sets its row (its list of replicas).
+ * Only a new keyspace gets its replicas immediately, since it has no data. Pure.
  *
  * @returns the same map if the change was made for another epoch.
  * @throws RangeError for a change that is invalid for every map.
@@ -103,7 +103,7 @@ function goalAfter(map: ClusterMap, change: MapChange): Goal {
   }
 }
 
-/** Whether a change gives a partition another factor or scheme now, and not just in a move. */
+/** Whether a change sets a partition's factor or scheme itself, not merely that of its move. */
 function changesFactor(map: ClusterMap, { rows = [] }: MapChange): boolean {
   let placed: GoalRows | undefined
   const placedRow = (partition: number): ReplicaRow => {

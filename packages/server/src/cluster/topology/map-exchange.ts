@@ -8,7 +8,7 @@ import { oldCopyText } from './disk-mark'
 import { CHANGING_FORMAT } from './map-format'
 import { decodeMapUpdate, MapUpdates } from './map-updates'
 
-/** The same changes are sent to a peer again only after this time. */
+/** The same changes of the cluster map are sent to a peer again only after this time. */
 const RESEND_MS = 1_000
 
 export interface MapExchangeOwner {
@@ -62,8 +62,9 @@ export class MapExchange implements AuthorityOwner {
   }
 
   /**
-   * Whether a peer in another datacenter has lately reached a new epoch. While data moves, its
-   * reports always lag, and every node would send it changes that are already on their way.
+   * Whether a peer in another datacenter has lately reached a new epoch, and so needs no help.
+   * While data moves, its reports always lag, and every node would resend changes that are on their
+   * way.
    */
   private isFollowing(peer: PeerLink, epoch: number): boolean {
     if (this.owner.view?.isRemote(peer.member) !== true) return false

@@ -5,7 +5,7 @@ import type { ClusterView } from './cluster-view'
 export const CHANGING_FORMAT = 2
 /** The format of maps with users or a TLS mode. */
 export const ACCESS_FORMAT = 3
-/** The format that this release announces. Format 4 is gated by a feature level instead. */
+/** The format that this release announces. Format 4 is not announced: a feature level gates it. */
 export const MAP_FORMAT = ACCESS_FORMAT
 
 /**
@@ -30,9 +30,9 @@ export function checkReadsAccess(
 }
 
 /**
- * Call it before the first map with `access` is proposed.
- * @throws CassioError CASSIO_REFUSED unless the feature level implies users, or this node has seen
- * every member with a later release.
+ * Call it before the first map with users or a TLS mode (`access`) is proposed.
+ * @throws CassioError CASSIO_REFUSED unless the feature level guarantees that all members support
+ * users, or this node has seen every member run a release that does.
  */
 export function checkAllReadAccess(map: ClusterMap, view: ClusterView): void {
   if (featureLevelOf(map) >= FeatureLevel.baseline) return

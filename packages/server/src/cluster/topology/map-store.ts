@@ -21,8 +21,8 @@ export interface MapStoreOwner {
 
 /**
  * This node's cluster map. A new map is written to disk before it is used, and only newer maps
- * replace it. The map's feature level is written to the store's manifest first. Members did that
- * when the level rose, but a node that founds or joins a cluster has not.
+ * replace it. The map's feature level is written to the store's manifest first. Existing members
+ * stored it when the level rose, but a node that founds or joins a cluster has not stored it yet.
  */
 export class MapStore {
   /** The map in use. */

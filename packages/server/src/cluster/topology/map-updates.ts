@@ -13,7 +13,7 @@ import {
 } from '@cassiopeia/protocol'
 import { applyChange } from './map-change'
 
-/** The most changes that are stored for members that lack them, and the most bytes. */
+/** Limits on the recent changes of the cluster map that are kept for members that lag behind. */
 const CHANGES_MAX = 64
 const BYTES_MAX = 1024 * 1024
 
@@ -80,7 +80,8 @@ export class MapUpdates {
 
 /**
  * Decodes the body of a MAP_CHANGE message.
- * @returns the new map, and the change if there is one; undefined if that does not fit `known`.
+ * @returns the new map, and the change if there is one; undefined if the change does not apply to
+ * the map `known`.
  * @throws RangeError for a damaged body.
  */
 export function decodeMapUpdate(

@@ -31,9 +31,7 @@ import { checkReadsAccess, MAP_FORMAT } from './map-format'
 import { MapStore, type MapStoreOwner } from './map-store'
 import { clusterMapPath, type NodeIdentity } from './node-identity'
 
-/**
- * After this many heartbeats without any peer, the node also tries the addresses in its options.
- */
+/** After this many heartbeats without any peer, the node dials its configured addresses too. */
 const BEATS_TO_SEEDS = 25
 
 export interface MembershipOwner {
@@ -231,7 +229,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     checkVersion(this.view?.map, address!, hello)
     refuseOldCopy(hello, this.owner.heardOf(nodeId!))
     if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
-    // The founding settings matter only until a node has a map. They may change later.
+    // Founding settings are compared only while neither node has a map. They may change later.
     if (clusterId === '' && founding !== this.foundingText && this.view === undefined) {
       throw new CassioError(
         'CASSIO_FOUNDING_MISMATCH',
@@ -247,8 +245,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   /**
-   * Refuses a connected node that has been removed, but whose map does not say so yet. No member
-   * dials it any more, so it would not learn of its removal otherwise.
+   * Refuses a connected node that has been removed, although its own map does not say so yet. No
+   * member dials it any more, so it would not learn of its removal otherwise.
    * @throws CassioError CASSIO_REFUSED.
    */
   refuseRemoved(nodeId: string): void {
@@ -259,7 +257,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private onCalled(address: string): void {
     const { members, join } = this.settings
     if (members.length === 0) return
-    // For a founding member, this node's own link to it will log a more exact reason.
+    // If the caller is a founding member, this node's link to it logs a more exact reason.
     if (
       this.founding.guard.caller === undefined &&
       join.length === 0 &&
@@ -291,7 +289,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.owner.onPeerFound(peer, welcome)
   }
 
-  /** @throws CassioError if the peer is not a member, by its node id and not by its address. */
+  /** Checks by its node id that the peer is a member. @throws CassioError if it is not. */
   private judgeAnswer(peer: PeerLink, { nodeId, clusterId, epoch }: Welcome): void {
     checkVersion(this.view?.map, peer.name, peer)
     checkMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
@@ -310,7 +308,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   onPeerUnreached(peer: PeerLink): void {
     const { lastError } = peer
-    // The peer knows that this node was removed while it was away, or that its disk is an old copy.
+    // These codes mean that this node was removed while away, or that its disk is an old copy.
     const isFatal = lastError?.code === 'CASSIO_REFUSED' || lastError?.code === 'CASSIO_CORRUPT'
     if (isFatal && !this.closed) this.owner.onFatal(lastError)
     this.complain(peer, 'peer not reached', lastError)
@@ -388,8 +386,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const hasRisen = !isFirst && level > this.features.level
     this.founding.close()
     const known = new Set(this.byAddress.values())
-    // Another member may now be at the address that the map has for this node. `addLink` skips only
-    // this node's real address.
+    // This node may have moved, and another member may have its address in the map now. So that
+    // address gets a link too: `addLink` skips only this node's real address.
     for (const { address } of map.members) if (!this.byAddress.has(address)) this.addLink(address)
     this.view = new ClusterView(map, this.identity.nodeId, this.byAddress, this.view)
     // The links must start after `view` is set, because they send the epoch of this map. A peer

@@ -6,7 +6,7 @@ import { DiskMark } from './disk-mark'
 /** Identifies a node for as long as its data directory exists. */
 export interface NodeIdentity {
   readonly nodeId: string
-  /** The number of this start. Each start has a higher one. */
+  /** Counts the node's starts: each start has a higher generation. */
   readonly generation: number
   readonly diskMark: DiskMark
 }
@@ -89,9 +89,8 @@ export async function openIdentity(
 const GENERATION_FILE = /^identity\.generation-(\d{1,15})$/
 
 /**
- * On a full disk, the generation is stored in the name of an empty file, for which there is usually
- * space. A node whose data can be read must be able to start, and two starts must never have the
- * same number.
+ * On a full disk, the generation is stored in the name of an empty file, which usually still fits.
+ * The node must be able to start and serve reads then, but never with a generation it used before.
  */
 function generationPath(dataDirectory: string, generation: number): string {
   return `${dataDirectory}/identity.generation-${generation}`
@@ -123,7 +122,7 @@ function refuseOtherFounding(
     compare('the member list', known.members.join(','), given.members.join(','))
     compare("this node's address", known.address, given.address)
   }
-  // Unless `replicationFactor` is set, it is the number of founding members, but at most three.
+  // The factor may be just the default: the number of founding members, if at most three.
   const isByDefault = map !== undefined && given.replicationFactor === given.members.length
   if (!isByDefault && !isJoining && map?.replicationFactor !== given.replicationFactor) {
     compare('the replication factor', known.replicationFactor, given.replicationFactor)

@@ -18,7 +18,7 @@ export interface PeerMethod<Call, Answer> {
   readonly isCall?: (call: Fields) => boolean
   /** Checks another node's answer. Absent if the answer has no content. */
   readonly isAnswer?: (answer: unknown, call: Call) => boolean
-  /** Peers for which `isEarlier` is true lack this method. `answer` stands in for their reply. */
+  /** For peers of an earlier release that lack this method: `answer` stands in for their reply. */
   readonly earlier?: {
     readonly isEarlier: (peer: PeerLink | undefined) => boolean
     readonly answer: Answer
@@ -33,7 +33,7 @@ export type PeerMethods<Peer> = {
     : never
 }
 
-/** The partitions that a call is about, and the epoch of the caller's map. */
+/** The partitions that a call is about, and the epoch of the caller's cluster map. */
 interface Named {
   readonly epoch: number
   readonly partition?: number

@@ -8,9 +8,9 @@ import {
 import { type ClusterView, quorumOf, type Row } from './cluster-view'
 
 /**
- * Compares consistency levels on one partition's replicas (a `Row`), and groups them by datacenter.
- * With datacenters, counts do not say which level is stronger: THREE asks more replicas than
- * QUORUM, but may ask none in the home, the datacenters that decide on QUORUM and Paxos. Pure.
+ * Compares consistency levels on one partition's replicas (a `Row`), and groups the replicas by
+ * datacenter. The *home* is the datacenters that decide on QUORUM and Paxos. Counts alone do not
+ * say which level is stronger: THREE may ask more replicas than QUORUM, but none in the home. Pure.
  */
 
 /** Whether every set of replicas that meets `level` also meets `other`. */
@@ -24,7 +24,7 @@ export function isMajority(row: Row, level: ConsistencyCode): boolean {
   return implies(row, level, QUORUM) && implies(row, QUORUM, level)
 }
 
-/** Whether a read at this level may miss a write that was acknowledged at the same level. */
+/** Whether a level is *weak*: a read at it may miss a write acknowledged at the same level. */
 export function isWeak(row: Row, level: ConsistencyCode): boolean {
   if (row.scheme === undefined) return isBelowQuorum(level, row.factor)
   const { QUORUM, LOCAL_QUORUM } = ConsistencyLevel
@@ -65,7 +65,7 @@ export interface RemoteReplicas {
 
 const REMOTE_REPLICAS = new WeakMap<Row, RemoteReplicas>()
 
-/** Call it only if `view.hasDatacenters`. Their names are then permanent, so it can cache. */
+/** Call it only if `view.hasDatacenters`: then datacenters are fixed, so results are cached. */
 export function remoteReplicasOf(view: ClusterView, row: Row): RemoteReplicas {
   const known = REMOTE_REPLICAS.get(row)
   if (known !== undefined) return known

@@ -50,9 +50,9 @@ interface Location {
 
 /**
  * Divides the voters among the datacenters, as evenly as their members allow. With three or more
- * datacenters, none gets a majority, so Raft survives the loss of any one. With two, the home gets
- * the majority. If the members do not allow this, there are fewer voters. A datacenter without data
- * counts like any other, so that one small node in a third location breaks ties.
+ * datacenters, none gets a majority, so Raft survives the loss of any one. With two, the home
+ * (which decides on QUORUM) gets the majority. If the members do not allow this, there are fewer
+ * voters. A datacenter without data counts too, so one small node in a third location breaks ties.
  */
 function votesByDatacenter(
   members: readonly ClusterMember[],

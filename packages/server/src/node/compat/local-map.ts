@@ -4,7 +4,7 @@ import type { ClusterMap } from '@cassiopeia/protocol'
 /**
  * The cluster map for a client of an earlier release: only the default keyspace in one datacenter.
  * Such a client sends requests to every member that it knows, so the other members are left out. If
- * this datacenter has no replicas of that keyspace, the client gets a home datacenter instead.
+ * `ownDatacenter` has no replicas of that keyspace, the client gets a home datacenter instead.
  */
 export function localMap(map: ClusterMap, ownDatacenter: string): ClusterMap {
   const { scheme, tables } = map

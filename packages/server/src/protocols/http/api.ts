@@ -20,7 +20,7 @@ import { Router } from './router'
 
 /** How many requests of one connection may wait. Browsers and proxies send one at a time. */
 const EXCHANGES_MAX = 64
-/** The paths whose requests queue at the `RequestGate`. All have the parameter `timeout`. */
+/** The paths whose requests queue at the coordinator's `RequestGate`. All accept `timeout`. */
 const GATED_PATHS: ReadonlySet<string> = new Set([
   '/v1/keys/{key...}',
   '/v1/counters/{key...}',
@@ -29,7 +29,7 @@ const GATED_PATHS: ReadonlySet<string> = new Set([
   '/v1/batch',
 ])
 
-/** Holds requests back while the node starts. */
+/** Holds requests back while the node starts. This is not the `RequestGate`. */
 export interface Gate {
   readonly isOpen: boolean
   /** Calls `pass` when the gate opens. @returns a function that cancels the call. */
@@ -78,7 +78,7 @@ export class Api {
       const need = needOfRoute(name)
       if (need !== 'anyone' || isChange) checkOrigin(request.headers)
       // Checked before the login: requests may queue behind a wrong password, which takes a second.
-      checkWaiting(session)
+      refuseTooManyWaiting(session)
       if (need !== 'anyone') {
         if (!this.gate.isOpen) await this.passGate(exchange)
         if (session.exchanges.size > 1 && this.node.access.hasSecret) {
@@ -173,7 +173,7 @@ export class Api {
   }
 }
 
-/** Begins a span if the request has a sampled `traceparent`. It names the route, not the key. */
+/** Begins a span for a sampled `traceparent`. The span names the route, not the key. */
 function trace(exchange: Exchange, { path }: Route, tracing: Tracing): void {
   const traceparent = exchange.header('traceparent')
   if (traceparent === undefined) return
@@ -192,7 +192,7 @@ function trace(exchange: Exchange, { path }: Route, tracing: Tracing): void {
 }
 
 /** @throws CassioError CASSIO_OVERLOADED if the connection has too many requests. */
-function checkWaiting({ exchanges }: HttpSession): void {
+function refuseTooManyWaiting({ exchanges }: HttpSession): void {
   if (exchanges.size <= EXCHANGES_MAX) return
   const message = `${EXCHANGES_MAX} requests of this connection are already waiting for their answers`
   throw new CassioError('CASSIO_OVERLOADED', message)

@@ -17,7 +17,7 @@ export function checkHeaders({
   if (headers.host === undefined && httpVersion === '1.1') {
     throw new HttpProblem(400, 'an HTTP/1.1 request needs a Host header', {}, INVALID)
   }
-  // With several Host headers, a proxy may have used another one than this node would.
+  // With several Host headers, a proxy and this node might each use a different one.
   const isHost = (name: string, i: number) => i % 2 === 0 && name.toLowerCase() === 'host'
   if (rawHeaders.filter(isHost).length > 1) {
     throw new HttpProblem(400, 'the request has several Host headers', {}, INVALID)

@@ -30,7 +30,7 @@ const READY: readonly string[] = ['/ready', '/health/ready']
 
 export const HEALTH_PATHS: readonly string[] = [...LIVE, ...READY]
 
-/** Whether `answerOf` answers this path. It does so without a login. */
+/** Whether a path is a health check, which `answerOf` answers without a login. */
 export function isHealthPath(path: string): boolean {
   return HEALTH_PATHS.includes(path) && needOfRoute(`GET ${path}`) === 'anyone'
 }

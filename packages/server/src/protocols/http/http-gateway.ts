@@ -21,7 +21,7 @@ import type { Http2Gateway, Http2Session } from './http2-gateway'
 /** The limit for a request's headers. Browsers and proxies send less than this. */
 const HEADER_BYTES_MAX = 16 * 1024
 /**
- * How many connections may be open that have sent no request for data. Probes and load balancers
+ * Limits anonymous connections: those that have not requested data yet. Probes and load balancers
  * need a few. Above the limit, the oldest one is closed.
  */
 const ANONYMOUS_MAX = 256

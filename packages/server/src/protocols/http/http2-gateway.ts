@@ -6,11 +6,14 @@ import type { NodeContext } from '../../services/keys/node-context'
 import type { AnonymousOutput, AnonymousReader } from './exchange/anonymous-output'
 import type { HttpSession } from './exchange/http-session'
 
-/** Requests per connection. Corrosion's Rust client puts all its subscriptions on one. */
+/**
+ * Open requests per connection. Some clients put all their subscriptions on one connection, as the
+ * Rust client of Corrosion (a replicated SQLite) does.
+ */
 const STREAMS_MAX = 1_000
 /**
- * How many requests may be open that have not been admitted yet, for example while their passwords
- * are checked. Above the limit, the oldest one is reset.
+ * How many requests may be open without a completed login, for example while their passwords are
+ * checked. Above the limit, the oldest one is reset.
  */
 const ANONYMOUS_MAX = 2 * STREAMS_MAX
 
@@ -20,7 +23,7 @@ export interface Http2Owner {
   readonly anonymousOutput: AnonymousOutput
   isStopping(): boolean
   onGone(session: Http2Session): void
-  /** Serves HTTP/1.1 on a connection. */
+  /** Serves one HTTP/2 request, which is presented as an HTTP/1.1 connection. */
   serve(connection: Connection, askAdmission: () => boolean, slot: ConnectionSlot): HttpSession
 }
 
@@ -174,7 +177,7 @@ export class Http2Session implements InboundConnection, OutputHolder, AnonymousR
     this.link.closed()
   }
 
-  /** Called when TLS becomes required. The connection stays, so its next requests learn that. */
+  /** Called when TLS becomes required. The connection stays open, to refuse its next requests. */
   retire(): void {
     for (const request of this.requests) request.retire()
   }

@@ -11,7 +11,7 @@ export interface FoundRoute {
 }
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS']
-/** Longer than the first line of any request. */
+/** Limits a variable in a path. It is so high that no request reaches it. */
 const PARAMETER_LENGTH_MAX = 1024 * 1024
 
 export class Router {

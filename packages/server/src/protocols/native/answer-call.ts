@@ -16,7 +16,8 @@ const SMALL_BYTES = 256
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
 /**
  * Calls that may have changed data even if their result is too large to send. The calls 'serial'
- * and 'transaction' return values only if they changed nothing, except for items of collections.
+ * and 'transaction' are not listed: they return values only if they changed nothing. The exception
+ * is a 'serial' call that removes items from a collection (`hasPopped`).
  */
 const CHANGING: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),

@@ -26,8 +26,9 @@ export function isUnrefused(method: string, params: unknown): boolean {
 }
 
 /**
- * Passes a call, a GET or a PUT through `checkRequest`. Its parameters are validated later.
- * @param epoch The epoch of the client's map, if it has one.
+ * Checks the keyspaces and permissions of a call, a GET or a PUT, with `checkRequest`. The
+ * request's parameters are validated later.
+ * @param epoch The epoch of the client's cluster map, if the client has one.
  */
 export function guardCall(
   node: NodeContext,

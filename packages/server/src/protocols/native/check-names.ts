@@ -17,10 +17,10 @@ export function checkNames(
 ): void {
   if (permissions.isRoot) return
   const { token, command, isRepeat } = (params ?? {}) as Fields
-  const outcomeOf = (command as Fields | undefined)?.token
-  const names = [token, outcomeOf].filter(isStamp)
+  const queriedName = (command as Fields | undefined)?.token
+  const names = [token, queriedName].filter(isStamp)
   if (!names.some((name) => stamper.isTooFarForUser(Buffer.from(name, 'hex'), 0))) return
-  const applied = isRepeat === true || outcomeOf !== undefined ? 'unknown' : 'none'
+  const applied = isRepeat === true || queriedName !== undefined ? 'unknown' : 'none'
   const message = "the operation's name is too far ahead of this node's clock"
   throw new CassioError('CASSIO_STAMP_AHEAD', message, { applied })
 }

@@ -4,8 +4,8 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { NodeContext } from '../../services/keys/node-context'
 
 /**
- * Wraps the session for a GET of an internal key. If the key is a chunk of a file that the replicas
- * lack, it is read from the S3 bucket. So even SDKs that know no buckets can read such files.
+ * Wraps the session for a GET of an internal key, which may name a chunk of a file. A chunk that
+ * the replicas lack is read from the S3 bucket, so even SDKs that know no buckets can read it.
  */
 export function chunkRequester(
   session: Requester,

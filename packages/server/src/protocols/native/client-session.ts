@@ -71,7 +71,7 @@ import { decodedBytes } from './decoded-bytes'
 import { putWithStamp } from './given-stamps'
 import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
-/** The longest timeout, as in the client's options. Later deadlines are reduced to it. */
+/** The longest timeout, as in the client's options. A more distant deadline is cut to it. */
 const REQUEST_MS_MAX = 600_000
 /** The limit for control calls in flight on one connection. Each may hold a page of a scan. */
 const CALLS_MAX = 256
@@ -82,8 +82,8 @@ const SLOW_CALL_BYTES = 16 * 1024
 /** A call is copied out of a frame above this size, so that the frame can be freed. */
 const KEPT_FRAME_BYTES_MAX = 16 * 1024
 /**
- * `requests` packs each request's size and consistency level into one number. The level takes this
- * many low bits.
+ * The map `ClientSession.requests` packs each request's size and consistency level into one number.
+ * The level takes this many low bits.
  */
 const LEVEL_BITS = 4
 
@@ -118,13 +118,14 @@ export class ClientSession implements LinkOwner, Requester {
   /** The id of the postponed request that is being served again; -1 if there is none. */
   private servedAgain = -1
   /**
-   * The latest deadline of all requests so far. After it the client has given up on all of them,
-   * and no value is read again.
+   * The latest deadline of all requests so far. After that time the client has given up on all of
+   * them, so postponed GETs use it as their deadline.
    */
   private lastDeadlineMs = 0
 
   /** Whether the client knows Redis data types. Other clients get such values as plain bytes. */
   private readonly knowsDataTypes: boolean
+  /** Whether the client knows the placeholder for a collection that is too large to send. */
   private readonly knowsOmitted: boolean
   /** Whether the client itself closes the connection when the node stops. */
   readonly knowsLeaving: boolean
@@ -334,8 +335,8 @@ export class ClientSession implements LinkOwner, Requester {
     let found: FoundValue | undefined
     try {
       found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
-      // An older SDK gets an error if the collection is too large to send. But a mirror in that SDK
-      // would retry for ever, so there is no error for keys that a mirror may follow.
+      // An older SDK gets an error if the collection is too large to send. But a mirror (the SDK's
+      // local copy of some keys) would retry for ever, so watched keys cause no error.
       const mayBeMirror = mayHaveMirrors(this) && watches.isFollowed(key)
       if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
     } catch (error) {
@@ -377,9 +378,9 @@ export class ClientSession implements LinkOwner, Requester {
       return
     }
     const { valueBytesMax } = this.node.settings
-    const sizes = sizeFault(keyLength, valueBytes, cellKind(buffer, sourceAt), valueBytesMax)
-    if (sizes !== undefined) {
-      this.refuseWith(id, sizes)
+    const sizeError = sizeFault(keyLength, valueBytes, cellKind(buffer, sourceAt), valueBytesMax)
+    if (sizeError !== undefined) {
+      this.refuseWith(id, sizeError)
       return
     }
     const keyAt = sourceAt + CELL_HEADER_BYTES
@@ -472,9 +473,9 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Whether to refuse a request so that its client fetches the map. An old map only costs one more
-   * hop. But the client must learn once of each change of members, or it would be stranded when the
-   * last node that it knows leaves.
+   * Whether to refuse a request so that its client fetches the cluster map. An old map only costs
+   * one more hop. But the client must learn of each change of members, or it would be stranded when
+   * the last node that it knows leaves.
    */
   private needsNewMap(epoch: number): boolean {
     const { membersEpoch } = this.node
@@ -534,7 +535,7 @@ export class ClientSession implements LinkOwner, Requester {
         const slices = this.node.transport.callSlices
         const job = slices.newJob()
         if (slices.mustWait(job)) await slices.wait(job)
-        // The login of a closed connection is not kept current.
+        // After a connection has closed, its login's permissions are no longer updated.
         if (link.closed) throw new CassioError('CASSIO_CLOSED', 'the connection has closed')
       }
       const { method, params, epoch } = decodeCall(body)
@@ -597,7 +598,7 @@ export class ClientSession implements LinkOwner, Requester {
     if (refusal !== undefined || this.gate.isOpen || !GATED_METHODS.has(method)) return refusal
     const isRepeat = (params as { isRepeat?: unknown } | null | undefined)?.isRepeat === true
     return this.gate.turn(this.waiting.line, deadlineMs, isRepeat).then(
-      // The login of a closed connection is not kept current, so its permissions may be outdated.
+      // After a connection has closed, its login's permissions are no longer updated.
       () =>
         this.link.closed
           ? new CassioError('CASSIO_CLOSED', 'the connection has closed')

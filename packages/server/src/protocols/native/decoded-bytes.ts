@@ -2,9 +2,9 @@
 const ELEMENT_BYTES = 96
 
 /**
- * Estimates the memory of a call's parameters. It can be a hundred times their size on the wire,
- * where an empty object is one byte. Pure.
- * @param bytesMax Counting ends above this size, so a cyclic value ends too.
+ * Estimates the memory that a call's decoded parameters take. This can be a hundred times their
+ * size on the wire, where an empty object is one byte. Pure.
+ * @param bytesMax Counting stops above this size, so it also stops for a cyclic value.
  */
 export function decodedBytes(params: unknown, bytesMax: number): number {
   let bytes = ELEMENT_BYTES

@@ -19,7 +19,7 @@ import type { PlacedCell } from '../../replication/replica/local-replica'
 export interface StampedWrite extends PlacedCell {
   readonly level: ConsistencyCode
   readonly deadlineMs: number
-  /** The client gave a time to live, so each attempt of the write has another expiry. */
+  /** Whether the client gave a time to live. Each attempt then has a different expiry. */
   readonly hasTtl: boolean
 }
 

@@ -32,6 +32,7 @@ export class PeerSession implements LinkOwner, GossipSender {
   readonly nodeId: string
   readonly generation: number
   readonly sinceMs: number
+  /** Whether the peer has sent anything but gossip since its last gossip message. */
   hasAsked = false
   private readonly stepAnswers: StepAnswers
 
@@ -93,7 +94,7 @@ export class PeerSession implements LinkOwner, GossipSender {
     const { method, params } = decodeCall(body)
     const id = body.readUInt32BE(Call.id)
     this.link.traces?.onCall(id, method, params)
-    // A call after its deadline is dropped, because the caller has already given up.
+    // A call that arrives after its deadline is dropped: the caller has already given up.
     const deadlineMs = body.readDoubleBE(Call.deadline)
     if (!(this.parts.time.nowMs <= deadlineMs)) return
     const answer = this.parts.calls.answerPeer(this.nodeId, method, params, deadlineMs)

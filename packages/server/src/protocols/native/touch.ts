@@ -9,8 +9,8 @@ import { parseKey } from '../../replication/coordinator/explainer'
 import type { KeyService } from '../../services/keys/key-service'
 
 /**
- * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. Other
- * writes at the same time are not lost, as with `KeyService.update`.
+ * Changes or removes the expiry of a key, and keeps its value. This is the SDK's `touch`. It uses
+ * `KeyService.update`, so concurrent writes are not lost.
  *
  * @throws CassioError as reads and writes do.
  */

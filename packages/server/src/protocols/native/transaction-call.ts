@@ -13,7 +13,10 @@ import type { FoundKey, TransactionView } from '../../replication/transactions/t
 import { expiring, isStamp, isValue, type SerialCallOptions } from '../../services/keys/serial-call'
 
 const KEYS_MAX = 1_024
-/** Larger snapshots, and large collections, are not sent: the client reads the keys one by one. */
+/**
+ * Limits a snapshot: the current values of the keys, which a client may request if its reads are
+ * outdated. Larger snapshots and large collections are not sent: the client reads each key.
+ */
 const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 
 /**
@@ -55,11 +58,11 @@ export async function answerTransaction(
     }
     return { applied: true }
   }
-  const pass = (untilMs: number) => {
+  const forward = (untilMs: number) => {
     const keyBytes = keys.reduce((sum, { length }) => sum + length, 0)
     return forwarder?.(untilMs, keys, keyBytes + valueBytesOf(writes))
   }
-  return transactions.run(program, keys, deadlineMs, { elsewhere: pass })
+  return transactions.run(program, keys, deadlineMs, { elsewhere: forward })
 }
 
 /** Flags a write as a deletion if it is the marker by which SQL deletes a row. */

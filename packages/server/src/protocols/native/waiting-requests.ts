@@ -78,7 +78,7 @@ class WaitingRequest implements Waiter {
     return this.message.length
   }
 
-  /** True for a resent write: if it were refused, its caller would never learn the outcome. */
+  /** Whether it keeps waiting under overload. A resent write does, to learn its outcome. */
   get isPatient(): boolean {
     const { type, message } = this
     const hasCell = type === MessageType.PUT && message.length >= Request.rest + CELL_HEADER_BYTES

@@ -22,7 +22,7 @@ interface PostponedRead {
 
 /** The memory taken by parts of answers that are not complete yet. */
 interface Gathering {
-  /** Only requests with smaller numbers can need these parts. */
+  /** These parts belong to requests whose numbers are below this one. */
   readonly until: number
   bytes: number
 }
@@ -52,7 +52,7 @@ export class AnswerBudget implements OutputHolder {
     return this.owner.connection
   }
 
-  /** Whether values must be read again. No new request begins before that. */
+  /** Whether dropped values must be read again. No new request begins until they are. */
   get isBehind(): boolean {
     return this.postponed.size > 0
   }
@@ -104,8 +104,8 @@ export class AnswerBudget implements OutputHolder {
   }
 
   /**
-   * Counts an answer that was written without `admits`. This cannot wait for the next flush: the
-   * reservation of its command (`ValueBudget`) may end before that, and go to another command.
+   * Counts an answer that was written without asking `admits`. This cannot wait for the next flush:
+   * by then its command's reserved memory (`ValueBudget`) may have gone to another command.
    */
   count(): void {
     const needed = this.owner.outputBytes + this.order.bytes + this.gatheredBytes

@@ -1,10 +1,11 @@
 /**
  * Guards the WATCHed keys that are blank: they have neither a value nor a tombstone.
  *
- * EXEC compares versions. A blank key that is created and deleted is blank again once its tombstone
- * is purged, so EXEC could miss the change; no other version ever returns. A tombstone stays for at
- * least `repairLagMs`. So these keys are read repeatedly, and two reads within half of that time
- * show that no change lay between them. The other half is for EXEC itself and for clock skew.
+ * EXEC detects a change by comparing versions. But a blank key that is created and deleted is blank
+ * again once its tombstone is purged, so EXEC could miss the change. Only the blank version can
+ * recur like this. A tombstone stays for at least `repairLagMs`. So blank keys are read repeatedly:
+ * if two reads within half of that time find a key blank, it did not change between them. The other
+ * half is a margin for EXEC itself and for clock skew.
  *
  * `RereadKeys` bounds these reads. If it stops a connection's reads, that connection still has half
  * of `repairLagMs` for its EXEC. A later EXEC answers null.
@@ -26,12 +27,13 @@ const GAP_MS_MIN = 5_000
 /** A key is read this many times within the gap, so that some reads may fail. */
 const READS_PER_GAP = 4
 
-/** A node keeps reading at most this many keys. They cost three nodes about a third of a core. */
+/** A node rereads at most this many keys. On three nodes that costs about 1/3 of a core. */
 export const REREAD_KEYS_MAX = 10_000
 
 /**
- * Counts the keys that a node reads repeatedly. One connection may have half of the limit. The
- * oldest watchers give way to new ones, because an abandoned WATCH never gets its EXEC. Pure.
+ * Counts the keys that a node reads repeatedly, by watcher: a connection's `BlankKeys`. A watcher
+ * may have half of the limit. The oldest watchers give way to new ones, because an abandoned WATCH
+ * never gets its EXEC. Pure.
  */
 export class RereadKeys {
   /** How many keys each watcher has, the oldest first. */

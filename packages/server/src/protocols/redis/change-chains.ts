@@ -23,9 +23,10 @@ import type { RespSession } from './resp-session'
  * queue lets an operation overtake one that waits for a lock, a later ballot or memory.
  */
 
-/** Commands that remove elements, but lack the flag `mayBeIdle` by which pops are recognised. */
+/** Commands that remove elements. Pops are recognised by `mayBeIdle`, but these lack it. */
 const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
 
+/** One command of a chain. */
 interface Link {
   /** The request's number in the `ReplyOrder`. */
   readonly number: number
@@ -83,7 +84,7 @@ export class ChangeChains {
     for (const { length } of args) chain.bytes += length
   }
 
-  /** Starts the open chains, and resumes one that ended early. Call it before the event ends. */
+  /** Starts the open chains, and resumes one that ended early. Call it before yielding. */
   start(): void {
     const { open, cut } = this
     if (open.length > 0) for (const chain of open.splice(0)) this.run(chain)

@@ -17,8 +17,8 @@ const KEYS = 'access one of the keys used as arguments'
 const CHANNELS = 'access one of the channels used as arguments'
 
 /**
- * Passes a command through `checkRequest`. Commands of clients, of transactions and of scripts all
- * come here, except for those that `KeyRequests` serves itself.
+ * Checks a command's keyspace and permissions, with `checkRequest`. Commands of clients, of
+ * transactions and of scripts all come here, except for those that `KeyRequests` serves itself.
  * @param args With the keyspace's prefix on all keys: the result of `withWholeKeys`.
  */
 export function guardCommand(
@@ -43,7 +43,7 @@ function useOf({ flags, keys, keysIn, subcommands }: CommandSpec, args: readonly
 
 /**
  * Checks the grants that a command needs.
- * @throws ReplyError NOPERM; the error of arguments in which the keys cannot be found.
+ * @throws ReplyError NOPERM, or another ReplyError if the keys cannot be found in the arguments.
  * @throws CassioError CASSIO_UNAUTHORIZED if the login has ended.
  */
 export function checkCommand(
@@ -59,7 +59,7 @@ export function checkCommand(
     row = rowOf(spec, args)
     demands = requiredPermissions(row, spec, args)
   } catch (error) {
-    // The root user is checked only for the audit log. It gets the command's own error.
+    // Root is checked only for the audit log, so the command itself reports bad arguments.
     if (login.permissions.isRoot) return
     throw error
   }

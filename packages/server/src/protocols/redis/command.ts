@@ -39,10 +39,11 @@ export interface ClientStatus {
   /** The error for a command of a client that has not authenticated. */
   refuseAnonymous(text: string): ReplyError
   /**
-   * How many channels and patterns it has subscribed to. With RESP2 a subscribed client cannot
-   * distinguish answers from messages, so most commands are refused.
+   * How many channels and patterns the client has subscribed to. With RESP2 a subscribed client
+   * cannot distinguish answers from messages, so most commands are refused.
    */
   readonly subscriptions: number
+  /** The version of RESP, the Redis protocol. */
   readonly version: number
 }
 
@@ -121,8 +122,8 @@ export interface CommandSpec {
   /** For commands on several keys: the function that is applied to all of them atomically. */
   readonly multiKey?: (session: Caller, args: readonly Buffer[]) => MultiKeyOperation
   /**
-   * Returns the words with which the command is forwarded to another node, if they differ from the
-   * client's. Undefined if it cannot be forwarded.
+   * Returns the words with which the command is forwarded to another node, or undefined if it
+   * cannot be forwarded. Without this function, the client's own words are forwarded.
    */
   readonly forwardedAs?: (caller: Caller, args: readonly Buffer[]) => readonly Buffer[] | undefined
   /** Called between MULTI and EXEC. May return a command that EXEC runs in place of this one. */
@@ -161,7 +162,7 @@ export class Command {
   constructor(readonly spec: CommandSpec) {
     const { keysIn, alone, isTransaction, multiKey } = spec
     if (keysIn === undefined) return
-    // `hashOf` and `Transaction` do not call `keysIn`, so such a command must wait for all others.
+    // `hashOf` and `Transaction` do not see the keys of `keysIn`, so the command waits for all.
     invariant(alone === true || isTransaction === true, 'a command with movable keys waits for all')
     invariant(multiKey !== undefined, 'a command with movable keys can be part of a transaction')
   }

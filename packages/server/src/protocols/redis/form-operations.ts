@@ -6,7 +6,7 @@ import { parseScan } from './arguments/data-arguments'
 import { changing, dataOf, inBothForms, reading, scanning } from './key-command'
 import { type Reply, same } from './protocol/reply'
 
-/** As in key-command.ts, but with one function for small collections and one for large ones. */
+/** Like the helpers in key-command.ts, for both forms of a collection: small and large. */
 export interface FormOperations {
   changing<Result extends Reply>(
     small: (present: Buffer | undefined) => Change<Result>,

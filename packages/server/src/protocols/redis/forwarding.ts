@@ -54,7 +54,10 @@ export interface ForwardedCommands {
 /** The state of the client's node that affects the results of commands. */
 export interface Origin {
   readonly maxValueBytes: number
-  /** Subscribers by channel. Absent if no script seems to publish, or above `CHANNELS_MAX`. */
+  /**
+   * The number of subscribers of each channel. Absent if no script seems to publish, or if there
+   * are more than `CHANNELS_MAX` channels.
+   */
   readonly channels?: Counts | undefined
 }
 
@@ -134,7 +137,7 @@ function parseAnswer(given: unknown, count: number): ForwardedAnswer {
   const isLegacyAnswer = given === null || Array.isArray(given)
   const { replies, messages, changed } = (
     isLegacyAnswer
-      ? { replies: given?.map(withError) ?? null, messages: [], changed: [] }
+      ? { replies: given?.map(decodeLegacyError) ?? null, messages: [], changed: [] }
       : (given ?? {})
   ) as ForwardedAnswer
   const isReply = (reply: unknown) =>
@@ -152,7 +155,7 @@ function parseAnswer(given: unknown, count: number): ForwardedAnswer {
 }
 
 /** Nodes of earlier releases encode errors like other replies. */
-function withError(reply: unknown): unknown {
+function decodeLegacyError(reply: unknown): unknown {
   if (!Buffer.isBuffer(reply) || reply[0] !== ERROR_MARK) return reply
   const message = reply.toString('utf8', 1, reply.length - 2)
   const [, code] = message.split(' ')

@@ -1,6 +1,6 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** Limits how many reads are gathered, because a memtable prefetches no more keys at a time. */
+/** The most GETs in one batch. A memtable prefetches at most this many keys at a time. */
 export const GATHERED_MAX = 64
 
 /**

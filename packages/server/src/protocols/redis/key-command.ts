@@ -25,8 +25,8 @@ import { valueText } from './value-text'
 export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly plan: KeyPlan
   /**
-   * Whether another change may take effect between the command's read and its write. That is
-   * harmless if the command keeps, replaces or deletes the whole value. It then also works in a
+   * Whether the command tolerates another change between its read and its write. That is harmless
+   * if the command keeps, replaces or deletes the whole value. Such a command also works in a
    * cluster with nodes of an earlier release, which have no atomic operations.
    */
   readonly mayRace?: boolean
@@ -34,7 +34,7 @@ export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly mayBeIdle?: boolean
 }
 
-/** Reading a larger value may be slow, so the key's next request waits an event loop turn. */
+/** After a read of a larger value, which may be slow, the key's next request waits a turn. */
 const QUICK_BYTES_MAX = 2 * 1024
 const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
@@ -130,11 +130,11 @@ function readKey(
   const { keyService, knownReplies } = gateway
   /** The reply's key in the `knownReplies` cache. Set only for large collections. */
   let name: string | undefined
-  /** The large collection's header that the latest call of `answer` was given, if any. */
+  /** If the latest call of `answer` below found a large collection: that collection's header. */
   let header: FoundValue | undefined
   /** A reply that needs no further reads, and so can be returned synchronously. */
   let final: Encoded | undefined
-  const recall = (found: FoundValue) => {
+  const findCachedReply = (found: FoundValue) => {
     name = knownReplies.nameOf(command.name, fullArgs, version)
     const known = name === undefined ? undefined : knownReplies.get(name, found.stamp)
     final = known && new Encoded(writer.encode(new Encoded(known)))
@@ -151,7 +151,7 @@ function readKey(
     if (header === undefined && borrowed.bytes.length <= QUICK_BYTES_MAX) final = encoded
     return encoded
   }
-  const read = keyService.readInPlace(key, level, answer, encodedBytes, undefined, recall)
+  const read = keyService.readInPlace(key, level, answer, encodedBytes, undefined, findCachedReply)
   if (final !== undefined) return final
   if (!knownReplies.covers(command.name) || mayMissElements(gateway, level)) return read
   return read.then((reply) => {
@@ -279,7 +279,7 @@ const TYPE_NAMES = Object.freeze({
   [DataType.stream]: 'stream',
 })
 
-/** The type's name for the TYPE command. */
+/** Returns the name of a value's type, as the TYPE command reports it. */
 export function typeOf({ kind, bytes }: Pick<FoundValue, 'kind' | 'bytes'>): string {
   if (kind !== ValueKind.dataType && kind !== HEADER_KIND) return 'string'
   return TYPE_NAMES[bytes[ITEMS_TYPE_AT] as DataType] ?? 'unknown'

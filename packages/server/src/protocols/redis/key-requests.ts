@@ -42,7 +42,7 @@ interface PlainRequester extends Requester, BudgetWaiter {
  * caller must have checked each key with `passesGuards`. Each connection has one instance.
  */
 export class KeyRequests {
-  /** How many bytes each SET in progress has taken from the node's budget for requests. */
+  /** How many bytes each SET in progress has taken from the node's budget for writes. */
   private readonly budgetedBytes = new Uint32Array(IN_FLIGHT_MAX)
   private writesInProgress = 0
 
@@ -74,7 +74,7 @@ export class KeyRequests {
     return BeginResult.yes
   }
 
-  /** Executes the gathered GETs. Call this before any other request, and before yielding. */
+  /** Executes the GETs that `get` has batched. Call it before any other request or yield. */
   readGathered(level: ConsistencyCode): void {
     const { gathered, node } = this.gateway
     const { source, from, to, partitions, hashes, count } = gathered

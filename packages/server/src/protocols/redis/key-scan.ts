@@ -30,12 +30,12 @@ export interface KeyRange {
 }
 
 /**
- * Reads keys from the beginning of a partition to the end of the same or a later one. A partition's
- * number is therefore enough to continue, on any node. It returns only keys that the client may
- * read.
+ * Reads the keys of one or more whole partitions, beginning with the partition `from`. A
+ * partition's number is therefore enough to continue, on any node. Only keys that the client may
+ * read are returned.
  *
- * @param count How many keys are wanted, approximately. The result may be empty, and it contains
- *   the whole of a partition that has more keys.
+ * @param count Roughly how many keys are wanted. The result may be empty. It may also be much
+ * larger, because a partition is never split.
  * @param start Returns only keys that begin with these bytes.
  * @throws CassioError as reads do.
  */

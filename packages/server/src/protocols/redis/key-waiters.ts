@@ -60,7 +60,7 @@ export class KeyWaiter {
   }
 
   /**
-   * Waits at most `ms`, and never resolves without a turn of the event loop or a new change.
+   * Waits at most `ms`. Only a new change ends the wait within this turn of the event loop.
    * @returns whether a key was changed through this node since the last wait.
    */
   wait(ms: number): Promise<boolean> {

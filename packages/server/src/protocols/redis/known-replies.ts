@@ -8,9 +8,12 @@ const COMMANDS: ReadonlySet<string> = new Set([
 ])
 /** The memory budget for all cached replies. */
 export const KNOWN_BYTES_MAX: number = 4 * 1024 * 1024
-/** One cached reply with its name may take at most this share of the budget. */
+/** One cached reply with its cache key may take at most this share of the budget. */
 const REPLY_SHARE = 1 / 16
-/** A stamp or a small reply is a slice of Node's buffer pool, and may keep this much alive. */
+/**
+ * The least that a stamp or a reply is charged. A small buffer is a slice of Node's buffer pool,
+ * and may keep this many bytes alive.
+ */
 const REPLY_BYTES_MIN = 8 * 1024
 
 interface KnownReply {

@@ -30,8 +30,9 @@ export class CommandRunner {
   constructor(private readonly keys: AtomicKeys) {}
 
   /**
-   * Runs one command. Keep calling this after a refusal: the refusal may stem from a wrong guess
-   * about an element not read yet, and all commands' guesses are then checked in one round trip.
+   * Runs one command. Keep calling this after a refusal. Commands guess at collection elements that
+   * have not been read yet, and a wrong guess may have caused the refusal. If all commands run, all
+   * their guesses are checked in one round trip.
    * @returns the command's reply, or its error. A command that fails changes nothing.
    */
   run<Result>(operation: (keys: AtomicKeys) => Result): Result | ReplyError {
@@ -63,7 +64,7 @@ export function multiKeyCommand(
   return command
 }
 
-/** The key positions that COMMAND shows if the first argument is a key and the others vary. */
+/** The key positions that COMMAND shows if only the first key has a fixed position. */
 export const FIRST_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
 export function keysOf(

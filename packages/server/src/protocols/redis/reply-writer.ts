@@ -28,7 +28,7 @@ import type { RespGateway } from './resp-gateway'
 import { valueText } from './value-text'
 
 const OK_BYTES = encodeReply(OK, 2)
-/** A larger answer counts against the budget immediately, a smaller one at the next flush. */
+/** A larger answer is charged to the memory budget now, a smaller one at the next flush. */
 const COUNTED_BYTES_MIN = 4 * 1024
 /**
  * Pending answers of this size are sent without waiting for the end of the event loop turn. Their
@@ -39,11 +39,11 @@ export const EARLY_BYTES = 48 * 1024
 /** An answer up to this size is sent even if the budget for answers is overdrawn. */
 const SMALL_BYTES = 64 * 1024
 /**
- * Buffer pages can be reused only once the client has caught up, which may never happen. After this
- * many bytes without catching up, the pages are left to the garbage collector.
+ * The pages of the output buffer can be reused only once the client has read all output, which may
+ * never happen. After this many bytes without that, the pages are left to the garbage collector.
  */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
-/** The limit for messages that wait until their subscription is confirmed. */
+/** Limits the published messages that wait until a client's subscription is confirmed. */
 const HELD_BYTES_MAX = 1024 * 1024
 
 /** The connection whose answers a `ReplyWriter` sends. */

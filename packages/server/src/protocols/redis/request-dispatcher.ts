@@ -22,7 +22,7 @@ import { wholeRequest, withWholeKeys } from './whole-keys'
 
 /**
  * When a connection's unsent answers exceed this size, its next command waits until they are sent.
- * The size of the requests is no bound, because a short command can have a long answer.
+ * Limiting the size of requests is not enough, because a short command can have a long answer.
  */
 const TURN_ANSWER_BYTES = 256 * 1024
 const QUEUED = new Status('QUEUED')
@@ -155,7 +155,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { source, starts, ends } = request
     const from = starts[index]!
     const to = ends[index]!
-    // In keyspace 0, a key with a keyspace prefix came from the client, and must be refused.
+    // In keyspace 0 the node adds no prefix, so a keyspace prefix is the client's: refuse it.
     if (request === this.reader && isKeyspaceKey(source, from, to)) return false
     const use = name === 'get' ? 'read' : 'write'
     const { epoch } = this.session.keyspace
@@ -170,21 +170,21 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isQueued = found instanceof Command && this.shouldQueue(found)
     const hash =
       found instanceof Error || isQueued ? NO_KEY : found.hashOf(reader, session.keyspace)
-    const isCrowded = this.gateway.keyService.values.isShort && order.head < order.tail
-    if (isCrowded || writer.pendingBytes > TURN_ANSWER_BYTES) return false
+    const mustWaitForMemory = this.gateway.keyService.values.isShort && order.head < order.tail
+    if (mustWaitForMemory || writer.pendingBytes > TURN_ANSWER_BYTES) return false
     const spec = found instanceof Command && !isQueued ? found.spec : undefined
     const isChained = spec?.update !== undefined && this.gateway.usesChains
     const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
     if (chain === undefined ? !order.admits(hash) : order.isFull) return false
     const { login } = this.auth
     const mayCount = found instanceof Command && !this.isCounted
-    const excess = mayCount
+    const rateLimitError = mayCount
       ? login.quota?.admitRequest(login, !NEVER_REFUSED.has(found.spec.name))
       : undefined
-    const needsTurn = excess === undefined && spec !== undefined && takesTurn(spec)
+    const needsTurn = rateLimitError === undefined && spec !== undefined && takesTurn(spec)
     this.isCounted = needsTurn && !this.admission.allows(spec)
     if (this.isCounted) return false
-    const refusal = this.admission.takeRefusal(spec) ?? excess
+    const refusal = this.admission.takeRefusal(spec) ?? rateLimitError
     if (refusal !== undefined || found instanceof Error) session.transaction?.abort()
     const number = order.begin(hash, reader.bytes)
     if (found instanceof Error) {

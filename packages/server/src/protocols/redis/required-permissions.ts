@@ -103,7 +103,7 @@ function optionsOfZadd(args: readonly Buffer[]): readonly Buffer[] {
   return args.slice(1, end < 0 ? args.length : end)
 }
 
-/** Compares as the commands' parsers do: by the upper case of the bytes as latin1. */
+/** Whether an argument matches. Like the commands' parsers, it upper-cases latin1 text. */
 function isWord(arg: Buffer, words: RegExp): boolean {
   return arg.length <= OPTION_BYTES_MAX && words.test(arg.toString('latin1').toUpperCase())
 }

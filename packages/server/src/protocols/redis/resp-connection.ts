@@ -160,6 +160,7 @@ export class RespConnection
     this.auth.reset()
   }
 
+  /** Call this when TLS becomes required and this connection is unencrypted. */
   retire(): void {
     this.isRetired = true
   }
@@ -170,7 +171,7 @@ export class RespConnection
    */
   dismiss(): void {
     const isSubscriber = this.subscriptions > 0
-    // Otherwise a slow reader would get messages for as long as it stays behind.
+    // Unsubscribe now. Otherwise a slow reader would get messages for as long as it lags.
     this.gateway.channels.forget(this)
     // A request that is still arriving will be refused, which ends the connection, too.
     if (isSubscriber || !this.assembling) this.onEnd()
@@ -227,7 +228,7 @@ export class RespConnection
     this.onLoginChanged()
   }
 
-  /** Restarts the login timeout, so that the node's delay of the refusal does not use it up. */
+  /** Restarts the login timeout, because the node may have used it up by delaying its refusal. */
   onLoginRefused(): void {
     this.gateway.observe(this)
   }
@@ -240,8 +241,9 @@ export class RespConnection
     const { channels } = this.gateway
     if (this.login.ended === undefined && channels.areAllowed(this)) return
     const { ended, principal } = this.login
-    // Only a subscriber with a certificate is sent the cause; other clients learn it when they
-    // reconnect. They would mistake an unsolicited error for the answer to their next request.
+    // Only a subscriber with a certificate is sent the cause. Other clients would mistake an
+    // unsolicited error for the answer to their next request; they learn the cause when they
+    // reconnect.
     if (ended !== undefined && principal.method === 'certificate' && this.subscriptions > 0) {
       this.lastError = closingError(ended, false).message
     }
@@ -311,7 +313,7 @@ export class RespConnection
     const { reader, input, isHeld } = this
     const { heldBytes } = reader
     // A blocked command may wait for days, so it is charged to `account`, not the input budget.
-    // Reading then stops early, so that no large request waits behind it.
+    // Only a few more bytes are read meanwhile, so that no large request waits behind it.
     if (this.isBlocked) {
       input.count(0, 0)
       return heldBytes < INPUT_FREE_BYTES

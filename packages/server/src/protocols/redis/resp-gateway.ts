@@ -90,7 +90,7 @@ const ARGUMENTS_MAX = 128 * 1024
  * is limited to this share of the budget for unread answers, on top of that budget.
  */
 const LENT_SHARE = 1 / 4
-/** Smaller values are copied, because that costs less than sending another piece of memory. */
+/** Smaller values are copied into the answer, which costs less than sending them in place. */
 const LENT_BYTES_MIN = 256 * 1024
 /** A request may exceed the largest value by this much, for keys and options. */
 const REQUEST_OVERHEAD_BYTES = 1024 * 1024
@@ -132,7 +132,7 @@ export class RespGateway {
   readonly remoteSubscribers: RemoteSubscribers
   readonly unreadMessages: UnreadMessages
   readonly scriptRunner: ScriptRunner
-  /** The budget for the arguments of running large transactions. Each is copied repeatedly. */
+  /** The budget for the arguments of large transactions, which are copied often as they run. */
   readonly largeTransactions: RequestBudget
   readonly repeatedLines: RepeatedLines
   /** Whether simple reads and writes take the fast path, `KeyRequests`. */
@@ -272,7 +272,7 @@ export class RespGateway {
     return isAuthorized ? this.node.settings.outputPauseBytes : ANONYMOUS_OUTPUT_BYTES_MAX
   }
 
-  /** Registers a new connection, whose session `create` makes from the given id. */
+  /** Registers a new connection. `create` receives a new id and returns the session. */
   adopt<Session extends ConnectedClient>(create: (id: number) => Session): Session {
     this.lastId += 1
     this.node.counters.connections += 1

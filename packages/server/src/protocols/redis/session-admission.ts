@@ -4,12 +4,13 @@ import type { Waiter } from '../../replication/coordinator/wait-queue'
 import type { CommandSpec } from './command'
 import type { RespGateway } from './resp-gateway'
 
-/** How many pipelined requests begin per admission. Their answers share a system call. */
+/** How many requests begin per turn at the `RequestGate`. Their answers share a system call. */
 const TURN_REQUESTS = 16
 
 /**
- * Whether a command waits at the `RequestGate`. Blocking commands wait for other clients anyway.
- * WATCH must never be refused: the EXEC that follows it in a pipeline would run unguarded.
+ * Whether a command waits at the `RequestGate`. Blocking commands do not, because they wait for
+ * other clients anyway. Nor does WATCH, which must never be refused: the EXEC that follows it in a
+ * pipeline would run unguarded.
  */
 export function takesTurn({ name, flags, isTransaction }: CommandSpec): boolean {
   if (isTransaction === true || name === 'exec') return true
@@ -30,6 +31,7 @@ export class SessionAdmission {
   /** Whether the gate has refused the waiting request. The session then calls `takeRefusal`. */
   isRefused = false
   private readonly gate: RequestGate
+  /** How many more requests may begin in the turn that the gate has granted. */
   private passes = 0
   private isWaiting = false
 

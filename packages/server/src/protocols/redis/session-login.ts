@@ -24,11 +24,11 @@ export class SessionLogin {
   isAuthorized = false
   /** Until the client has authenticated, a login without permissions. */
   login: Login
-  /** Whether a password is being checked. The limits for the next request depend on the result. */
+  /** Whether a password is being checked. The next request's size limits depend on the result. */
   isPending = false
   /** Rechecks the permissions of the blocked command, if any. @throws as `checkCommand`. */
   checkBlocked: (() => void) | undefined
-  /** Set if the certificate's user was not logged in because it has too many connections. */
+  /** Set if the user that the client's certificate names has too many connections to log in. */
   refusal: CassioError | undefined
   private readonly slot: ConnectionSlot
   private unfollow: (() => void) | undefined

@@ -84,13 +84,13 @@ function parseValue(
     if (events !== undefined) return events
     throw failed(name, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")
   }
-  const standard = Object.hasOwn(TUNING, name) ? TUNING[name]! : undefined
-  if (standard === undefined) {
+  const defaultValue = Object.hasOwn(TUNING, name) ? TUNING[name]! : undefined
+  if (defaultValue === undefined) {
     if (Object.hasOwn(fixed, name) && fixed[name] === value) return undefined
     const why = 'it can only be set when a node starts, if at all; see cassio node --help-all'
-    throw ownRefusal(failure(name, why))
+    throw ownRefusal(failureText(name, why))
   }
-  const isSwitch = standard === 'yes' || standard === 'no'
+  const isSwitch = defaultValue === 'yes' || defaultValue === 'no'
   if (isSwitch ? /^(yes|no)$/i.test(value) : /^-?\d{1,18}(k|kb|m|mb|g|gb)?$/i.test(value)) {
     return value
   }
@@ -101,9 +101,9 @@ function parseValue(
 }
 
 function failed(name: string, why: string): Error {
-  return refusal(failure(name, why))
+  return refusal(failureText(name, why))
 }
 
-function failure(name: string, why: string): string {
+function failureText(name: string, why: string): string {
   return `CONFIG SET failed (possibly related to argument '${name}') - ${why}`
 }

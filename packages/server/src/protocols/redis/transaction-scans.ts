@@ -20,14 +20,14 @@ import { isCommandError } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
 import { prefixOf } from './whole-keys'
 
-/** Limits the scans of one program, because a script restarts for each scan. */
+/** Limits the scans of one program, because the program restarts for each scan. */
 const ANSWERS_MAX = 1_000
-/** After RANDOMKEY has drawn this many deleted keys, few keys are left, so it lists them all. */
+/** After drawing this many keys that the program has deleted, RANDOMKEY lists all: few are left. */
 const RANDOM_TRIES_MAX = 4
 const SCANS: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
 const ALL = Buffer.from('*')
 /** Do not change this text: nodes of earlier releases send it and look for it. */
-const WITHIN = 'cannot be called from a script within a transaction'
+const SCAN_NEEDED_TEXT = 'cannot be called from a script within a transaction'
 
 export interface ScanCall {
   readonly spec: Pick<CommandSpec, 'name' | 'run'>
@@ -47,7 +47,7 @@ export class ScanNeeded extends NodeRefusal {
     readonly scans: TransactionScans,
     readonly call: ScanCall,
   ) {
-    super(`ERR CASSIO_INVALID ${call.spec.name.toUpperCase()} ${WITHIN}`)
+    super(`ERR CASSIO_INVALID ${call.spec.name.toUpperCase()} ${SCAN_NEEDED_TEXT}`)
   }
 }
 
@@ -64,7 +64,9 @@ export function supplyScan(session: RespSession, error: Error): (() => Promise<v
  * This node must then run the script itself.
  */
 export function checkAnswered(error: Error): never {
-  throw error instanceof ReplyError && error.message.includes(WITHIN) ? new NotForwarded() : error
+  throw error instanceof ReplyError && error.message.includes(SCAN_NEEDED_TEXT)
+    ? new NotForwarded()
+    : error
 }
 
 /** The replies to the scans of one program. Identical calls share a reply. */
@@ -92,8 +94,8 @@ export class TransactionScans {
   }
 
   /**
-   * Returns the command's reply after the changes that the program has made so far.
-   * @throws ScanNeeded if it was not fetched yet; the command's own error.
+   * Returns the scan's reply, adjusted for the changes that the program has made so far.
+   * @throws ScanNeeded if the reply was not fetched yet; otherwise the scan's own error, if any.
    */
   replyTo(caller: Caller, keys: AtomicKeys, call: ScanCall): Reply {
     const changes = new OwnChanges(caller, keys, call.keyspace)
@@ -172,7 +174,7 @@ class OwnChanges {
     return [next, names]
   }
 
-  /** Returns `before` without deleted keys, plus the `changed` keys that exist and belong. */
+  /** Returns `before` minus deleted keys, plus existing `changed` keys that pass `belongs`. */
   private merge(
     before: readonly Buffer[],
     changed: readonly Buffer[],

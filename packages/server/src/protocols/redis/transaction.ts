@@ -34,7 +34,7 @@ interface Queued {
   /** The permissions with which the command was checked when it was queued. */
   readonly permissions: Permissions
   readonly keyspace: ClientKeyspace
-  /** The value of `Transaction.level` when the command was queued. */
+  /** The consistency level in `Transaction.level` when the command was queued. */
   readonly level: ConsistencyCode | undefined
 }
 
@@ -57,7 +57,8 @@ const PAGE_BYTES = 8 * 1024
 const SMALL_REPLY_BYTES = 256
 /**
  * Commands that can neither be part of an atomic transaction nor be postponed until after its
- * commit. They change what later commands may do or will find, or show what replicas have stored.
+ * commit. Some change the permissions of later commands, or the data that those find.
+ * CASSIO.EXPLAIN shows what replicas have stored.
  */
 const BARRIERS: ReadonlySet<string> = new Set([
   'flushdb',
@@ -67,7 +68,7 @@ const BARRIERS: ReadonlySet<string> = new Set([
   'acl',
   'cassio.explain',
 ])
-const DROPPED = new ReplyError(
+const REPLY_DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
 )
@@ -78,7 +79,7 @@ export class Transaction {
   isAborted = false
   /** How many commands were queued, including those that `abort` has dropped. */
   commandCount = 0
-  /** The level of the next command, if a queued CASSIO.CONSISTENCY has chosen one. */
+  /** The consistency level of the next command, if a queued CASSIO.CONSISTENCY has set one. */
   level: ConsistencyCode | undefined
   private readonly queue: Queued[] = []
   /** The size of all arguments. */
@@ -174,7 +175,7 @@ export class Transaction {
         const key = Buffer.from(name, 'latin1')
         if (!permissions.mayRead(key)) checkKey(login, 'read', 'WATCH', key)
       }
-      for (const queued of this.queue) checkIfChanged(login, queued)
+      for (const queued of this.queue) recheckIfPermissionsChanged(login, queued)
     } catch (error) {
       throw aborted(`: ${replyErrorOf(error as Error).message}`)
     }
@@ -365,7 +366,7 @@ function parseOperation(
   try {
     return operationOf(command, session, args)!
   } catch (error) {
-    // As on a Redis replica, only the script that writes fails, not the whole transaction.
+    // As on a Redis replica, a read-only node fails only the script that writes.
     if (error === READ_ONLY_ERROR) return replyErrorOf(READ_ONLY_ERROR)
     return isCommandError(error) ? error : abort(error)
   }
@@ -385,7 +386,10 @@ function checkKeyspace({ command, keyspace }: Queued): void {
   if (isAboutKeys(command)) keyspace.check()
 }
 
-function checkIfChanged(login: Login, { command, args, permissions, keyspace }: Queued): void {
+function recheckIfPermissionsChanged(
+  login: Login,
+  { command, args, permissions, keyspace }: Queued,
+): void {
   if (login.permissions !== permissions) checkCommand(login, command.spec, args, keyspace)
 }
 
@@ -399,11 +403,11 @@ async function replyOf(
   try {
     if (turn.isDue) await turn.yield()
     // An earlier command of the transaction may have been AUTH or ACL SETUSER.
-    checkIfChanged(session.login, queued)
+    recheckIfPermissionsChanged(session.login, queued)
     checkKeyspace(queued)
     const reply = await queued.command.run(session, queued.args)
     const bytes = bytesIn(reply)
-    return bytes <= SMALL_REPLY_BYTES || size.fits(bytes) ? reply : DROPPED
+    return bytes <= SMALL_REPLY_BYTES || size.fits(bytes) ? reply : REPLY_DROPPED
   } catch (error) {
     return partError(error)
   }

@@ -14,7 +14,8 @@ export class WatchedKeys {
   readonly keyspaces = new Map<number, ClientKeyspace>()
   /**
    * Whether a WATCH has failed, so that the next EXEC must not run. Programs do not check WATCH's
-   * answer, since in Redis it cannot fail. A later WATCH does not cover what they read in between.
+   * answer, since in Redis it cannot fail. A later WATCH does not clear this flag, because it does
+   * not guard what the program has read in between.
    */
   isIncomplete = false
   /** Set once a key without a value or a tombstone is watched. */

@@ -11,9 +11,10 @@ import { isKeyAt, keysOf } from './multi-key-command'
 import type { Request } from './protocol/plain-request'
 
 /**
- * Turns the keys of a request into whole keys: the client's key after the 18-byte prefix of its
- * keyspace. This happens before the request is checked, queued, run or forwarded. So commands see
- * only whole keys, and call `withoutKeyspace` to show a key to the client. Pure.
+ * Turns the keys of a request into whole keys. A whole key is the 18-byte prefix of a keyspace,
+ * followed by the client's key. The conversion happens before the request is checked, queued, run
+ * or forwarded. So commands see only whole keys, and call `withoutKeyspace` to show a key to the
+ * client. Pure.
  */
 
 /**
@@ -33,14 +34,15 @@ export function withWholeKeys(
 }
 
 function checkKeyNames(keyspace: ClientKeyspace, spec: CommandSpec, args: readonly Buffer[]): void {
-  // Finding the keys costs more than looking at the first two bytes of every argument.
+  // Only keys that begin with these two bytes are refused, and this test is cheaper than `keysOf`.
   if (!args.some((arg) => arg[0] === RESERVED_BYTE && arg[1] === 0)) return
   for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args)
     keyspace.wholeKey(key)
 }
 
 function prefixed(keyspace: ClientKeyspace, spec: CommandSpec, args: Buffer[]): Buffer[] {
-  // Keys are recognised by identity, and a script may pass one buffer as both key and value.
+  // Keys are recognised by identity, and a script may pass one buffer as both key and value. So
+  // each argument gets its own Buffer object.
   const words = spec.keysIn === undefined ? args : args.map((arg) => arg.subarray())
   const isKey = keyTest(spec, words)
   return words.map((word, index) => (isKey(word, index) ? keyspace.wholeKey(word) : word))

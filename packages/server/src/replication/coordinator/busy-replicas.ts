@@ -4,9 +4,9 @@ import type { Coordination } from './coordination'
 import type { MutationOperation, WriteOperation } from './operation'
 import type { RemoteWrites } from './remote-writes'
 
-/** A store commits a batch within a few milliseconds, and then has space again. */
+/** The shortest pause before a retry. A busy store frees space within a few milliseconds. */
 const PAUSE_MIN_MS = 10
-/** After a longer pause, newer writes and atomic operations would have taken the space. */
+/** The longest pause. After a longer one, newer writes would have taken the freed space. */
 const PAUSE_MAX_MS = 80
 
 type Write = WriteOperation | MutationOperation
@@ -29,7 +29,8 @@ export class BusyReplicas {
   ) {}
 
   /**
-   * Schedules a retry after a pause, if the busy replicas can still complete the level in time.
+   * Schedules a retry after a pause, if the busy replicas can still meet the write's consistency
+   * level in time.
    * @returns whether the write goes on waiting.
    */
   awaits(write: Write): boolean {
@@ -39,7 +40,8 @@ export class BusyReplicas {
     const { time, random } = this.shared.ports
     const pauseMs = jitteredBackoffMs(core.pauses, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
     if (time.nowMs + 2 * pauseMs + write.distanceMs >= deadlineMs) {
-      // No time is left for a retry. The pending answers may still prove that nothing was applied.
+      // No time is left for a retry. Wait only if pending answers may prove that nothing was
+      // applied.
       return core.holding === 0 && core.pending !== 0
     }
     core.pause()
@@ -48,8 +50,8 @@ export class BusyReplicas {
   }
 
   /**
-   * Ends the pause, and sends the write to busy replicas in other datacenters.
-   * @returns the busy replicas of this datacenter, as bits. The caller sends them the write.
+   * Ends the pause, and resends the write to busy replicas in other datacenters.
+   * @returns the busy replicas of this datacenter, as a bit mask. The caller resends to those.
    */
   resume(write: Write): number {
     invariant(!write.acknowledged, 'an acknowledged write leaves hints instead')

@@ -1,16 +1,18 @@
 import { invariant } from '@cassiopeia/protocol'
 
 /**
- * Adapts the number of requests that a node has in progress. More would only wait in the sockets of
- * its replicas or for its disk, and be served when their deadlines have nearly passed.
+ * Adapts the limit on the requests that a node has in progress. Further requests would only wait in
+ * the sockets of its replicas or for its disk, and be served when their deadlines have nearly
+ * passed.
  *
  * The base time is the latency while few requests are in progress. An answer is quick if it takes
- * at most twice the base time plus `QUEUE_MS`. So distant replicas and slow disks are no overload.
+ * at most twice the base time plus `QUEUE_MS`. So distant replicas and slow disks do not count as
+ * overload.
  *
  * - Each quick answer raises the limit by one, so the limit doubles in a round trip, as in TCP.
  * - Each slow answer lowers the limit by 0.5, unless a quick answer has come lately. As in CoDel,
  *   only a queue that delays every request counts, and not a wait for one lock.
- * - While little of the limit is used, it returns to its resting value. The class is pure.
+ * - While little of the limit is used, it returns to its initial value, `resting`. Pure.
  */
 
 /** The queueing delay that is tolerated: a fraction of the SDK's 250 ms for a write. */

@@ -72,10 +72,10 @@ export interface CoordinationPorts {
   readonly tracing?: Tracing | undefined
 }
 
-/** The tick of the `DeadlineWheel`. Deadlines and hedges may be noticed this much late. */
+/** The tick of the `DeadlineWheel`. Deadlines, and hedged requests, may be this much late. */
 const TICK_MS = 5
 const WHEEL_SLOTS = 1024
-/** Stalled requests (see `stall`) may use this share of the limits on operations and bytes. */
+/** Requests that wait for a late datacenter (see `stall`) may use this share of the limits. */
 const STALLED_SHARE = 1 / 4
 
 /** The state that reads and writes share: the operations in flight and their deadlines. */
@@ -149,7 +149,7 @@ export class Coordination {
     return refusal === undefined
   }
 
-  /** Like `admits`, for a slice or a mutation. @throws CassioError if it is refused. */
+  /** Like `admits`, for several cells of one partition. @throws CassioError if refused. */
   admitPartitionOperation(bytes: number): void {
     if (this.view === undefined) {
       throw new CassioError('CASSIO_UNAVAILABLE', 'there is no cluster yet')
@@ -378,7 +378,7 @@ export class Coordination {
     })
   }
 
-  /** Starts the wheel's timer, unless `onDue` has already started it through `watch`. */
+  /** Starts the wheel's timer, unless it is running. `onDue` may have started it via `watch`. */
   private arm(): void {
     if (this.timer !== undefined || this.closed) return
     this.timer = this.ports.timers.after(TICK_MS, () => {

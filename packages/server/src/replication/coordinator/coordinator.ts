@@ -75,7 +75,7 @@ export class Coordinator {
       mutate: (...request) => this.mutations.mutate(...request),
     }
     const { times, operations } = this.shared
-    // Slices and mutations are left out: they are parts of requests that `times` counts.
+    // The gate's load omits slices and mutations: they are parts of requests that `times` counts.
     const inProgress = () =>
       this.begun -
       operations.partitionOperations -
@@ -143,8 +143,9 @@ export class Coordinator {
   }
 
   /**
-   * Handles a WRITE_ACK that `receiver`, the relay in another datacenter, has passed on from the
-   * replica `seat`. The answer never counts for the relay, whose own write may have failed.
+   * Handles a WRITE_ACK from the replica `seat` in another datacenter. The member `receiver` has
+   * relayed the write there, and has passed this answer back. The answer never counts for the relay
+   * itself, whose own write may have failed.
    */
   onRelayedAck(receiver: number, seat: number, buffer: Buffer, from: number, to: number): void {
     if (buffer[from + ReplicaAnswer.outcome] !== ReplicaOutcome.lost) {

@@ -3,8 +3,9 @@ import { invariant } from '@cassiopeia/protocol'
 const NONE = -1
 
 /**
- * A hashed timing wheel: a coarse timer for many slots. Adding or removing a slot changes only a
- * few words of memory. Pure: the owner runs a single timer, and asks which slots are due.
+ * A hashed timing wheel: a coarse timer for many slots, which are small integers that identify the
+ * owner's operations. Adding or removing a slot changes only a few words of memory. Pure: the owner
+ * runs a single timer, and asks which slots are due.
  *
  * Each slot is in the wheel once at most, in the list of the tick at which it is due. If that tick
  * is more than one turn of the wheel away, the slot goes into the furthest list, and is inserted

@@ -19,7 +19,7 @@ import type { Coordinator } from './coordinator'
 import type { Requester } from './operation'
 
 const IN_FLIGHT_MAX = 256
-/** Keys in a page. The next page is fetched while these are deleted. */
+/** Keys in one page of the scan. The next page is fetched while these are deleted. */
 const PAGE_KEYS = 4_096
 
 export interface DeleteKeysOwner {
@@ -36,7 +36,7 @@ export interface DeleteKeysOptions {
    * Only keys with this prefix are deleted. Without it, or if it is empty: all keys of keyspace 0.
    */
   readonly prefix?: Buffer
-  /** The level of the scan and of the deletes. A weaker level is raised to a quorum. */
+  /** The consistency level of the scan and the deletes. It is raised to a quorum if weaker. */
   readonly level: ConsistencyCode
   /**
    * The time limit for each page of the scan and for each delete. The whole call may take longer.

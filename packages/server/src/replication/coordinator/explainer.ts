@@ -29,13 +29,13 @@ import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 
-/** How far repair has got on this node, by partition. */
+/** How far repair has compared the replicas of each partition, as this node knows it. */
 export interface ProofSource {
   provenMs(partition: number): number
   verifiedState(partition: number): VerifiedState | undefined
 }
 
-/** The longest time that a replica gets for its vote. */
+/** The time limit for a replica's vote: its report of which version of a key it holds. */
 const VOTE_TIMEOUT_MS = 1_000
 
 export interface ExplainerPorts {

@@ -17,12 +17,14 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Whether a keyspace is still the one that a client chose by name or number, in the cluster map of
- * `epoch`. A keyspace's id outlives its name: after `undrop --as` the id serves again, while the
- * old name may belong to another keyspace. For this client the keyspace then stays dropped.
+ * Whether a keyspace is still the one that a client chose, by name or number, when the cluster map
+ * had this `epoch`. A keyspace's id outlives its name: `undrop --as` restores a dropped keyspace
+ * under a new name, and the old name may belong to another keyspace by then. For a client that
+ * chose the keyspace before that, it stays dropped.
  *
- * All protocols use this rule. The SDK sends its epoch; `ClientKeyspace` keeps the epoch for Redis
- * and HTTP; a running request keeps `KeyspaceRules.epoch`, because its node's map may be behind.
+ * All protocols use this rule. The SDK sends its epoch. For Redis and HTTP, `ClientKeyspace` keeps
+ * the epoch. A running request remembers `KeyspaceRules.epoch` from its start, because its node's
+ * map may be behind.
  */
 export function servesSince({ isDropped, renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
   return isDropped !== true && renamedEpoch <= epoch
@@ -36,7 +38,8 @@ export function epochIn(params: unknown): number | undefined {
 
 /**
  * Applies the settings of keyspaces to the requests that this node coordinates. Keys are in their
- * stored form, with the keyspace's prefix. Nearly all keys of keyspace 0 cost only one comparison.
+ * stored form, with the keyspace's prefix. For nearly all keys of keyspace 0, a check costs only
+ * one comparison.
  */
 export class KeyspaceRules {
   /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
@@ -87,7 +90,7 @@ export class KeyspaceRules {
     return noKeyspaceError(this.map, keyspace.isDropped === true ? dropped : renamed)
   }
 
-  /** @throws CassioError `refusalOf`. */
+  /** @throws the CassioError that `refusalOf` returns, if any. */
   check(key: Uint8Array, epoch?: number): void {
     const refusal = this.refusalOf(key, 0, key.length, epoch)
     if (refusal !== undefined) throw refusal
@@ -116,7 +119,7 @@ export class KeyspaceRules {
     this.checkQuota(key)
   }
 
-  /** @throws CassioError `quotaRefusalOf`. */
+  /** @throws the CassioError that `quotaRefusalOf` returns, if any. */
   checkQuota(key: Uint8Array): void {
     const refusal = this.quotaRefusalOf(key)
     if (refusal !== undefined) throw refusal

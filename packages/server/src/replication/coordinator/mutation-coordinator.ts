@@ -18,11 +18,11 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 
 /**
- * A dummy for the stamp that comes with a replica's refusal. A plain write would be restamped above
- * that stamp, but a mutation keeps its stamps.
+ * `WriteCore.onOutcome` expects the stamp that comes with a replica's refusal, so that a plain
+ * write can be restamped above it. A mutation keeps its stamps, so it passes this dummy.
  */
-const NO_LIMIT = Buffer.alloc(STAMP_BYTES)
-/** The most mutations that may linger. Beyond that, replicas that are late get hints. */
+const DUMMY_STAMP = Buffer.alloc(STAMP_BYTES)
+/** How many acknowledged mutations may wait for late replicas. Further ones leave hints. */
 export const LINGERING_MAX = 4_096
 /** The share of the coordinator's operations and bytes that lingering mutations may hold. */
 const LINGERING_SHARE = 1 / 8
@@ -99,7 +99,11 @@ export class MutationCoordinator {
   onAck(write: MutationOperation, member: number, buffer: Buffer, from: number): void {
     const replica = write.replicaOf(member)
     if (replica < 0) return
-    write.core.onOutcome(replica, buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome, NO_LIMIT)
+    write.core.onOutcome(
+      replica,
+      buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome,
+      DUMMY_STAMP,
+    )
     this.proceed(write)
   }
 
@@ -167,10 +171,10 @@ export class MutationCoordinator {
     core.sent(replica)
     const refusal = storeMutation(this.shared, WriteMode.write, write.placed, (outcome) => {
       if (write.sequence !== sequence) return
-      core.onOutcome(replica, outcome, NO_LIMIT)
+      core.onOutcome(replica, outcome, DUMMY_STAMP)
       this.proceed(write)
     })
-    if (refusal !== undefined) core.onOutcome(replica, refusal, NO_LIMIT)
+    if (refusal !== undefined) core.onOutcome(replica, refusal, DUMMY_STAMP)
   }
 
   private proceed(write: MutationOperation): void {
@@ -219,11 +223,11 @@ export class MutationCoordinator {
       causes.push(replicaCause(view, member, core.outcomeOf(replica)))
     })
     const isUnknown = write.isSpread || core.mayBeApplied()
-    // A repair cutoff never falls, so that replica will refuse these stamps on every retry too.
+    // A replica refuses stamps below its repair cutoff, which never falls. So no retry can help.
     const isBelowCutoff = causes.some(({ code }) => code === 'CASSIO_STAMP_OLD')
     const code = isBelowCutoff ? 'CASSIO_STAMP_OLD' : failureCode(reason, causes, isUnknown)
     const details = { applied: isUnknown ? 'unknown' : 'none', causes } as const
-    // No hints otherwise: a mutation that is reported as not applied must never take effect.
+    // Keep no hints for a mutation that is reported as not applied: it must never take effect.
     if (isUnknown) this.keepHints(write)
     const error = shortfall(code, 'acknowledged the write', core.received, required, details)
     this.shared.fail(write, error)

@@ -82,7 +82,7 @@ export class OperationTable {
     return operation
   }
 
-  /** Returns the operation with this ticket. Undefined if it has ended. */
+  /** Returns the operation with this ticket (slot and serial); undefined if it has ended. */
   findByTicket(ticket: number): Operation | undefined {
     const operation = this.slots[slotOf(ticket)]
     return operation !== undefined && operation.serial === serialOf(ticket) ? operation : undefined

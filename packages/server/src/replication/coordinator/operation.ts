@@ -17,17 +17,17 @@ import type { SliceCore } from './slice-core'
 import { WriteCore } from './write-core'
 
 /**
- * Receives exactly one answer for each request. `token` is the number that the requester passed
- * with the request.
+ * Is told the outcome of each of its requests, exactly once. The requester passes a number of its
+ * choice with the request, and gets that number back as `token`.
  */
 export interface Requester {
-  /** If set, a cell of an atomic operation keeps its `SerialRecord`. By default it is removed. */
+  /** If set, `onFound` also gets the `SerialRecord` that Paxos stores in a cell. */
   readonly readsRecords?: boolean
   /** If set, `onFound` also gets tombstones and expired cells, unless Paxos served the read. */
   readonly readsRemovals?: boolean
   /**
-   * If set, a write that still lacks answers at its deadline goes on waiting for them. This is
-   * called at the deadline, with the timeout error. `onWritten` or `onFailed` follows later.
+   * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
+   * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
   readonly onOverdue?: ((token: number, error: CassioError) => void) | undefined
   /** Returns the span of a request that is traced. */
@@ -63,16 +63,14 @@ const USUAL_KEY_BYTES = 64
 const NO_MEMBERS: readonly number[] = Object.freeze([])
 
 /**
- * A request that is being served. Operations are pooled: an instance keeps its slot for ever, and
- * gets a new serial number for each request.
+ * A request that is being served. Operations are pooled. An instance keeps its slot (its index in
+ * the table of operations) for ever, and gets a new serial number for each request.
  */
 export abstract class Operation {
   abstract readonly verb: Verb
   /** The request's serial number (unrelated to the level SERIAL); 0 while the slot is free. */
   serial = 0
-  /**
-   * Identifies the current round of requests to replicas. An answer with another sequence is late.
-   */
+  /** Numbers the current round of requests to replicas. Answers to other rounds are ignored. */
   sequence = 0
   requester!: Requester
   token = 0
@@ -129,12 +127,12 @@ export abstract class Operation {
   }
 }
 
-/** The most slices and mutations in flight together. */
+/** The most `SliceOperation`s and `MutationOperation`s in flight together. */
 export const PARTITION_OPERATIONS_MAX = 32_768
 
 /**
- * Exceeds twice `operationsMax` plus twice `PARTITION_OPERATIONS_MAX`, because each of the four
- * kinds of operation has its own pool of slots.
+ * The number of possible slots. Reads and writes each have a pool of up to `operationsMax` slots,
+ * and slices and mutations each have one of up to `PARTITION_OPERATIONS_MAX`. All four pools fit.
  */
 const SLOTS = 2 ** 21
 
@@ -186,7 +184,7 @@ export class WriteOperation extends Operation {
   isWaiting = false
   /** The requester has been answered, but some replicas have not answered yet. */
   acknowledged = false
-  /** The deadline for replicas to apply the write. Later than `deadlineMs` with `onOverdue`. */
+  /** The deadline for replicas. It is after `deadlineMs` if the requester has `onOverdue`. */
   lastMs = 0
   /** The requester has been told that the deadline has passed. */
   isOverdue = false

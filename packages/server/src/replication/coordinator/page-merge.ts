@@ -27,11 +27,12 @@ export interface PageLimits {
 
 export interface MergeOptions {
   readonly from: ScanCursor
+  /** The last position that the pages of all replicas cover: see `frontierOf`. */
   readonly frontier: PackedPage['until']
   readonly wallMs: number
   readonly limits: PageLimits
   readonly page: CellPacker
-  /** See `wantsHiddenKeys`. Replicas may send hidden keys even if they are not wanted. */
+  /** Whether to include hidden keys, which scans usually omit. Replicas may send them anyway. */
   readonly withHidden: boolean
   /** Whether tombstones and expired cells are wanted. */
   readonly withDead?: boolean
@@ -51,15 +52,15 @@ export interface MergeOptions {
  * @returns the cursor to continue at if `page` is full; undefined if all cells fit.
  */
 export function mergePages(
-  shown: readonly PackedPage[],
+  replicaPages: readonly PackedPage[],
   options: MergeOptions,
 ): ScanCursor | undefined {
   const { from, frontier, wallMs, limits, page, decided } = options
   const { withHidden, withDead = false, dropsValues = false } = options
-  const merged = new SkippingMerge(shown.map((each) => new PageCursor(each)))
+  const merged = new SkippingMerge(replicaPages.map((each) => new PageCursor(each)))
   let last = from
   let hasTaken = false
-  const here = () =>
+  const resumeCursor = () =>
     hasTaken ? { ...last, afterKey: Buffer.from(cellKey(page.buffer, page.lastAt)) } : from
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
     const { partition } = merged
@@ -76,7 +77,7 @@ export function mergePages(
     // A page with a single cell may have any size.
     const isTooLarge =
       page.count > 0 && page.bytes + packedSize(buffer, at, dropsValues) > limits.bytes
-    if (isFull || isTooLarge) return here()
+    if (isFull || isTooLarge) return resumeCursor()
     if (plain === undefined) page.add(buffer, at, dropsValues)
     else page.add(plain, 0, dropsValues)
     last = { partition }
@@ -93,14 +94,14 @@ export function mergePages(
  * @returns the positions of the first `countMax` of these keys.
  */
 export function findProposals(
-  shown: readonly PackedPage[],
+  replicaPages: readonly PackedPage[],
   frontier: PackedPage['until'],
   countMax: number,
   isDecided: (cell: Buffer, at: number, replicas: number) => boolean,
 ): NonNullable<PackedPage['until']>[] {
   const found: NonNullable<PackedPage['until']>[] = []
-  if (!shown.some(hasSerialCell)) return found
-  const cursors = shown.map((each) => new PageCursor(each))
+  if (!replicaPages.some(hasSerialCell)) return found
+  const cursors = replicaPages.map((each) => new PageCursor(each))
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended && found.length < countMax; merged.advance()) {
     const { buffer, at, partition } = merged
@@ -120,16 +121,15 @@ export function findProposals(
 }
 
 /**
- * Finds plain writes that lose the merge although they are the key's newest change. A Paxos round
- * that has not seen such a write can write the old value again under a higher stamp. The write may
- * have been acknowledged at LOCAL_QUORUM, outside the datacenters that run Paxos. Pure.
- *
- * @returns the newest such write of each key, by key (as latin1).
+ * Finds plain (non-Paxos) writes that lose the merge although they are the key's newest change.
+ * This happens when a Paxos round has not seen the write, and writes the old value again under a
+ * higher stamp. A round can miss a write that was acknowledged at LOCAL_QUORUM, outside the
+ * datacenters that run Paxos. Pure.
  */
-export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buffer> {
+export function findHiddenWrites(replicaPages: readonly PackedPage[]): Map<string, Buffer> {
   const found = new KeyMap<Buffer>()
-  if (!shown.some(hasSerialCell)) return found
-  const cursors = shown.map((each) => new PageCursor(each))
+  if (!replicaPages.some(hasSerialCell)) return found
+  const cursors = replicaPages.map((each) => new PageCursor(each))
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
     if (!isSerial(merged.buffer, merged.at)) continue
@@ -150,11 +150,11 @@ export function findHiddenWrites(shown: readonly PackedPage[]): Map<string, Buff
  * @param matters Called with such a key.
  */
 export function hasDisputedKey(
-  shown: readonly PackedPage[],
+  replicaPages: readonly PackedPage[],
   wallMs: number,
   matters: (key: Buffer) => boolean,
 ): boolean {
-  const cursors = shown.map((each) => new PageCursor(each))
+  const cursors = replicaPages.map((each) => new PageCursor(each))
   const merged = new SkippingMerge(cursors)
   for (merged.skipTo(0, NO_KEY); !merged.ended; merged.advance()) {
     const key = cellKey(merged.buffer, merged.at)
@@ -174,9 +174,9 @@ function hasSerialCell({ cells }: PackedPage): boolean {
 }
 
 /** Returns the earliest position at which a replica's page stops. Undefined if none does. */
-export function frontierOf(shown: readonly PackedPage[]): PackedPage['until'] {
+export function frontierOf(replicaPages: readonly PackedPage[]): PackedPage['until'] {
   let frontier: PackedPage['until']
-  for (const { until } of shown) {
+  for (const { until } of replicaPages) {
     if (until === undefined) continue
     const order =
       frontier === undefined

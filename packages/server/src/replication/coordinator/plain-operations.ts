@@ -71,7 +71,7 @@ export interface PlainWrite {
   /**
    * Keeps the write from being applied twice. A list holds the stamps of the write's earlier
    * attempts: if an atomic operation has built on one of them, the write is not repeated. A single
-   * stamp is the token of a write that another node may have applied under an unknown stamp.
+   * stamp only identifies the write, which another node may have applied under an unknown stamp.
    */
   readonly tried: readonly StampText[] | StampText
   readonly requester: Requester
@@ -88,9 +88,9 @@ export function writeAsSerial(
   { cell, tried, requester, token, deadlineMs, required, level }: PlainWrite,
 ): void {
   const operation = (_keyState: KeyState, stamp: StampText) => effectOf(cell, stamp)
-  // `isRepeat`: an earlier plain attempt may have reached a replica. `mayRepeat`: the key may have
-  // forgotten those stamps, which is harmless, because competing plain writes may take effect twice
-  // anyway.
+  // `isRepeat`: an earlier plain attempt may have reached a replica. `mayRepeat`: apply the write
+  // even if the key no longer remembers whether an attempt took effect. That is harmless, because
+  // competing plain writes may take effect twice anyway.
   const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
   const options = { ...named, isRepeat: true, isPlain: true }
   const key = Buffer.from(cellKey(cell, 0))
@@ -133,8 +133,9 @@ export interface StampedWrite {
  * and keeps it, or leaves a newer cell. So this function waits for the round's cell. If none comes,
  * it runs an empty round itself, which leaves no promise for a next round.
  *
- * Rejected: an empty round for each such write. Its promises keep out the next writes, which then
- * begin rounds too. A stream of writes is superseded for ever, although the value never changes.
+ * Rejected: an empty round for each such write. The round's promises would keep out the next
+ * writes, which would then begin rounds too. A stream of writes would be superseded for ever,
+ * although the value never changes.
  *
  * @returns undefined if the write is still undecided. Never rejects.
  */

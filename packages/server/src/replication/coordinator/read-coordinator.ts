@@ -47,7 +47,7 @@ import {
  * and repairs stale replicas before it answers.
  */
 export class ReadCoordinator implements ReadSink, RepairedReads {
-  /** The read that this node is answering synchronously from its own store, for `atHand`. */
+  /** The `reader…` fields pass a read to `atHand`, the sink of synchronous local reads. */
   private reader = BACKGROUND
   private readerDeadlineMs = 0
   private readerLevel: ConsistencyCode = ConsistencyLevel.ONE
@@ -160,8 +160,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * Prefetches the keys of the first `count` hashes. Their reads must follow in the same event, and
-   * be served from memory.
+   * Prefetches the keys of the first `count` hashes. Use it only if these keys are then read from
+   * memory, within the same event.
    */
   prefetch(hashes: Float64Array, count: number): void {
     this.shared.store.prefetch(hashes, count)
@@ -214,7 +214,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     }
   }
 
-  /** Finishes the read as an atomic operation, which also completes the one it has run into. */
+  /** Finishes the read as an atomic operation. That also completes a conflicting operation. */
   finishAsSerial(read: ReadOperation): void {
     const { token, deadlineMs, level } = read
     const { serial, counters } = this.shared

@@ -36,7 +36,7 @@ export const ReadStep = Object.freeze({
   wait: 0,
   /** Ask one more replica: the replicas asked so far can no longer complete the level. */
   askMore: 1,
-  /** `winner` is the answer. -1 means that the key has no cell. */
+  /** Answer with the cell of replica `winner`. If `winner` is -1, the key has no cell. */
   answer: 2,
   /** Request the cell from each replica for which `wantsCell` is true. */
   fetch: 3,
@@ -299,7 +299,7 @@ export class ReadCore {
     return isIn(this.quorum.present.replicas, replica)
   }
 
-  /** Whether enough of a move's next replicas have voted for the winner. True without a move. */
+  /** Whether enough of the next replicas have voted for the winner. True if nothing moves. */
   private isHeldByNext(): boolean {
     const { joint, present } = this.quorum
     if (joint === present || this.winner < 0) return true

@@ -56,9 +56,9 @@ export class ReadRepairs implements WriteSink {
 
   /**
    * Whether a repair's outcome shows that an atomic operation is in progress on the key. If Paxos
-   * has written the winner, a replica counts only if it holds exactly that cell: a newer cell may
-   * be a proposal that is never decided. Replicas outside the home datacenters, which run Paxos,
-   * get only decided cells.
+   * has written the winning cell, a replica counts only if it holds exactly that cell: a newer cell
+   * may be a proposal that is never decided. This does not apply outside the home datacenters
+   * (those that run Paxos), where replicas get only decided cells.
    */
   private isContended(read: ReadOperation, outcome: ReplicaOutcome): boolean {
     const { core } = read
@@ -110,7 +110,7 @@ export class ReadRepairs implements WriteSink {
   }
 
   /**
-   * Sends the repair to one more replica, of a group (such as a datacenter) that still lacks some.
+   * Sends the repair to one more replica, in a group (such as a datacenter) with too few holders.
    * @param agreed The replicas that hold the cell or are expected to, as bits.
    * @returns whether there was another replica to repair.
    */
@@ -159,7 +159,7 @@ export class ReadRepairs implements WriteSink {
   }
 }
 
-/** Whether the winner came from a home datacenter, and a repair might copy it to another. */
+/** Whether a repair might copy the winning cell out of the home datacenters. */
 function mayLeaveHome({ view, row, quorum, core }: ReadOperation): boolean {
   if (!view.hasDatacenters) return false
   const home = quorumOf(row, ConsistencyLevel.QUORUM).joint.replicas

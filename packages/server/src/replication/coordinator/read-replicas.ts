@@ -8,15 +8,15 @@ import { isIn } from './read-core'
 
 type VotingOperation = ReadOperation | SliceOperation
 
-/** The bit of this node's own replica, which is the first one if it votes. */
+/** This node's bit in a set of replicas. If this node votes, it is replica 0. */
 export const OWN_REPLICA = 1
 
 /** Multiplies the latency of a replica in another datacenter, so that it is chosen last. */
 const REMOTE_FACTOR = 1e6
 
 /**
- * Chooses a live replica to ask, round-robin, unless another replica is usually twice as fast.
- * Replicas in this node's datacenter come first. Returns -1 if there is none.
+ * Chooses a live replica to ask. The replicas take turns, but a replica that is usually twice as
+ * fast is preferred. Replicas in this node's datacenter come first. Returns -1 if there is none.
  *
  * @param wanted The replicas to choose from, as bits.
  */
@@ -29,7 +29,7 @@ export function chooseRemote(read: VotingOperation, wanted: number): number {
     const member = members[replica]!
     if (!isIn(wanted, replica)) continue
     if (member === view.ownIndex || !core.isUnasked(replica) || !view.isLive(member)) continue
-    // A replica that a move removes is the last choice: its vote does not count for the new quorum.
+    // A replica that is giving the partition away comes last: it is not in the new quorum.
     const isLeaving = (quorum.leaving & (1 << replica)) !== 0
     let latencyMs = isLeaving ? Number.MAX_VALUE : view.peers[member]!.latencyMs
     if (!isLeaving && isIn(remote, replica)) latencyMs = (latencyMs + 1) * REMOTE_FACTOR
@@ -60,8 +60,8 @@ export function chooseRepaired(read: VotingOperation, agreed: number, tried = 0)
 }
 
 /**
- * Returns the seats of just enough replicas for a quorum: first those of this node's datacenter, in
- * the order of the row, then the nearest others.
+ * Returns the seats (numbers in the cluster map) of just enough replicas for a quorum: first those
+ * of this node's datacenter, in the order of `readReplicas`, then the nearest others.
  *
  * @param usable The replicas to choose from, as bits. They meet the quorum.
  */
@@ -87,8 +87,9 @@ export function chooseNearest(
 }
 
 /**
- * Hedges against late replicas of other datacenters. A whole datacenter may be cut off, so this
- * asks enough replicas to do without all late ones, and prefers datacenters with no late replica.
+ * Asks further replicas (a hedge) when replicas of other datacenters are late. A whole datacenter
+ * may be cut off, so this function asks enough replicas to do without all late ones. It prefers
+ * datacenters with no late replica.
  *
  * @param voted The replicas that have voted, or will do so without delay.
  * @param ask Asks one of the `wanted` replicas, and returns false if there is none.
@@ -115,14 +116,14 @@ export function hedgeRemote(
 export function holdsReplica({ members, view, quorum }: VotingOperation): boolean {
   if (members[0] !== view.ownIndex || (quorum.present.replicas & OWN_REPLICA) === 0) return false
   if ((quorum.leaving & OWN_REPLICA) === 0) return true
-  // A move removes this node from the replicas, so its vote does not count for the new quorum. The
-  // vote is used only if the other live replicas are too few.
+  // This node is giving the partition away, so its vote does not count for the new quorum. The vote
+  // is used only if the other live replicas are too few.
   return !quorum.present.isMet(view.liveAmong(members) & ~OWN_REPLICA)
 }
 
 /** Whether this node's own vote is enough for a read. */
 export function isLocalRead(view: ClusterView, row: Row, level: ConsistencyCode): boolean {
-  // A replica that a move removes is not enough: one of the next replicas must agree.
+  // A node that is giving the partition away is not enough: the new quorum must agree.
   if (row.readReplicas[0] !== view.ownIndex) return false
   const { present, leaving } = quorumOf(row, level)
   return (leaving & OWN_REPLICA) === 0 && present.isMet(OWN_REPLICA)

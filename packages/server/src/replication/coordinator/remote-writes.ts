@@ -13,12 +13,13 @@ import { isIn } from './read-core'
  */
 const BACKLOG_BYTES_MAX = 4 * 1024 * 1024
 /**
- * A write also skips datacenters that it does not need once this share of the limit on lingering
- * writes (acknowledged, but awaiting some replica) is used. The rest is kept for replicas nearby,
- * which would otherwise get hints for writes that they are about to confirm.
+ * A write lingers if it is acknowledged, but some replica has not answered yet. When lingering
+ * writes reach this share of their limit, a new write skips the datacenters that it does not need.
+ * The rest of the limit is kept for replicas nearby, which would otherwise get hints for writes
+ * that they are about to confirm.
  */
 export const REMOTE_LINGERING_SHARE = 3 / 4
-/** A write is sent through another receiver after this many round trips, plus `hedgeMaxMs`. */
+/** A write is resent by another route after this many round trips, plus `hedgeMaxMs`. */
 const HEDGE_ROUND_TRIPS = 1.5
 
 type Write = WriteOperation | MutationOperation
@@ -86,7 +87,7 @@ export class RemoteWrites {
     this.shared.watch(write, hasHedge ? Math.min(dueMs, routeOf(write).hedgeMs) : dueMs)
   }
 
-  /** Sends the write again past its receivers, if the hedge is due. @returns whether it was. */
+  /** If the hedge is due, resends the write without its first receivers and returns true. */
   hedge(write: Write): boolean {
     if ((write.core.pending & write.remote) === 0) return false
     const { view, row, quorum, core } = write

@@ -22,11 +22,11 @@ import type { Refusal, Waiter, WaitQueue } from './wait-queue'
  * begun anywhere in the cluster comes before new work.
  */
 
-/** The concurrency limit of an idle node. A full pipeline of a Redis client fits in it. */
+/** The concurrency limit of an idle node. It admits a full pipeline of a Redis client. */
 const RESTING_LIMIT = 256
-/** How long a request may wait. It is also how long a backlog outlasts an overload. */
+/** How long a request may wait. So a backlog is gone this long after an overload ends. */
 const WAIT_MS = 500
-/** Requests that arrive within this time after the first one had to wait are a burst. */
+/** The requests that arrive within this time after waiting has begun count as a burst. */
 const BURST_MS = 100
 /** A backlog up to this size is no overload: a few busy callers only get slower. */
 const BACKLOG_MIN = 128
@@ -39,9 +39,9 @@ const TIME_FACTOR = 2
 /** A line may begin this many requests before the next line has its turn. */
 const TURN_REQUESTS = 16
 /**
- * Limits refusals in lines with `isRationed`. Each answer earns this fraction of a refusal, and at
- * most `RATION_MAX` are saved up. A refusal frees a connection for another request, so without the
- * ration a node would do little but read and refuse requests.
+ * Lines with `isRationed` have a ration of refusals. Each answer adds this fraction of a refusal to
+ * the ration, up to `RATION_MAX`. A refused client can send its next request immediately, so
+ * without the ration a node would do little but read and refuse requests.
  */
 const RATION_SHARE = 1 / 3
 const RATION_MAX = 256
@@ -70,6 +70,7 @@ export class RequestGate {
   /** A clock that runs only while requests wait and others are answered. */
   private busyMs = 0
   private tickedAtMs = 0
+  /** When the first request of the current backlog had to wait. */
   private formedAtMs = 0
   private answeredAtMs = Number.NEGATIVE_INFINITY
   private probedAtMs = Number.NEGATIVE_INFINITY

@@ -34,15 +34,15 @@ export function parseScanParams(params: unknown, partitions: number): ScanParams
   return scan as ScanParams
 }
 
-/** Checks a replica's answer, packed or not. @throws CassioError CASSIO_PROTOCOL. */
+/** Checks a replica's page, and returns it packed. @throws CassioError CASSIO_PROTOCOL. */
 export function parsePageAnswer(result: unknown, bounds: KeyBounds): PackedPage {
   const page = result as Partial<PackedPage | PageResult> | null
   const { until } = page ?? {}
-  const knowsUntil =
+  const isUntilValid =
     until === undefined ||
     (Number.isInteger(until.partition) && (until.afterKey as unknown) instanceof Uint8Array)
-  if (knowsUntil && isPacked(page)) return page
-  if (knowsUntil && isUnpacked(page)) return pack(page, bounds)
+  if (isUntilValid && isPacked(page)) return page
+  if (isUntilValid && isUnpacked(page)) return pack(page, bounds)
   throw new CassioError('CASSIO_PROTOCOL', 'a replica sent a malformed page')
 }
 
@@ -82,8 +82,8 @@ function isUnpacked(page: Partial<PackedPage | PageResult> | null): page is Page
 }
 
 /**
- * Packs an unpacked page. A replica that sends such pages also ignores `from` and `to`, so these
- * bounds are applied here.
+ * Copies the cells of a page into one buffer. A replica that sends unpacked pages also ignores the
+ * scan's `from` and `to`, so these bounds are applied here.
  */
 function pack({ cells, until }: PageResult, bounds: KeyBounds): PackedPage {
   const span = spanOf(bounds)

@@ -51,11 +51,12 @@ import { chooseNearest } from './read-replicas'
 import { parsePageAnswer, parseScanParams } from './scan-messages'
 
 /**
- * The first request covers as many partitions as should fill this share of the page. It aims below
- * a full page, because cells that do not fit would be read in vain.
+ * A page is filled by one or more requests to replicas. The first request covers as many partitions
+ * as should fill this share of the page. It aims below a full page, because cells that do not fit
+ * would be read in vain.
  */
 const FILL = 0.9
-/** A page that is filled to this share is returned. */
+/** A page is returned to the client once this share of it is filled. */
 const FULL_ENOUGH = 0.5
 /**
  * If a request has found too few live cells to fill the page, the next request asks for this many
@@ -69,7 +70,7 @@ const DEAD_GROWTH = 4
 const SHARE_SLACK = 1.1
 const SHARE_SLACK_CELLS = 16
 
-/** The most keys with an undecided cell that are read atomically after one request. */
+/** The most keys that are read atomically per request because their Paxos cell is in doubt. */
 const PROPOSALS_MAX = 128
 /** A Paxos round that is this old has been finished, by its coordinator or by a replica. */
 const ROUND_AGE_MS_MAX = 60_000
@@ -81,7 +82,7 @@ interface Asked {
   readonly isFull: boolean
 }
 
-/** A client's request. Only keys with one of `prefixes` are read, if it is set. */
+/** A client's request. If `prefixes` is set, only keys with one of them are read. */
 interface Scan extends ScanParams {
   readonly prefixes: readonly Buffer[] | undefined
   /** The keys lie in the partitions `[first, end)`. */
@@ -99,7 +100,7 @@ interface Question {
   readonly from: ScanCursor
   /** One more than the last partition. */
   readonly to: number
-  /** Returns how many cells to ask of a replica that is read for this many partitions. */
+  /** Returns how many cells to ask of a replica that answers for this many partitions. */
   readonly limitOf: (partitions: number) => number
 }
 
@@ -146,7 +147,7 @@ export class Scanner {
     const given = parseScanParams(params, view.partitionCount)
     const prefix = Buffer.from(given.prefix ?? [])
     const range = partitionsOfPrefix(prefix, view.table.partitionBits)
-    const scan = { ...limited(given, readable?.(prefix)), ...range, withDead }
+    const scan = { ...withPrefixes(given, readable?.(prefix)), ...range, withDead }
     if (method === 'scan-by-key') return this.pageByKey(view, scan, deadlineMs)
     const page = this.page(view, scan, deadlineMs)
     if (scan.packed === true) return page
@@ -164,12 +165,12 @@ export class Scanner {
     // unknown, and searching all partitions costs a replica no more than searching one.
     const isBounded = (scan.prefixes ?? scan.prefix ?? scan.from ?? scan.to) !== undefined
     let stride = isBounded ? end : this.strideFor(view, scan.limit)
-    let reach = 1
+    let overfetch = 1
     while (cursor.partition < end) {
       const before = page.count
       const left = scan.limit - before
       const to = Math.min(end, cursor.partition + Math.ceil(stride))
-      const wanted = Math.min(PAGE_CELLS_MAX, left * reach)
+      const wanted = Math.min(PAGE_CELLS_MAX, left * overfetch)
       const limitOf = isBounded ? shareOf(wanted, to - cursor.partition) : () => wanted
       const question: Question = { method: 'page', from: cursor, to, limitOf }
       const { next, isFull } = await this.ask(view, scan, question, page, deadlineMs)
@@ -178,7 +179,7 @@ export class Scanner {
       if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
       // Few keys have matched or were live, so the next request covers more partitions.
       stride *= Math.max(2, left / (page.count - before + 1))
-      reach *= DEAD_GROWTH
+      overfetch *= DEAD_GROWTH
     }
     const cells = page.finish()
     return cursor.partition < end ? { cells, next: cursor } : { cells }
@@ -194,11 +195,11 @@ export class Scanner {
     const page = new CellPacker(scan.limit, PAGE_BYTES_MAX)
     let cursor: ScanCursor | undefined = cursorOf(0, scan.afterKey)
     const halfwayMs = (this.ports.nowMs() + deadlineMs) / 2
-    let reach = 1
+    let overfetch = 1
     let isFull = false
     do {
-      const wanted = Math.min(PAGE_CELLS_MAX, (scan.limit - page.count) * reach)
-      reach *= DEAD_GROWTH
+      const wanted = Math.min(PAGE_CELLS_MAX, (scan.limit - page.count) * overfetch)
+      overfetch *= DEAD_GROWTH
       const limitOf = shareOf(wanted, end - first)
       const question: Question = { method: 'page-by-key', from: cursor, to: end, limitOf }
       const asked = await this.ask(view, scan, question, page, deadlineMs)
@@ -275,7 +276,7 @@ export class Scanner {
     }
   }
 
-  /** Whether a keys-only scan must fetch whole cells, which `findHiddenWrites` needs. */
+  /** Whether a keys-only scan must be repeated with whole cells, for `findHiddenWrites`. */
   private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
     const matters = (key: Buffer) => mayHideWrite(view, scan, key)
     return view.hasDatacenters && hasDisputedKey(pages, this.ports.wallMs(), matters)
@@ -303,8 +304,8 @@ export class Scanner {
       const { factor, move } = row
       const level = ConsistencyLevel[scan.level]
       if (isWeak(row, level) || avoidsHome(row, level)) return true
-      // During a move, Paxos also needs the next replicas, which a scan does not ask. So a majority
-      // proves nothing until the cell's round must have finished.
+      // While a partition moves, Paxos also needs its next replicas, which a scan does not ask. So
+      // a majority proves nothing until the cell is older than `ROUND_AGE_MS_MAX`.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
       // Replicas outside the home datacenters may count too: they get only decided cells.
       return isFinal && replicas >= quorum(factor)
@@ -348,7 +349,7 @@ function shareOf(wanted: number, all: number): Question['limitOf'] {
     Math.min(wanted, Math.ceil((wanted * SHARE_SLACK * partitions) / all) + SHARE_SLACK_CELLS)
 }
 
-function limited(
+function withPrefixes(
   scan: ScanParams,
   prefixes: Scan['prefixes'],
 ): ScanParams & Pick<Scan, 'prefixes'> {
@@ -365,8 +366,9 @@ function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonl
 }
 
 /**
- * Whether `findHiddenWrites` matters: the level counts replicas outside the home datacenters, which
- * run Paxos. Within the home, a Paxos round has seen every write that a majority had.
+ * Whether `findHiddenWrites` is needed, which is so if the level counts replicas outside the home
+ * datacenters (those that run Paxos). Within the home datacenters, a Paxos round has seen every
+ * write that a majority had.
  */
 function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer): boolean {
   const row = view.rowOf(partitionOfKey(key, view.table.partitionBits))
@@ -401,7 +403,7 @@ function requestOf(
 }
 
 /**
- * Chooses which member is read for which partitions. Each partition gets as many live replicas as
+ * Chooses which members to ask for which partitions. Each partition gets as many live replicas as
  * the level requires.
  * @param failed Members that have failed to answer, and why.
  * @throws if too few others are left.
@@ -415,7 +417,7 @@ function assign(
   const assignments = new Map<number, number[]>()
   // Partitions with the same row of the cluster map have the same replicas: choose only once.
   const chosen = new Map<Row, readonly number[][]>()
-  // In the order of keys, a cursor has no partition.
+  // In the order of keys, the cursor's partition is always 0, so `scan.first` applies.
   for (let partition = Math.max(from.partition, scan.first); partition < to; partition += 1) {
     const row = view.rowOf(partition)
     let lists = chosen.get(row)

@@ -21,7 +21,7 @@ const NOTHING = Buffer.alloc(0)
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
 
-/** A write that needs a full `WriteOperation` after all. The cell is a copy. */
+/** A write that leaves the fast path (`SingleReplicaWrites`). The cell is a copy. */
 export interface SingleReplicaWrite {
   readonly requester: Requester
   readonly token: number
@@ -49,12 +49,13 @@ export interface SingleReplicaWritesOwner {
 /**
  * A fast path for writes whose only replica is this node. Usually the store confirms such a write,
  * and nothing else is to be done. So the write gets no `WriteOperation`, only a number that indexes
- * parallel arrays. If it is refused, late or meets a newer version, the owner takes it over.
+ * parallel arrays. If the write is refused, is late or meets a newer version, the
+ * `SingleReplicaWritesOwner` takes it over.
  */
 export class SingleReplicaWrites implements WriteSink {
-  /** Writes that have not been answered. */
+  /** The number of writes that have not been answered. */
   size = 0
-  /** Undefined if the requester has been answered, or if the number is free. */
+  /** By write number. Undefined if the requester has been answered, or the number is free. */
   private readonly requesters: (Requester | undefined)[] = []
   private readonly tokens: number[] = []
   private readonly levels: ConsistencyCode[] = []

@@ -30,8 +30,8 @@ import {
 import { SliceCore } from './slice-core'
 
 /**
- * Serves slices: reads of several keys and short ranges of one partition. Does the I/O for
- * `SliceCore`, which decides, and asks further replicas when some are slow.
+ * Serves slices: reads of several keys and short ranges of one partition. `SliceCore` makes the
+ * decisions. This class does the I/O, and asks further replicas when some are slow (a hedge).
  */
 export class SliceCoordinator {
   private readonly asksForHashes: boolean
@@ -70,7 +70,7 @@ export class SliceCoordinator {
     this.start(read)
   }
 
-  /** Handles READ_ACK of a peer, or its WRITE_ACK for cells that were written back. */
+  /** Handles a peer's READ_ACK, or its WRITE_ACK for cells that read repair has written back. */
   onAck(read: SliceOperation, member: number, buffer: Buffer, from: number, to: number): void {
     const replica = read.replicaOf(member)
     if (replica < 0) return

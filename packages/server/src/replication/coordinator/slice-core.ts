@@ -23,7 +23,7 @@ import { mergeAnswers, plainCellsOf } from './slice-merge'
 export class SliceCore {
   /** The replicas whose cells are known. */
   voted = 0
-  /** The replicas whose hash matches no cells so far. */
+  /** The replicas that have sent a hash for which no matching cells have arrived yet. */
   hashed = 0
   /** The replicas that have not answered a request of the current step yet. */
   pending = 0
@@ -40,7 +40,7 @@ export class SliceCore {
   private askedForCells = 0
   /** Once a hash has not matched, replicas are asked for cells: hashes would only cost time. */
   private hasDiffered = false
-  /** The different answers so far. */
+  /** The distinct answers that replicas have sent so far. */
   private readonly versions: Version[] = []
   private readonly hashes: Buffer[] = []
   private missing: readonly (readonly Buffer[])[] = []
@@ -116,9 +116,9 @@ export class SliceCore {
   }
 
   /**
-   * Returns the replicas whose hashes match no cells, which must now be asked for their cells, and
-   * forgets their hashes. Cells that are still on their way might match. So it returns none in that
-   * case, unless these replicas would complete the level.
+   * Returns the replicas whose hashes match no cells, and forgets their hashes. These replicas must
+   * now be asked for their cells. While other cells are on their way and might match, no replica is
+   * returned, unless the votes of these replicas would complete the level.
    */
   takeUnmatched(): number {
     const { hashed, voted } = this

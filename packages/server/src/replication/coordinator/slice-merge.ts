@@ -9,8 +9,9 @@ export interface MergedSlice {
 }
 
 /**
- * Merges the replicas' answers to one slice. The result has the newest cell of each key. It covers
- * only what all answers cover: beyond the end of its page, a replica may have newer cells. Pure.
+ * Merges the replicas' answers to one slice (a read of several keys and ranges of one partition).
+ * The result has the newest cell of each key. It covers only the keys that all answers cover,
+ * because a replica may have newer cells beyond the end of its answer. Pure.
  *
  * @param bytesMax The most bytes of cells, unless the first cell alone is larger.
  */
@@ -37,8 +38,8 @@ export function mergeAnswers(
 }
 
 /**
- * Returns the cells of an answer that may be written back. Cells of atomic operations may not: such
- * a cell may be a Paxos proposal that was never decided.
+ * Returns the cells of an answer that read repair may write back to replicas. Cells of atomic
+ * operations are left out: such a cell may be a Paxos proposal that was never decided.
  */
 export function plainCellsOf({ cells, pages }: SliceAnswer): Buffer[] {
   const all = [...cells, ...pages.flatMap((page) => page.cells)]
@@ -95,7 +96,7 @@ class Merge {
     this.missing = Array.from({ length: replicas }, () => [])
   }
 
-  /** @returns false if the answer has no space for `newest`. */
+  /** Counts `newest` into the merged answer. Returns false if there is no space for it. */
   take(newest: Buffer, versions: readonly (Buffer | undefined)[]): boolean {
     const size = cellSize(newest, 0)
     this.isFull = this.bytes > 0 && this.bytes + size > this.bytesMax

@@ -1,13 +1,14 @@
-/** A partition is reported once reads have skipped this many tombstones in one period. */
+/** A partition is reported to repair once reads skip this many tombstones in `PERIOD_MS`. */
 const PASSED_MAX = 10_000
-/** Fewer tombstones in one read cost less than the read itself, and are not counted. */
+/** A read that skips fewer tombstones is not counted: they cost less than the read itself. */
 const PILE_MIN = 64
 /** A partition is reported at most once per period: the store does not try to purge more often. */
 const PERIOD_MS = 60_000
 
 /**
  * Finds partitions in which reads skip many tombstones. The store may purge tombstones only after
- * repair has compared the replicas. So repair compares such a partition next, out of turn. Pure.
+ * repair has compared the replicas. So such a partition is reported to repair, which compares it
+ * next, out of turn. Pure.
  */
 export class TombstonePiles {
   /** Called with a partition that should be compared. */

@@ -11,7 +11,7 @@ export type Refusal =
 export interface Waiter {
   /** By the node's monotonic clock. */
   readonly deadlineMs: number
-  /** The memory that it holds. */
+  /** The memory that the request holds. */
   readonly bytes: number
   /** Whether it waits until its deadline, however overloaded the node is. */
   readonly isPatient: boolean
@@ -20,7 +20,7 @@ export interface Waiter {
   refuse(why: Refusal): void
 }
 
-/** The arrays are compacted once this many waiters have been removed from the front. */
+/** A `WaitQueue` compacts its arrays once this many waiters have left from the front. */
 const TAKEN_MAX = 1_024
 
 /** The requests of one source that wait at the `RequestGate`, in the order of their arrival. */
@@ -35,7 +35,8 @@ export class WaitQueue {
 
   /**
    * @param isRationed Whether refusals are rate-limited. Set it if each request has a connection
-   * and system calls of its own, so that a refusal costs a large part of an answer.
+   * and system calls of its own. Refusing such a request costs a large part of what answering it
+   * costs.
    */
   constructor(readonly isRationed: boolean) {}
 

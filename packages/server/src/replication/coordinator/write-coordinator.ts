@@ -43,12 +43,12 @@ import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
 
-/** How long after its ballot a promised Paxos round is awaited: see `settleStampedWrite`. */
+/** A write that a Paxos promise has refused awaits that round until its ballot is this old. */
 const PROMISED_ROUND_MS = 500
 /** The shortest such wait, so that the replicas have time to report a newer cell. */
 const CELL_WAIT_MS_MIN = 50
 
-/** A write fails after this many rounds that found newer versions. More than one is rare. */
+/** The most rounds of one write. It begins a new round if it meets a newer version (rare). */
 const ROUNDS_MAX = 4
 /**
  * Lingering writes (acknowledged, but still awaiting some replica) may be this share of the
@@ -61,7 +61,7 @@ const LINGERING_SHARE = 1 / 4
  * applying it late is no different from delivering a hint.
  */
 const OVERDUE_MS = 1_000
-/** Outcomes that come with a stamp. */
+/** A replica's answer with one of these outcomes also contains a stamp. */
 const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
   ReplicaOutcome.dominated,
   ReplicaOutcome.serialStands,
@@ -69,7 +69,7 @@ const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
   ReplicaOutcome.promised,
 ])
 
-/** Why a write fails. An error if this node itself refuses. */
+/** Why a write fails: a code, or a whole error if this node itself refuses the write. */
 type Reason = 'CASSIO_TIMEOUT' | 'CASSIO_FAILED' | CassioError
 
 /**
@@ -205,7 +205,7 @@ export class WriteCoordinator implements WriteSink {
   ): void {
     const { shared } = this
     const { serial } = shared
-    const go = (isAtomic: boolean, bytes: Buffer, from: number): void => {
+    const dispatch = (isAtomic: boolean, bytes: Buffer, from: number): void => {
       if (!isAtomic) this.put(requester, token, level, deadlineMs, bytes, from, partition, hash)
       else if (shared.admits(requester, token, cellSize(bytes, from), Verb.write, level)) {
         shared.counters.writes += 1
@@ -214,13 +214,14 @@ export class WriteCoordinator implements WriteSink {
       }
     }
     const { LOCAL_QUORUM, EACH_QUORUM } = ConsistencyLevel
-    if (serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at)) go(false, cell, at)
+    if (serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at))
+      dispatch(false, cell, at)
     else if (level === EACH_QUORUM || isMajority(shared.view!.rowOf(partition), level)) {
-      go(true, cell, at)
+      dispatch(true, cell, at)
     } else if (level === LOCAL_QUORUM && serial.home !== undefined) {
       const own = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
       void serial.home.hasAtomicChange(cellKey(own, 0), name, deadlineMs).then((isAtomic) => {
-        if (shared.ports.time.refresh() < deadlineMs) return go(isAtomic, own, 0)
+        if (shared.ports.time.refresh() < deadlineMs) return dispatch(isAtomic, own, 0)
         const message = 'the replicas have not answered in time'
         shared.refuse(
           requester,
@@ -230,7 +231,7 @@ export class WriteCoordinator implements WriteSink {
           new CassioError('CASSIO_TIMEOUT', message),
         )
       })
-    } else go(false, cell, at)
+    } else dispatch(false, cell, at)
   }
 
   private keyspaceRefusal(cell: Buffer, at: number): CassioError | undefined {
@@ -470,7 +471,7 @@ export class WriteCoordinator implements WriteSink {
     else if (step === WriteStep.restamp) this.restamp(write)
     else if (write.core.busy !== 0 && step !== WriteStep.serial && this.busy.awaits(write)) return
     else if (step === WriteStep.wait) return
-    // An overdue write goes no further: the client may have retried it by now.
+    // An overdue write (one past its deadline) stops here: the client may have retried it.
     else if (write.isOverdue) this.timeOut(write)
     else if (step !== WriteStep.serial) this.fail(write)
     else if (hasGivenStamp(write.cell, write.cellAt)) this.settleStamped(write)
@@ -546,9 +547,10 @@ export class WriteCoordinator implements WriteSink {
     const { shared } = this
     const { token, deadlineMs, required, level } = write
     const { newest: ballot, isOutdated } = write.core
-    // If the write is above all ballots, a transaction's lock refused it. A retry may succeed.
+    // If the write's stamp is above all ballots, the refusal came from a transaction's lock. A
+    // retry may succeed.
     const isLocked = isLater(write.cell, write.stampAt, ballot, 0)
-    // A key's only replica writes nothing for an empty round, so there is no cell to wait for.
+    // With a single replica, an empty Paxos round writes no cell that could be awaited.
     if (isOutdated || isLocked || write.view.isSole(write.partition)) {
       this.fail(write)
       return
@@ -600,7 +602,7 @@ export class WriteCoordinator implements WriteSink {
   private giveUp(write: WriteOperation, reason: Reason): void {
     invariant(!write.acknowledged, 'an acknowledged write never fails')
     const error = this.errorOf(write, reason)
-    // No hints otherwise: a write that is reported as not applied must never take effect.
+    // A write that is reported as not applied gets no hints: it must never take effect.
     if (error.applied === 'unknown') this.shared.keepHints(write, write.cell, write.cellAt)
     this.shared.fail(write, error)
   }

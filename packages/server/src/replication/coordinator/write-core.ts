@@ -71,7 +71,7 @@ export class WriteCore {
   pending = 0
   /** The replicas that count for the level and had no space for the write, as bits. */
   busy = 0
-  /** Whether the write is pausing before a retry on the busy replicas, and how often it has. */
+  /** Whether the write is pausing before a retry on the busy replicas, and its pauses so far. */
   isPaused = false
   pauses = 0
   private isBelowCutoff = false
@@ -118,7 +118,7 @@ export class WriteCore {
     this.pending |= 1 << replica
   }
 
-  /** Call it instead of `sent` if too much output waits for the replica. */
+  /** Call it instead of `sent` if the link to the replica has too much unsent output. */
   onLinkFull(replica: number): void {
     if (this.counts(replica)) this.busy |= 1 << replica
   }

@@ -5,13 +5,13 @@ import { KeptReads } from './kept-reads'
 import { KnownElements, type StoredPage } from './known-elements'
 import { elementsIn, nameIn, type OwnCells, valueIn } from './own-cells'
 
-/** Where the element cells of one large collection (one `Generation`) are read. */
+/** Where to read the element cells of one large collection, which `generation` identifies. */
 export interface CellSource {
   readonly generation: Generation
   readonly partition: number
   readonly partitions: PartitionAccess
   readonly level: ConsistencyCode
-  /** This node's replica. Undefined if it has none, or if guesses are switched off. */
+  /** This node's replica, from which `ElementReader` guesses. Undefined if absent or unused. */
   readonly own: OwnCells | undefined
   /** Whether the level is met by this node's replica alone. */
   readonly isOwnEnough: () => boolean
@@ -100,12 +100,12 @@ export class ElementReader {
     const { guessedRanges } = this
     this.forget()
     let names = guessed.map(([name]) => name)
-    let open: readonly RangeGuess[] = guessedRanges
+    let unchecked: readonly RangeGuess[] = guessedRanges
     for (let slices = 0; ; slices += 1) {
       names = names.filter((name) => known.get(name) === undefined)
-      open = open.filter((guess) => truthOf(known, guess) === undefined)
-      if (names.length + open.length === 0) break
-      const ranges = names.length > SLICE_KEYS_MAX ? [] : this.rangesFor(open, slices)
+      unchecked = unchecked.filter((guess) => truthOf(known, guess) === undefined)
+      if (names.length + unchecked.length === 0) break
+      const ranges = names.length > SLICE_KEYS_MAX ? [] : this.rangesFor(unchecked, slices)
       await this.load(known, names.slice(0, SLICE_KEYS_MAX), ranges, deadlineMs)
       this.source.onLoaded?.()
       onSlice?.()
@@ -124,12 +124,12 @@ export class ElementReader {
 
   /**
    * Returns the ranges for the next slice, with the number of cells to ask of each. The first slice
-   * joins ranges with the same end, because pops ask for one element after the other. Each further
-   * slice asks for more cells, to get past tombstones.
+   * joins ranges with the same end, because a series of pops guesses such a range for each element.
+   * Each further slice asks for more cells, to get past tombstones.
    */
-  private rangesFor(open: readonly RangeGuess[], slices: number): Map<NameRange, number> {
+  private rangesFor(unchecked: readonly RangeGuess[], slices: number): Map<NameRange, number> {
     const byEnd = new KeyMap<[NameRange, number]>()
-    for (const { range, limit } of open) {
+    for (const { range, limit } of unchecked) {
       const rest = this.known!.unknownPartOf(range)
       if (rest === undefined) continue
       const { lower, upper, isReverse } = rest
@@ -182,8 +182,9 @@ export class ElementReader {
 }
 
 /**
- * Returns as much of a range as is needed to judge a guess: as many elements as were guessed, and
- * one more if the guess says that there are no more. Undefined if that is not known yet.
+ * Returns the true elements of a guessed range, as many as are needed to judge the guess: as many
+ * as were guessed, and one more if the guess says that there are no more. Returns undefined if they
+ * are not known yet.
  */
 function truthOf(known: KnownElements, { range, page }: RangeGuess): Element[] | undefined {
   const wanted = page.elements.length + Number(page.isComplete)

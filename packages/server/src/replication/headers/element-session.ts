@@ -25,9 +25,9 @@ import { nameIn } from './own-cells'
 export interface CachedGeneration {
   /** A quorum has the cells of all changes up to this stamp. */
   readonly written: StampText
-  /** Each of these elements is decided, and at least as new as `written`. */
+  /** Cached elements. Each comes from a decided change, and is at least as new as `written`. */
   readonly known: KnownElements | undefined
-  /** Whether listed changes need new stamps, because a repair cutoff may refuse theirs. */
+  /** Whether the header's changes need new stamps, because a repair cutoff may refuse theirs. */
   readonly mustRenew: boolean
 }
 
@@ -44,11 +44,12 @@ export interface SessionHost extends ScanPorts {
 }
 
 /**
- * 'change': the session belongs to a Paxos round or a transaction. These check afterwards that
- * their headers are still current. So it does no harm if a cell is newer than its header.
+ * What an `ElementSession` is used for:
  *
- * A consistency level: the session belongs to a read. At a quorum level, the session notices cells
- * that are newer than their header: see `isOutdated`.
+ * - 'change': a Paxos round or a transaction. These check afterwards that the collections' headers
+ *   are still current, so a cell that is newer than its header does no harm.
+ * - A consistency level: a read. At a quorum level, the session notices cells that are newer than
+ *   their header: see `isOutdated`.
  */
 export type SessionMode = 'change' | ConsistencyCode
 
@@ -79,13 +80,14 @@ export class ElementSession {
   isUsed = false
   /** Whether a read has found a cell that is newer than its header, and so must start again. */
   isOutdated = false
-  /** The most bytes of changes that any header made in this run lists. */
+  /** The size of the longest list of changes among the headers that this run has made. */
   listedBytes = 0
   /** The bytes read in the current run. `readBefore` is the part that earlier operations read. */
   readBytes = 0
   /**
-   * Whether the caller should lock the key first, because other writers keep overtaking it: several
-   * attempts have failed after waiting for elements, or one has failed after a long scan.
+   * Whether other writers keep changing the key first, so that the caller should lock it. This is
+   * so if several attempts have failed after waiting for elements, or one has failed after a long
+   * scan.
    */
   readonly isOvertaken: boolean
   /** How many earlier attempts have waited for elements, and whether this one has. */
@@ -107,7 +109,7 @@ export class ElementSession {
     if (scans !== undefined) this.state = new SessionState(scans)
   }
 
-  /** Whether the results of the current run count without `confirm`. */
+  /** Whether the results of the current run are valid without a call of `confirm`. */
   get isConfirmed(): boolean {
     const { state } = this
     return state === undefined || !(state.scans.isWanted || state.readers.some(hasGuessed))
@@ -116,7 +118,7 @@ export class ElementSession {
   /**
    * Whether `confirm` would read at LOCAL_QUORUM outside the home (the datacenters that run Paxos).
    * Elements are written at QUORUM, which waits only for the home. So such a read is valid only if
-   * `areProven`.
+   * `areProven` confirms that the elements have arrived here.
    */
   get needsProof(): boolean {
     return !this.isConfirmed && this.state!.outside.length > 0

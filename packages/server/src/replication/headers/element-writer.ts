@@ -10,7 +10,8 @@ export interface ElementWriterParts {
   readonly partitions: () => PartitionAccess
   readonly partitionOf: (generation: Generation) => number
   /**
-   * Creates a generation's first cell, which names the collection's key, unless that cell exists.
+   * Creates the first cell of a generation (one life of a collection), unless it exists. That cell
+   * names the collection's key.
    * @throws CassioError.
    */
   readonly createFirstCell: (
@@ -18,7 +19,7 @@ export interface ElementWriterParts {
     key: Buffer,
     untilMs: number,
   ) => Promise<unknown>
-  /** Removes the written changes from a key's header, or gives refused ones new stamps. */
+  /** Drops the written changes from the list in a header, or restamps those a cutoff refused. */
   readonly shorten: (key: Buffer, untilMs: number) => Promise<unknown>
   readonly timers: Timers
   readonly time: { refresh(): number }
@@ -28,7 +29,7 @@ export interface ElementWriterParts {
 export interface WriterLimits {
   /** The most bytes of cells in a mutation. */
   readonly mutationBytes: number
-  /** While a header with more bytes of changes is being written, commands on its key wait. */
+  /** Commands on a key wait while more than this many bytes of its changes are being written. */
   readonly waitingBytes: number
   /** The header of an idle key may go on listing this many bytes. Longer lists are shortened. */
   readonly restingBytes: number
@@ -41,8 +42,8 @@ const RETRY_MS = 200
 /** A key is idle if no header has been decided for this long. */
 const REST_MS = 100
 /**
- * The most generations in `refused`. Forgetting one is harmless, because changes that stay listed
- * for long get new stamps anyway.
+ * The most generations that `ElementWriter.refused` holds. Forgetting one is harmless, because
+ * changes that stay listed for long get new stamps anyway.
  */
 const REFUSED_MAX = 1_024
 
@@ -66,7 +67,7 @@ export class ElementWriter {
   size = 0
   /** By the key's bytes as latin1. */
   private readonly backlogs = new KeyMap<Backlog>()
-  /** The ids of generations whose last mutation a repair cutoff has refused. */
+  /** The ids of generations whose last mutation was refused because of a repair cutoff. */
   private readonly refused = new Set<string>()
   private closed = false
 
@@ -90,7 +91,7 @@ export class ElementWriter {
     return this.refused.has(id)
   }
 
-  /** Returns a promise if commands must wait for the key's long list of changes. Never rejects. */
+  /** If the key's list of changes is long, returns a promise to wait for. It never rejects. */
   whenShort(name: string): Promise<void> | undefined {
     const backlog = this.backlogs.size === 0 ? undefined : this.backlogs.get(name)
     const isLong =

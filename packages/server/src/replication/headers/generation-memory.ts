@@ -5,7 +5,7 @@ import { KnownElements } from './known-elements'
 export interface GenerationState {
   /** A quorum has the cells of all changes up to this stamp. */
   written: StampText
-  /** Replaced instead of emptied, because operations in progress go on using the old object. */
+  /** Cached elements. To forget them, the object is replaced: operations may still use it. */
   known: KnownElements | undefined
   /** The memory that the state took when it was last used. */
   bytes: number
@@ -20,12 +20,13 @@ const NAMES_END = '\u0100'
 
 /**
  * A cache for the large collections (generations) that this node has changed last. For each, it
- * holds the stamp up to which the changes are written as cells (rule 3 in `headers.ts`), and some
- * of the elements.
+ * holds some of the elements, and the stamp `written` up to which the changes are written as cells
+ * (rule 3 in `headers.ts`).
  *
- * A cached element is always decided, and at least as new as `written`. So it is right for every
- * current header that does not list it: a later change would be listed. If a header shows that
- * another node has written further cells, all elements of that collection are forgotten.
+ * A cached element always comes from a decided change, and is at least as new as `written`. A later
+ * change of the element would be listed in the collection's header. So the cached element is right
+ * unless the current header lists it. If a header shows that another node has written further
+ * cells, all elements of that collection are forgotten.
  */
 export class GenerationMemory {
   /** The least recently used is first. */

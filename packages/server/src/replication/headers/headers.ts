@@ -98,7 +98,7 @@ export interface HeadersParts {
   readonly ports: Pick<Ports, 'timers' | 'random' | 'tuning'>
 }
 
-/** A header without a list, and the cells that must be stored with it. */
+/** A header that lists no changes, and the element cells that must be stored with it. */
 export interface HeaderWithCells {
   readonly value: StoredValue
   readonly cells: readonly PlacedCell[]
@@ -112,7 +112,7 @@ const MEMORY_BYTES = 16 * KIB * KIB
  * because a repair cutoff may refuse their old stamps.
  */
 const RENEWED_AFTER_MS = 1_000
-const KICK_MS = 5_000
+const RESUME_TIMEOUT_MS = 5_000
 
 export class Headers implements SessionHost {
   /** Set once the node has a coordinator. */
@@ -203,8 +203,8 @@ export class Headers implements SessionHost {
   }
 
   /**
-   * Moves a header's changes into cells, for a key's only replica, which stores both in this turn
-   * of the event loop (rule 5).
+   * Moves a header's changes into cells (rule 5). This is only for a key's only replica, which must
+   * store the header and the cells in this turn of the event loop.
    * @param bytesMax The limit for the cells.
    * @returns undefined if the value must be stored as it is.
    */
@@ -299,10 +299,11 @@ export class Headers implements SessionHost {
 
   /**
    * Runs an empty operation on the key, so that this node writes the long list of changes that
-   * another node has left in the header. The list may be too long for any transaction to add to it.
+   * another node has left in the header. Until then, the list may be so long that no transaction
+   * can add to it.
    */
   private resume(key: Buffer): void {
-    const untilMs = this.time.refresh() + KICK_MS
+    const untilMs = this.time.refresh() + RESUME_TIMEOUT_MS
     this.parts.run(key, () => ({}), untilMs).catch(() => {})
   }
 

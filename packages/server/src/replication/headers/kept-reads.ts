@@ -3,16 +3,17 @@ import { bytesOf } from '@cassiopeia/collections'
 import { KeyMap } from '@cassiopeia/protocol'
 import type { StoredPage } from './known-elements'
 
-/** Shorter pages and values are cheap to read again. */
+/** Pages and values below these sizes are not cached, because they are cheap to read again. */
 const PAGE_ELEMENTS_MIN = 32
 const VALUE_BYTES_MIN = 1_024
-/** The limit for the memory in use, and what an element takes besides its bytes. */
+/** The cache's memory limit, and the overhead of one cached element. */
 const BYTES_MAX = 64 * 1024 * 1024
 const ELEMENT_BYTES = 200
 
 /**
- * Caches the long pages and values that one run of a script or transaction has read. It may search
- * one list hundreds of times, or pass the root of one tree thousands of times.
+ * Caches the long pages and values that one run of a script or transaction has read from a large
+ * collection. A script may search one list hundreds of times, or visit the root of one tree
+ * thousands of times.
  */
 export class KeptReads {
   private pages: Map<string, StoredPage> | undefined

@@ -2,7 +2,7 @@ import type { Element, ElementChange } from '@cassiopeia/collections'
 import { type NameRange, SortedNames } from '@cassiopeia/collections'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** The first elements of a range as stored in cells, without the header's listed changes. */
+/** The first elements of a range as stored in cells. Changes not yet in cells are left out. */
 export interface StoredPage {
   /** At least one, unless the page is complete. */
   readonly elements: readonly Element[]
@@ -34,7 +34,7 @@ export class KnownElements {
   private readonly names = new SortedNames()
   /** Sorted; they neither overlap nor touch. */
   private readonly spans: Span[] = []
-  /** For each slice (read from the replicas) in progress: the changes written since it began. */
+  /** For each read from the replicas (slice) that is under way: the changes written meanwhile. */
   private readonly loads = new Set<(readonly ElementChange[])[]>()
 
   /** @returns null if the element does not exist; undefined if that is unknown. */
@@ -86,7 +86,7 @@ export class KnownElements {
     if (isInSpan) this.names.add(name)
   }
 
-  /** Records that the span has no elements, except those that the caller passes to `set` next. */
+  /** Records that `[lower, upper)` has no elements, except those passed to `set` next. */
   clear(lower: string, upper: string): void {
     const { spans } = this
     for (const name of [...this.names.within({ lower, upper, isReverse: false })]) this.remove(name)

@@ -13,21 +13,21 @@ import { OpenCollection, type ScanInputs } from './open-collection'
 /** A scan that reads more elements or bytes continues in the background. */
 export const SHORT_SCAN_ELEMENTS = 2_048
 const SHORT_SCAN_BYTES = 2 * 1024 * 1024
-/** A scan reads no names to pause a long computation. A pause counts as this many elements. */
+/** To pause a long computation, a scan makes an empty read. It counts as this many elements. */
 const PAUSE_ELEMENTS = 512
 /** The limit for the scan results that one operation keeps, measured by what the scans read. */
 const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
 /** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
 export const LONG_SCANS_MAX = 2
 /**
- * If this many runs in a row have asked for other scans than the run before, the inputs depend on
- * chance or time. Scans then run synchronously, however long they are.
+ * An operation runs again after its long scans. If it asks for different scans this many times in a
+ * row, their inputs depend on chance or time. Scans then run synchronously, however long they are.
  */
 const MISSES_MAX = 3
 /**
- * Each long scan costs a script another run, and a change that follows from it invalidates the
- * later scans. So after this many long scans of a collection that would fit into one value, further
- * scans of it run synchronously.
+ * After each long scan, a script must run again. If the script then changes the collection, the
+ * saved results of its later scans are useless. So after this many long scans of one collection,
+ * further scans of it run synchronously, provided that it would fit into one value.
  */
 const REPEATS_MAX = 4
 

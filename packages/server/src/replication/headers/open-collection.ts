@@ -24,13 +24,13 @@ import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
 /** The most elements in one read of cells. */
 const PAGE_ELEMENTS_MAX = 2_048
-/** A page from `KeptReads` is cheap, so its elements count only this much for the read limit. */
+/** An element that is cached in `KeptReads` counts as this fraction for the read limit. */
 const KEPT_SHARE = 1 / 16
 
 /** The collection that is scanned, and all else that the result depends on. */
 export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
 
-/** What all versions of a collection share that one `ElementSession` derives from one header. */
+/** An `ElementSession` derives versions of a collection from one header. They share this. */
 export interface Lineage {
   readonly reader: ElementReader
   /** The stamp of the session's changes. */

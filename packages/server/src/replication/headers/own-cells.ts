@@ -56,7 +56,7 @@ export class OwnCells implements ReadSink, RangeSink {
     this.cells = { cells: found, isComplete }
   }
 
-  // Errors are ignored here: the read from the replicas that follows reports them, unless other
+  // Errors are ignored here. A read from the replicas follows, which reports the error unless other
   // replicas can answer.
   onReadFailed(): void {}
   onRangeFailed(): void {}

@@ -2,10 +2,11 @@ import type { Header } from '@cassiopeia/collections'
 import { CELL_STAMP_AT, cellValue, keyHash, stampMs } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 
+/** The header of a large collection, as read outside the datacenters that run Paxos. */
 export interface HeaderOutside {
   readonly key: Buffer
   readonly header: Header
-  /** The partition of the key and of its elements. If these differ, nothing is proven. */
+  /** The partition of both the key and its elements. The caller checks that it is the same. */
   readonly partition: number
   readonly provenMs: number
 }

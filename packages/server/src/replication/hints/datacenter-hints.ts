@@ -10,11 +10,12 @@ import type { Hints } from './hints'
 interface SentHint {
   readonly cell: Buffer
   readonly partition: number
+  /** The replica that relays the hint within its datacenter. */
   readonly receiver: number
   readonly sentMs: number
-  /** The seats that have not answered. */
+  /** The seats (members' numbers in the cluster map) of the replicas that have not answered. */
   readonly pending: Set<number>
-  /** The seats that were not live, or may take the hint later. */
+  /** The seats of the replicas that were not live, or whose answer calls for a retry. */
   readonly missed: number[]
   /** An outcome that needs no retry, once some replica has given one. */
   settled: ReplicaOutcome | undefined
@@ -25,7 +26,7 @@ export interface DatacenterHintsParts {
   readonly time: LoopTime
   /** Whether a hint of this size may be sent to this member now. */
   admits(seat: number, bytes: number): boolean
-  /** The header of the request for a token. */
+  /** Returns the header of the request that carries the hint with this token. */
   callOf(token: number, partition: number): ReplicaCall
 }
 

@@ -11,7 +11,7 @@ export class GatheredBatch {
   private hints = 0
   private readonly buffer: Buffer
 
-  /** @param keptMs The wall-clock time of the first hint. */
+  /** @param keptMs When the batch's first hint was stored, by the wall clock. */
   constructor(
     capacityBytes: number,
     readonly keptMs: number,
@@ -19,7 +19,7 @@ export class GatheredBatch {
     this.buffer = Buffer.allocUnsafe(BATCH_HEADER_BYTES + capacityBytes)
   }
 
-  /** @param size The size of the cell. */
+  /** Whether there is space for a hint whose cell has `size` bytes. */
   fits(size: number): boolean {
     return this.bytes + HINT_HEADER_BYTES + size <= this.buffer.length
   }

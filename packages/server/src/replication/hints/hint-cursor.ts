@@ -13,9 +13,9 @@ interface HintPosition {
 }
 
 /**
- * Goes through the hints of one member in the order in which they were stored, over all files. When
- * `toHint` returns true, the cursor is at a hint of `batch`. `index` is the hint's index in the
- * batch, and `at` is its offset in the batch's buffer.
+ * Goes through the hints for one member in the order in which they were stored, over all files.
+ * When `toHint` returns true, the cursor is at a hint of `batch`. `index` is the hint's index in
+ * the batch, and `at` is its offset in the batch's buffer.
  */
 export class HintCursor {
   batch: HintBatch | undefined
@@ -36,8 +36,8 @@ export class HintCursor {
   ) {}
 
   /**
-   * Moves to the next hint, if that is in memory. Otherwise either there are no more hints
-   * (`isAtEnd`), or `load` must read them.
+   * Makes the cursor point at the next hint, if that hint is in memory. If it returns false, either
+   * there are no more hints (`isAtEnd`), or `load` must read them.
    */
   toHint(): boolean {
     for (;;) {
@@ -112,7 +112,7 @@ export class HintCursor {
     const { reader } = this
     if (reader === undefined) return
     const { file, nextPosition: position } = reader
-    // The cursor was rewound to `origin` and has not moved since, so the hints before `origin` must
+    // If the cursor was rewound to `origin` and has not moved since, the hints before `origin` must
     // still be skipped.
     const index = this.origin?.position === position ? this.origin.index : 0
     if (this.isOnHint) this.rewind(this.batch!, this.index)

@@ -28,7 +28,7 @@ export interface HintBatch {
  */
 export class HintFileReader {
   private readonly batches: BatchReader<HintBatchHeader>
-  /** How many bytes the next step needs from `position` on. */
+  /** How many bytes from `position` on must be in memory for `take` to get further. */
   private wanted = BATCH_HEADER_BYTES
   /** Whether `position` is within a damaged section. */
   private isSearching = false
@@ -56,7 +56,7 @@ export class HintFileReader {
     return this.position >= this.end
   }
 
-  /** Returns the next intact batch if it is in memory. If not, and not `isAtEnd`, call `fill`. */
+  /** Returns the next intact batch if it is in memory. Otherwise call `fill`, unless `isAtEnd`. */
   take(): HintBatch | undefined {
     while (!this.isAtEnd) {
       const found = this.batches.examine(this.position, this.end)
@@ -85,7 +85,7 @@ export class HintFileReader {
     this.reportFault('the file is shorter than it was')
   }
 
-  /** Skips everything that is written, because it cannot be read. */
+  /** Skips all that has been written to the file so far. Call it if the file is unreadable. */
   giveUp(reason: string): void {
     this.position = this.end
     this.batches.clear()

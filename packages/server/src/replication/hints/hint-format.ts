@@ -201,7 +201,7 @@ export function hintFileNumberOf(name: string): number | undefined {
   return digits === undefined ? undefined : Number(digits)
 }
 
-/** Whether an id is safe as a directory name: ids come from other nodes. Real ids are UUIDs. */
+/** Whether an id from another node is safe as a directory name. Real ids are UUIDs. */
 export function isMemberId(name: string): boolean {
   return MEMBER_ID_PATTERN.test(name)
 }

@@ -9,14 +9,14 @@ const DROP_LOG_INTERVAL_MS = 60_000
 
 /** Counts the bytes of all members' hints against their limits, and reports lost hints. */
 export class HintLedger {
-  /** In memory and in files, including headers. */
+  /** The bytes of all hints, in memory and in files, including headers. */
   bytes = 0
   /** The part of `bytes` that is in memory, and waits to be written. */
   pendingBytes = 0
-  /** Reserved for the header of each writer's next file, so that one can always be begun. */
+  /** Reserved for one file header per `HintWriter`, so that each can always begin a new file. */
   reservedBytes = 0
   private isOpen = false
-  /** Hints were lost before the owner could be notified. */
+  /** Hints were lost before `open`, so the `HintOwner` has not been notified yet. */
   private hasUnreportedLoss = false
   private dropLogFromMs = Number.NEGATIVE_INFINITY
 
@@ -41,8 +41,9 @@ export class HintLedger {
   }
 
   /**
-   * Counts the header of a file that is being created, until `releaseHeader`. `reservedBytes`
-   * covers only one file per writer, and the waiting hints may need more.
+   * Counts the header of a file that is being created, until `releaseHeader`. This is needed
+   * because `reservedBytes` covers only one file per writer, and the waiting hints may fill more
+   * files.
    * @returns false if the header does not fit.
    */
   holdHeader(): boolean {

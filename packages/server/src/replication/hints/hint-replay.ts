@@ -8,7 +8,7 @@ import type { HintWriter } from './hint-writer'
 import type { HintOwner } from './hints'
 import { type HintSender, HintState, type HintsInFlight, PendingHint } from './hints-in-flight'
 
-/** The most hints in the window: see `HintReplay`. */
+/** The most hints in the sliding window of hints that are being sent: see `HintReplay`. */
 export const WINDOW_HINTS_MAX = 256
 /** The most bytes of cells in the window, unless a single cell is larger. */
 export const WINDOW_BYTES_MAX = 1024 * 1024
@@ -30,6 +30,7 @@ export interface HintReplayParts {
   readonly owner: HintOwner
   readonly ports: HintPorts & { readonly random: Random }
   readonly hintAgeMaxMs: number
+  /** Returns a wall-clock time that has certainly passed. Ages are measured by it. */
   readonly passedMs: () => number
 }
 
@@ -99,8 +100,8 @@ export class HintReplay implements HintSender {
 
   /** Call this when the member may be back. */
   wake(): void {
-    // Otherwise an owner that calls `wake` within `sendHint`, and then refuses the hint, would
-    // cause an endless loop.
+    // Ignore a call from within `sendHint`. If `sendHint` then refused the hint, `pump` would loop
+    // for ever.
     if (this.isPumping) return
     if (this.isPauseSoft) this.endPause()
     this.pump()
@@ -215,7 +216,7 @@ export class HintReplay implements HintSender {
     return false
   }
 
-  /** Stops waiting for hints sent up to `sentMsMax`, so they are resent. @returns how many. */
+  /** Gives up on answers to hints sent up to `sentMsMax`. Returns how many must be resent. */
   private recall(sentMsMax = Number.POSITIVE_INFINITY): number {
     let recalled = 0
     for (const hint of this.window) {

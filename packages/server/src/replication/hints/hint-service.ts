@@ -13,8 +13,9 @@ import { HintsInFlight } from './hints-in-flight'
 /** While there are hints, the service checks this often for hints to send, resend or drop. */
 const TICK_MS = 250
 /**
- * Hints for other datacenters may fill this share of `hintBytesMax`. While the link to one is cut,
- * every write leaves a hint, and members nearby must still get theirs.
+ * Hints for other datacenters may fill only this share of `hintBytesMax`. While the link to a
+ * datacenter is cut, every write leaves a hint for it. The rest is kept for the hints of members
+ * nearby.
  */
 const REMOTE_SHARE = 3 / 4
 

@@ -11,8 +11,8 @@ import type { HintOwner, Hints } from './hints'
 import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
 
 /**
- * A WRITE request is identified by its slot number. Slots from here on are hints. Lower slots
- * belong to the coordinator's operations.
+ * Each WRITE request to a replica carries a number, its slot. Slots from this one on identify
+ * hints. Lower slots belong to the coordinator's operations.
  */
 const FIRST_SLOT = 2 ** 31
 /** The time that a replica has to write a hint. */
@@ -23,8 +23,8 @@ const HINT_MS = 5_000
  */
 const BACKLOG_BYTES_MAX = 256 * 1024
 /**
- * When hints have waited for `RemoteRate`, the rate limit between datacenters, they may send as
- * many bytes as the rate allows in this time.
+ * `RemoteRate` limits the traffic between datacenters. Hints that have to wait for it ask for this
+ * many milliseconds' worth of bytes.
  */
 const TURN_MS = 10
 
@@ -52,7 +52,7 @@ export class HintTransport implements HintOwner {
     return this.store.diskFull
   }
 
-  /** True for former members and datacenters too, so that `sendHint` can drop their hints. */
+  /** Also true for former members and former datacenters, so that `sendHint` drops their hints. */
   isLive(memberId: string): boolean {
     const { view } = this
     if (view === undefined) return false
@@ -156,7 +156,7 @@ export class HintTransport implements HintOwner {
     this.hints!.wake()
   }
 
-  /** The datacenter that a hint id stands for; undefined for other ids, or if it has no members. */
+  /** The datacenter whose hints are kept under `id`. Undefined if no current one has that id. */
   private datacenterOf(id: string): string | undefined {
     if (this.view === undefined || !id.startsWith(DATACENTER_ID_PREFIX)) return undefined
     return [...hintIdsOf(this.view)].find(([, each]) => each === id)?.[0]

@@ -33,6 +33,7 @@ interface Tail {
   readonly file: HintFile
   readonly handle: DiskFile
   syncedBytes: number
+  /** Whether the file's entry in its directory is durable. */
   isEntrySynced: boolean
   /** A sync has failed, so nothing more is appended, and the sync is not repeated. */
   isSpoilt: boolean
@@ -46,7 +47,7 @@ export class HintWriter {
   /** Bytes that are not in a file yet. */
   pendingBytes = 0
   private gathering: GatheredBatch | undefined
-  /** Batches before `gathering` that wait to be written. */
+  /** Full batches that wait to be written. They are older than `gathering`. */
   private readonly full: GatheredBatch[] = []
   private capacityBytes = BATCH_BYTES_MIN
   private tail: Tail | undefined

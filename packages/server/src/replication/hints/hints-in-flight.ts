@@ -41,12 +41,13 @@ const TOKENS = 2 ** 31
 
 /**
  * The hints in flight to all members, by the token that their answer will carry. A token is reused
- * only after all other tokens, so that a late answer is not taken for that of another hint.
+ * only after all other tokens have been used, so that a late answer cannot match another hint.
  */
 export class HintsInFlight {
   private readonly byToken = new Map<number, PendingHint>()
   private last = 0
 
+  /** Gives the hint a new token, and records the hint as in flight. */
   give(hint: PendingHint): void {
     do this.last = (this.last + 1) % TOKENS
     while (this.byToken.has(this.last))

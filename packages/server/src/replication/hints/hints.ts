@@ -47,8 +47,8 @@ export interface Hints {
 }
 
 /**
- * The node, as the hint service uses it. The methods are called from the event loop and must return
- * quickly. `onHintDropped` is called once for each dropped hint.
+ * What the hint service needs of its node. The methods are called from the event loop and must
+ * return quickly. `onHintDropped` is called once for each dropped hint.
  */
 export interface HintOwner {
   /** Whether the member is likely to answer. Called often. */
@@ -80,8 +80,8 @@ export interface HintSettings {
   /** Older hints are dropped. Measured by the wall clock, because hints outlive the process. */
   readonly hintAgeMaxMs: number
   /**
-   * A time that has certainly passed, so that a clock that is ahead does not make hints expire.
-   * Default: the wall clock.
+   * Returns a time that has certainly passed, by which ages are measured. So a clock that is ahead
+   * does not make hints expire. Default: the wall clock.
    */
   readonly passedMs?: () => number
 }

@@ -25,7 +25,7 @@ export interface ForwardedCall {
   readonly homeRequest: HomeRequest<unknown>
   /** Roughly the size of the values in `params`. */
   readonly bytes: number
-  /** Set if the call goes from another datacenter to the key's home: see `Home.runFromOutside`. */
+  /** Set if the call comes from outside the key's home (the datacenters that run Paxos). */
   readonly carried?: CarriedCells
   readonly isRead?: boolean
 }
@@ -54,9 +54,9 @@ export interface ForwarderParts {
   readonly ports: Pick<Ports, 'timers' | 'random' | 'tuning'>
 }
 
-/** Allows for the other node's timers firing this much late. */
+/** Extra time to wait before a retry, because the other node's timers may fire late. */
 const GRACE_MS = 20
-/** With less time left, a leader is not asked again. */
+/** If a call has less time left than this, it is not sent to the key's leader again. */
 const ASKED_MS_MIN = 100
 /** Earlier releases report this error as not applied, although the change is done by then. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
@@ -70,8 +70,8 @@ const ANSWER_REFUSED = 'too many answers are waiting to be read'
  * 1. Transactions and Redis commands have no name (a unique token), so they are never run again.
  * 2. Atomic calls and the calls of leases have a name, by which a retry finds the earlier attempt
  *    in the key's record of recent operations. The retry waits until the other node's time is up.
- *    Otherwise the first attempt could run after the record has forgotten the retry, and apply the
- *    change twice.
+ *    Otherwise the first attempt could run late, when the record no longer lists the retry, and
+ *    apply the change a second time.
  * 3. If the retry fails too, the outcome stays unknown.
  */
 export class Forwarder {
@@ -117,7 +117,7 @@ export class Forwarder {
     const forwarded = this.forward(call)?.then((outcome) => {
       if (outcome.is === 'done') return outcome.answer as Answer
       const { error } = outcome
-      // The other node runs an earlier release, which lacks the command.
+      // This error means that the other node runs an earlier release without the command.
       if (outcome.is === 'not-done' && error.message === MALFORMED_COMMAND) return runHere(false)
       if (!outcome.mayRunHere) throw error
       return runHere(true).catch((again) => {
@@ -159,8 +159,8 @@ export class Forwarder {
   }
 
   /**
-   * Returns the node to which all nodes send their changes of contended keys: the first live node
-   * in the home of the lowest key. Undefined if that is this node.
+   * Returns the node to which all nodes send their changes of contended keys. It is the first live
+   * node in the home of the scope's lowest key. Undefined if that is this node.
    */
   meetingNodeFor(scope: HomeScope): PeerLink | undefined {
     const { view } = this
@@ -232,8 +232,9 @@ export class Forwarder {
       const error = thrown as CassioError
       const isLost = isUnanswered(error.code) && !error.isFinal
       if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
-      // For an atomic call, this code may also mean that the call's name (a stamp) is ahead. So
-      // check the node's clock again: on a link that was idle, only the new handshake has shown it.
+      // CASSIO_STAMP_AHEAD may mean that the other node's clock is wrong or, for an atomic call,
+      // that the call's name (a stamp) is ahead. So check that clock again. If the link was idle, a
+      // wrong clock has only come to light with this call's handshake.
       const hasWrongClock =
         error.code === 'CASSIO_STAMP_AHEAD' && (method !== 'serial' || !this.hasRightClock(node))
       const mayRunHere = isLost || hasWrongClock || error.code === 'CASSIO_UNAVAILABLE'
@@ -277,8 +278,9 @@ export class Forwarder {
   }
 
   /**
-   * Undefined while this node's clock is wrong, so that nothing is forwarded. The local coordinator
-   * then refuses each operation, and knows whether an earlier attempt may have been applied.
+   * The cluster view. It is undefined while this node's clock is wrong, so that nothing is
+   * forwarded. The local coordinator then refuses each operation, and knows whether an earlier
+   * attempt may have been applied.
    */
   private get view(): ClusterView | undefined {
     return this.parts.stamper.servingRefusal === undefined ? this.parts.view() : undefined

@@ -65,7 +65,7 @@ export interface SerialServiceParts {
 type UnsupportedMember = Pick<PeerLink, 'name' | 'isSerial'>
 
 export interface OperationOptions {
-  /** The names that identify the operation in all its attempts. Unset if no client retries it. */
+  /** The unique names by which a retry of the operation is recognised. Unset without retries. */
   readonly tokens?: readonly StampText[]
   readonly isRepeat?: boolean
   /** See `Task.mayRepeat`. */
@@ -85,7 +85,7 @@ export interface OperationOptions {
 const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
-/** `newToken` builds each name in this buffer. The stamp's counter field stays 0. */
+/** `newToken` builds each operation's name, a stamp, in this buffer. The counter stays 0. */
 const TOKEN = Buffer.alloc(STAMP_BYTES)
 const IDLE_SLOTS = 4_096
 
@@ -138,8 +138,8 @@ export class SerialService {
   private finishing = 0
   private awaiting = 0
   /**
-   * When this node last tried to finish a promise's round. It waits before it tries again, so that
-   * rounds that cannot be finished do not starve the others.
+   * For each Paxos promise: when this node last tried to finish its round. The node waits before it
+   * tries again, so that rounds that cannot be finished do not starve the others.
    */
   private readonly triedMs = new WeakMap<OpenPromise, number>()
   private closed = false
@@ -263,7 +263,7 @@ export class SerialService {
     invariant(this.home !== undefined, 'cells leave a home only in a cluster with datacenters')
     const cell = await this.home.decideAgain(key, deadlineMs)
     if (compareStamps(cell, CELL_STAMP_AT, stamp, 0) >= 0) return cell
-    // The first round used a ballot that was promised in advance, and so was below `stamp`.
+    // The first round's ballot was promised in advance, and so was below `stamp`. Try again.
     return this.home.decideAgain(key, deadlineMs)
   }
 
@@ -303,8 +303,7 @@ export class SerialService {
   /**
    * Runs an atomic operation on a key.
    * @param operation See `Task.run`.
-   * @throws CassioError. `applied` is 'unknown' if the operation may have been done, or may still
-   * be.
+   * @throws CassioError. `applied` is 'unknown' if the operation may have taken effect, or may yet.
    */
   async run(
     key: Buffer,
@@ -352,10 +351,11 @@ export class SerialService {
   }
 
   /**
-   * Like `run`, for an operation that may find nothing to change, such as a failing condition. If
-   * that is likely, this first tries the operation on a majority read. If it changes nothing there,
-   * one request to each replica was enough, and nothing is written. A round would instead write the
-   * key again, over any write at ONE that the majority has not seen yet.
+   * Like `run`, for an operation that may be idle: it may find nothing to change, for example
+   * because its condition fails. If that is likely, the operation is first tried on a majority
+   * read. If it changes nothing there, one request to each replica was enough, and nothing is
+   * written. A round would instead write the key again, over any write at ONE that the majority has
+   * not seen yet.
    *
    * Not for retries: their own first attempt may be why they find nothing to change.
    */
@@ -472,13 +472,13 @@ export class SerialService {
   }
 
   /**
-   * Like `read`, but if the states on a majority all pass the test `holds`, returns one of them
-   * even if they differ. So it needs no round that would compete with changes that keep the test
-   * true.
+   * Like `read`, but needs no agreement if the states on a majority of the replicas all pass the
+   * test `holds`. It then returns one of these states. This avoids a round, which would compete
+   * with changes that keep the test true.
    *
-   * The caller may rely only on the test's result, and only if a test that has become false stays
-   * false. A decided state that fails the test is then on a majority, or was replaced by later
-   * states that fail too, so no majority passes. Not for keys that transactions lock.
+   * The caller may rely only on the test's result. The test must stay false once it has become
+   * false. Then, if a decided state fails the test, a majority has that state or later ones that
+   * fail too, and so no majority passes. Not for keys that transactions lock.
    */
   async readWhile(
     key: Buffer,
@@ -528,8 +528,8 @@ export class SerialService {
   }
 
   /**
-   * Returns this node's replica if it is the only one of the partition, or of all partitions if
-   * none is given. Undefined if there are others.
+   * Returns this node's replica if it is the partition's only replica, and undefined otherwise.
+   * Without `partition`, it must be the only replica of every partition.
    */
   soleReplica(partition?: number): SoleReplica | undefined {
     const { view } = this
@@ -605,7 +605,7 @@ export class SerialService {
     return this.view?.map.keyspaces
   }
 
-  /** Whether this node's map lists a keyspace, even as dropped. */
+  /** Whether this node's map lists a keyspace. A keyspace that is listed as dropped counts. */
   hasKeyspace(id: number): boolean {
     return id === 0 || this.view?.map.keyspaces?.some((each) => each.id === id) === true
   }
@@ -728,7 +728,7 @@ export class SerialService {
       this.triedMs.set(promise, nowMs)
       this.finishing += 1
       const untilMs = time.nowMs + FINISH_MS
-      // No promise of a next ballot: it would be abandoned too, and need another such round.
+      // `comesBack: false`: do not promise a next ballot, whose round would be abandoned too.
       const options = { mayRepeat: true, comesBack: false }
       const look = this.run(promise.key, () => ({ result: null }), untilMs, options)
       const end = () => {

@@ -33,17 +33,18 @@ import type { RepairState } from './repair-state'
 import type { Blocker, PartitionOutcome, Relays, SessionWatch } from './session-plan'
 
 /**
- * Sessions get smaller when they take longer than `SESSION_MS_MAX`, and grow again when they take
- * less than `SESSION_MS_MIN`.
+ * A session compares a batch of partitions between their replicas. Batches shrink when a session
+ * takes longer than `SESSION_MS_MAX`, and grow again when it takes less than `SESSION_MS_MIN`.
  */
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
 /**
- * The full comparisons of one session read about this much, unless a single partition is larger.
- * Otherwise one session could take hours in a large store, and record no progress meanwhile.
+ * A full comparison reads all cells of a partition. Those of one session read about this much
+ * together, unless a single partition is larger. Otherwise one session could take hours in a large
+ * store, and record no progress meanwhile.
  */
 const FULL_SESSION_BYTES = 256 * 1024 * 1024
-/** Blocked partitions are tried again after this time, or after the interval if that is shorter. */
+/** A failed comparison is retried after this time, or after `repairIntervalMs` if sooner. */
 const RETRY_MS = 5_000
 /** The node looks for due partitions at least this often. */
 const IDLE_MS_MAX = 1_000
@@ -56,7 +57,7 @@ const IDLE_MS_MAX = 1_000
 const BUSY_CELLS = 125
 const BUSY_LATE_MS = 2
 const POLL_INTERVAL_MS = 50
-/** An idle node is checked less often. Longer timers are less exact, so they may be later. */
+/** An idle node is checked less often. Longer timers are less exact, so they may fire later. */
 const IDLE_POLL_INTERVAL_MS = 200
 const IDLE_LATE_MS = 4
 const REST_MS = 2_000
@@ -70,8 +71,9 @@ const BUSY_DIRTY_MS_MAX = 10_000
 /** The longest rest between two sessions. */
 const REST_MS_MAX = 60_000
 /**
- * Stamps may be ahead of the wall clocks, and replicas then judge expiry by their clocks. This
- * slack allows for the difference between those clocks, and for the duration of a session.
+ * A session's cutoff is the stamp up to which it compares. If the cutoff is ahead of the wall clock
+ * by more than this, replicas judge expiry by the clock instead. The slack allows for the
+ * difference between the replicas' clocks, and for the duration of a session.
  */
 const EXPIRY_SLACK_MS = 60_000
 /**
@@ -144,10 +146,11 @@ export class AntiEntropy {
   private readonly tried = new Map<number, Tried>()
   private readonly dirty = new DirtyPartitions()
   private readonly keyspaces: KeyspaceLeads
+  /** The repair that a user has asked for. */
   private manual = new ManualRepair([])
-  /** The partitions of the user's repair (`manual`) that belong to keyspaces other than 0. */
+  /** The partitions of `manual` that belong to keyspaces other than 0. */
   private manualBeyond: readonly number[] = []
-  /** Cache of `dueOf`: nothing in `led` is due before `untilMs`, unless more get dirty. */
+  /** Cache of `dueOf`: nothing in `led` is due before `untilMs`, unless partitions get dirty. */
   private rest: { led: readonly LedPartition[]; timesDirtied: number; untilMs: number } | undefined
   private active = false
   private batchSize: number
@@ -231,9 +234,9 @@ export class AntiEntropy {
   }
 
   /**
-   * Returns how long ago the partition that has waited longest was verified: -1 if never, and 0 if
-   * this node leads none. Every heartbeat calls this for thousands of partitions, so the loop
-   * allocates nothing, not even before V8 has compiled it.
+   * Returns the longest time since any partition that this node leads was verified: -1 if one never
+   * was, and 0 if this node leads none. Every heartbeat calls this for thousands of partitions, so
+   * the loop allocates nothing, not even before V8 has compiled it.
    */
   oldestMs(): number {
     if (this.led().length === 0) return 0
@@ -250,7 +253,7 @@ export class AntiEntropy {
     return Math.round(nowMs - oldestMs)
   }
 
-  /** Returns when a partition was verified, and what blocks it. Undefined on a non-leader. */
+  /** Returns the time since a partition was verified, and its blockers; undefined if not led. */
   verifiedState(partition: number): VerifiedState | undefined {
     if (!this.leadership?.among([partition]).length) return undefined
     const isNever = this.parts.state.verifiedMs[partition] === 0
@@ -364,7 +367,7 @@ export class AntiEntropy {
    */
   private next(): LedPartition[] {
     const { options, own, buggify } = this.parts
-    // Two nodes may lead the same partition without harm.
+    // Simulates a second leader. Two nodes may lead the same partition without harm.
     const isUsurper = buggify?.('repair.second-leader') === true
     const led = isUsurper ? this.leadership!.held : this.led()
     let due: readonly LedPartition[] = []
@@ -396,7 +399,7 @@ export class AntiEntropy {
     })
   }
 
-  /** Whether the partition's next comparison is full, by what this node alone knows. */
+  /** Whether the partition's next comparison is full, as far as this node knows by itself. */
   private isFullDue(partition: number, cutoffMs: number): boolean {
     const { state } = this.parts
     const provenMs = state.cutoffs.provenOf(partition)
@@ -565,8 +568,8 @@ export class AntiEntropy {
       'a verified partition has no blocker',
     )
     this.rest = undefined
-    // Let `KeyspaceLeads` track the partition, so that it removes the entry in `tried` later. It
-    // may not know a partition that a user has asked for.
+    // Let `KeyspaceLeads` track the partition, so that it removes the entry in `tried` later. If a
+    // user has asked for the partition, `KeyspaceLeads` may not know it yet.
     if (partition >= state.cutoffs.blockSize) state.unproven.add(partition)
     this.tried.set(partition, {
       atMs: nowMs,

@@ -28,8 +28,8 @@ export interface BulkWritesParts {
 export class BulkWrites implements WriteSink {
   readonly ignoresNewer = true
   /**
-   * Cells that were not written, because repair has proven the replicas equal up to their stamps.
-   * The caller must check them one by one.
+   * Cells that were not written, because repair has proven that all replicas were equal up to a
+   * stamp at or above theirs. The caller must check these cells one by one.
    */
   readonly proven: Buffer[] = []
   private pending = 0

@@ -66,9 +66,9 @@ export class CellCopier {
   }
 
   /**
-   * Makes the replicas equal in keys that differ although their cells are proven. All replicas are
-   * asked for these keys, because digests leave out proven dead cells, and such a cell may be the
-   * newest.
+   * Makes the replicas equal for keys that differ although their cells are proven. These keys are
+   * fetched from all replicas, because the replicas' digests leave out proven dead cells, and such
+   * a cell may be the newest.
    *
    * @returns whether any replica has stored a cell.
    */
@@ -148,10 +148,11 @@ export class CellCopier {
   }
 
   /**
-   * Whether a proven value has expired on a replica that lacks it. All replicas had the value once,
-   * and replicas purge only dead cells. So it expired by a clock that was ahead and has been
-   * corrected since. Reads have reported the value as gone, so it is deleted everywhere. Otherwise
-   * the result of a read would depend on the replica until the value expires.
+   * Whether a replica may have purged this proven value as expired, although it has not expired by
+   * the present clocks. All replicas had the value once, and replicas purge only dead cells. So if
+   * a replica lacks the value, it expired there by a clock that was ahead and has been corrected
+   * since. Reads have reported the value as gone, so it is deleted everywhere. Otherwise the result
+   * of a read would depend on the replica until the value expires.
    */
   private hasEnded(cell: Buffer): boolean {
     const { cutoffMs, judgedMs } = this.context.limits

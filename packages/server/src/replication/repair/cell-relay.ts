@@ -33,7 +33,7 @@ import type { RepairPeer } from './repair-calls'
 import { isHeir, maySalvage } from './salvage'
 import type { Relays } from './session-plan'
 
-/** The longest wait for `RemoteRate`. Beyond it the call fails, and is retried later. */
+/** A call fails if the rate limit between datacenters would delay it longer. It is retried. */
 const TURN_MS_MAX = 10_000
 
 export interface CellRelayParts {
@@ -45,7 +45,7 @@ export interface CellRelayParts {
   readonly rate: RemoteRate
   readonly clock: Clock
   readonly view: () => ClusterView
-  /** Returns a `Decide` function whose time limit starts now. */
+  /** Returns a function that finds what Paxos has decided for a key. Its time limit starts now. */
   readonly decider: () => Decide
   readonly onRemoteCopy: (cells: readonly Buffer[]) => void
 }
@@ -54,8 +54,8 @@ export interface CellRelayParts {
  * Copies repair's cells in a cluster with datacenters, so that each cell crosses a link only once:
  *
  * 1. The leader of a comparison sends only keys, to a replica that has their newest cells (`send`).
- * 2. That replica gives the cells to the targets in the home (the datacenters that run Paxos).
- *    Other targets get only versions that Paxos has decided (`decided-cells.ts`).
+ * 2. That replica gives the cells to the targets, the replicas that lack them. Targets outside the
+ *    home (the datacenters that run Paxos) get only decided versions (`decided-cells.ts`).
  * 3. Of the targets in another datacenter only one gets a message. It passes the cells on to the
  *    others there, and answers when all have them (`relay`).
  *
@@ -306,13 +306,13 @@ const BYTES_FIRST = 32 * 1024
 /** Messages grow while they are answered within `QUICK_MS`, and shrink above `SLOW_MS`. */
 const QUICK_MS = 500
 const SLOW_MS = 1_000
-/** A message takes at most this share of a second's rate, so that others get their turns. */
+/** A message has at most this share of the bytes allowed per second, so others get turns too. */
 const RATE_SHARE = 1 / 8
 
 /**
- * Adapts the size of messages with cells between datacenters. Heartbeats and clients' writes wait
- * behind these messages, so they must be small on a slow link. On a fast link they must be large,
- * because each costs a round trip. Pure.
+ * Adapts the size of the messages that carry cells between datacenters. Heartbeats and clients'
+ * writes wait behind these messages, so the messages must be small on a slow link. On a fast link
+ * they must be large, because each costs a round trip. Pure.
  */
 export class LinkBatches {
   bytes: number

@@ -18,14 +18,16 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
  *
  * A replica of the home may hold a proposal that no majority has accepted. If a majority of another
  * datacenter had that cell, local reads would return it, such as a lock that was never held. So an
- * atomic operation's cell is replaced by a decided one before it leaves the home. If a majority of
- * the home has the cell, it is decided itself. Otherwise an empty round finishes the open round.
+ * atomic operation's cell is checked before it leaves the home. If a majority of the home has the
+ * cell, it is decided. Otherwise an empty round decides the key, and its cell is sent instead.
  *
  * No check is needed in these cases:
  * - Repair has proven that all replicas have had the cell, so it is decided.
- * - The sender's datacenter is outside the home and counts for levels. It has only decided cells.
- * - The sender's datacenter does not count, and the cells stay within it. It may have been in the
- *   home, but it serves no reads. Its cells are checked in the comparison after which it counts.
+ * - The sender's datacenter is outside the home and counts for consistency levels. It has only
+ *   decided cells.
+ * - The sender's datacenter counts for no level, and the cells stay within it. It may have been in
+ *   the home, but it serves no reads. Its cells are checked in the comparison after which it
+ *   counts.
  * - The home was lost. No round can end then, and the cells of the survivors stand.
  *
  * @returns whether this node must check its cells before it gives them to the replicas `to`.

@@ -3,9 +3,9 @@ import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiop
 import type { Participant } from './repair-calls'
 import { DAMAGED, type RepairContext, type Work } from './repair-context'
 
-/** The pages that one replica has sent of one partition so far. */
+/** What one replica has sent so far of a partition's digest. `DigestReader` has the terms. */
 class Received {
-  /** The leaf hashes summed over the pages, as two 32-bit lanes each; undefined if all zero. */
+  /** Each leaf's hash, summed over the pages, as two 32-bit halves; undefined if all are zero. */
   lanes: Uint32Array | undefined
   /** The listed keys with their versions, in key order, that were not passed on yet. */
   entries: Buffer[] = []

@@ -3,7 +3,7 @@ import { leadingMember } from '../../cluster/topology/leadership'
 import type { Participant } from './repair-calls'
 
 /**
- * Partitions of which some replica is known to lack data. They wait here until the nodes that lead
+ * Partitions for which some replica is known to lack data. They wait here until the nodes that lead
  * their repair have been notified. They are only in memory: after a crash, the next regular
  * comparison finds the differences anyway.
  */
@@ -16,8 +16,9 @@ export class DirtyPartitions {
   }
 
   /**
-   * Marks all partitions of keyspace 0, when it is unknown which lack data. Other keyspaces need no
-   * mark: a replica that has the missing cells tracks their partition in `UnprovenPartitions`.
+   * Marks all partitions of keyspace 0. Call it if it is unknown which partitions lack data. Other
+   * keyspaces need no mark: a replica that has the missing cells tracks their partition in
+   * `UnprovenPartitions`.
    */
   addAll(): void {
     this.all = true

@@ -46,6 +46,6 @@ function orderOf(own: Buffer | undefined, other: Buffer | undefined): number {
 function differenceOf(own: Buffer, other: Buffer): Difference | undefined {
   const order = compareVersions(own, other)
   if (order === 0) return undefined
-  // NaN means that only the values can decide, so the cell is copied both ways.
+  // `order` is NaN if only the values can decide. The cell is then copied both ways.
   return { key: entryKey(own), pull: !(order > 0), push: !(order < 0) }
 }

@@ -14,10 +14,10 @@
  */
 
 /**
- * Whether a partition's turn for a full comparison lies between its last proof and the cutoff of
- * this comparison. The turns of all partitions are spread evenly over the interval. Nothing needs
- * to be stored: only a successful full comparison moves the proof past a turn, whichever node leads
- * it.
+ * Whether a partition's turn for a full comparison lies between its last proof and `cutoffMs`, the
+ * stamp up to which this comparison goes. The turns of all partitions are spread evenly over the
+ * interval. Nothing needs to be stored: only a successful full comparison moves the proof past a
+ * turn, whichever node leads it.
  *
  * @param share The partition's number divided by the number of partitions.
  */
@@ -32,14 +32,14 @@ export function isFullTurn(
 }
 
 /**
- * Smaller corrections cause no full comparison. It would find nothing, because digests count values
- * as dead `EXPIRY_MARGIN_MS` before they expire.
+ * Setting the clock back by less causes no full comparison. Such a comparison would find nothing,
+ * because digests count values as dead `EXPIRY_MARGIN_MS` before they expire.
  */
 const SET_BACK_MS_MIN = 60_000
 
 /** Notices that the wall clock shows an earlier time than it once did. */
 export class ClockSetBack {
-  /** @param highestMs The latest time that the clock is known to have shown, before a restart. */
+  /** @param highestMs The latest time that the clock is known to have shown before this start. */
   constructor(private highestMs: number) {}
 
   /** @returns by how much the clock was set back since that was last reported; usually 0. */

@@ -10,12 +10,13 @@ import {
 import type { RepairState } from './repair-state'
 import type { Unproven } from './unproven-partitions'
 
-/** A newly written partition is noticed within this time, or sooner with a short interval. */
+/** Repair notices a newly written partition within this time. */
 const NOTICE_MS = 5_000
-/** How often to look for due full comparisons, unless their interval is short. */
+/** How often to look for partitions whose full comparison is due. */
 const SEARCH_MS = 3_600_000
+/** Neither of these times exceeds this share of the interval of its comparisons. */
 const INTERVAL_SHARE = 1 / 4
-/** A replica reminds the leader of a partition that was not compared in this many intervals. */
+/** After this many intervals without a comparison, a replica reminds the partition's leader. */
 const PATIENCE = 1.5
 
 export interface KeyspaceLeadsParts {
@@ -47,7 +48,7 @@ export interface KeyspaceLeadsParts {
 export class KeyspaceLeads {
   /** The earliest `sinceMsOf` among the chosen partitions, when they were last chosen. */
   oldestMs = Number.POSITIVE_INFINITY
-  /** The `Leadership.led` from which `all` was built. Undefined forces a rebuild. */
+  /** The `Leadership.led` (keyspace 0) from which `all` was built. Undefined forces a rebuild. */
   private first: readonly LedPartition[] | undefined
   private all: readonly LedPartition[] = []
   private seen = { atMs: 0, timesAdded: 0, timesDirtied: 0 }

@@ -223,10 +223,10 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   /**
-   * Stores cells that this replica lacks although the proof covers their stamps. Under the proof
-   * that the comparison uses, a cell that is still the newest at another replica was not deleted.
-   * If this node has a later proof, it refuses: the cell may have been deleted since, and its
-   * tombstone purged.
+   * Stores cells that this replica lacks although the proof covers their stamps. Another replica
+   * still holds each cell as its newest, which shows that the cell was not deleted up to the proof
+   * `provenMs`. If this node has a later proof, it refuses: the cell may have been deleted since,
+   * and its tombstone purged.
    */
   async restore({ partition, provenMs, cells }: RepairRestore): Promise<RepairApplied> {
     const { local, counters, wallMs } = this.parts
@@ -235,13 +235,14 @@ export class LocalRepairPeer implements RepairPeer {
     }
     const restore = async (cell: Buffer): Promise<boolean> => {
       const hash = this.admit(partition, cell)
-      // During a long comparison the value may expire and be purged. It is then needed only to hide
-      // an older version. Like a tombstone it is harmless under any proof, so it does not matter if
-      // the proof advances during this read.
+      // During a long comparison the value may expire and be purged. An expired value is needed
+      // only to hide an older version. Like a tombstone it is harmless under any proof, so it does
+      // not matter if the proof advances during this read.
       const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
       if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
       const outcome = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
-      if (outcome === ReplicaOutcome.applied && !isEnded(cell)) counters.cellsRestored += 1
+      if (outcome === ReplicaOutcome.applied && !isExpiryTombstone(cell))
+        counters.cellsRestored += 1
       return outcome === ReplicaOutcome.applied
     }
     return { applied: (await Promise.all(cells.map(restore))).filter((each) => each).length }
@@ -259,11 +260,11 @@ export class LocalRepairPeer implements RepairPeer {
   async prepare(call: RepairPrepare): Promise<RepairPrepared> {
     const { state, local, store, generation } = this.parts
     const { partitions, cutoffMs } = call
-    const holds = (partition: number) => local.cutoffs.cutoffOf(partition) >= cutoffMs
-    if (call.generation !== generation || !partitions.every(holds)) return { prepared: false }
+    const hasCutoff = (partition: number) => local.cutoffs.cutoffOf(partition) >= cutoffMs
+    if (call.generation !== generation || !partitions.every(hasCutoff)) return { prepared: false }
     await store.sync()
     await state.save()
-    const fallen = partitions.filter((partition) => !holds(partition))
+    const fallen = partitions.filter((partition) => !hasCutoff(partition))
     const isPurged = (partition: number) => partition >= local.cutoffs.blockSize
     invariant(fallen.every(isPurged), 'a repair cutoff falls only when its keyspace is purged')
     return { prepared: fallen.length === 0 }
@@ -318,11 +319,11 @@ export class LocalRepairPeer implements RepairPeer {
     const cell = await this.readOrSalvage(partition, key)
     // Nothing is awaited from here to `add`, so no promise that is made meanwhile is missed.
     const earlier = local.promises.of(hash, key)
-    const isHeld = earlier?.isLocked === true || (cell !== undefined && isLocked(cell, 0))
+    const isKeyLocked = earlier?.isLocked === true || (cell !== undefined && isLocked(cell, 0))
     const isInCell = cell !== undefined && compareStamps(cell, CELL_STAMP_AT, ballot, 0) >= 0
-    if (isInCell && !isHeld) return
+    if (isInCell && !isKeyLocked) return
     const isKept = earlier !== undefined && !isLater(ballot, 0, earlier.ballot, 0)
-    if (isKept && (earlier.isLocked === true || !isHeld)) {
+    if (isKept && (earlier.isLocked === true || !isKeyLocked)) {
       // The earlier promise may not be durable yet.
       await local.keep(earlier)
       return
@@ -333,7 +334,7 @@ export class LocalRepairPeer implements RepairPeer {
       key: Buffer.from(key),
       ballot: Buffer.from(isKept ? earlier.ballot : ballot),
       madeMs: monotonicMs(),
-      ...(isHeld && { isLocked: true }),
+      ...(isKeyLocked && { isLocked: true }),
     }
     invariant(!isLater(ballot, 0, promise.ballot, 0), 'a moved promise covers its ballot')
     invariant(
@@ -344,7 +345,7 @@ export class LocalRepairPeer implements RepairPeer {
     await local.keep(promise)
   }
 
-  /** Notifies the store once the proofs are durable. A failed save is retried by the next proof. */
+  /** Notifies the store once the proofs are durable. After a failed save, the next call retries. */
   private notifyStore(): void {
     const { state, notifier } = this.parts
     state.save().then(
@@ -453,9 +454,9 @@ export class LocalRepairPeer implements RepairPeer {
     return false
   }
 
-  /** Whether this replica still holds the live value whose expiry the tombstone records. */
+  /** Whether `tombstone` stands for an expired value that this replica still holds as a value. */
   private async lives(partition: number, tombstone: Buffer): Promise<boolean> {
-    if (!isEnded(tombstone)) return false
+    if (!isExpiryTombstone(tombstone)) return false
     const cell = await this.read(partition, cellKey(tombstone, 0))
     if (cell === undefined || isTombstone(cell, 0)) return false
     return compareStamps(cell, CELL_STAMP_AT, tombstone, CELL_STAMP_AT) === 0
@@ -488,7 +489,6 @@ function hashOf(cell: Buffer): number {
   return keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
 }
 
-/** Whether the cell is the tombstone of a value that has expired. */
-function isEnded(cell: Buffer): boolean {
+function isExpiryTombstone(cell: Buffer): boolean {
   return isTombstone(cell, 0) && (cellFlags(cell, 0) & CellFlag.expires) !== 0
 }

@@ -3,6 +3,7 @@ import type { Blocker } from './session-plan'
 
 /** A repair that a user has started: its partitions, and its progress. */
 export class ManualRepair {
+  /** Partitions that differed, cells and bytes copied, and versions of keys examined. */
   differed = 0
   cells = 0
   bytes = 0
@@ -12,7 +13,7 @@ export class ManualRepair {
   private verified = 0
   private readonly failures = new Map<string, { node: string; reason: string; count: number }>()
 
-  /** @param isFull Whether the cells up to the proof must be compared too. */
+  /** @param isFull Whether to compare the cells that earlier repairs have proven equal, too. */
   constructor(
     partitions: readonly number[],
     readonly isFull = false,
@@ -29,7 +30,7 @@ export class ManualRepair {
     return this.pending.has(partition)
   }
 
-  /** Gives up the pending partitions that are not in `partitions`, which this node still leads. */
+  /** Gives up pending partitions that this node no longer leads. It still leads `partitions`. */
   keepOnly(partitions: ReadonlySet<number>, node: string): void {
     const blockers = [{ node, reason: 'another node leads the partition now' }]
     for (const partition of [...this.pending]) {

@@ -7,7 +7,7 @@ import { judgeKey, type KeyVerdict } from './proof-rule'
 import type { Participant } from './repair-calls'
 import type { Comparison, RepairContext, Work } from './repair-context'
 
-/** This many copies run at a time. Each has one message in flight. */
+/** At most this many copies of cells between replicas run at a time, with one message each. */
 const COPIES_MAX = 8
 /** The most keys in one copy. Large differences are divided, so that their reads overlap. */
 const COPY_KEYS_MAX = 256
@@ -17,7 +17,7 @@ const COPY_KEYS_MAX = 256
  */
 const ATTEMPTS_MAX = 3
 
-/** Keys with the same source and targets. Keys that differ below the proof have no `route`. */
+/** A batch of keys to copy. Keys whose cells differ although proven equal have no `route`. */
 interface Copy {
   readonly work: Work
   readonly route: { readonly from: Participant; readonly to: readonly Participant[] } | undefined
@@ -89,7 +89,8 @@ export class PagedComparison implements Comparison {
     const { isMove, cutoffMs, relays } = context.plan
     const sites = relays && replicas.map((each) => relays.siteOf(each))
     for (const { key, versions } of byKey(entries)) {
-      // A move needs the newest cell everywhere, even if each replica has a cell above the cutoff.
+      // A move of a partition needs the newest cell everywhere, even if each replica has a cell
+      // above the cutoff.
       const verdict = judgeKey(
         versions,
         work.provenMs,

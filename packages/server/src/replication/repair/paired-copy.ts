@@ -11,8 +11,8 @@ const COPIES_MAX = 8
 const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
 /**
- * Compares this node with each other replica in turn, key by key, and copies what differs. Moves
- * use this class, and so does repair below `FeatureLevel.partialRepair`.
+ * Compares this node with each other replica in turn, key by key, and copies what differs. This
+ * class is used when a partition moves, and for repair below `FeatureLevel.partialRepair`.
  */
 export class PairedCopy {
   private readonly copier: CellCopier
@@ -91,7 +91,7 @@ export class PairedCopy {
     differences: readonly Difference[],
   ): Promise<void> {
     const wanted = differences.filter(({ pull }) => pull).map(({ key }) => key)
-    // A version that was missing here may be missing at the third replica too.
+    // A version that was missing here may be missing at the remaining replicas too.
     const thirds = work.others.filter((each) => each !== other)
     await this.copier.transfer(work, other, [this.context.own, ...thirds], wanted)
     const lacking = differences.filter(({ push }) => push).map(({ key }) => key)

@@ -5,8 +5,9 @@ import type { RepairCutoffs } from '../replica/repair-cutoffs'
 import { DEFAULT_LIMITS } from './repair-limits'
 
 /**
- * The cached root hash of a partition, and the time limits for which it was computed. The leaves
- * are not kept with it: they are computed again if the root differs from another replica's.
+ * The cached root hash of a partition, and the time limits for which it was computed (see
+ * `DigestRequest`). The leaves of the hash tree are not kept with the root: they are computed again
+ * if the root differs from another replica's.
  */
 interface Kept {
   readonly root: Buffer
@@ -18,6 +19,7 @@ interface Kept {
    * all these cells.
    */
   readonly arrivals: number
+  /** These three come from `dead`, `above` and `expiryMs` of `PartitionDigest`. */
   readonly hasDead: boolean
   readonly hasAbove: boolean
   readonly expiryMs: number
@@ -38,7 +40,7 @@ export interface DigestOptions {
 }
 
 const USUAL_OPTIONS: DigestOptions = { keepsRoots: true, leavesMax: DEFAULT_LIMITS.cachedLeaves }
-const NOTHING = Buffer.alloc(DIGEST_BYTES)
+const EMPTY_ROOT = Buffer.alloc(DIGEST_BYTES)
 
 /**
  * Caches the root hashes of this node's partitions between repair comparisons. A root is computed
@@ -48,8 +50,8 @@ const NOTHING = Buffer.alloc(DIGEST_BYTES)
 export class PartitionDigests {
   private readonly kept = new Map<number, Kept>()
   /**
-   * The leaves of the partitions that were hashed last, oldest first. The leader of the comparison
-   * asks for the leaves next, if the roots differ.
+   * The leaves of the most recently hashed partitions, oldest first. If the roots differ, the
+   * leader of the comparison asks for the leaves next.
    */
   private readonly leavesOf: BoundedMap<{ readonly leaves: Uint8Array | undefined }, number>
 
@@ -131,7 +133,7 @@ export class PartitionDigests {
       if (damaged) this.kept.delete(partition)
       else {
         this.kept.set(partition, {
-          root: leaves === undefined ? NOTHING : Buffer.from(rootOf(leaves)),
+          root: leaves === undefined ? EMPTY_ROOT : Buffer.from(rootOf(leaves)),
           cutoffMs,
           judgedMs,
           provenMs: provenMs[i]!,

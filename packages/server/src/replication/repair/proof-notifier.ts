@@ -1,8 +1,9 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
 /**
- * Notifies the store that repair has proven more: immediately the first time, then at most once per
- * interval, because each notification makes the store search for tombstones that it may purge.
+ * Notifies the store that repair has proven the replicas equal up to a later stamp. The first
+ * notification is immediate. Later ones come at most once per interval, because each makes the
+ * store search for tombstones that it may purge.
  */
 export class ProofNotifier {
   private timer: Timer | undefined
@@ -15,6 +16,7 @@ export class ProofNotifier {
     private readonly timers: Timers,
   ) {}
 
+  /** Call this whenever a proof has advanced. */
   moved(): void {
     if (this.closed) return
     if (this.timer !== undefined) {

@@ -62,7 +62,7 @@ export function judgeKey(
   const all = entries.map((_, i) => i)
   const to = all.filter((i) => !isSettled(entries[i]))
   const copies = [{ from: entries.indexOf(newest), to }]
-  if (newestMs > cutoffMs || to.every((i) => hasDied(entries[i], newest))) {
+  if (newestMs > cutoffMs || to.every((i) => hasExpiredSince(entries[i], newest))) {
     return { kind: 'overtaken', copies }
   }
   // A client has used one stamp for several values, so the entries cannot tell which value wins.
@@ -75,7 +75,7 @@ export function judgeKey(
   return { kind: 'differs', copies }
 }
 
-/** Whether `entry` is the same version as `newest`, but was listed before it had expired. */
-function hasDied(entry: Buffer | undefined, newest: Buffer): boolean {
+/** Whether `entry` is the same version as `newest`, but was listed before the value expired. */
+function hasExpiredSince(entry: Buffer | undefined, newest: Buffer): boolean {
   return entry !== undefined && hasSameStamp(entry, newest) && compareVersions(entry, newest) < 0
 }

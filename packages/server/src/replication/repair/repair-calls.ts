@@ -34,14 +34,12 @@ import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/pee
 
 /** The timeout of calls that are answered from memory, or after one write. */
 const QUICK_MS = 10_000
-/**
- * To hash partitions, a node reads all their data. If that takes long, the caller asks for fewer.
- */
+/** The timeout of calls that hash whole partitions. If they take long, callers ask for fewer. */
 const DIGEST_MS = 30_000
 
 /**
- * Whether the peer's release cannot move Paxos promises. False for a peer that is not connected,
- * because it may be upgraded before it connects again.
+ * Whether the peer's release cannot move Paxos promises along with a partition. False for a peer
+ * that is not connected, because it may be upgraded before it connects again.
  */
 const lacksPromises = (peer: PeerLink | undefined): boolean =>
   peer?.open === true && !peer.movesPromises
@@ -52,7 +50,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     begin: {
       method: 'repair-begin',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call),
       isAnswer: (answer, { partitions }) => {
         const { generation, provenMs, fullDue = [], salvaged = [] } = fieldsOf<RepairBegun>(answer)
         return (
@@ -66,7 +64,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     digests: {
       method: 'repair-digests',
       timeoutMs: DIGEST_MS,
-      isCall: (call) => hasLimits(call) && isRising(call) && hasProofs(call),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call) && hasProofs(call),
       isAnswer: (answer, { partitions }) => {
         const { roots, damaged } = fieldsOf<RepairDigested>(answer)
         return isBytes(roots, partitions.length * DIGEST_BYTES) && isNumbers(damaged)
@@ -81,14 +79,14 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     leaves: {
       method: 'repair-leaves',
       timeoutMs: DIGEST_MS,
-      isCall: (call) => hasLimits(call) && isMs(call.cutoffMs) && isMs(call.provenMs),
+      isCall: (call) => hasValidTimeLimits(call) && isMs(call.cutoffMs) && isMs(call.provenMs),
       isAnswer: (answer) => isBytes(answer, DIGEST_LEAVES * DIGEST_BYTES),
     },
     list: {
       method: 'repair-list',
       timeoutMs: QUICK_MS,
       isCall: (call) =>
-        hasLimits(call) &&
+        hasValidTimeLimits(call) &&
         isMs(call.cutoffMs) &&
         isMs(call.provenMs) &&
         isBytes(call.leaves, DIGEST_LEAVES / 8) &&
@@ -101,7 +99,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     fetch: {
       method: 'repair-fetch',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isListOf(call.keys, isFilled),
+      isCall: (call) => hasValidTimeLimits(call) && isListOf(call.keys, isFilled),
       isAnswer: (answer) => {
         const { cells, looked } = fieldsOf<RepairCells>(answer)
         return isListOf(cells, isBytes) && Number.isSafeInteger(looked) && looked! > 0
@@ -110,7 +108,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     apply: {
       method: 'repair-apply',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isListOf(call.cells, isFilled),
+      isCall: (call) => hasValidTimeLimits(call) && isListOf(call.cells, isFilled),
       isAnswer: (answer) => Number.isSafeInteger(fieldsOf<RepairApplied>(answer).applied),
     },
     restore: {
@@ -122,37 +120,38 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     prepare: {
       method: 'repair-prepare',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call) && Number.isSafeInteger(call.generation),
+      isCall: (call) =>
+        hasValidTimeLimits(call) && isRising(call) && Number.isSafeInteger(call.generation),
       isAnswer: (answer) => typeof fieldsOf<RepairPrepared>(answer).prepared === 'boolean',
     },
     commit: {
       method: 'repair-commit',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call) && isNumbers(call.partial ?? []),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call) && isNumbers(call.partial ?? []),
     },
     mark: {
       method: 'repair-mark',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call),
       anyEpoch: true,
     },
     promises: {
       method: 'repair-promises',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isRising(call) && hasCursor(call),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call) && hasCursor(call),
       isAnswer: (answer) => isListOf(fieldsOf<RepairPromised>(answer).promises, isPromise),
       earlier: { isEarlier: lacksPromises, answer: { promises: [] } },
     },
     promise: {
       method: 'repair-promise',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasLimits(call) && isListOf(call.promises, isPromise),
+      isCall: (call) => hasValidTimeLimits(call) && isListOf(call.promises, isPromise),
       earlier: { isEarlier: lacksPromises, answer: undefined },
     },
     sums: {
       method: 'repair-sums',
       timeoutMs: DIGEST_MS,
-      isCall: (call) => hasLimits(call) && isRising(call),
+      isCall: (call) => hasValidTimeLimits(call) && isRising(call),
     },
   },
   'the repair request is malformed',
@@ -160,7 +159,8 @@ export const REPAIR = new PeerInterface<RepairPeer>(
 
 function isPageCall(call: Fields): boolean {
   const { scope, cutoffMs, partitions, listedLeaves } = call
-  if (!(hasLimits(call) && isMs(cutoffMs) && isRising(call) && hasProofs(call))) return false
+  if (!(hasValidTimeLimits(call) && isMs(cutoffMs) && isRising(call) && hasProofs(call)))
+    return false
   if (!hasCursor(call) || !['full', 'partial', 'later'].includes(scope as string)) return false
   if (call.isSalvage !== undefined && scope !== 'partial') return false
   const isMask = (each: unknown): each is Buffer => isBytes(each, DIGEST_LEAVES / 8)
@@ -196,7 +196,7 @@ function hasProofs({ partitions, provenMs }: Fields): boolean {
   return isListOf(provenMs, isMs) && provenMs.length === (partitions as unknown[]).length
 }
 
-function hasLimits({ cutoffMs, judgedMs }: Fields): boolean {
+function hasValidTimeLimits({ cutoffMs, judgedMs }: Fields): boolean {
   return [cutoffMs, judgedMs].every((each) => each === undefined || isMs(each))
 }
 
@@ -261,7 +261,7 @@ export interface RepairPeer {
 export interface Participant {
   readonly name: string
   readonly peer: RepairPeer
-  /** Absent for this node. */
+  /** The member's index in the cluster map. Absent for this node. */
   readonly seat?: number
   /**
    * The node runs an earlier release. It does not know `judgedMs`, and judges expiry by the cutoff.

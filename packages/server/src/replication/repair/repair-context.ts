@@ -7,7 +7,7 @@ import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan
 export interface Work {
   readonly partition: number
   readonly others: readonly Participant[]
-  /** The highest stamp up to which any replica knows the partition to be proven. */
+  /** The proof: the highest stamp up to which some replica knows that all replicas agree. */
   provenMs: number
   /** Whether the cells up to the proof are compared too. */
   isFull: boolean
@@ -79,6 +79,7 @@ export class RepairContext {
     }
   }
 
+  /** Groups the partitions by replica: each replica gets those that it holds. */
   shares(works: readonly Work[]): Map<Participant, Work[]> {
     const shares = new Map<Participant, Work[]>()
     for (const work of works) {

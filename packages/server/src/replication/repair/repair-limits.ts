@@ -2,7 +2,7 @@ import { type Ports, tuningOf } from '@cassiopeia/env'
 
 /** The sizes of repair's messages and batches. Results never depend on them. */
 export interface RepairLimits {
-  /** Partitions in one session. */
+  /** Partitions that are compared in one repair session. */
   readonly sessionPartitions: number
   /** Bytes of entries, cells or promised keys in one message, unless a single one is larger. */
   readonly messageBytes: number
@@ -12,7 +12,7 @@ export interface RepairLimits {
   readonly examinedCells: number
   /** Keys that a thread examines for one page of a digest: some tenths of a second. */
   readonly pageCells: number
-  /** Partitions whose leaves are cached, enough for one or two sessions. Each takes 2 KiB. */
+  /** Partitions whose leaf hashes are cached, enough for one or two sessions. Each takes 2 KiB. */
   readonly cachedLeaves: number
 }
 

@@ -28,10 +28,10 @@ import { maySalvage } from './salvage'
  */
 const NOTIFY_MS_MAX = 60_000
 
-/** Simulations delay a digest this long, so that clients overwrite keys between two digests. */
+/** Simulations delay one replica's digest this long, so that clients overwrite keys meanwhile. */
 const LATE_DIGEST_MS = 300
 
-/** The time allowed for deciding open Paxos rounds before cells leave the home datacenters. */
+/** The time to decide open Paxos rounds before cells go to a datacenter that runs no Paxos. */
 const DECIDE_MS = 3_000
 
 export interface RepairServiceParts {
@@ -148,7 +148,7 @@ export class RepairService {
       name: view.addressOf(member),
       seat: member,
       peer: REPAIR.remote(this.parts.calls, peer),
-      // Releases that can move promises also know `judgedMs`.
+      // Releases that can move Paxos promises also understand `judgedMs` in repair calls.
       judgesByCutoff: peer?.movesPromises !== true,
     }
   }
@@ -174,7 +174,7 @@ export class RepairService {
     return this.loadedRelay
   }
 
-  /** The repair cutoff and expiry time of a comparison that begins now: see `DigestRequest`. */
+  /** The repair cutoff, and the time at which expiry is judged, for a comparison begun now. */
   cutoffs(): ReturnType<AntiEntropy['limits']> {
     return this.antiEntropy.limits()
   }

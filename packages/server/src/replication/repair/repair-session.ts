@@ -8,7 +8,7 @@ import { type Comparison, DAMAGED, RepairContext, type Work } from './repair-con
 import type { RepairLimits } from './repair-limits'
 import type { PartitionOutcome, SessionPlan, SessionWatch } from './session-plan'
 
-/** Partitions that still differ are compared this many times in one session. */
+/** Partitions that still differ are compared at most this many times in one session. */
 const PASSES_MAX = 4
 
 /**

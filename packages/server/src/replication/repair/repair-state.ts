@@ -11,16 +11,17 @@ const FILLING = 8
 const KEYSPACES_SUFFIX = '-keyspaces'
 
 /**
- * This node's durable repair state for each partition. The *proven limit* is the stamp up to which
- * the partition's replicas are known to agree (`proof-rule.ts`). The record file `repair` holds:
+ * This node's durable repair state for each partition. The *proof*, or *proven limit*, is the stamp
+ * up to which the partition's replicas are known to agree (`proof-rule.ts`). The record file
+ * `repair` holds:
  *
  *   0  u32  number of rows, then for each partition with anything to record:
  *      u32  partition
  *      u48  repair cutoff, u48 proven limit, in milliseconds of stamps
- *      u48  when all replicas were last found equal, by the wall clock of the leader
+ *      u48  when all replicas were last found equal, by the wall clock of the repair leader
  *      u8   bits: 1, dirty: data is known to be missing on some replica
  *                 2, joined: this node has emptied its replica, and now accepts writes
- *                 4, full: the next comparison must be full. Releases up to 0.3.0 ignore this bit
+ *                 4, full: compare the proven cells too. Releases up to 0.3.0 ignore this bit
  *                 8, filling: the previous field holds no time, but the partition's version in the
  *                    cluster map when this node joined. Only with datacenters
  *
@@ -34,7 +35,7 @@ export class RepairState {
   readonly unproven = new UnprovenPartitions()
   /** Rises whenever a partition is marked as dirty. */
   timesDirtied = 0
-  /** `CellStore.settled`, once there is a store. */
+  /** Resolves when the store's pending writes are visible or refused. Set once a store exists. */
   settled: () => Promise<void> = async () => {}
   private flags: Uint8Array
   /** The partitions that `doubtProofs` has marked since their last comparison began. */
@@ -42,7 +43,7 @@ export class RepairState {
   private readonly fillVersions = new Map<number, number>()
   /** By block; undefined while a block has nothing to record. */
   private readonly rows: (RepairRows | undefined)[] = []
-  /** The result of `proofs`, as of the last record that was written. */
+  /** The durable proofs, as of the last record that was written. `proofs` returns a copy. */
   private kept: Buffer
   private saving: Promise<void> | undefined
   private next: Promise<void> | undefined
@@ -181,9 +182,11 @@ export class RepairState {
   }
 
   /**
+   * Records that this node has joined the partition's replicas.
+   *
    * @param repairCutoffMs The repair cutoff of another replica. That repair cutoff does not rise
    * again until this node is a replica too.
-   * @param fillVersion The partition's version in the cluster map, if copying alone, without a
+   * @param fillVersion The partition's version in the cluster map. Given only if copying, without a
    * comparison, may make this node a holder.
    */
   join(partition: number, repairCutoffMs: number, fillVersion?: number): void {
@@ -239,7 +242,7 @@ export class RepairState {
     const { blockSize, partitions } = cutoffs
     for (let partition = 0; partition < blockSize; partition += 1) this.updateRow(partition)
     const changed = this.updateChangedRows()
-    const [proofs, laterProofs] = [cutoffs.proofs(blockSize), cutoffs.proofsOf(changed)]
+    const [proofs, keyspaceProofs] = [cutoffs.proofs(blockSize), cutoffs.proofsOf(changed)]
     const later = changed.length > 0 ? this.encode(1, partitions / blockSize) : undefined
     try {
       await writeRecord(disk, path, this.encode(0, 1))
@@ -251,9 +254,9 @@ export class RepairState {
     await this.settled().then(
       () => {
         this.kept.set(proofs)
-        this.keepLater(changed, laterProofs)
+        this.keepLater(changed, keyspaceProofs)
       },
-      // A store that has failed purges nothing.
+      // The store has failed. It purges nothing, so it needs no new proofs.
       () => {},
     )
   }
@@ -332,8 +335,8 @@ export const ROW_BYTES = 23
 export const COUNT_BYTES = 4
 
 /**
- * The repair cutoff, the proven limit, and the time of the last verification. The flags have an
- * array of their own.
+ * The numbers per row in `RepairRows.fields`: the repair cutoff, the proven limit, and the time of
+ * the last verification. The flags have an array of their own.
  */
 const FIELDS = 3
 

@@ -4,10 +4,11 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import { isInHome } from './decided-cells'
 
 /**
- * The rule by which a damaged replica takes part in a repair comparison. Usually it must not: the
- * rest of its *group* (the home datacenters, or another datacenter that counts towards consistency
- * levels) has its writes too. But a replica that is alone in its group may have the only copy of
- * the latest writes. So a change of the replication scheme **salvages** what it can still read:
+ * The rule by which a damaged replica takes part in a repair comparison. Usually it must not take
+ * part, and need not: the rest of its *group* has its writes too. A group is either the *home* (the
+ * datacenters that run Paxos), or another datacenter that counts towards consistency levels. But a
+ * replica that is alone in its group may have the only copy of the latest writes. So a change of
+ * the replication scheme **salvages** what that replica can still read:
  *
  * - Only the cells above the proof (`proof-rule.ts`) are compared; every holder has the older
  *   cells. Below the proof, the damaged replica may show a value whose tombstone it has lost and
@@ -18,7 +19,7 @@ import { isInHome } from './decided-cells'
  *   there, so it never returns an old value.
  * - The damaged replica's atomic cells count as decided. No round could read the key to check that,
  *   and the replica alone is a majority of its group.
- * - The last copy of the proven cells that the damaged replica has lost must not be deleted next.
+ * - The damaged replica may have lost proven cells, and their last copy must not be deleted next.
  *   So at most one participant is salvaged, and only if the placement keeps another holder.
  *
  * A write is lost only if it lay in a damaged block before it had reached any other replica, or if

@@ -1,6 +1,7 @@
 import type { RepairFetch, RepairSent } from '@cassiopeia/protocol'
 import type { Participant } from './repair-calls'
 
+/** A node that kept repair from comparing a partition, and the reason. */
 export interface Blocker {
   readonly node: string
   readonly reason: string
@@ -34,7 +35,7 @@ export interface SessionPlan {
    * that are already proven, unless a replica or `isFullDue` asks for a full comparison.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
-  /** Present in a cluster with datacenters. It needs `paged`. */
+  /** Present in a cluster with datacenters. Relays are used only together with `paged`. */
   readonly relays?: Relays | undefined
 }
 

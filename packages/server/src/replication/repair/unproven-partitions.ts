@@ -1,5 +1,5 @@
 export interface Unproven {
-  /** The time of the newest stamp that has arrived. A proof up to this time removes the entry. */
+  /** The time of the newest stamp that has arrived. Repair up to this time removes the entry. */
   newestMs: number
   /** When anti-entropy first saw this entry, by the wall clock; 0 until then. */
   sinceMs: number
@@ -8,8 +8,9 @@ export interface Unproven {
 }
 
 /**
- * The partitions of keyspaces other than 0 in which this replica may have cells that repair has not
- * proven. Only these partitions are compared, so a keyspace without writes costs no repair.
+ * The partitions of keyspaces other than 0 in which this replica may have *unproven* cells: cells
+ * that repair has not yet found on all replicas. Only these partitions are compared, so a keyspace
+ * without writes costs no repair.
  *
  * Differences are still found: a cell that one replica lacks is unproven at the other replicas,
  * which remind the partition's repair leader. The set is only in memory. After a start, it holds

@@ -22,7 +22,7 @@ export class AtomicShare {
     return size < LARGE_BYTES ? 0 : size
   }
 
-  /** Whether the share has space. An empty share takes any size. */
+  /** Whether the share has space for `bytes`. An empty share accepts a cell of any size. */
   fits(bytes: number): boolean {
     return bytes === 0 || this.bytes === 0 || this.bytes + bytes <= this.pendingBytesMax * SHARE
   }

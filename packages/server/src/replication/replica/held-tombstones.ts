@@ -13,8 +13,8 @@ const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 /** Keeps the store from purging the tombstones that the next incremental backup must find. */
 export class HeldTombstones {
   /**
-   * Tombstones with later stamps are kept. Undefined until a starting node has read its cluster
-   * map, which may contain a hold on tombstones.
+   * Tombstones with later stamps are kept. The limit comes from the cluster map, so it is undefined
+   * until a starting node has read the map. Until then, all tombstones are kept.
    */
   private limitMs: number | undefined
 

@@ -6,7 +6,10 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 
-/** Whether the atomic `cell` has a higher stamp than the plain `held`, but an older value. */
+/**
+ * Whether the atomic `cell` would hide a newer plain write: `cell` has a higher stamp than the
+ * plain cell `held`, but carries an older value.
+ */
 export function hides(cell: Buffer, at: number, held: Buffer, heldAt: number): boolean {
   if (isSerial(held, heldAt)) return false
   if (compareStamps(held, heldAt + CELL_STAMP_AT, cell, at + CELL_STAMP_AT) >= 0) return false

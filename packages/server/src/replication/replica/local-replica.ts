@@ -35,7 +35,7 @@ const UNWATCHED: WriteObserver = Object.freeze({
 
 /** Refuses atomic cells that would undo a newer plain write: see `paxos/home/plain-guard.ts`. */
 export interface CellGuard {
-  /** Whether this datacenter acknowledges the partition's writes without the home datacenters. */
+  /** Whether this datacenter acknowledges the partition's writes without those that run Paxos. */
   covers(partition: number): boolean
   /** Called for every cell before it is stored. 'unknown' if the key cannot be read immediately. */
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
@@ -83,12 +83,12 @@ export interface PlacedCell {
  * scans.
  */
 export class LocalReplica {
-  /** Partitions that this node joins, and that are not ready for writes yet. */
+  /** Partitions whose replicas this node is joining, and that are not ready for writes yet. */
   readonly closed = new Set<number>()
   keyspaces: KeyspaceCells = NO_KEYSPACES
   reserved: ReservedKeys | undefined
   atomicShare: AtomicShare = new AtomicShare(Number.POSITIVE_INFINITY)
-  /** Makes a promise durable. */
+  /** Makes a Paxos promise durable. */
   keep: (promise: OpenPromise) => Promise<void> = async () => {}
   /** If absent, any tombstone up to the repair cutoff may have been purged. */
   purges: PurgeRecord | undefined
@@ -111,7 +111,7 @@ export class LocalReplica {
   /**
    * Passes a cell to the store.
    *
-   * @param parent See `Step`.
+   * @param parent The version on which the cell's Paxos round has built: see `Step.parent`.
    * @returns undefined if the store has accepted the cell. Only then is `sink` called later.
    * Otherwise the refusal: `belowRepairCutoff`, `promised`, `proven` (for repairs), or another one.
    */
@@ -298,7 +298,7 @@ export class LocalReplica {
     )
   }
 
-  /** Up to this time, the key's cells may have been purged with the operations that they list. */
+  /** Up to this time, the key's cells may have been purged, with their lists of operations. */
   forgottenMs(partition: number, hash: number): number {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)
   }

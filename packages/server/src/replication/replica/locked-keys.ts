@@ -12,7 +12,7 @@ export async function restoreLocks(store: CellStore, promises: Promises): Promis
       }
       const sink: ReadSink = {
         onRead: (_token, cell, at) => settle(cell !== undefined && isLocked(cell, at)),
-        // The key may have been locked. The next operation on it finds out.
+        // A key that cannot be read counts as locked. The next operation on it finds out.
         onReadFailed: () => settle(true),
       }
       const { key, partition, hash } = promise

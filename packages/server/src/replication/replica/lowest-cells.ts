@@ -2,13 +2,13 @@ import { CellPacker, cellKey, compareKeyOf, invariant } from '@cassiopeia/protoc
 import { compareCellKeys } from '@cassiopeia/storage'
 
 /**
- * How many cells are kept beyond a proportional share, because the first few partitions are a poor
- * sample of the others.
+ * While the partitions arrive, only a proportional share of the wanted cells is kept. These two
+ * constants add a margin, because the first few partitions are a poor sample of the others.
  */
 const SLACK_CELLS = 64
-const SLACK = 1.25
-/** The cells are sorted and pruned when there are this many times as many as wanted. */
-const GATHER = 2
+const SLACK_FACTOR = 1.25
+/** The cells are sorted and pruned when their number exceeds the wanted one by this factor. */
+const PRUNE_FACTOR = 2
 
 /**
  * Finds the cells with the lowest keys in several partitions. The partitions arrive one after the
@@ -50,7 +50,8 @@ export class LowestCells {
     starts.push(cells.bytes)
     cells.add(cell, at, this.keysOnly)
     const wanted = this.wantedCells
-    if (starts.length > wanted * GATHER || cells.bytes > this.bytesMax * GATHER) this.prune(wanted)
+    if (starts.length > wanted * PRUNE_FACTOR || cells.bytes > this.bytesMax * PRUNE_FACTOR)
+      this.prune(wanted)
     return true
   }
 
@@ -66,7 +67,7 @@ export class LowestCells {
   }
 
   private get wantedCells(): number {
-    const share = (this.limit * SLACK * this.entered) / this.partitions
+    const share = (this.limit * SLACK_FACTOR * this.entered) / this.partitions
     return Math.min(this.limit, Math.ceil(share) + SLACK_CELLS)
   }
 

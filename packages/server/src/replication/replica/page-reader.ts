@@ -143,7 +143,7 @@ export function parsePageParams(params: unknown): PageParams {
   return page as PageParams
 }
 
-/** The hidden keys that a scan skips. The scan's prefix determines their keyspace. */
+/** The range of reserved keys that a scan skips. The scan's prefix determines the keyspace. */
 function hiddenFrom(bounds: KeyBounds): ReturnType<typeof hiddenKeysOf> | undefined {
   if (wantsHiddenKeys(bounds)) return undefined
   return hiddenKeysOf(bounds.prefix === undefined ? 0 : keyspaceIdOfKey(bounds.prefix))
@@ -153,6 +153,7 @@ function lastKeyOf(cells: CellPacker): Buffer {
   return Buffer.from(cellKey(cells.buffer, cells.lastAt))
 }
 
+/** Encodes `PackedPage.ends`: pairs of a partition and the offset at which its cells end. */
 export function encodeEnds(ends: readonly number[]): Buffer {
   const bytes = Buffer.allocUnsafe(ends.length * 4)
   ends.forEach((value, i) => void bytes.writeUInt32BE(value, i * 4))

@@ -28,9 +28,9 @@ import {
 import type { OpenPromise, Promises } from './promises'
 
 /**
- * Stores promises durably, in the file `promises`:
+ * Stores Paxos promises durably, in the file `promises`:
  *
- *   0  4 B  magic 'CPRM', u16 format version, u16 1 once all nodes have known SERIAL operations
+ *   0  4 B  magic 'CPRM', u16 format version, u16 flag: 1 once all nodes support SERIAL operations
  *   8       for each promise, the oldest first:
  *      u32  CRC-32 of all that follows
  *      u16  bytes of the key
@@ -75,8 +75,8 @@ export class PromiseLog {
   ) {}
 
   /**
-   * Whether all nodes of the cluster have ever supported SERIAL operations. From then on no node
-   * can run a release without them.
+   * Whether, at some time, all nodes of the cluster supported SERIAL operations. From then on no
+   * node can run a release without them.
    */
   get areAllUpgraded(): boolean {
     return this.isUpgraded
@@ -84,8 +84,9 @@ export class PromiseLog {
 
   /**
    * Reads the file into `promises`.
-   * @param inline Without it, threads do all writes.
-   * @param ports Without timers, a write waits only for the running code, not for the whole turn.
+   * @param inline Runs small writes on this thread. Without it, other threads do all writes.
+   * @param ports With timers, a write waits for the end of the event loop's turn to gather
+   * promises.
    * @throws CassioError CASSIO_CORRUPT; the disk's errors.
    */
   static async open(
@@ -99,7 +100,7 @@ export class PromiseLog {
     const kept = (await unlessMissing(disk.readFile(path))) ?? HEADER
     for (const promise of decode(kept, path)) promises.add(promise)
     const isUpgraded = kept[UPGRADED_AT] === 1
-    const begun = begin(disk, path, promises, isUpgraded).catch((error) => {
+    const begun = writeNewFile(disk, path, promises, isUpgraded).catch((error) => {
       if (!isDiskFull(error)) throw error
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
@@ -165,7 +166,7 @@ export class PromiseLog {
       // Windows cannot replace a file that is open. After a failure, the next call begins again.
       this.file = undefined
       await before?.close()
-      Object.assign(this, await begin(this.disk, this.path, this.promises, this.isUpgraded))
+      Object.assign(this, await writeNewFile(this.disk, this.path, this.promises, this.isUpgraded))
       if (this.isSynced) await this.preallocate(this.file!)
     }
     const { file } = this
@@ -184,7 +185,7 @@ export class PromiseLog {
     if (this.isSynced) await syncFile(file)
   }
 
-  /** A sync is cheaper if it does not change the file's size. Zeros end the records. */
+  /** A sync is cheaper if the file's size stays the same. The zeros mark the end of records. */
   private async preallocate(file: DiskFile): Promise<void> {
     // On a nearly full disk, other files need the space more.
     await file.preallocate(this.bytesMax).catch(() => file.truncate(this.bytes))
@@ -192,7 +193,7 @@ export class PromiseLog {
 }
 
 /** Writes a new file with the open promises. */
-async function begin(
+async function writeNewFile(
   disk: Disk,
   path: string,
   promises: Promises,

@@ -15,8 +15,8 @@ import { copiedInto, type RepairCutoffs } from './repair-cutoffs'
  * Records up to which time this replica may have purged the tombstones of a key.
  *
  * A key's cell lists its recent atomic operations, so that a retry is not applied twice. So a retry
- * must not run if that cell may have been purged. A decided cell was on a majority. If a later
- * majority has no cell of the key, then for some replica of that majority, one of these holds:
+ * must not run if that cell may have been purged. A cell that Paxos has decided was on a majority.
+ * If a later majority has no cell of the key, one of these holds for some replica of that majority:
  *
  * - It has purged a tombstone of the key that was at least as new as the decided cell.
  * - It has joined after the others had proven such a tombstone. The repair cutoff that it took over

@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 
-/** All shed reads share this error: an overloaded node has no time for stack traces. */
+/** All refused reads share this error: an overloaded node has no time for stack traces. */
 export const BEHIND: CassioError = new CassioError(
   'CASSIO_OVERLOADED',
   'more reads wait for the disk than it can serve',

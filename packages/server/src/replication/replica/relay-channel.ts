@@ -5,9 +5,9 @@ import { trailerBytes, writeTrailer } from './relay-format'
 import { type ReplicaCall, sendBody, type WriteBody } from './replica-channel'
 
 /**
- * The deadline of a write to another datacenter. The one-way delay counts twice against a deadline,
- * so the 250 ms of a client's attempt would be over on arrival. A late write is as harmless as a
- * hint.
+ * The deadline of a write to another datacenter. It is longer than the 250 ms of a client's
+ * attempt, which would be over on arrival: the one-way delay counts twice against a deadline. A
+ * late write is as harmless as a hint.
  */
 export const REMOTE_WRITE_MS = 5_000
 

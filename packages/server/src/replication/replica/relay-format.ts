@@ -1,9 +1,9 @@
 import { MessageType, ReplicaRequest } from '@cassiopeia/protocol'
 
 /**
- * The format of RELAY, which brings a write to several replicas in another datacenter. It is a
- * WRITE or a MUTATE with a trailer: the u16 seat of each further replica, u8 their count, u8 the
- * type of the request. The request comes first, so that the receiver serves it in place. Pure.
+ * The format of the message RELAY, which brings a write to several replicas in another datacenter.
+ * It is a WRITE or a MUTATE request with a trailer: the u16 seat of each further replica, u8 their
+ * count, u8 the request's type. The request comes first, so the receiver serves it in place. Pure.
  * @see docs/internals/formats/wire.md
  */
 

@@ -12,7 +12,7 @@ import {
 /** The highest node tag. It makes a stamp higher than all others with the same time. */
 const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 
-/** How the repair cutoff treats a cell that arrives. */
+/** How a cell that arrives is treated, given its stamp: see `RepairCutoffs` below. */
 export const CutoffVerdict = Object.freeze({
   free: 0,
   /** Refuse the cell: it is too old. The answer names the stamp that a retry must exceed. */
@@ -47,14 +47,14 @@ export class RepairCutoffs {
   highestMs = 0
   /** The partitions of keyspaces other than 0 whose limits have changed. `RepairState` clears it. */
   readonly changed = new Set<number>()
-  /** The number of partitions in one keyspace, its *block*. */
+  /** The number of partitions in one keyspace. A keyspace's partitions are called a *block*. */
   readonly blockSize: number
   private repairCutoffMs: Float64Array
   private provenMs: Float64Array
   /** `provenMs` as stamps, 16 bytes for each partition. */
   private proofStamps: Buffer
 
-  /** @param partitionsMax The limit for `cover`. */
+  /** @param partitionsMax The most partitions to which `cover` may grow the arrays. */
   constructor(
     public partitions: number,
     readonly partitionsMax: number = partitions,

@@ -28,7 +28,7 @@ export interface ReadCall extends ReplicaCall {
 }
 
 export interface WriteCall extends ReplicaCall {
-  /** The deadline for replicas, which may be later than the write's own. */
+  /** The deadline that is sent to replicas. It may be later than the write's `deadlineMs`. */
   readonly lastMs: number
   readonly cell: Buffer
   readonly cellAt: number
@@ -75,7 +75,7 @@ export function sendRepair(
   return sendCell(peer, WriteMode.repair, slot, sequence, row.version, deadlineMs, cell, cellAt)
 }
 
-/** Asks a peer for its vote or its cell. @returns false if the request cannot be sent. */
+/** Asks a peer for a key's cell, or for a summary (its *vote*). @returns false if not sent. */
 export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boolean {
   const { key, keyBytes, slot, sequence, row, deadlineMs } = operation
   if (!peer.hasBudgetFor(keyBytes)) return false
@@ -93,7 +93,7 @@ export function sendWriteOperation(peer: PeerLink, write: WriteCall): boolean {
   return sendCell(peer, WriteMode.write, slot, sequence, row.version, lastMs, cell, cellAt)
 }
 
-/** The size of the partition number that precedes the cells in MUTATE. */
+/** The size of the partition number that precedes the cells in a MUTATE request. */
 export const PARTITION_BYTES = 4
 
 /**
@@ -142,13 +142,13 @@ export function mutationBody(
   return { type: MessageType.MUTATE, mode, bytes, write }
 }
 
-/** Asks a peer for the cells of a slice, or their hash. @returns as `sendMutation`. */
+/** Asks a peer for the cells of a slice, or their hash. @returns false if not sent. */
 export function sendSlice(peer: PeerLink, call: ReplicaCall, mode: number, slice: Slice): boolean {
   const write = (target: Buffer, at: number) => writeSlice(target, at, slice)
   return sendBody(peer, MessageType.SLICE, call, mode, sliceBytes(slice), write)
 }
 
-/** Sends a request whose body of `bytes` is filled by `write`. @returns as `sendMutation`. */
+/** Sends a request whose body of `bytes` is filled by `write`. @returns false if not sent. */
 export function sendBody(
   peer: PeerLink,
   type: number,

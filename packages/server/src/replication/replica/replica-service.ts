@@ -40,14 +40,14 @@ import { placeCells, storeMutation } from './store-mutation'
 
 /**
  * Serves WRITE and READ requests of other nodes from this node's store. This is the hot path of
- * every replica. Until the disk has answered, a request's state is kept in arrays indexed by token,
- * so that a request needs no object, closure or promise. MUTATE and SLICE, which concern several
- * cells, pass the same checks.
+ * every replica. Until the disk has answered, a request's state is kept in arrays, at an index
+ * called its *token*, so that a request needs no object, closure or promise. MUTATE and SLICE
+ * requests, which write and read several cells, pass the same checks.
  */
 export class ReplicaService implements WriteSink, ReadSink {
   private view: ClusterView | undefined
   private readonly early = new EarlyRequests()
-  /** Set while held requests are refused, because their cluster map has not arrived in time. */
+  /** Set while the requests in `early` are refused, because their cluster map came too late. */
   private hasGivenUp = false
   private isCatchingUp = false
   private readonly links: (Link | undefined)[] = []
@@ -391,7 +391,7 @@ function writeAnswer(
   return at + ReplicaAnswer.rest
 }
 
-/** The most requests and bytes that are held. Further requests are refused. */
+/** `EarlyRequests` holds at most this many requests and bytes. Further ones are refused. */
 const REQUESTS_MAX = 4_096
 const BYTES_MAX = 4 * 1024 * 1024
 

@@ -9,10 +9,11 @@ import {
 import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
 
 /**
- * The bytes of slices and of their answers. All numbers are u32, big-endian. Pure.
+ * The encoding of a slice (a read of keys and ranges in one partition), and of its answer. The
+ * answer has one *page* of cells for each range. All numbers are u32, big-endian. Pure.
  *
- * Slice:  partition, number of keys, number of ranges; each key; for each range 1 if it is reverse,
- *         the most cells, and its lower and upper key. A key is its length and its bytes.
+ * Slice: partition, number of keys, number of ranges; each key; for each range 1 if it is reverse,
+ *         its limit of cells, and its lower and upper key. A key is its length and its bytes.
  * Answer: number of keys, number of pages; for each key its cell, or 0; for each page 1 if it is
  *         complete, the bytes of its cells, and these cells.
  *
@@ -29,7 +30,7 @@ export const SLICE_RANGES_MAX = 256
 const WORD = 4
 const ANSWER_HEADER_BYTES = 2 * WORD
 const PAGE_HEADER_BYTES = 2 * WORD
-/** Most answers have one small cell. Buffers of this size come from Node's pool. */
+/** An answer's first buffer. Most have one small cell, and this size comes from Node's pool. */
 const ANSWER_BYTES_MIN = 256
 
 /** Returns the first keys and ranges of a slice, as many as one message may have. */

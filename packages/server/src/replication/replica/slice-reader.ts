@@ -5,7 +5,7 @@ import { BEHIND, readOrShed } from './read-or-shed'
 import type { Slice } from './slice'
 import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 
-/** How many keys of a slice may wait for the disk together. */
+/** A slice reads several keys of a partition. This many may wait for the disk together. */
 const READS_MAX = 8
 
 /** An answer up to this size is sent even if only its hash was asked for: hashing costs more. */

@@ -4,7 +4,7 @@ import type { ConsistencyCode } from '@cassiopeia/protocol'
 export interface SliceRange {
   readonly lower: Buffer
   readonly upper: Buffer
-  /** Whether the page begins with the highest key. */
+  /** Whether the range is read backwards, from its highest key. */
   readonly isReverse: boolean
   /** The most cells, tombstones included; 1 or more. */
   readonly cellsMax: number

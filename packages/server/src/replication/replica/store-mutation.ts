@@ -41,10 +41,11 @@ export function placeCells(
 }
 
 /**
- * Stores the cells of a mutation on this replica.
+ * Stores the cells of a mutation (a write of several cells of one partition) on this replica.
  *
  * @param mode With `write`, all cells are stored or none. With `repair`, they are copies from other
- *   replicas, and each is judged by itself: some may be proven, while others are needed.
+ *   replicas, and each is judged by itself: some may be ignored because repair has already proven
+ *   their stamps, while others are needed.
  * @param onStored Gets `applied` once the replica durably holds each cell or a newer one, or else a
  *   refusal. It is never called before this returns.
  * @returns the outcome if it is known immediately. Then `onStored` is not called.

@@ -16,11 +16,11 @@ import { readTrailer, SEAT_BYTES, trailerBytes } from './relay-format'
 import { sendBody } from './replica-channel'
 import type { ReplicaService } from './replica-service'
 
-/** `ReplicaCall.slot` of forwarded requests: above operations' slots, and below those of hints. */
+/** The `ReplicaCall.slot` of all forwarded requests. Operations use lower slots, hints higher. */
 const FORWARD_SLOT = 2 ** 30
 /** The most forwarded requests without an answer. Further ones are answered as `lost`. */
 const FORWARDS_MAX = 65_536
-/** How often forwarded requests are dropped if their coordinators no longer wait. */
+/** The interval at which forwarded requests are dropped if their coordinators no longer wait. */
 const SWEEP_INTERVAL_MS = 1_000
 
 /** A forwarded request, and where its answer goes. */

@@ -4,11 +4,12 @@ import type { MovingRow } from '../../cluster/members/rebalance/row-moves'
 import type { Row } from '../../cluster/topology/cluster-view'
 
 /**
- * Chooses the nodes that compare a moving partition before its next holders count for quorums:
+ * Chooses the nodes that compare a moving partition before its next holders (its replicas after the
+ * move) count for quorums:
  *
  * - enough replicas for the rule of `Handover`: together they have every acknowledged write, and a
  *   majority of each next group of replicas will have these writes afterwards;
- * - the leaving node, because writes at ONE may be on that node alone;
+ * - the leaving node, because writes at consistency level ONE may be on that node alone;
  * - the live replicas of a datacenter that begins or ceases to count for consistency levels.
  *
  * @param own The node that leads the comparison.
@@ -35,12 +36,12 @@ export function comparisonSet(
   )
   if (leaver >= 0 && isUsable(leaver)) chosen.add(leaver)
   else if (leaver >= 0 && !isGone(leaver)) return undefined
-  const taking = () => replicaBits(replicas, (seat) => chosen.has(seat))
+  const chosenBits = () => replicaBits(replicas, (seat) => chosen.has(seat))
   const isAmong = (bits: number, seat: number) => (bits & (1 << replicas.indexOf(seat))) !== 0
   const distanceOf = (seat: number) => (siteOf?.(seat) === siteOf?.(own) ? 0 : 1)
   const usable = row.holders.filter(isUsable).sort((a, b) => distanceOf(a) - distanceOf(b))
   const { desired } = handover
   for (const seat of usable) if (isAmong(desired, seat)) chosen.add(seat)
-  for (const seat of usable) if (isAmong(handover.helpful(taking()), seat)) chosen.add(seat)
-  return handover.isEnough(taking()) ? [...chosen].filter((seat) => seat !== own) : undefined
+  for (const seat of usable) if (isAmong(handover.helpful(chosenBits()), seat)) chosen.add(seat)
+  return handover.isEnough(chosenBits()) ? [...chosen].filter((seat) => seat !== own) : undefined
 }

@@ -10,6 +10,7 @@ import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
 
+/** What `Mover` needs to stream partitions to this node and to compare their replicas. */
 export interface MoverPorts {
   readonly store: CellStore
   readonly local: LocalReplica

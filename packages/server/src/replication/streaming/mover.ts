@@ -11,11 +11,11 @@ import { RowOpener } from './row-opener'
 import { RowProver } from './row-prover'
 import { type StepResult, WorkLoop } from './work-loop'
 
-/** Copies that run at the same time. Each fetches some partitions from one holder. */
+/** How many copies run at the same time. Each fetches some partitions from one replica. */
 const COPIES_MAX = 3
 /** Comparisons that run at the same time. While one waits for other nodes, the next can work. */
 const COMPARISONS_MAX = 2
-/** Reports are repeated after this time, and work that waits for another node is tried again. */
+/** Reports to the Raft leader, and work that waits for another node, are repeated this often. */
 const LATER_MS = 1_000
 
 /**
@@ -54,8 +54,8 @@ const LATER_MS = 1_000
  */
 export class Mover {
   /**
-   * Tells the leader of the voters that rows are ready for their next stage. Rejects if that fails.
-   * The report is repeated until the cluster map shows the next stage.
+   * Tells the Raft leader that rows are ready for their next stage. Rejects if that fails. The
+   * report is repeated until the cluster map shows the next stage.
    */
   onReport: (report: MoveReport) => Promise<void> = async () => {}
   private readonly rows: MovingRows

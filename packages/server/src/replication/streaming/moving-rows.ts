@@ -84,7 +84,8 @@ export class MovingRows {
       const id = keyspaceAt(now.map, first / size)?.id
       const wasId = before === undefined ? id : keyspaceAt(before.map, first / size)?.id
       const isKept = first === 0 || (id !== undefined && id === wasId)
-      // This node may have missed the maps in which a new keyspace's rows began to move.
+      // A created or purged keyspace is skipped only if nothing moves at all: this node may have
+      // missed the maps in which a new keyspace's rows began to move.
       if (!isKept && closed.size + this.tasks.size + now.map.rows.size === 0) continue
       if (known !== undefined && bytesOf(known, first, size).equals(bytesOf(versions, first, size)))
         continue
@@ -136,7 +137,8 @@ export class MovingRows {
     if (move !== undefined && move.joiner === own) {
       const { local } = this
       if (move.stage === 'copying') {
-        // After a restart, an earlier report may already have made this node a holder.
+        // A partition that was opened under this version of the row is not emptied again: a report
+        // from before a restart may already have made this node a holder.
         const isOpen =
           local.fillVersionOf(partition) === row.version && !local.closed.has(partition)
         return isOpen ? 'copy' : 'open'
@@ -146,7 +148,7 @@ export class MovingRows {
       return local.hasJoined(partition) && !local.closed.has(partition) ? 'compare' : 'open'
     }
     if (!holders.includes(own)) return 'empty'
-    // Emptying the partition may be under way.
+    // This node is a holder, but the partition is closed: emptying it may be under way.
     if (this.local.closed.has(partition)) return 'enter'
     if (move === undefined || move.joiner >= 0 || move.leaver === own) return undefined
     if (move.stage === 'joining') return 'compare'

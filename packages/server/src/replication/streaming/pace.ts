@@ -2,12 +2,12 @@ import type { Clock, Timer, Timers } from '@cassiopeia/env'
 
 /** The current rate is the average over this time. */
 const WINDOW_MS = 5_000
-/** A pause is this multiple of a batch's cost: the minimum when idle, the maximum when busy. */
+/** A pause lasts a factor times the batch's cost. This is the factor when idle, and when busy. */
 const PAUSE_FACTOR_MIN = 0.25
 const PAUSE_FACTOR_MAX = 8
-/** While client requests wait for the processor, a pause may grow to this many times the cost. */
+/** While client requests wait for the processor, the pause factor may grow to this. */
 const PAUSE_FACTOR_OVERLOADED = 64
-/** After each batch, the pause factor is multiplied by one of these. */
+/** After each batch, the pause factor is multiplied by one of these three. */
 const FACTOR_FALL = 0.8
 const FACTOR_RISE = 1.5
 const FACTOR_RISE_OVERLOADED = 2
@@ -21,8 +21,8 @@ const OVERLOADED_MS = 40
  * A batch that takes this many times as long as usual has waited for other nodes, or for a
  * processor.
  */
-const SLOW_SHARE = 4
-/** A shorter pause would not show how late timers are. */
+const SLOW_FACTOR = 4
+/** The shortest pause. Pauses also measure how late timers fire, which needs this much time. */
 const PAUSE_MS_MIN = 1
 /**
  * A batch from another datacenter spends its time on the link, so its cost is estimated from its
@@ -93,7 +93,7 @@ export class Pace {
   }
 
   private pauseMs(costMs: number, tookMs: number, isUrgent: boolean): number {
-    const isSlow = costMs > 0 && tookMs > costMs * SLOW_SHARE
+    const isSlow = costMs > 0 && tookMs > costMs * SLOW_FACTOR
     const isCrowded = isSlow || this.isBusy() || this.lateMs > LATE_MS
     const { factor } = this
     if (this.lateMs > OVERLOADED_MS) {

@@ -13,11 +13,11 @@ import type { StepResult } from './work-loop'
 
 /** The most partitions in one comparison. After a failed comparison, the next ones are smaller. */
 const BATCH_MAX = 64
-/** A node that has failed is left out for this long, if the others are enough. */
+/** A node whose comparison has failed is left out for this long, if the others are enough. */
 const TROUBLE_MS = 5_000
 /**
- * A comparison waits this long for a leaving node that does not answer. Writes at level ONE may be
- * on that node alone.
+ * A comparison waits this long for a leaving node that does not answer. Writes at consistency level
+ * ONE may be on that node alone.
  */
 const LEAVER_PATIENCE_MS = 10_000
 /** A leaving node's absence is forgotten if it has not been noticed again for this long. */
@@ -57,7 +57,7 @@ export class RowComparer {
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
     const waiting = this.rows.waiting('compare')
-    // Starts timing the absence of a leaving node already while the partition is being copied.
+    // `isGone` starts timing a leaving node's absence, already while the partition is copied.
     for (const { row } of this.rows.waiting('copy')) {
       const leaver = row.move?.leaver ?? -1
       if (leaver >= 0 && !view.isLive(leaver)) this.isGone(view, leaver)
@@ -65,7 +65,7 @@ export class RowComparer {
     if (waiting.length === 0) return 'idle'
     const batch = new Map<RowTask, readonly number[]>()
     // Comparisons between datacenters, and those for a change of the replication scheme, use paged
-    // digests instead of one hash per partition. A batch contains only one of the two kinds.
+    // digests. The others compare key by key. A batch contains only one of the two kinds.
     let isRemote: boolean | undefined
     for (const task of waiting) {
       if (batch.size >= this.batchSize) break

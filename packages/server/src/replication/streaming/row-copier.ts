@@ -12,7 +12,7 @@ import type { StepResult } from './work-loop'
 /** The most partitions in one request. */
 const BATCH_MAX = 64
 const PAGE_MS_MAX = 10_000
-/** Each holder in this datacenter is asked this many times before a remote holder is. */
+/** Each replica in this datacenter is asked this many times before a remote replica is asked. */
 const NEAR_ATTEMPTS = 3
 
 /**
@@ -27,6 +27,7 @@ const NEAR_ATTEMPTS = 3
 export class RowCopier {
   /** The tasks of running batches. */
   private readonly taken = new Set<RowTask>()
+  /** Whether copying is on. It is only a shortcut: the comparison would find the cells too. */
   private readonly isUsed: boolean
   private readonly batchMax: number
   private readonly pageCellsMax: number

@@ -28,7 +28,8 @@ export class RowOpener {
   ) {}
 
   readonly step = async (): Promise<StepResult> => {
-    // These partitions can be opened now: only this loop empties partitions.
+    // This node holds these partitions, so they accept writes again. No emptying is under way,
+    // because only this loop empties partitions.
     for (const task of this.rows.waiting('enter')) this.finish(task)
     const leaving = this.rows.waiting('empty')
     const joining = this.rows.waiting('open')
@@ -137,8 +138,8 @@ const TIMEOUT_MS = 10_000
 
 /**
  * Returns the repair cutoffs of partitions to a node that joins them. While a partition moves, its
- * holders must not raise its repair cutoff. This node obeys that only if it knows of the move, so
- * its cluster map must be at least as new as the caller's.
+ * holders must not raise its repair cutoff. This node follows that rule only if it knows of the
+ * move, so its cluster map must be at least as new as the caller's.
  *
  * @throws CassioError CASSIO_INVALID for a malformed call, or for partitions that this node does
  * not hold.

@@ -13,6 +13,7 @@ export interface WorkLoopParts {
   readonly logger: Logger
   /** The log message for a failed step. */
   readonly complaint: string
+  /** The pause after a step that returns 'later'. */
   readonly laterMs: number
   readonly step: () => Promise<StepResult>
 }

@@ -4,8 +4,9 @@ import type { Batch, TransactionBatches } from './transaction-batches'
 import type { Job } from './transaction-job'
 
 /**
- * Forwards as many transactions of a batch as possible to the one node that runs contended
- * transactions for all nodes. The others stay in the batch, or go back to the queue.
+ * One node runs the contended transactions of all nodes. This function forwards as many
+ * transactions of a batch as possible to that node. The others stay in the batch, or go back to the
+ * queue.
  *
  * Transactions with the same `line` (such as those of one Redis connection) must take effect in
  * order, but that node does not know of lines. So it gets only the first transaction of a line, and
@@ -17,27 +18,27 @@ export function forward(
   batches: TransactionBatches<Job>,
   onAnswered: () => void,
 ): void {
-  const isLinePassed = new Map<object, boolean>()
+  const isLineForwarded = new Map<object, boolean>()
   const left: Job[] = []
   const later: Job[] = []
   for (const job of batch.jobs) {
     if (job.isOver) continue
     invariant(!job.mayBeDone, 'a transaction that may have taken place is not passed on')
     const { line } = job
-    const isBehindPassed = line && isLinePassed.get(line)
-    const passed =
-      isBehindPassed === undefined
+    const isBehindForwarded = line && isLineForwarded.get(line)
+    const forwarded =
+      isBehindForwarded === undefined
         ? job.elsewhere?.(job.deadlineMs, [...job.keys.values()])
         : undefined
-    if (line !== undefined && isBehindPassed === undefined) {
-      isLinePassed.set(line, passed !== undefined)
+    if (line !== undefined && isBehindForwarded === undefined) {
+      isLineForwarded.set(line, forwarded !== undefined)
     }
-    if (passed === undefined) {
-      ;(isBehindPassed === true ? later : left).push(job)
+    if (forwarded === undefined) {
+      ;(isBehindForwarded === true ? later : left).push(job)
       continue
     }
     job.mayBeDone = true
-    const answered = passed.then(job.resolve, (error) => {
+    const answered = forwarded.then(job.resolve, (error) => {
       if (!(error instanceof NotForwarded)) return job.reject(error)
       // The transaction is carried out here after all, before later ones of its line.
       job.elsewhere = undefined

@@ -14,11 +14,12 @@ import { barring, renewalsOf } from './transaction-record'
 import { nameOf, type SeenKey } from './transaction-view'
 
 /**
- * If a transaction keeps others waiting for longer, its node is probably gone or stuck. The waiting
- * node then aborts or completes the transaction, unless it has renewed its locks meanwhile.
+ * How long an operation waits for a transaction's lock. After that, the transaction's node is
+ * probably gone or stuck. The waiting node then aborts or completes the transaction, unless the
+ * transaction has renewed its locks meanwhile.
  */
 export const PATIENCE_MS = 1_000
-/** Across datacenters, the patience is 8 Paxos rounds of 2 round trips. A commit takes 4 rounds. */
+/** The same wait across datacenters, in round trips: 8 Paxos rounds. A commit takes 4 rounds. */
 export const PATIENCE_TRIPS = 16
 /** The most locked keys for which this node remembers how long operations have waited. */
 const NOTICED_MAX = 16_384
@@ -39,6 +40,7 @@ export interface KeyLocksParts {
 /** 'overwritten': locked, but a plain write has changed the key. 'refused': not locked. */
 export type LockOutcome = 'locked' | 'overwritten' | 'refused'
 
+/** A lock for which operations of this node have been waiting since `sinceMs`. */
 interface Noticed {
   readonly transaction: StampText
   sinceMs: number
@@ -87,7 +89,7 @@ export class KeyLocks {
   }
 
   /**
-   * Locks the key if it is still as it was read.
+   * Locks the key if it has not changed since it was read.
    * @throws CassioError. The key may be locked then.
    */
   async lock(
@@ -112,7 +114,7 @@ export class KeyLocks {
   }
 
   /**
-   * Whether a key is still as it was read, and no transaction is about to change it.
+   * Whether a key has not changed since it was read, and no transaction is about to change it.
    * @throws CassioError.
    */
   async isSame({ key, value, changed }: SeenKey, deadlineMs: number): Promise<boolean> {

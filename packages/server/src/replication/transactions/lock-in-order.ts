@@ -58,7 +58,7 @@ export async function lockInOrder<Found>(
   }
 }
 
-/** How often a transaction renews its locks within the time that other nodes wait for them. */
+/** How often a transaction renews its locks within `patienceMs`, the time that others wait. */
 const RENEWALS_PER_PATIENCE = 3
 
 /**

@@ -16,18 +16,20 @@ import {
   writesBytes,
 } from './transaction-record'
 
-/** The most records per node and keyspace, and so the most concurrent multi-key commits. */
+/**
+ * A *record* is the key to which a multi-key transaction writes its commit. A node has at most this
+ * many records in a keyspace, and so at most this many concurrent commits.
+ */
 const SLOTS_MAX = 1_024
 /**
- * While a transaction waits for a record, one more record is opened at this interval. Opening the
- * previous record may be stuck on a key that is unreachable.
+ * While a transaction waits for a record, one more record is opened (made ready for use) at this
+ * interval, because opening the previous record may be stuck on an unreachable key.
  */
 const OPEN_EVERY_MS = 100
 const ATTEMPT_MS = 5_000
-/** A record's writes are removed after use only if they take at least this many bytes. */
+/** After a commit, the record's copy of the writes is removed if it has at least this size. */
 export const EMPTIED_BYTES_MIN = 4 * 1024
 
-/** A transaction record: the key to which a transaction writes its commit. */
 export interface RecordSlot {
   readonly key: Buffer
   isLent: boolean
@@ -51,8 +53,8 @@ interface Waiter {
 
 /**
  * The pool of this node's transaction records in a keyspace. A transaction borrows a record, and
- * commits by writing its new values there (`two-phase-commit.ts`). Another node that finds its
- * locks stale *bars* it in the record, which keeps it from committing.
+ * commits by writing its new values there (`two-phase-commit.ts`). If another node finds the
+ * transaction's locks stale, it *bars* the transaction in the record, so that it cannot commit.
  */
 export class RecordSlots {
   private readonly free: RecordSlot[] = []

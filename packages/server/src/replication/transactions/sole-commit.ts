@@ -59,8 +59,8 @@ export class SoleCommit {
     const refusal = stamper.refusal()
     if (refusal !== undefined) throw refusal
     const cells: PlacedCell[] = []
-    /** Headers of large collections whose changes to elements are not written in this group. */
-    const listing: (readonly [Buffer, Buffer])[] = []
+    /** Headers of large collections whose changed elements are not part of this write. */
+    const pendingHeaders: (readonly [Buffer, Buffer])[] = []
     let leftBytes = headers.limits.mutationBytes
     for (const { key, next } of written) {
       const found = this.found.get(nameOf(key))
@@ -72,13 +72,13 @@ export class SoleCommit {
         cells.push(each)
         leftBytes -= each.cell.length
       }
-      if (together === undefined && next?.kind === HEADER_KIND) listing.push([key, cell])
+      if (together === undefined && next?.kind === HEADER_KIND) pendingHeaders.push([key, cell])
       cells.push({ cell, partition: found.partition, hash: found.hash })
     }
     const done = sole.write(cells)
-    if (listing.length === 0) return done
+    if (pendingHeaders.length === 0) return done
     return done?.then(() => {
-      for (const [key, cell] of listing) headers.onDecided(key, cell, true)
+      for (const [key, cell] of pendingHeaders) headers.onDecided(key, cell, true)
     })
   }
 

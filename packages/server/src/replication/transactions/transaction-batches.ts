@@ -45,7 +45,7 @@ export class TransactionBatches<Job extends BatchMember> {
     const batches = new Set<Batch<Job>>()
     const byName = new KeyMap<Batch<Job>, BatchName>()
     const left: Job[] = []
-    // What waiting transactions need. Later transactions must not overtake them there.
+    // The keys and lines of waiting transactions. Later transactions must not take them first.
     const reserved = new KeySet<BatchName>()
     for (const job of this.waiting) {
       if (job.isOver) continue

@@ -51,12 +51,13 @@ interface Run {
   readonly outcomes: ProgramOutcome[]
   /** Keys that must be read before the transactions are run again. */
   readonly missing: Buffer[]
+  /** Whether a transaction has used a key that was not loaded, so that the pass is void. */
   isSpoiled: boolean
 }
 
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
-/** The round trips of a commit: four Paxos rounds of two each. */
+/** The round trips of a commit: four Paxos rounds of two round trips each. */
 const ATTEMPT_TRIPS = 8
 /** An attempt that no other node disturbs takes about this many round trips. */
 const CALM_ATTEMPT_TRIPS = 6
@@ -94,6 +95,7 @@ export class TransactionCoordinator {
   private readonly limits: TransactionLimits
   private readonly optimisticAttempts: number
   private readonly usesSoleCommit: boolean
+  /** Whether a first attempt reads keys from this node's own replica. */
   private readonly readsAtHand: boolean
 
   constructor(
@@ -194,6 +196,7 @@ export class TransactionCoordinator {
     for (const job of jobs) if (job.deadlineMs <= nowMs) job.reject(late(job))
   }
 
+  /** Lets the time limit start when the previous transaction of the same `line` has ended. */
   private renew(job: Job): void {
     const beganMs = job.line && this.lineEndsMs.get(job.line)
     if (beganMs !== undefined) job.deadlineMs = Math.max(job.deadlineMs, beganMs + job.givenMs)
@@ -233,8 +236,9 @@ export class TransactionCoordinator {
       } catch (error) {
         this.fail(batch, error as Error)
       }
-      // The first attempt may have failed only because this node's replica was behind, so it is no
-      // sign of contention. But across datacenters there is no time for another plain try.
+      // The first attempt may have failed only because this node's replica was behind, so its
+      // failure is no sign of contention. But across datacenters an attempt takes too long to
+      // simply repeat it.
       const tookMs = this.ports.time.nowMs - beganMs
       const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
       if (attempts === 0 && attemptMs <= REST_MS_MAX) continue
@@ -340,7 +344,7 @@ export class TransactionCoordinator {
       if (held !== undefined) await this.commits.giveUp(held)
       return true
     }
-    // The programs have checked their keyspaces by this node's map, which may have been old.
+    // The programs have checked their keyspaces by a cluster map that may have been outdated.
     const hasSameKeyspaces = (): boolean => this.serial.keyspaces === keyspaces
     /**
      * Called just before the commit, after which the transactions may have taken effect. Prevents
@@ -478,18 +482,18 @@ export class TransactionCoordinator {
       const before = view.missing.size
       const outcome = runIn(view, job.program, outcomes.length === 0)
       if (view.missing.size > before) {
-        // The program has found the missing keys empty, so its result is wrong.
+        // The missing keys looked absent to the program, so its result is wrong.
         run.isSpoiled = true
         const found = [...view.missing].slice(before)
-        // Another batch is using one of these keys.
+        // The pass ends here if another batch is using one of these keys.
         if (!this.extend(batch, job, found)) return true
         missing.push(...found.map(([, key]) => key))
       }
       const supply = run.isSpoiled ? undefined : outcome.error && job.supplyFor?.(outcome.error)
       if (supply !== undefined) {
         invariant(job.line !== undefined, 'only a transaction of a line is supplied')
-        // The supplied data must include the changes of the transactions before it, so these are
-        // committed first.
+        // `supply` fetches data that the program lacks. The data must include the changes of the
+        // earlier transactions, so these are committed first.
         if (outcomes.length === 0) {
           job.elsewhere = undefined
           const free = this.batches.hold(batch, job.line)

@@ -9,7 +9,7 @@ import {
   tooManyWrites,
 } from './transaction-view'
 
-/** See `TransactionOptions.elsewhere`. @param keys The transaction's keys, as far as known. */
+/** Forwards a transaction: see `TransactionOptions.elsewhere`. @param keys As far as known. */
 export type Elsewhere<Result> = (
   deadlineMs: number,
   keys: readonly Buffer[],
@@ -29,8 +29,8 @@ export interface TransactionOptions<Result> {
    */
   readonly line?: object | undefined
   /**
-   * Only with a `line`. If the program has failed because it lacks data, such as the result of a
-   * scan, returns a function that fetches the data. The program is then run again.
+   * Only with a `line`. If the transaction's body has failed because it lacks data, such as the
+   * result of a scan, returns a function that fetches the data. The body is then run again.
    */
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
   /** Conflicts are likely, so even the first attempt locks the keys before it reads them. */

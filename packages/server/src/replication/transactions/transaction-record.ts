@@ -42,7 +42,7 @@ export function renewing(transaction: StampText) {
   }
 }
 
-/** @returns an operation that commits a transaction unless it is barred, and yields true if so. */
+/** @returns an operation that commits a transaction unless barred, and yields true on commit. */
 export function committing(transaction: StampText, writes: readonly KeyWrite[]) {
   invariant(writes.length > 0, 'only a transaction that writes is committed')
   return (keyState: KeyState): Effect => {

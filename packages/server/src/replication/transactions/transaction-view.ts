@@ -21,7 +21,7 @@ export interface SeenKey extends FoundKey {
   readonly isLocalRead: boolean
   /** The new value. Undefined: it is unchanged; null: the key is deleted. */
   readonly next: StoredValue | null | undefined
-  /** The number of the program that wrote `next`. */
+  /** Which *program* (body of a transaction) wrote `next`. The view numbers its programs. */
   readonly changedBy?: number
 }
 
@@ -73,7 +73,7 @@ export class TransactionView {
   bytes = 0
   /** How many keys the current program has tried to read from this node's replica. */
   private localReads = 0
-  /** The size of these keys, including those that are `missing`. */
+  /** The size of the keys counted in `localReads`, including those that are `missing`. */
   private localKeyBytes = 0
   /** The size of the keys with a new value, and of these values. */
   writtenBytes = 0
@@ -82,7 +82,7 @@ export class TransactionView {
   /** The number of the current program. */
   private program = 0
   private readonly seen = new KeyMap<SeenKey>()
-  /** The keys that the current attempt has changed, as they were before. */
+  /** The keys that the running call of `attempt` has changed, as they were before. */
   private changes = new KeyMap<SeenKey>()
 
   constructor(
@@ -105,8 +105,8 @@ export class TransactionView {
 
   /**
    * Treats the values that have expired by `wallMs` as absent. Keys are locked and read at
-   * different times. Of keys that expire together, those read first would otherwise still seem to
-   * exist.
+   * different times. Without this, keys that expire together could disagree: those that were read
+   * first would still seem to exist.
    */
   expire(wallMs: number): void {
     for (const [name, seen] of this.seen) {

@@ -39,10 +39,10 @@ import {
  * the coordinating node (`record-slots.ts`). Another node aborts a transaction by *barring* it
  * there.
  *
- * 1. Lock. Each key to be written is locked, if it is still as it was read. No other write can
- *    change it from then on.
- * 2. Check. Each key that was only read must still be as it was read. So there was a moment at
- *    which all keys together were as the transaction has read them.
+ * 1. Lock. Each key to be written is locked, if it has not changed since it was read. No other
+ *    write can change it from then on.
+ * 2. Check. Each key that was only read must be unchanged too. So there was a moment at which all
+ *    keys together had the values that the transaction has read.
  * 3. Commit. The new values are written to the transaction record. At this moment the transaction
  *    takes effect, unless another node has barred it before.
  * 4. Unlock. Each key gets its new value and loses its lock. Then the record can be used again.
@@ -51,9 +51,9 @@ import {
  * and removes the lock. If this node is lost after step 3, the waiting node does step 4 for that
  * key.
  *
- * A transaction that writes a single key and has read no other is one SERIAL operation. Keys are
- * locked before they are read only after several attempts have failed (`hold`), because that takes
- * two rounds for each key, and keeps others waiting.
+ * A transaction that writes a single key and has read no other is one SERIAL operation. After
+ * several failed attempts, `hold` locks the keys before they are read. This is not the default,
+ * because it takes two rounds for each key, and keeps others waiting.
  *
  * A lock proves nothing by itself, because another node may remove it at any time. Only the record
  * shows that no lock was removed. So a transaction that has locked keys and writes nothing reads
@@ -79,7 +79,6 @@ export interface HeldKeys {
   readonly renewal: LockRenewal
 }
 
-/** A transaction that has committed. */
 export interface CommitResult {
   /** Resolves once all keys have the new values: from then on all reads see them. */
   readonly applied: Promise<void>
@@ -201,14 +200,14 @@ export class TwoPhaseCommit {
     const { written, read } = view
     if (before === undefined) {
       if (written.length === 0) {
-        // A single key that was read from a majority needs no check. Several keys must have had the
-        // values that were read at one moment, and so must a collection's header and its elements.
+        // A single key that was read from a majority needs no check. Several keys do, as do a
+        // collection's header and elements: all must have had the values read at the same moment.
         const isOne = read.length < 2 && view.elements?.isUsed !== true
         const isKnown = isOne && read.every(({ isLocalRead }) => !isLocalRead)
-        const isWhole =
+        const isConsistent =
           isKnown ||
           ((await this.hasMajority(read, deadlineMs)) && (await this.areSame(read, deadlineMs)))
-        return isWhole ? ALREADY_APPLIED : undefined
+        return isConsistent ? ALREADY_APPLIED : undefined
       }
       if (this.usesSingleKey && written.length === 1 && read.length === 0) {
         return decide() && (await this.replace(written[0]!, deadlineMs))
@@ -237,16 +236,16 @@ export class TwoPhaseCommit {
       const hasMajority = this.hasMajority(toCheck, deadlineMs, renewal)
       // A failure is thrown below, after all lock requests have been answered.
       hasMajority.catch(() => {})
-      const isWhole =
+      const isConsistent =
         (await this.lockAll(toLock, lock, deadlineMs, held)) &&
         (await hasMajority) &&
         (await this.areSame(toCheck, deadlineMs, renewal))
-      if (isWhole && writes.length === 0) {
+      if (isConsistent && writes.length === 0) {
         return (await slots.hasKeptLocks(slot, transaction, deadlineMs))
           ? ALREADY_APPLIED
           : undefined
       }
-      isDone = isWhole && decide() && (await this.decide(held, writes, deadlineMs))
+      isDone = isConsistent && decide() && (await this.decide(held, writes, deadlineMs))
     } finally {
       if (!isDone) await this.giveUp(held)
     }
@@ -321,7 +320,7 @@ export class TwoPhaseCommit {
     return isDone as boolean
   }
 
-  /** Waits for all locks, even if one fails, so that none is taken later. */
+  /** Waits for all lock requests, even if one fails, so that no lock is taken afterwards. */
   private async lockAll(
     written: readonly SeenKey[],
     lock: KeyLock,

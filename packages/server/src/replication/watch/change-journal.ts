@@ -49,21 +49,21 @@ import {
 import { type RecordedChange, Recorder } from './recorder'
 import { isChangesCursor } from './watch-calls'
 
-/** The default memory limit for the recorded changes of all filters together. */
+/** The default memory limit for the recorded changes of all watched keys and prefixes. */
 const BYTES_MAX = 16 * 1024 * 1024
 /** A recorded change takes this much memory besides its cell. */
 const OVERHEAD_BYTES = 100
 /** Larger cells are kept without their values, which are read when they are needed. */
 export const JOURNAL_CELL_BYTES_MAX: number = 64 * 1024
 /**
- * A filter's changes are no longer recorded if no node has asked for them in this time. A node that
- * follows the filter polls continuously.
+ * A *filter* is a watched key or list of prefixes. Its changes are no longer recorded if no node
+ * has asked for them in this time. A node that follows the filter polls continuously.
  */
 const LIFE_MS = 60_000
 /** A long poll is held for at most this long. */
 export const WAIT_MS_MAX = 10_000
 const RECORDERS_MAX = 10_000
-/** Filter names may total this many times `bytesMax`. Each is in memory about three times. */
+/** The names of all filters may total this many times `bytesMax`. Each is held about 3 times. */
 const NAMES_FACTOR = 2
 /**
  * An atomic operation that changes nothing still rewrites its key's cell. Such a write is not
@@ -73,10 +73,9 @@ const RECENT_MS = 60_000
 
 /**
  * Records the writes that this node stores as a replica, so that the feeds (`feed.ts`) of any node
- * can poll for them. Each followed filter (a key or prefixes) has its own journal in memory, a
- * `Recorder`; without followers nothing is recorded. Changes are in the order in which they became
- * durable here. Cells that repair copies from other replicas are not recorded, but see
- * `noteCopies`.
+ * can poll for them. Each followed filter has its own journal in memory, a `Recorder`; without
+ * followers nothing is recorded. Changes are in the order in which they became durable here. Cells
+ * that repair copies from other replicas are not recorded, but see `noteCopies`.
  */
 export class ChangeJournal {
   /** Whether anything is to be recorded. Checked before each write. */
@@ -155,7 +154,7 @@ export class ChangeJournal {
   }
 
   /**
-   * Feeds keep polling while the node stops, and the timer of a poll would outlive the node.
+   * Refuses polls once the node stops, because the timer of a poll would outlive the node.
    * @throws CassioError CASSIO_CLOSED.
    */
   checkOpen(): void {
@@ -321,7 +320,6 @@ export class ChangeJournal {
     if (expired === undefined) this.expiries?.end()
     else this.expiries?.begin((key) => this.add([expired], { cell: bareCellOf(key), marks: 0 }))
     if (!this.isWatched) {
-      // The recorded changes are useless now.
       this.order = []
       this.orderHead = 0
       this.bytes = 0
@@ -359,7 +357,7 @@ export function bareCellOf(key: Buffer): Buffer {
   return cell
 }
 
-/** Whether this replica is outside the key's home datacenters, and so gets only decided cells. */
+/** Whether this replica is outside the datacenters that run Paxos: it gets only decided cells. */
 function isOutsideHome(view: ClusterView, key: Buffer): boolean {
   const row = rowOfKey(view, key)
   return seatsAmong(row, ~acceptorsOf(view, row)).includes(view.ownIndex)
@@ -386,8 +384,8 @@ function recentChangeIn(
     const ageMs = stampMs(cell, at + CELL_STAMP_AT) - stampMs(plain, CELL_STAMP_AT)
     if (ageMs > RECENT_MS) return undefined
     const ballot = stampText(cell, at + CELL_STAMP_AT)
-    // A round that rewrites an earlier version counts as late, unless it names its own ballot as
-    // the parent: see `Step.parent`.
+    // A Paxos round that rewrites an earlier version is marked as a late change, unless the round
+    // names its own ballot as the parent: see `Step.parent`.
     const isAgain =
       parent !== ballot && momentOf(ballot) !== momentOf(stampText(plain, CELL_STAMP_AT))
     marks |= ChangeMark.atomic | (isAgain ? ChangeMark.late : 0)

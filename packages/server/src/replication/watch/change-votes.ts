@@ -23,7 +23,7 @@ export interface UncertainChange {
   readonly replicas: Replicas
 }
 
-/** A request to read one key, to settle its pending versions: see `KeyVersions.ask`. */
+/** A request to read one key, to learn which of its versions took effect: `KeyVersions.ask`. */
 export interface KeyQuestion extends Question {
   readonly versions: KeyVersions
 }
@@ -50,7 +50,7 @@ const MEMORY_MS = 60_000
  * whether a change is new, was reported before, or is in doubt and must be checked by a read. Pure.
  */
 export class ChangeVotes {
-  /** Changes that the feed must read, and pass to `confirm` if they are still current. */
+  /** Changes in doubt. The feed reads their keys, and calls `confirm` for those still current. */
   doubts: UncertainChange[] = []
   /** Set when an acknowledged change may have been dropped. The feed resets it. */
   hasGap = false
@@ -62,10 +62,11 @@ export class ChangeVotes {
    */
   private readonly waiting = new Set<KeyVersions>()
   private unsettled = new Set<KeyVersions>()
-  /** Late changes of keys that are not remembered, and the replicas that have shown them. */
+  /** Late changes (such as hints) of keys not remembered, and the replicas that showed them. */
   private readonly late: BoundedMap<Set<string>>
   /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
+  /** The number of calls of `checkpoint` so far. */
   private age = 0
 
   constructor(
@@ -154,9 +155,9 @@ export class ChangeVotes {
 
   /**
    * Whether a late change, such as a hint, may not have been reported yet. If only one replica
-   * stores it late, because that replica was down, the other replicas have shown it in time. So it
-   * must reach two replicas late, or the key's only replica. A write that was held up in another
-   * datacenter is new here, however old it is.
+   * stores the change late, because that replica was down, the other replicas have shown it in
+   * time. So the change is in doubt only once two replicas have stored it late, or the key's only
+   * replica has. A write that was held up in another datacenter is new here, however old it is.
    */
   private mayBeUnreported(key: string, change: ReplicaChange, replicas: Replicas): boolean {
     const { replica, stamp, mayBeFromAfar = false } = change

@@ -2,7 +2,8 @@ import { CassioError, type ChangesCursor, pack, unpack } from '@cassiopeia/proto
 
 /**
  * The cursor of a watch, which the API calls `place`: the position that the watch has reached in
- * each node's journal of changes, by node id. With it, any node can continue the watch.
+ * each node's journal of changes, by node id. With the cursor, any node can continue the watch's
+ * *feed*, which polls these journals.
  */
 export interface WatchCursor {
   /** Changes with older stamps are not reported. */
@@ -14,7 +15,7 @@ export interface WatchCursor {
    * datacenters that are changing. A node that has not answered yet has the position `UNANSWERED`.
    */
   readonly scope?: 'all' | 'key' | undefined
-  /** Only in a decoded cursor: a journal name. Unlisted members are at that journal's start. */
+  /** Only in a decoded cursor: a journal name. Members not in `nodes` are at its start. */
   readonly unlisted?: string
   /** Lets a feed find out which nodes have left and whether partitions have moved since. */
   readonly membership?: Membership | undefined
@@ -22,7 +23,7 @@ export interface WatchCursor {
 
 /** The state of the cluster when a cursor was made. */
 export interface Membership {
-  /** The number of nodes that had ever left, and whose journals the feed no longer needed. */
+  /** How many nodes had ever left the cluster and had journals that the feed no longer needed. */
   readonly departed: number
   /**
    * The epoch of the oldest cluster map whose replicas may have acknowledged a write that the feed

@@ -3,7 +3,7 @@ import type { ChangesCursor } from '@cassiopeia/protocol'
 import { cellKey, unpackCells } from '@cassiopeia/protocol'
 import type { FeedPorts } from './feed'
 
-/** A member waits this long for a key to expire, before it answers that none has. */
+/** A polled member waits this long for a key to expire, before it answers that none has. */
 const WAIT_MS = 5_000
 const RETRY_MS = 2_000
 /** The feed checks for new members at this interval. */
@@ -62,8 +62,8 @@ export class ExpiryFeed {
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
       if (next === undefined) await this.wait(RETRY_MS)
       if (!this.isClosed) next = await this.ask(seat, cursor)
-      // The cursor survives a failure: the journal remains, and the request may have failed only
-      // because it shared a poll with a shorter timeout.
+      // The cursor is kept after a failure, because the member's journal may remain: the request
+      // may have failed only because it shared a poll with a shorter timeout.
       cursor = next ?? cursor
     }
     this.followed.delete(seat)

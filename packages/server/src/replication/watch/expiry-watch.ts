@@ -24,10 +24,10 @@ const DUE_MAX = 500
 const TICK_MS = 20
 const TIMER_MS_MAX = 60_000
 /**
- * The search examines this many cells between two pauses. A pause takes several times as long as
- * the work before it.
+ * The search of the store for expiring keys examines this many cells between two pauses. A pause
+ * takes `REST_FACTOR` times as long as the work before it.
  */
-const CELLS_AT_ONCE = 2_000
+const CELLS_PER_STEP = 2_000
 const REST_FACTOR = 4
 const REST_MS_MIN = 5
 const RETRY_MS = 5_000
@@ -43,8 +43,8 @@ const HOLD_MS_MAX = 10 * 60_000
  * 2. Every later write is passed to `note`, which adds the key if the write has an expiry.
  * 3. When a key is due, it is read, because it may have been written again, or deleted.
  *
- * Only the keys that expire first are kept, as many as fit into a fixed amount of memory. Before
- * the others expire, the store is searched again.
+ * Only the keys that expire first are kept, as many as fit into a fixed amount of memory. At the
+ * *horizon*, the time from which the other keys expire, the store is searched again.
  */
 export class ExpiryWatch {
   private readonly upcoming: UpcomingExpiries
@@ -154,16 +154,16 @@ export class ExpiryWatch {
     return later.length === 0 ? 'none' : { first, end: first + size }
   }
 
-  /** Scans up to `CELLS_AT_ONCE` cells. @returns where the search continues. */
+  /** Scans up to `CELLS_PER_STEP` cells. @returns where the search continues. */
   private async scanStep(
     partition: number,
-    count: number,
+    endPartition: number,
     afterKey: Buffer | undefined,
     sinceMs: number,
   ): Promise<{ readonly partition: number; readonly afterKey: Buffer | undefined }> {
-    const partitions = Array.from({ length: count - partition }, (_, i) => partition + i)
+    const partitions = Array.from({ length: endPartition - partition }, (_, i) => partition + i)
     let seen = 0
-    let next = { partition: count, afterKey: undefined as Buffer | undefined }
+    let next = { partition: endPartition, afterKey: undefined as Buffer | undefined }
     await this.ports.store.scanRange(
       { partitions, afterKey, withoutValues: true },
       (cell, at, found) => {
@@ -173,7 +173,7 @@ export class ExpiryWatch {
           this.upcoming.add(cellKey(cell, at), expiryMs)
         }
         seen += 1
-        if (seen < CELLS_AT_ONCE) return Visit.next
+        if (seen < CELLS_PER_STEP) return Visit.next
         next = { partition: found, afterKey: Buffer.from(cellKey(cell, at)) }
         return Visit.stop
       },

@@ -28,9 +28,9 @@ export interface FeedReadsParts {
 }
 
 /**
- * Returns the functions by which a feed reads keys. A feed that follows a datacenter outside the
- * home reads only there, so that it keeps working while the home datacenters are unreachable: see
- * rule 10 in `key-versions.ts`.
+ * Returns the functions by which a feed reads keys. The *home* datacenters run a key's Paxos
+ * rounds. A feed that follows another datacenter reads only there, so that it keeps working while
+ * the home is unreachable: see rule 10 in `key-versions.ts`.
  */
 export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
   const { serial, collections, time, view } = parts

@@ -16,22 +16,22 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
 
 /**
  * Decides which members' journals a feed (`feed.ts`) follows, and which of them it must have read
- * to be sure of every acknowledged write. Pure. A partition's *holders* are its present replicas,
- * and its *row* is its entry in the cluster map. A *gap* tells watchers that changes may be
- * missing.
+ * to be sure of every acknowledged write. Pure. A partition's *holders* are its present replicas, a
+ * *newcomer* is a node that joins them, and its *row* is its entry in the cluster map. A *gap*
+ * tells watchers that changes may be missing.
  *
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
  * that level on it follows only the key's replicas, and keeps up with moves by the rules below. A
  * prefix with a whole hash tag lies in one partition, and counts as one key.
  *
  * 1. *A newcomer's journal begins with the feed's first request.* Until the move ends, the holders
- *    acknowledge every write, so nothing is lost. A journal that begins later has lost changes, as
- *    after a restart: the other replicas must have shown them, or the watchers get a gap.
+ *    acknowledge every write, so nothing is lost. A journal that begins after the move has lost
+ *    changes, as after a restart: the other replicas must have shown them, or watchers get a gap.
  * 2. *Former holders count until they are drained.* They may be the only nodes with a write that
  *    they acknowledged before the feed's map changed. So the feed also needs one member of each of
  *    their quorums until it has seen all writes up to that time; then they are *drained*. Meanwhile
- *    its cursor lists them, and a newcomer's journal is no evidence that no earlier version is
- *    missing.
+ *    its cursor lists them, and a newcomer's journal does not prove that the feed has seen all
+ *    earlier versions.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
  *    replicas that the feed does not know. No move ends before a majority of the holders has the
  *    map with that move.
@@ -39,10 +39,11 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    from its earlier time as a replica would silently lack the writes in between.
  * 5. *The holders in maps that the feed has not seen count as former holders.* The feed's node may
  *    skip maps, and a cursor may be old. The node remembers the latest changes of the map. If these
- *    do not reach back far enough, any quorum of the members may have taken a write, or any single
- *    member if a replication factor may have changed. If the feed has not followed all members, the
- *    watchers get a gap in the second case. In the first case, rule 4 protects a key: the replicas
- *    that have not joined were holders all the time.
+ *    do not reach back far enough, there are two cases:
+ *    - The replication factors are the same. Any quorum of the members may have taken a write. Rule
+ *      4 protects a single key: the replicas that have not joined were holders all the time.
+ *    - A factor may have changed. Any single member may have taken a write. If the feed has not
+ *      followed all members, the watchers get a gap.
  * 6. *If a quorum of a partition's holders leaves the cluster, the watchers get a gap.*
  *
  * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a
@@ -56,14 +57,15 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  * that it resumed from, so that a later feed repeats that check.
  *
  * With datacenters, a feed follows only the datacenters that acknowledge writes at its consistency
- * level (`WatchedReplicas`). These change when the home moves, or when this node's datacenter
- * begins or ceases to count for consistency levels.
+ * level (`WatchedReplicas`). These change when other datacenters take over the Paxos rounds, or
+ * when this node's datacenter begins or ceases to count for consistency levels.
  */
 
 /** The replicas that acknowledged writes before a move. */
 interface FormerHolders {
   readonly ids: readonly string[]
   readonly factor: number
+  /** Whether each quorum of these holders has a member that passes the given test. */
   readonly isWitnessed: CoversWrites
   /** The last cluster map that the feed had before the move. */
   readonly since: KnownMap
@@ -94,7 +96,7 @@ export class FeedScope {
   private joiner: { readonly seat: number; readonly epoch: number } | undefined
   /** The members in the cursor that the feed resumes from. Cleared by the first `setView`. */
   private resumed: readonly string[] | undefined
-  /** Whether the feed resumes from a cursor of all members, and too few have been read yet. */
+  /** Whether the feed resumes from a cursor of all members, and has read too few journals yet. */
   private isCatchingUp = false
 
   constructor(
@@ -142,7 +144,8 @@ export class FeedScope {
   private get departed(): number {
     const { view } = this.replicas!
     const needed = this.undrained.flatMap(({ ids }) => ids.filter((id) => view.seatOf(id) < 0))
-    // A cursor may name a member of a newer map, which looks like one that has left.
+    // The difference may be negative: a cursor may name a member of a newer map, which looks like a
+    // member that has left.
     return Math.max(0, view.map.removed.length - new Set(needed).size)
   }
 
@@ -181,8 +184,8 @@ export class FeedScope {
     if (featureLevelOf(view.map) >= FeatureLevel.sharedPolls) {
       this.kind = replicas.isSingle ? 'key' : 'all'
     }
-    // A cursor of all members names former holders only if the feed now follows just one key's
-    // replicas, because the feature level has risen.
+    // A cursor of all members is used to find former holders only if the feed now follows just one
+    // key's replicas. That happens when the feature level has risen.
     if (this.isCatchingUp ? this.kind !== 'key' : !this.isNarrow) this.resumed = undefined
     const found = [this.formerHolders(before), this.unseenHolders(before)]
     const former = found.filter((holders) => holders !== undefined)

@@ -47,7 +47,7 @@ export interface FeedPorts extends ReporterPorts {
 
 /** A member whose changes this feed follows. */
 interface Followed {
-  /** The cursor in the member's journal. Undefined until it has answered once. */
+  /** The cursor in the member's journal. Undefined until the member has answered once. */
   cursor: ChangesCursor | undefined
   answeredMs: number
   /** The member has sent all changes that it had stored by this time, unless it has lost them. */
@@ -56,14 +56,14 @@ interface Followed {
   lostMs: number
   /** Whether its latest request has been answered. Undefined until the first one has ended. */
   isAnswering: boolean | undefined
-  /** Whether the member holds a long poll, and whether a `probe` of it is in flight too. */
+  /** Whether a long poll waits at the member, and whether a `probe` is in flight beside it. */
   isHolding: boolean
   isProbed: boolean
 }
 
-/** A member waits this long for changes, before it answers that there are none. */
+/** A polled member waits this long for changes, before it answers that there are none. */
 const WAIT_MS = 2_000
-/** The shorter wait that applies while changes are pending until more members have answered. */
+/** The shorter wait that applies while some change needs the answers of more members. */
 const HURRY_MS = 50
 const RETRY_MS = 200
 const TICK_MS = 250
@@ -79,7 +79,7 @@ const START_MS_MAX = 4_000
 /** The most keys read at a time to resolve uncertain changes or undecided versions. */
 const LOOK_UPS_MAX = 100
 /**
- * If the journals do not show in this time whether a version was decided, its key is read. An
+ * If the journals do not show in this time whether Paxos has decided a version, its key is read. An
  * earlier read could disturb a Paxos round that is only slow.
  */
 const UNDECIDED_MS = 500
@@ -87,7 +87,7 @@ const UNDECIDED_MS = 500
 const BATCH_BYTES = 256 * 1024
 /** The number of recently changed keys that a feed remembers: see `ChangeVotes`. */
 const KEYS_MAX = 16_384
-/** Repair copies cells in many batches. Watchers get at most one gap for them in this time. */
+/** Repair's copies bypass the journals. Watchers are told so at most once in this time. */
 const COPIES_GAP_MS = 1_000
 const NEVER = Number.NEGATIVE_INFINITY
 const LOST = 'nodes have restarted, or no longer know all their changes'
@@ -132,6 +132,7 @@ export class Feed {
   private timer: Timer | undefined
   private isStarted = false
   private isClosed = false
+  /** When enough members were last found to be answering: see `isSeeing`. */
   private seenMs: number
   /** The cursor to report next, once the changes that are pending before it have been reported. */
   private next: WatchCursor
@@ -141,6 +142,7 @@ export class Feed {
   private wantedMs = NEVER
   /** The number of keys that are being read to learn whether a version was decided. */
   private asking = 0
+  /** The number of changes that wait for `lookUp`, because they may have been reported before. */
   private doubts = 0
   /**
    * Whether a change in a moved partition has arrived since the last tick. Such a change also needs
@@ -605,7 +607,8 @@ export class Feed {
     const nodes = new Map<string, ChangesCursor>()
     let hasOpenLoss = false
     for (const [id, member] of this.members) {
-      // The position is left out, because a feed that resumed from it would not notice the loss.
+      // After a loss the member's position is left out, because a feed that resumed from it would
+      // not notice the loss.
       const isLost = this.freshness.hasOpenLoss(id)
       hasOpenLoss ||= isLost
       const cursor = isLost ? undefined : member.cursor

@@ -3,14 +3,15 @@ import { heldAtLeastMs } from '@cassiopeia/protocol'
 /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
 export type CoversWrites = (isKnown: (id: string) => boolean) => boolean
 
+/** What a feed knows about one member, whose journal of changes it follows. */
 interface Witness {
   /** The member has sent all changes that it had stored by this time, except for lost ones. */
   coveredMs: number
   /** The end of the latest time span for which the member has lost its changes. */
   lostUntilMs: number
   /**
-   * Its wall clock minus this node's monotonic clock. Undefined if the member is silent, or runs an
-   * earlier release.
+   * The member's wall clock minus this node's monotonic clock. Undefined if the member is silent,
+   * or runs an earlier release.
    */
   offsetMs: number | undefined
 }

@@ -81,19 +81,19 @@ export interface ReplicaChange extends Change {
   readonly isLate: boolean
   /** False for a node that joins or has left the replicas. It may lack earlier changes. */
   readonly isHolder: boolean
-  /** The stamp under which the replica stored the cell. Undefined: it does not count as a vote. */
+  /** The stamp under which the replica stored the cell. If undefined, rule 1 does not count it. */
   readonly ballot: StampText | undefined
   /** The version that the change's round built on, if known. */
   readonly parent: StampText | undefined
 }
 
-/** The replicas of a key that acknowledge writes at the watch's level. */
+/** The replicas of a key that acknowledge writes at the watch's consistency level. */
 export interface Replicas {
   readonly ids: readonly string[]
   readonly factor: number
   /** With datacenters: the present replicas. Other members that a feed follows do not vote. */
   readonly counted?: readonly string[]
-  /** While the replicas change, this needs a majority of the present and of the next ones. */
+  /** Whether `ids` are a majority. During a move: of both the present and the next replicas. */
   isMajority(ids: ReadonlySet<string>): boolean
 }
 
@@ -140,9 +140,9 @@ export interface Question {
 /** The replicas that make up a round's majority take its cell within this time of each other. */
 const ROUND_MS_MAX = 2_000
 /**
- * An overwritten version waits `SILENCE_MS_MAX` for silent replicas while the others answer, which
- * is longer than a poll can take. If too few answer, it waits `CUT_OFF_MS_MAX`, by which time a
- * feed that is cut off has ended.
+ * An overwritten version waits `SILENCE_MS_MAX` for silent replicas while the others answer. That
+ * is longer than a poll can take. If too few replicas answer, the version waits `CUT_OFF_MS_MAX`,
+ * by which time a feed that is cut off has ended.
  */
 const SILENCE_MS_MAX = 5_000
 const CUT_OFF_MS_MAX = 20_000

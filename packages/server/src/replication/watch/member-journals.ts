@@ -51,7 +51,7 @@ export class MemberJournals implements WatchPeer {
     return WATCH_PEERS.remote(this.calls, view.peers[seat]).changes(params)
   }
 
-  /** Serves call 'changes', also for this node's feeds. @throws as `ChangeJournal.answer`. */
+  /** Serves the call 'changes', for local feeds too. @throws as `ChangeJournal.answer`. */
   async changes(params: unknown): Promise<ChangesAnswer> {
     const askedMs = this.ports.nowMs()
     const answer = await this.journal.answer(params)

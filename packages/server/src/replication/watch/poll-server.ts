@@ -17,6 +17,7 @@ export interface PollServerPorts {
   epochs(): Pick<PollAnswer, 'epoch' | 'rowsEpoch'>
 }
 
+/** An unanswered *question*: another node asks for the changes of a journal after `from`. */
 interface Standing {
   readonly recorder: Recorder
   readonly from: ChangesCursor | undefined
@@ -137,7 +138,7 @@ export class PollServer {
     })
   }
 
-  /** Builds an answer. It must name every ready question: the others count as unchanged. */
+  /** Builds an answer. It must name every ready question: unnamed ones count as unchanged. */
   private collect(session: Session, askedMs: number): PollAnswer {
     const answers: PollAnswer['answers'][number][] = []
     const returned: number[] = []

@@ -8,8 +8,8 @@ import {
 import { isSameJournal } from './cursor'
 
 /**
- * An answer ends with the change that reaches this size. So feeds can rely on a smaller answer
- * being complete, whichever release the answering node runs.
+ * An answer to a poll ends with the change that reaches this size. So feeds can rely on a smaller
+ * answer being complete, whichever release the answering node runs.
  */
 export const ANSWER_BYTES_MAX = 1024 * 1024
 const NO_BYTES = Buffer.alloc(0)

@@ -30,8 +30,9 @@ const READS_MAX = 5
 const RETRY_MS = 200
 
 /**
- * Passes a feed's changes, gaps and cursors to its watchers. The order of the calls is kept,
- * although large values, which journals omit, must be read first.
+ * Passes a feed's changes, cursors and gaps (notices that changes may be missing) to its watchers.
+ * They arrive in the order of the calls, although large values, which journals omit, must be read
+ * first.
  *
  * Watchers never get the header cell of a large collection. The collection comes as one value, or
  * is omitted if it is too large for that. The journal's entry shows which, so an omitted collection

@@ -65,19 +65,19 @@ interface Asker {
   reject(error: unknown): void
 }
 
-/** The member holds only the latest poll. The answers to the others are on their way. */
+/** The member waits only on the latest poll. The answers to earlier polls are on their way. */
 const POLLS_IN_FLIGHT_MAX = 4
-/** A poll ends with the question that reaches this size. The others follow in the next one. */
+/** A poll carries questions up to about this size. The others follow in the next poll. */
 const QUESTIONS_BYTES_MAX = 1024 * 1024
 /** A question takes about this much besides its filter. */
 const QUESTION_BYTES = 64
 /**
- * Feeds with the same wait get their empty answers together, once the first feed has waited for
- * this share of that time. So they also ask again together, whenever they began.
+ * Feeds with the same `waitMs` get their empty answers together, once the first feed has waited for
+ * this share of that time. So they also ask again together, no matter when each began.
  */
 const EARLY_SHARE = 0.75
-/** After an answer, the next poll waits this long for the feeds that have not asked again. */
-const RETURN_MS = 1
+/** After an answer, the next poll waits this long for the answered feeds to ask again. */
+const ASK_AGAIN_MS = 1
 const UNSENT = Number.POSITIVE_INFINITY
 const NO_BYTES = Buffer.alloc(0)
 
@@ -235,7 +235,7 @@ export class SharedPoll {
       }
     }
     if (this.returning === 0) this.flush()
-    else this.returnTimer ??= this.ports.timers.after(RETURN_MS, this.flush)
+    else this.returnTimer ??= this.ports.timers.after(ASK_AGAIN_MS, this.flush)
   }
 
   private onReturned(id: number): void {
@@ -245,7 +245,7 @@ export class SharedPoll {
       this.forget(question)
       return
     }
-    // A name is proposed only once: see `ChangesParams.name`.
+    // A name for a new journal is proposed only once: see `ChangesParams.name`.
     const { name: _, ...unnamed } = question.sent
     question.sent = unnamed
     question.pollNumber = UNSENT

@@ -37,7 +37,7 @@ export function unseenSince(known: KnownMap, replicas: WatchedReplicas): UnseenM
   const { removed, factorEpoch = FIRST_EPOCH } = replicas.view.map
   const departed = removed.filter((node) => node.epoch > epoch)
   // Raft voters that were lost may have moved partitions in maps that the other nodes never got:
-  // see `afterLostVoters`. They cannot have moved the replicas of another datacenter.
+  // see `afterLostVoters`. Lost voters cannot have moved the replicas of another datacenter.
   const isAfterFork = departed.some(
     (node) => node.epoch > epoch + 1 && !replicas.isElsewhere(node.datacenter),
   )

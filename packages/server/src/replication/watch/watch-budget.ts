@@ -1,10 +1,10 @@
 import { CassioError, invariant } from '@cassiopeia/protocol'
 
-/** A watcher takes this much memory, besides the copies of its filter. */
+/** A watcher takes this much memory, besides the copies of its filter (its key or prefixes). */
 const WATCHER_BYTES = 1024
 /** A filter is in memory about this many times: in its feed, its session and members' journals. */
 const FILTER_COPIES = 8
-/** An answer whose changes have at most this size is always kept. */
+/** Answers are kept for sending again. One up to this size is kept even beyond the budget. */
 const SMALL_ANSWER_BYTES = 256
 
 /**
@@ -38,7 +38,7 @@ export class WatchBudget<Watcher> {
     this.ownBytes += ownBytes
   }
 
-  /** Charges a watcher's latest answer instead of its previous one. @returns whether to keep it. */
+  /** Counts a watcher's latest answer in place of the one before. @returns whether to keep it. */
   keepsAnswer(watcher: Watcher, bytes: number): boolean {
     const held = this.held.get(watcher)
     if (held === undefined) return false

@@ -18,7 +18,7 @@ export interface WatchPeer {
   poll(call: PollParams): Promise<PollAnswer>
 }
 
-/** A call times out this long after the end of the wait that it has asked for. */
+/** A call asks the member to wait for changes. It times out this long after that wait. */
 const GRACE_MS = 2_000
 
 /** The calls by which feeds follow the journals of members. */

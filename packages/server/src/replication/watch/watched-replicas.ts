@@ -16,9 +16,10 @@ import { type KeyFilter, prefixesOf } from './filter'
 /**
  * Finds the replicas whose journals have the acknowledged writes of a watch. Pure.
  *
- * These are the replicas that acknowledge writes at the watch's consistency level, its *group*:
- * those of the home datacenters for QUORUM, and those of this node's datacenter for LOCAL_QUORUM. A
- * *row* is a partition's entry in the cluster map, and its *holders* are the present replicas.
+ * These are the replicas that acknowledge writes at the watch's consistency level. They form its
+ * *group*: for QUORUM those of the *home* datacenters, which run Paxos, and for LOCAL_QUORUM those
+ * of this node's datacenter. A *row* is a partition's entry in the cluster map, and its *holders*
+ * are the present replicas.
  *
  * Rejected: following nearer replicas at QUORUM. They answer promptly even while they are cut off
  * from the home, so the watch would report a small `staleMs` although writes are missing.
@@ -76,7 +77,7 @@ export interface HolderSet {
   readonly factor: number
 }
 
-/** Caches instances by view, because many feeds have the same partitions and level. */
+/** Caches `WatchedReplicas` by view, because many feeds have the same partitions and level. */
 const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
 
 /** `isWitnessed` remembers its result for this many sets of members. */

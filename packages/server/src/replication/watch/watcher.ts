@@ -10,7 +10,7 @@ export type WatchEvent =
       /** The value was overwritten before it could be read. */
       readonly isOverwritten: boolean
     }
-  /** Changes may be missing at this point. */
+  /** A *gap*: changes may be missing at this point. */
   | { readonly type: 'gap'; readonly reason: string }
 
 /** Events that are passed on together, and the cursor after them. */
@@ -38,7 +38,7 @@ export class Watcher {
   currentMs = Number.NEGATIVE_INFINITY
   /** The reader is woken once `currentMs` has reached this time, even if there are no events. */
   wantedMs = Number.POSITIVE_INFINITY
-  /** If false, the reader needs only a value's type, so large values may be `isOverwritten`. */
+  /** If false, the reader needs only a value's type: large values may come as `isOverwritten`. */
   needsValues = true
   private waiting: WatchBatch[] = []
   private bytes = 0

@@ -34,11 +34,11 @@ import { WatchBudget } from './watch-budget'
 import type { WatchLevel } from './watched-replicas'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
-/** The most feeds on a node. Each feed may poll all members. */
+/** The most feeds on a node. A feed follows a key or prefixes, and may poll all members. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
-/** At this interval, feeds with the same filter are checked for whether they can be merged. */
-const GATHER_MS = 1_000
+/** At this interval, feeds of the same keys are checked for whether they can be merged. */
+const MERGE_MS = 1_000
 /** A client that has not polled for this long must begin again from its last cursor. */
 const SESSION_MS = 20_000
 const ANSWER_BYTES_MAX = 1024 * 1024
@@ -265,8 +265,8 @@ export class Watches {
     for (const feed of this.expiryFeeds) feed.close()
     this.journals.close()
     for (const { rest } of this.sessions.values()) rest.wake()
-    // Clients that wait first get their cursor, so that they can continue on another node without a
-    // gap.
+    // The feeds end a moment later, so that waiting clients get their cursor first. With it they
+    // can continue on another node without a gap.
     this.ports.timers.soon(() => {
       for (const feed of [...this.feeds]) this.end(feed)
     })
@@ -359,7 +359,7 @@ export class Watches {
   }
 
   private gatherLater(): void {
-    this.gathering ??= this.ports.timers.after(GATHER_MS, () => {
+    this.gathering ??= this.ports.timers.after(MERGE_MS, () => {
       this.gathering = undefined
       if (this.gather()) this.gatherLater()
     })

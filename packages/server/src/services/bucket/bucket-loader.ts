@@ -6,8 +6,9 @@ import type { BucketService, BucketServiceParts } from './bucket-service'
 import type { ProbeAnswer } from './shared-bucket'
 
 /**
- * Lazily loads the code for files in a bucket: when this node has `--files`, or first misses a
- * chunk. Reading needs no flag, because a file's `CopyRecord` contains the bucket's address.
+ * Lazily loads the code for files in a bucket: when this node has `--files`, or first finds a
+ * file's chunk missing on the replicas. Reading works without `--files`, because a file's
+ * `CopyRecord` contains the bucket's address.
  */
 export class BucketLoader {
   private service: BucketService | undefined
@@ -37,7 +38,7 @@ export class BucketLoader {
     this.loaded().tick(membership.view, nowMs)
   }
 
-  /** The bucket's part of this node's heartbeats; undefined without `--files`. */
+  /** Returns the bucket's load report for heartbeats; undefined without `--files`. */
   load(): FilesLoad | undefined {
     return this.parts.node.settings.filesSetting && this.service?.load()
   }

@@ -21,15 +21,15 @@ import type { RequestBudget } from '../keys/request-budget'
 
 /** Limits reads in progress, including those that wait for memory: about one per download. */
 const READS_MAX = 1_024
-/** How many files keep their latest list of chunk hashes cached. A list has up to 128 KiB. */
+/** The most cached `FileReader`s. Each holds a list of chunk hashes of up to 128 KiB. */
 const READERS_MAX = 8
 /** The bucket gets this share of a read's remaining time, so that its error arrives in time. */
 const TIME_SHARE = 0.9
 /** A chunk with a wrong hash is fetched once more: it may have been damaged in transit. */
 const FETCHES_MAX = 2
-const CHECK_SERVER = 'Check that this node has the S3 server to which the file was moved.'
-const REPLACE = 'Put that object back, or upload the same file once more.'
-const BORROWED =
+const CHECK_SERVER_ADVICE = 'Check that this node has the S3 server to which the file was moved.'
+const REPLACE_ADVICE = 'Put that object back, or upload the same file once more.'
+const BORROWED_REASON =
   'The file was restored in place, and the cluster that wrote its objects deletes them ' +
   'after --files-keep once it no longer needs them'
 
@@ -71,7 +71,7 @@ export class BucketReader {
     }
     this.reads += 1
     try {
-      // Since the miss, the chunk may have moved back to the replicas, and then out again.
+      // Meanwhile the chunk may have moved back to the replicas, and then to the bucket again.
       return (
         (await this.readCopy(name, deadlineMs)) ??
         (await this.readAgain(name)) ??
@@ -142,9 +142,9 @@ export class BucketReader {
         const object = `${address}/${name}`
         if (bytes !== undefined) throw damaged(`${object} has wrong bytes`)
         if (copy.clusterId === this.parts.clusterId()) {
-          throw damaged(`${object} is missing`, `${CHECK_SERVER} ${REPLACE}`)
+          throw damaged(`${object} is missing`, `${CHECK_SERVER_ADVICE} ${REPLACE_ADVICE}`)
         }
-        throw damaged(`${object} is missing. ${BORROWED}`)
+        throw damaged(`${object} is missing. ${BORROWED_REASON}`)
       }
     } catch (cause) {
       if (signal.aborted) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
@@ -158,7 +158,7 @@ export class BucketReader {
   }
 }
 
-function damaged(reason: string, advice = REPLACE): CassioError {
+function damaged(reason: string, advice = REPLACE_ADVICE): CassioError {
   return new CassioError('CASSIO_CORRUPT', `a part of the file cannot be read: ${reason}`, {
     advice,
   })

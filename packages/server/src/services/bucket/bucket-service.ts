@@ -26,11 +26,14 @@ import { MoverPass } from './mover-pass'
 import { SettingAgreement } from './setting-agreement'
 import { SharedBucket } from './shared-bucket'
 
-/** The pause between passes is this multiple of the survey's duration, within the next limits. */
+/**
+ * A *pass* surveys all files, and then moves those that are in the wrong place. The pause between
+ * passes is this multiple of the survey's duration, within the two limits below.
+ */
 const PAUSE_FACTOR = 10
 const PAUSE_MIN_MS = 10_000
 const PAUSE_MAX_MS = 3_600_000
-/** Caps the rest after a step. A longer step mostly waited for the bucket, at little cost. */
+/** Caps the rest after a step of a pass. A longer step mostly waited idly for the bucket. */
 const REST_MAX_MS = 1_000
 /** Disagreement on `--files` is reported after this uptime. Starting nodes agree by then. */
 const AGREEMENT_MS = 30_000
@@ -38,7 +41,7 @@ const AGREEMENT_MS = 30_000
 const READ_FAILURE_MS = 600_000
 /** Limits the open buckets. Their addresses come from stored records, so there may be many. */
 const BUCKETS_MAX = 16
-/** Stays below 1,000 characters: other nodes drop a problem with a longer text. */
+/** The longest text of a reported problem. Other nodes drop texts of over 1,000 characters. */
 const REASON_LENGTH_MAX = 900
 
 export interface BucketServiceParts {
@@ -131,7 +134,7 @@ export class BucketService {
     void this.runPass(view)
   }
 
-  /** The bucket's part of this node's heartbeats. */
+  /** Returns the bucket's load report for this node's heartbeats. */
   load(): FilesLoad {
     const { progress, isMoving } = this
     const offer = this.agreement?.offer

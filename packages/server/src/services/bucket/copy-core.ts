@@ -16,8 +16,9 @@ import { type FilesSetting, invariant, LOCAL_FILES } from '@cassiopeia/protocol'
  *   none ───────▶ copying ──────▶ stored ───────▶ returning ───────▶ retired ───────▶ deleting
  *                                 release         restore
  *
- * `release` deletes chunks from the replicas, and `restore` writes them back. A copy is also
- * retired from any phase when its file is gone, and from `copying` when the setting has changed.
+ * `release` deletes chunks from the replicas, and `restore` writes them back. `mark` corrects the
+ * file's flag `inBucket`. A copy is also retired from any phase when its file is gone, and from
+ * `copying` when the setting `--files` has changed.
  *
  * The invariant: each chunk of a file is on its replicas, or `isInBucket` holds and the bucket has
  * the chunk. Any number of movers may work at once, and each may stop for any time, because:

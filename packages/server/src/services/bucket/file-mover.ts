@@ -25,7 +25,7 @@ import { type CopyFacts, copyAfter, fateOf, nextStep, type Step } from './copy-c
 const READ_BACK_BYTES = 4 * 1024 * 1024
 
 export interface FileMoverParts {
-  /** Reads a chunk from the bucket if the replicas lack it. */
+  /** The files' records and chunks. It reads a chunk from the bucket if the replicas lack it. */
   readonly store: FileStore
   readonly clusterId: string
   readonly fileBytesMin: number
@@ -182,7 +182,7 @@ export class FileMover {
 
   /** The chunks of a step in one buffer. Each has been checked against its hash. */
   private async contentOf({ sha256, file }: Upload, { from, to }: Step): Promise<Buffer> {
-    // Files in a bucket are read far ahead, which would exceed the mover's memory.
+    // `inBucket` is cleared because it turns on a long read-ahead, which takes too much memory.
     const record = { ...file!, inBucket: false }
     const start = from * record.chunkBytes
     const bytes = Buffer.allocUnsafe(Math.min(record.size, to * record.chunkBytes) - start)

@@ -12,7 +12,7 @@ import { FileMover, type FileMoverParts, type Upload } from './file-mover'
 
 /** After this many failures in a row, a pass skips the remaining files of that bucket. */
 const FAILURES_MAX = 3
-/** A current copy's key ends with its upload id. A retired copy's key is longer. */
+/** The key length of a current bucket copy's record. The key of a retired copy is longer. */
 const CURRENT_KEY_BYTES = COPIES_PREFIX.length + ID_BYTES
 
 export interface MoverPassParts extends FileMoverParts {
@@ -62,8 +62,9 @@ export class MoverPass {
       async (copy, isDue) => {
         if (!isDue) return
         await this.unlessBroken(copy.address, async () => {
-          // On the wrong S3 server the deletes would succeed, and the real objects would leak.
-          // Probe the current bucket: a former bucket is on the same server, but may refuse probes.
+          // On the wrong S3 server the deletes would succeed, and the real objects would leak. The
+          // check uses the current bucket: a former bucket is on the same server, but may refuse
+          // the probe.
           await this.parts.requireShared(this.parts.setting().address)
           await this.mover.dispose(copy)
         })

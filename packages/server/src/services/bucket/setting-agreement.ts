@@ -13,9 +13,10 @@ import type { Membership } from '../../cluster/topology/membership'
 import { agreedSetting, isSameSetting } from './copy-core'
 import { namesOf, type SharedBucket, withProbe } from './shared-bucket'
 
-/** The pause after a probe that has failed. */
+/** The pause after a failed probe: a test write, read and delete in the bucket. */
 const PROBE_MS = 10_000
-const SAME_FLAGS = 'Start all members with this version, and the same --files and --files-keep.'
+const SAME_FLAGS_ADVICE =
+  'Start all members with this version, and the same --files and --files-keep.'
 
 export interface SettingAgreementParts {
   /** The setting that this node's options ask for. */
@@ -29,8 +30,8 @@ export interface SettingAgreementParts {
 
 /**
  * Brings this node's `--files` into the cluster map. A node offers its setting in its heartbeats
- * once it has written, read and deleted an object in the bucket. The leader of the voters changes
- * the map when all members are live, offer the same setting, and reach the same bucket with it.
+ * once it has written, read and deleted an object in the bucket. The Raft leader changes the map
+ * when all members are live, offer the same setting, and reach the same bucket with it.
  */
 export class SettingAgreement {
   offer: FilesSetting | undefined
@@ -60,7 +61,7 @@ export class SettingAgreement {
     const { wanted, membership } = this.parts
     if (isSameSetting(wanted, view.map.files)) return undefined
     const waits = `--files ${wanted.address} --files-keep ${formatDuration(wanted.keepMs)} is not in effect`
-    const because = (reason: string, advice = SAME_FLAGS) => ({
+    const because = (reason: string, advice = SAME_FLAGS_ADVICE) => ({
       message: `${waits}: ${reason}`,
       advice,
     })

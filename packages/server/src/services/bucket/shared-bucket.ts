@@ -40,7 +40,7 @@ export interface SharedBucketParts {
   bucketAt(address: string): Bucket
 }
 
-/** The object's bytes, null if there is no such object, or why the bucket cannot be read. */
+/** The probe object's bytes, null if there is no such object, or why the bucket is unreadable. */
 export type ProbeAnswer = { readonly bytes: Buffer | null } | { readonly failure: string }
 
 /** A check has failed only because a member did not answer. */

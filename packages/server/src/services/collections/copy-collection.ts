@@ -15,7 +15,8 @@ import {
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
 
 /**
- * Copies a large collection within a transaction. The copy is a new generation.
+ * Copies a large collection within a transaction. The copy's elements get a key prefix of their
+ * own: a new *generation*.
  * @param limit 'page' allows one page; 'whole' allows up to `TRANSACTION_BYTES_MAX`.
  * @throws CopyLimitError.
  */

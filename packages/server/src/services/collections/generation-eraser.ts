@@ -32,10 +32,10 @@ export interface EraserParts {
   readonly deadlineMs: () => number
 }
 
-/** Deletes the cells of a dead generation (see `generation-sweeper.ts`). Safe to retry. */
+/** Deletes a *generation*: the cells of a large collection that is gone. Safe to retry. */
 export class GenerationEraser {
   private readonly upper: Buffer
-  /** The elements below this key are deleted. */
+  /** The elements below this key have been deleted already. */
   private lower: Buffer
 
   constructor(
@@ -64,7 +64,7 @@ export class GenerationEraser {
     return !isComplete
   }
 
-  /** Writes the mark: a cell whose stamp records when the elements were deleted. */
+  /** Writes the *mark* of `generation-sweeper.ts`: its stamp says when elements were deleted. */
   async mark(): Promise<void> {
     await this.write([markKeyOf(this.prefix)], 0, undefined)
   }

@@ -13,8 +13,9 @@ import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
 
 /**
  * Decides whether a generation is dead. A generation is the set of cells that hold the elements of
- * one large collection. It is dead once no key's header refers to it. Its *first cell* names the
- * key that has the header. The decision takes three atomic reads:
+ * one large collection. The collection's key holds only a *header* that refers to the generation.
+ * The generation is dead once no header refers to it. Its *first cell* names the key that has the
+ * header. The decision takes three atomic reads:
  *
  * 1. The first cell, which names a key.
  * 2. That key. If its header refers to the generation, the generation is live.
@@ -25,8 +26,8 @@ import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
  * the named key did not either. A header is only ever derived from the previous header, so the
  * generation will never have a header again.
  *
- * Without step 3, a RENAME between steps 1 and 2 would look like a deletion. Comparing the named
- * key instead of the stamp would miss a RENAME there and back.
+ * Without step 3, a RENAME between steps 1 and 2 would look like a deletion. Step 3 compares
+ * stamps, because comparing the named keys would miss a RENAME there and back.
  *
  * Step 2 must be final. A header that has expired by this node's clock may still be live on a node
  * with a slower clock, where PERSIST could save it. So an expired header is replaced by a

@@ -44,11 +44,12 @@ export function partitionOfPrefix(prefix: GenerationPrefix, partitionBits: numbe
   return partitionOfKey(prefix, partitionBits)
 }
 
+/** The key of a generation's *first cell*, which names the key of the collection. */
 export function firstKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, FIRST_NAME])
 }
 
-/** A quick test for the key of a generation's first cell or mark. It has false positives. */
+/** A quick test for the key of a first cell or of a mark (below). It has false positives. */
 export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
   const isColocated = bytes[at] === RESERVED_BYTE && length > PREFIX_BYTES
   return isColocated && bytes[at + PREFIX_BYTES] === FIRST_NAME[0]

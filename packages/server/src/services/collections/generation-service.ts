@@ -14,9 +14,9 @@ import { COLOCATED_KEYS, type GenerationPrefix, mayBeFirstKey } from './generati
 import type { GenerationSweeper, SweeperParts } from './generation-sweeper'
 import { KnownHeaders } from './known-headers'
 
-/** The first search begins this long after the start, or after one interval if that is shorter. */
+/** The delay of the first search for deleted collections, unless `repairIntervalMs` is less. */
 const FIRST_SEARCH_MS = 60_000
-/** Limits the ended generations that are queued per tick. The regular search finds the rest. */
+/** Limits the deleted collections that are queued per tick. The regular search finds the rest. */
 const NOTICED_MAX = 16_384
 
 export interface GenerationServiceParts
@@ -51,7 +51,7 @@ export class GenerationService {
   private hasListed = false
   /** The partition count at startup. Partitions added later cannot have older cells. */
   private partitionsAtStart: number | undefined
-  /** For each partition found 'settled': its count of cell arrivals at that search. */
+  /** Partitions that need no search until a cell arrives, with their count of arrivals so far. */
   private readonly settledAt = new Map<number, number>()
   private sweeper: GenerationSweeper | undefined
   private nextSearchMs: number

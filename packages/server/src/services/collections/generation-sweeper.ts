@@ -23,7 +23,8 @@ import { JOBS_MAX, type NextStep, SweepJobs, type SweepStep } from './sweep-jobs
 import { TrimmedCells, type TrimmedCellsParts } from './trimmed-cells'
 
 /**
- * Removes dead generations: the elements of large collections that no header refers to any more.
+ * Removes dead generations. A *generation* is the elements of one large collection. It is dead once
+ * no header (the value under the collection's key) refers to it any more.
  *
  * 1. `GenerationJudge` finds the generation dead.
  * 2. The sweeper waits, because commands that still have the header may be reading elements. They
@@ -35,8 +36,8 @@ import { TrimmedCells, type TrimmedCellsParts } from './trimmed-cells'
  *    Step 3 missed cells that were still in flight or only on a minority; now no more can appear.
  * 5. The mark and the generation's first cell are deleted.
  *
- * Only the mark is durable. After a restart, or on another leader, a generation without a mark
- * begins again at step 1. Several nodes may work on one generation without harm.
+ * Only the mark is durable. After a restart, or on another repair leader, a generation without a
+ * mark begins again at step 1. Several nodes may work on one generation without harm.
  *
  * Rejected: a filter in compaction. Replicas would drop cells at different times, and repair would
  * copy them back.
@@ -58,14 +59,14 @@ export interface SweeperParts
   readonly onFailed: (error: Error) => void
 }
 
-/** What a search found in a partition. 'settled': no generation can die without a write to it. */
+/** A search's result. 'settled': no generation can die without a write to the partition. */
 export type Finding = 'empty' | 'settled' | 'unsettled'
 
-/** The search rests after this many generations, for `SEARCH_RESTS` times as long as they took. */
+/** The search rests after this many generations, for the time they took times the factor. */
 const SEARCH_GENERATIONS = 64
-const SEARCH_RESTS = 19
+const SEARCH_REST_FACTOR = 19
 /** While clients use the node, a job rests this many times as long as its step took. */
-const JOB_RESTS = 3
+const JOB_REST_FACTOR = 3
 /** A node is idle once it has answered no request for this long. */
 const IDLE_MS = 200
 const REST_MS_MAX = 1_000
@@ -122,7 +123,7 @@ export class GenerationSweeper {
       searched.generations += 1
       searched.ms += monotonicMs() - fromMs
       if (searched.generations >= SEARCH_GENERATIONS) {
-        await this.rest(searched.ms * SEARCH_RESTS)
+        await this.rest(searched.ms * SEARCH_REST_FACTOR)
         Object.assign(searched, { generations: 0, ms: 0 })
       }
       while (this.jobs.size >= JOBS_MAX && !this.closed) await this.rest(REST_MS_MAX)
@@ -153,15 +154,21 @@ export class GenerationSweeper {
       return false
     }
     const hash = keyHash(key!, 0, key!.length)
-    const home = partitionOfKeyAt(key!, 0, key!.length, hash, this.parts.settings.partitionBits)
-    const isHeld = view().rowOf(home).holders.includes(view().ownIndex)
-    const cell = isHeld ? await this.local.read(key!, home) : undefined
+    const headerPartition = partitionOfKeyAt(
+      key!,
+      0,
+      key!.length,
+      hash,
+      this.parts.settings.partitionBits,
+    )
+    const isHeld = view().rowOf(headerPartition).holders.includes(view().ownIndex)
+    const cell = isHeld ? await this.local.read(key!, headerPartition) : undefined
     const header = cell && headerIn({ kind: cellKind(cell, 0), bytes: cellValue(cell, 0) }, prefix)
     if (cell !== undefined && header !== undefined && !this.trimmed.areLeft(key!, header)) {
       const expiryMs = cellExpiryMs(cell, 0)
       if (expiryMs === 0 || expiryMs > stamper.passedMs) {
-        onHeader(cell, home, hash)
-        return expiryMs === 0 && home === partition
+        onHeader(cell, headerPartition, hash)
+        return expiryMs === 0 && headerPartition === partition
       }
     }
     this.check(prefix)
@@ -205,7 +212,7 @@ export class GenerationSweeper {
     if (counters.requests !== this.served.requests) {
       this.served = { requests: counters.requests, atMs: nowMs }
     }
-    await this.rest(nowMs - this.served.atMs < IDLE_MS ? (nowMs - fromMs) * JOB_RESTS : 0)
+    await this.rest(nowMs - this.served.atMs < IDLE_MS ? (nowMs - fromMs) * JOB_REST_FACTOR : 0)
     return result
   }
 
@@ -218,7 +225,7 @@ export class GenerationSweeper {
   }
 }
 
-/** Ignores a full disk, which takes only tombstones. The next search then starts over. */
+/** Writes the mark. A full disk takes only tombstones: the next search then starts over. */
 async function markUnlessFull(eraser: GenerationEraser): Promise<void> {
   await eraser.mark().catch((error: CassioError) => {
     if (error.code !== 'CASSIO_DISK_FULL') throw error

@@ -12,13 +12,13 @@ import {
 } from '@cassiopeia/protocol'
 import { type GenerationPrefix, refersTo } from './generation-keys'
 
-/** Limits the remembered headers. As many again are allowed for very large collections. */
+/** Limits the remembered collection headers. Very large collections may add as many again. */
 const HEADERS_MAX = 8_192
 const VERY_LARGE_BYTES = 1024 * 1024
 /** Longer keys are not remembered, so that all entries together take a few megabytes. */
 const KEY_BYTES_MAX = 512
 /** Masks a hash to a small integer, which V8 stores in a map without allocating. */
-const HASH_BITS = 0x3fff_ffff
+const HASH_MASK = 0x3fff_ffff
 
 interface KnownHeader {
   readonly key: Buffer
@@ -43,7 +43,7 @@ export class KnownHeaders {
   onCell(cell: Buffer, at: number, partition: number, hash: number): void {
     const isHeader = isHeaderCell(cell, at)
     if (!isHeader && this.byHash.size === 0) return
-    const slot = hash & HASH_BITS
+    const slot = hash & HASH_MASK
     const known = this.byHash.get(slot)
     if (known !== undefined) {
       if (compareKeyOf(cell, at, known.key) !== 0) return

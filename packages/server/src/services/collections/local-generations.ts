@@ -15,7 +15,7 @@ import {
   PREFIX_BYTES,
 } from './generation-keys'
 
-/** Enough for the keys of any two elements. */
+/** The size limit of a read of two cells without values. Any two elements' keys fit. */
 const PAGE_BYTES = 16 * 1024
 
 /** A generation, the cells of one large collection, in this node's possibly stale replica. */

@@ -31,7 +31,7 @@ const STAGED_MS = 3_600_000
 const ATTEMPTS_MAX = 3
 /** The name of the element that counts the pages. No data type's names begin with this byte. */
 const PAGES = Buffer.of(255)
-/** Takes the place of the generation id in a hidden key. No real generation has the time 0. */
+/** A hidden key has this where an element's key has a generation id. No real id has time 0. */
 const NO_GENERATION = Buffer.alloc(STAMP_BYTES)
 
 export interface StagingParts {

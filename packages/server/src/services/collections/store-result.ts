@@ -9,6 +9,7 @@ import {
   unapplied,
 } from './staging'
 
+/** A request to compute a collection from other keys, page by page, and store it in `to`. */
 export interface ResultOrder<Cursor> {
   readonly to: Buffer
   /** All keys that the result depends on. */

@@ -1,13 +1,13 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** Limits the generations that are queued or being worked on. The search pauses at this limit. */
+/** Limits the jobs that are queued or running. The search for more work pauses at this limit. */
 export const JOBS_MAX = 16_384
 /** How many jobs run at a time. Even a small generation waits for several disk syncs. */
 const LANES = 8
-/** A job that has failed this often is left to the next search. */
+/** A job that has failed this often is dropped. The sweeper's next search finds it again. */
 const FAILURES_MAX = 3
 
-/** One step of the work on a generation. Returns the next step; undefined after the last. */
+/** One step of a job. Returns the next step; undefined after the last. */
 export type SweepStep = () => Promise<NextStep | undefined>
 
 export interface NextStep {

@@ -4,7 +4,7 @@ import type { Headers } from '../../replication/headers/headers'
 import type { KeyOperation } from '../keys/key-operation'
 import type { KeyService } from '../keys/key-service'
 
-/** How often one atomic operation calls `tidy`, so that a long trim takes few Paxos rounds. */
+/** One atomic operation deletes this many batches of trimmed cells, to save Paxos rounds. */
 const TIDIES_MAX = 4
 
 export interface TrimmedCellsParts {
@@ -25,7 +25,8 @@ export class TrimmedCells {
     const form = keyService.forms(header[HeaderField.type]!)
     if (form?.tidy === undefined) return false
     try {
-      // This session is never committed, so its guesses about unread elements may be wrong.
+      // This is a dry run that is never committed, so wrong guesses about unread elements do no
+      // harm.
       const collection = headers.begin(ConsistencyLevel.ONE).open(key, Header.decode(header, key))
       return form.tidy(collection) || collection.isChanged
     } catch {

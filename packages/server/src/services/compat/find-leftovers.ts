@@ -17,10 +17,10 @@ import type { ReservedKeys } from '../../replication/replica/compat/reserved-key
 export const LEFTOVERS_MAX = 1_000
 
 const NO_REST = Buffer.alloc(0)
-/** In keyspace 0, the keys of all collection elements begin with these bytes, then a token. */
-const ELEMENTS = colocatedKey(0, NO_REST).subarray(0, -4)
+/** In keyspace 0, all keys of collection elements begin so. A partition token follows. */
+const ELEMENTS_PREFIX = colocatedKey(0, NO_REST).subarray(0, -4)
 
-/** A key that an old release stored under a now reserved prefix, and its hashed partition. */
+/** A key that an old release stored under a now reserved prefix, and the partition it lies in. */
 export interface Leftover {
   readonly key: Buffer
   readonly partition: number
@@ -49,7 +49,7 @@ export async function findLeftovers(
       if (isLive) found.push({ key: Buffer.from(cellKey(cell, at)), partition })
       return Visit.next
     }
-    const isElement = keyBeginsWith(cell, at, ELEMENTS) && isColocatedKey(cellKey(cell, at))
+    const isElement = keyBeginsWith(cell, at, ELEMENTS_PREFIX) && isColocatedKey(cellKey(cell, at))
     if (!isElement) return Visit.next
     withElements.push(partition)
     return Visit.nextPartition

@@ -6,11 +6,11 @@ import type { ReservedKeys } from '../../replication/replica/compat/reserved-key
 import { findLeftovers, LEFTOVERS_MAX, type Leftover } from './find-leftovers'
 import type { RenameParts } from './rename-leftover'
 
-/** The first search waits this long, so that it does not slow a start down. */
+/** The first search for leftovers (see `LeftoverWatch`) waits, so as not to slow the start. */
 const FIRST_AFTER_MS = 60_000
 /** Leftovers may also expire or move away, so the search is repeated while there are any. */
 const AGAIN_AFTER_MS = 10_000
-/** Other nodes drop a problem whose advice has more than 1,000 characters. */
+/** Limits the error text in a problem's advice. Other nodes drop advice over 1,000 characters. */
 const REASON_LENGTH_MAX = 400
 
 export interface LeftoverWatchParts extends RenameParts {
@@ -34,7 +34,7 @@ export interface LeftoverWatchParts extends RenameParts {
  */
 export class LeftoverWatch {
   private found: readonly Leftover[] = []
-  /** `ReservedKeys.arrivals` when the last complete search began; -1 before the first. */
+  /** The count of arrived leftovers when the last complete search began; -1 before the first. */
   private searchedArrivals = -1
   private searching: Promise<void> | undefined
   private nextAtMs: number

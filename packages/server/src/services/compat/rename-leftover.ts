@@ -24,7 +24,10 @@ import type { Leftover } from './find-leftovers'
 
 const TIMEOUT_MS = 10_000
 const NO_VALUE = Buffer.alloc(0)
-/** Disables the check in `restore` against the replica's proof. A tombstone is always safe. */
+/**
+ * `restore` refuses cells if the replica has proven a later time than the call names. This time is
+ * late enough to disable that check, because restoring a tombstone is always safe.
+ */
 const ANY_PROOF_MS = STAMP_MS_MAX - 1
 
 export interface RenameParts {
@@ -34,7 +37,7 @@ export interface RenameParts {
   readonly keyService: Pick<KeyService, 'transact'>
 }
 
-/** Returns a leftover's new name, which begins with FF 01. It is as long as the old name. */
+/** Returns the new name of a key with a reserved prefix. The first two bytes become FF 01. */
 export function renamedKey(key: Buffer): Buffer {
   const renamed = Buffer.from(key)
   renamed[1] = 1
@@ -43,15 +46,17 @@ export function renamedKey(key: Buffer): Buffer {
 
 /**
  * Moves the value of a leftover, an old key with a now reserved prefix, to its new name. A
- * coordinator would route that key to another partition, so this uses the calls of moves and
- * repair:
+ * coordinator would route the old key to the wrong partition, so this function calls the replicas
+ * directly, as repair does:
  *
  * 1. It reads the leftover from all replicas, and takes the newest cell.
  * 2. It stores the value under the new name, unless that name has a value.
- * 3. It gives each replica a tombstone with the stamp of that cell. A new stamp would also delete
- *    the key that these bytes now name in a keyspace, because look-ups ignore the partition.
+ * 3. It gives each replica a tombstone with the stamp of that cell. Today the bytes of the old key
+ *    may also name a key in a keyspace. A new stamp would delete that key too, because the store's
+ *    look-ups ignore the partition.
  *
- * Each step can be repeated. This node deletes its copy last, so it tries again after a failure.
+ * Each step can be repeated. This node deletes its own copy last, so after a failure it finds the
+ * leftover again and retries.
  *
  * @throws CassioError CASSIO_REFUSED if the new name has another value; the errors of the steps.
  */

@@ -16,13 +16,14 @@ import { HOLD_LIMIT_MS, LONGER_MS_MAX } from './cut-replica'
 import { gather } from './gather'
 
 /**
- * How long each step waits for the other nodes once a quorum has answered. They are not needed, but
- * the backup can read from them if a node dies. During `hold`, this wait delays all writes.
+ * How long each step of a `CutAttempt` waits for the other nodes once a quorum has answered. Those
+ * nodes are not needed, but the backup can read from them if a node dies. In the step `hold`, which
+ * pauses the nodes' commits, this wait delays all writes.
  */
 const PREPARE_GRACE_MS = 1_000
 const HOLD_GRACE_MS = 20
 const RELEASE_GRACE_MS = 200
-/** The release must reach the first held node before that node's own time limit ends its hold. */
+/** How long `hold` may wait after its first answer. That node's pause must not expire first. */
 const HOLD_PATIENCE_MS = HOLD_LIMIT_MS - 15
 /** A round trip may take this many times its average. */
 const ROUND_TRIP_MARGIN = 1.25
@@ -35,7 +36,7 @@ export interface CutAttemptParts {
   readonly wallMs: () => number
 }
 
-/** A node that was held at the cut's moment. */
+/** A node whose commits were paused at the moment of the cut. */
 export interface HeldNode extends HeldEpochs, Pick<Held, 'tombstones'> {
   readonly heldMs: number
 }
@@ -44,7 +45,7 @@ export interface HeldNode extends HeldEpochs, Pick<Held, 'tombstones'> {
 export interface HeldBlock {
   /** For each partition of the keyspace: the nodes to read from, by seat. */
   readonly groups: readonly (readonly ReadGroup[])[]
-  /** The stamp up to which repair had proven all its partitions, before the stores were held. */
+  /** Before the pause, repair had shown that the keyspace's replicas agree up to this time. */
   readonly provenMs: number
 }
 
@@ -55,7 +56,7 @@ export interface ValidCut extends HeldBlock {
   readonly nodes: ReadonlyMap<number, HeldNode>
   /** The other keyspaces, also dropped ones. */
   readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
-  /** The keyspaces that were left out for lack of a quorum, without dropped ones. */
+  /** The keyspaces that were left out for lack of a quorum. Dropped keyspaces are not listed. */
   readonly lacking: readonly Keyspace[]
   /** Whether most voters did not answer. Only a cluster with datacenters can cut without them. */
   readonly lacksVoters: boolean
@@ -85,7 +86,7 @@ export class CutAttempt {
   /** The ids of the keyspaces that are left out. */
   private lacking: ReadonlySet<number> = new Set()
 
-  /** @param needsOnly If given, other keyspaces than these and keyspace 0 may be left out. */
+  /** @param needsOnly If given, only these keyspaces and keyspace 0 must be in the cut. */
   constructor(
     private readonly parts: CutAttemptParts,
     private readonly id: string,
@@ -97,7 +98,7 @@ export class CutAttempt {
   }
 
   /**
-   * @param to The backup repository, whose tombstone hold the nodes report.
+   * @param to The backup repository. The nodes report which tombstones they keep for it.
    * @throws CassioError CASSIO_UNAVAILABLE. The caller must then end the pins.
    */
   async run(to: string | undefined): Promise<ValidCut> {

@@ -25,7 +25,10 @@ interface Purpose {
 }
 
 export interface Prepared {
-  /** For each partition of keyspace 0, in `PROOF_BYTES`: the time up to which it is proven. */
+  /**
+   * For each partition of keyspace 0: the time up to which repair has proven that its replicas
+   * agree. Each time takes `PROOF_BYTES`.
+   */
   readonly proofs: Buffer
   /** The epoch of the node's map. Releases from before keyspaces do not send it. */
   readonly epoch?: number
@@ -47,7 +50,7 @@ export interface Released {
 }
 
 export const PROOF_BYTES = 6
-/** The time limit for a step of a cut that waits for a flush or reads a page. */
+/** The time limit for those steps of a cut that wait for a flush or read a page. */
 export const SLOW_STEP_MS = 10_000
 /** The time limit for the other steps. */
 export const QUICK_STEP_MS = 2_000

@@ -38,7 +38,7 @@ export function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions:
   return oldestMs
 }
 
-/** The same for another keyspace. A report counts only if its node had the row of `view`. */
+/** Returns the oldest proof of another keyspace. Ignores nodes whose row differed from `view`. */
 export function oldestProofIn(
   id: number,
   view: ClusterView,

@@ -4,12 +4,14 @@ import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
 /**
  * Decides whether a cut, the cluster-wide snapshot of a backup, is valid. Pure.
  *
- * All nodes that count were held at one moment *t*, so their pins show their stores at *t*. A cut
- * must have every write that was acknowledged at QUORUM before *t*. A partition's row in the
- * cluster map lists its replicas (holders), and gets a new version with each stage of a move. The
- * cut has all such writes if, for some version of the row, the held replicas that had this version
- * at *t* overlap every majority of its holders, and in the stage `joining` also every majority of
- * the next holders:
+ * During a cut each node is held: it pauses its commits and takes a snapshot. Only nodes that were
+ * held at the same moment *t* count, so their snapshots show their stores at *t*. A cut must have
+ * every write that was acknowledged at QUORUM before *t*.
+ *
+ * A partition's row in the cluster map lists its replicas (holders), and gets a new version with
+ * each stage of a move. Take any version of the row, and the held replicas that had this version at
+ * *t*. The cut is complete if these replicas overlap every majority of the row's holders. In the
+ * stage `joining` they must also overlap every majority of the next holders. The reasons:
  *
  * - Writes under this version and earlier versions are on a majority of the holders, because repair
  *   copies them there before a move ends.
@@ -33,7 +35,7 @@ export interface KnownRow {
   readonly epoch: number
 }
 
-/** Returns the replicas to read a row from, if those that count overlap all its majorities. */
+/** Returns the replicas to read from. Undefined unless those that count overlap every majority. */
 export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadGroup[] | undefined {
   const groups = quorumOf(row, ConsistencyLevel.QUORUM).joint.groups.map((group) => {
     const seats = row.targets.filter((_, bit) => (group.replicas & (1 << bit)) !== 0)
@@ -42,7 +44,7 @@ export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadG
   return groups.every(({ nodes, needed }) => nodes.length >= needed) ? groups : undefined
 }
 
-/** The nodes that count for QUORUM in any of these rows: those in their homes. */
+/** Returns the seats that count for QUORUM in any of these rows: those in home datacenters. */
 export function countingSeats(rows: readonly Row[]): Set<number> {
   const seats = new Set<number>()
   for (const row of rows) {

@@ -23,13 +23,13 @@ import {
 import { ownProofs } from './cut-proofs'
 import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 
-/** A hold may pause commits for 100 ms. This limit is lower, because timers can be late. */
+/** A hold pauses commits, for at most 100 ms. This limit is lower, because timers can be late. */
 export const HOLD_LIMIT_MS = 80
 /** A hold across datacenters is extended by a round trip, up to this limit. */
 export const LONGER_MS_MAX = 1_000
-/** The most pins that a node keeps. A backup that is killed leaves its pin for a minute. */
+/** The most snapshots (pins) that a node keeps. A killed backup leaves its pin for a minute. */
 const PINS_MAX = 8
-/** Pins reserved for backups. An export may hold its pin for days, and can scan instead. */
+/** Pins that only backups may use. An export may keep its pin for days, and can scan instead. */
 const BACKUP_PINS = 2
 
 export interface CutReplicaParts {

@@ -36,11 +36,11 @@ import { CutReplica, type CutReplicaParts } from './cut-replica'
 import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
 
 const ID_BYTES = 16
-/** The time limit for a cut that another node leads. The client waits a little longer. */
+/** The time limit for asking another node to lead a cut. The client waits a little longer. */
 const LEAD_MS = 28_000
 /** How long a change of a tombstone hold waits for the voters to elect a leader. */
 const ELECTION_MS = 6_000
-/** A tombstone hold is renewed only to gain this much time, as each renewal changes the map. */
+/** A tombstone hold is renewed only if that extends it this much, as renewals change the map. */
 const RENEWAL_MS_MIN = 3_600_000
 
 export interface CutServiceParts extends CutReplicaParts {
@@ -91,6 +91,7 @@ export class CutService {
     this.own.close()
   }
 
+  /** Checks a client's request for a cut, makes the cut, and records it in the audit log. */
   private audit(params: CutParams, login: Login): Promise<CutAnswer> {
     const { since, to, needsOnly } = checked(params)
     this.parts.membership.features.require(FeatureLevel.cuts, 'backups')
@@ -220,9 +221,9 @@ export class CutService {
 
   /**
    * Raises the tombstone hold, to release the tombstones that the repository no longer needs. An
-   * increment may still fail, so the hold stays at the previous backup and lapses a day after it.
-   * So a client that cuts but never saves cannot keep tombstones for ever. A full backup needs no
-   * earlier one, so the hold moves up to the new cut.
+   * incremental backup may still fail, so the hold rises only to the previous backup, and lapses a
+   * day after that backup. Thus a client that cuts but never saves cannot keep tombstones for ever.
+   * A full backup needs no earlier backup, so the hold rises to the new cut.
    */
   private async advanceHold(to: string, plan: IncrementPlan): Promise<void> {
     const { base, next, releasedMs: sinceMs } = plan
@@ -234,7 +235,7 @@ export class CutService {
     await this.editHolds({ action: 'advance', to, epoch, sinceMs, untilMs })
   }
 
-  /** Never rejects: without the voters a cut is still valid, and at worst the next one is full. */
+  /** Edits a tombstone hold. A failure is only logged: at worst, the next backup is a full one. */
   private async editHolds(edit: HoldEdit): Promise<void> {
     const { members, membership, time, ports } = this.parts
     const { view } = this

@@ -3,7 +3,8 @@ import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Held } from './cut-peer'
 
 /**
- * Decides whether a backup may be an increment, which has only the changes since the last. Pure.
+ * Decides whether a backup may be an increment, which has only the changes since the previous
+ * backup. Each backup is read from a cut, a snapshot of all nodes at one moment. Pure.
  *
  * A proof is a stamp up to which repair has shown that all replicas of a partition agree. Let *P*
  * be the oldest proof that was known at the previous cut. An increment has the cells above *P*.
@@ -11,10 +12,10 @@ import type { Held } from './cut-peer'
  * other cell this old can still arrive. The time of the previous cut would not do, because writes
  * with earlier stamps were in flight, and clocks differ.
  *
- * The increment must also find each tombstone above *P*. A hold in the cluster map keeps all
- * tombstones above its limit. So all nodes that count must still have the hold that they had at the
- * previous cut, with a limit that is not above *P*. A limit only rises, and a hold that has ended
- * never comes back with the same epoch.
+ * The increment must also find each tombstone above *P*. A hold is an entry in the cluster map that
+ * keeps all tombstones above a time, the hold's limit. So all nodes of the cut must still have the
+ * hold that they had at the previous cut, with a limit that is not above *P*. A limit only rises,
+ * and a hold that has ended never comes back with the same epoch.
  *
  * All disks may have been restored from copies. The cluster then has the same id and holds, but the
  * previous backup is not part of its past. So the map must show traces of that backup.
@@ -45,7 +46,7 @@ export interface IncrementFacts {
   readonly provenMs: number
   /** The same for the other keyspaces that are not dropped. */
   readonly keyspaces: Proofs
-  /** The repository's hold on each node that counts. */
+  /** The repository's hold, as each node of the cut has reported it. */
   readonly holds: readonly Held['tombstones'][]
   /** Why the repository's last hold ended. */
   readonly lastEnd: HoldEnd | undefined

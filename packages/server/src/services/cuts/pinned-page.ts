@@ -19,7 +19,7 @@ import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
 import { isLeftover } from '../../replication/replica/compat/reserved-keys'
 import { encodeEnds } from '../../replication/replica/page-reader'
 
-/** A page ends after skipping this many cells, so that an increment's pages do not time out. */
+/** Incremental backups skip unchanged cells. A page ends after this many, to avoid timeouts. */
 export const SKIPPED_CELLS_MAX = 200_000
 /** A high cell count, which makes `CellPacker` allocate a whole page unless the page is tiny. */
 const MANY_CELLS = 1_000_000

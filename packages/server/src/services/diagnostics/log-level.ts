@@ -3,8 +3,9 @@ import { CassioError, type LogLevelAnswer } from '@cassiopeia/protocol'
 import { parseDurationMs } from './duration'
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
+/** How long a change of the log level lasts by default. */
 const DURATION_MS = 600_000
-/** A forgotten level must not fill the disk, or hide warnings, for longer than this. */
+/** The longest change of the log level. A forgotten one may fill the disk, or hide warnings. */
 const DURATION_MS_MAX = 24 * 3_600_000
 
 /** Changes the level of the node's log for a time. A restart ends the change, too. */
@@ -54,7 +55,7 @@ export class TemporaryLogLevel {
     const { logger } = this.ports
     const control = logger.levelControl!
     const from = control.level
-    // This line explains why others appear or are missing, so it is written at every level.
+    // This log line explains why other lines appear or are missing, so it is always written.
     control.level = 'info'
     logger.info('log level changed', { from, to: level, ...fields })
     control.level = level

@@ -15,9 +15,9 @@ export interface FileSweeperOwner {
 }
 
 /**
- * Removes chunks that abandoned uploads have left behind. Every hour one live node does this. The
- * nodes take turns, so that a read-only node, which skips its sweep, cannot stop all sweeps. If two
- * nodes sweep in the same hour, the second finds nothing.
+ * Removes chunks that abandoned uploads have left behind. Every hour one live node does this. A
+ * read-only node skips its sweep, so a fixed sweeper could stop all sweeps. Hence the nodes take
+ * turns. If two nodes sweep in the same hour, the second finds nothing.
  */
 export class FileSweeper {
   private nextSweepAtMs: number

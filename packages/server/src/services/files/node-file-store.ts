@@ -101,7 +101,7 @@ export class ReplicaFileStore implements FileStore {
   }
 }
 
-/** A `ReplicaFileStore` that also finds the chunks that have moved to a bucket. */
+/** A `ReplicaFileStore` that also finds file chunks that have moved to an object store's bucket. */
 export class NodeFileStore extends ReplicaFileStore {
   override async read(key: Buffer, scope: ReadScope): Promise<Buffer | undefined> {
     const found = await super.read(key, scope)

@@ -1,7 +1,7 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { FoundValue } from './key-operation'
 
-/** The memory overhead of an entry, besides its key and value. */
+/** The memory overhead of a cache entry, besides its key and value. */
 const OVERHEAD_BYTES = 300
 
 /**

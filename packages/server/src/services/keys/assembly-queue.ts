@@ -1,8 +1,8 @@
 import { Sleeper, type Timers } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** After a read, a busy key rests this many times as long as the read took. */
-const RESTS = 3
+/** After reading a busy collection, the next read waits ("rests") this many times as long. */
+const REST_FACTOR = 3
 /** Limits a rest, so that watches and mirrors stay within seconds of the writers. */
 export const REST_MS_MAX = 1_000
 
@@ -17,6 +17,7 @@ export interface Assembly<Result> {
   isBusy(result: Result): boolean
 }
 
+/** One run in a key's queue, which several assemblies may share. */
 interface Turn<Result> {
   deadlineMs: number
   readonly result: Promise<Result>
@@ -37,8 +38,9 @@ interface KeyTurns<Result> {
  *
  * 1. A key has one assembly at a time.
  * 2. Waiting readers share the next assembly. It begins after they all arrived, so it is current.
- * 3. A busy key rests after each assembly. The rests of all keys add up, so that assemblies leave
- *    the node most of its time. A reader rests for at most half of its remaining time.
+ * 3. A busy key rests after each assembly. Each rest is appended to the latest rest of any key, so
+ *    that even many busy keys leave the node most of its time. A reader waits for a rest for at
+ *    most half of the time until its deadline.
  */
 export class AssemblyQueue<Result> {
   /** Both maps are keyed by the key's bytes as latin1. `restsUntilMs` is ordered by time. */
@@ -59,7 +61,7 @@ export class AssemblyQueue<Result> {
     return this.keys.get(key.toString('latin1'))?.running
   }
 
-  /** @throws the errors of the run. */
+  /** Queues an assembly and returns its result. @throws the errors of the run. */
   take(key: Buffer, assembly: Assembly<Result>): Promise<Result> {
     const keyName = key.toString('latin1')
     const turns = this.keys.get(keyName) ?? noTurns<Result>()
@@ -107,7 +109,7 @@ export class AssemblyQueue<Result> {
       if (untilMs > nowMs) break
       restsUntilMs.delete(each)
     }
-    const untilMs = Math.max(this.lastRestUntilMs, nowMs) + RESTS * tookMs
+    const untilMs = Math.max(this.lastRestUntilMs, nowMs) + REST_FACTOR * tookMs
     this.lastRestUntilMs = Math.min(untilMs, nowMs + REST_MS_MAX)
     restsUntilMs.delete(keyName)
     restsUntilMs.set(keyName, this.lastRestUntilMs)

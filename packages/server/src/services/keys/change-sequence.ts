@@ -3,8 +3,9 @@ import { NEVER, type StoredValue } from '@cassiopeia/protocol'
 import type { Task } from '../../replication/paxos/operations/advance'
 
 /**
- * A sequence ends once its results have this size, so that their client reads them first. The limit
- * is small, because `ValueBudget` has reserved memory for only one value.
+ * A sequence of changes (see `inSequence`) ends once its results have this size, so that the client
+ * reads them first. The limit is small, because `ValueBudget` has reserved memory for only one
+ * value.
  */
 export const RESULT_BYTES_MAX: number = 32 * 1024
 /** A sequence also ends once the values it wrote and the elements it read reach this size. */

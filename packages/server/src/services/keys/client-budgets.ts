@@ -4,8 +4,8 @@ import { ClientBudget } from '../../base/transport/client-budget'
 import { InputBudget } from '../../base/transport/input-budget'
 
 /**
- * The budgets for memory that clients make a node hold, other than unread answers. They are
- * separate, so that memory held for days, such as subscriptions, cannot block requests.
+ * Limits on the memory that a node holds for its clients. Unread answers are not counted here. The
+ * budgets are separate, so that memory held for days, as for subscriptions, cannot block requests.
  *
  * @see docs/reference/limits.md
  */

@@ -17,13 +17,13 @@ import {
 } from '@cassiopeia/protocol'
 import { servesSince } from '../../replication/coordinator/keyspace-rules'
 
-/** No keyspace ever has this id, because creations are counted from 1. */
+/** No keyspace has this id: an id contains a count of creations, which begins at 1. */
 const MISSING_ID = keyspaceId({ count: 0, number: KEYSPACES_MAX - 1 })
 
 export interface KeyspacePorts {
   /** Undefined until the cluster has formed. */
   map(): ClusterMap | undefined
-  /** The level of requests for which neither the client nor the keyspace names one. */
+  /** The consistency level for requests if neither the client nor the keyspace sets one. */
   readonly defaultLevel: ConsistencyLevel
 }
 
@@ -59,7 +59,7 @@ export class ClientKeyspace {
     return this.id !== 0 && this.settings === undefined
   }
 
-  /** The level of requests that name none. */
+  /** The consistency level of requests that do not set their own. */
   get level(): ConsistencyCode {
     return ConsistencyLevel[this.settings?.level ?? this.ports.defaultLevel]
   }
@@ -100,7 +100,7 @@ export class ClientKeyspace {
     throw new CassioError('CASSIO_NO_KEYSPACE', `the keyspace was dropped; ${this.describeAll()}`)
   }
 
-  /** Returns the keyspace with a name. @throws CassioError CASSIO_NO_KEYSPACE. */
+  /** @throws CassioError CASSIO_NO_KEYSPACE if no keyspace has this name. */
   named(name: string): ClientKeyspace {
     return new ClientKeyspace(this.ports, keyspaceByName(this.ports.map() ?? {}, name)?.id, name)
   }
@@ -118,7 +118,6 @@ export class ClientKeyspace {
     throw new CassioError('CASSIO_NO_KEYSPACE', message)
   }
 
-  /** Lists the keyspaces, for an error. */
   describeAll(): string {
     const names = this.all().map(({ number, name }) => `${number} (${name})`)
     return `the keyspaces are ${names.join(', ')}`
@@ -127,7 +126,8 @@ export class ClientKeyspace {
   /**
    * Puts the keyspace's prefix before a client's key. The empty key stays empty, so that it is
    * refused as in keyspace 0.
-   * @throws as `wholePrefix`, also for a colocated key; CassioError CASSIO_KEY_TOO_LARGE.
+   * @throws CassioError CASSIO_KEY_TOO_LARGE; CASSIO_INVALID if a client in keyspace 0 has sent a
+   * keyspace's prefix or a colocated key.
    */
   wholeKey(key: Buffer): Buffer {
     const bytesMax = KEY_BYTES_MAX - this.prefix.length

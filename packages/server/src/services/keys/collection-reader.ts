@@ -29,13 +29,14 @@ import type { RequestBudget } from './request-budget'
 export type ReadLevel = ConsistencyCode | 'SERIAL'
 
 /**
- * The share of the memory for answers that assemblies in progress may take, unless a single one
- * needs more. The cache of assembled values gets the same amount again.
+ * An assembly reads a large collection's elements into one value. Assemblies in progress may take
+ * this share of the memory for answers, unless a single assembly needs more. The cache of assembled
+ * values gets the same amount again.
  */
 export const ASSEMBLY_SHARE: number = 1 / 8
 /** During assembly, an element takes twice its size plus about this much memory. */
 const ELEMENT_BYTES = 200
-/** An assembly up to this much memory takes a few milliseconds, and skips the `AssemblyQueue`. */
+/** An assembly that needs at most this much memory is quick, and skips the `AssemblyQueue`. */
 const QUICK_BYTES_MAX = 256 * 1024
 
 export interface CollectionReaderParts {
@@ -142,7 +143,8 @@ export class CollectionReader {
     if (this.isTooLarge(bytes)) return omitted(found)
     const collection = found.open!()
     const form = this.parts.keys.forms(collection.type)!
-    // Bound the bytes, as a header omits a stream's groups. Double, as `page` counts roughly.
+    // Limit the bytes, because a header's size leaves out a stream's consumer groups. The limit is
+    // doubled, because `page` counts bytes only roughly.
     const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.parts.bytesMax }
     const page = collection.scan(['whole'], () => form.page(collection, undefined, limits))
     const value = page.next === undefined ? page.value : undefined
@@ -176,7 +178,7 @@ export class CollectionReader {
       name: isExact ? `${level} ${header.stamp.toString('hex')}` : String(level),
       deadlineMs,
       run: (untilMs) => this.readWithinBudget(read, untilMs),
-      // A watch reads again after each change. Other readers rest only if the key has changed.
+      // A watch (`isExact`) reads again after each change, so its key always counts as busy.
       isBusy: (value) => isExact || value?.stamp.equals(header.stamp) !== true,
     })
     return shared && { ...shared, bytes: Buffer.from(shared.bytes) }

@@ -9,11 +9,11 @@ export interface ElementRead<Result> {
   readonly level: ConsistencyCode
   readonly deadlineMs: number
   /**
-   * A read that ends later counts as outdated: an element may have been deleted after the header
-   * was read, and its tombstone purged.
+   * A read that ends after this time counts as outdated: an element may have been deleted after the
+   * collection's header was read, and its tombstone purged.
    */
   readonly freshUntilMs: number
-  /** Called again until all its guesses about unread elements were right. */
+  /** Reads elements, and guesses at those not fetched yet. Reruns until all guesses hold. */
   readonly run: (elements: ElementSession) => Result
 }
 
@@ -60,7 +60,7 @@ export async function readElements<Result>(
   }
 }
 
-/** Explains why a read at a LOCAL level has needed more than its datacenter. */
+/** Adds to an error why a read at a LOCAL level needed the home datacenters. */
 export function homeError(error: CassioError): CassioError {
   if (error.code !== 'CASSIO_UNAVAILABLE' && error.code !== 'CASSIO_TIMEOUT') return error
   const why = 'a large collection is read in the home, unless repair has proven it on this node'

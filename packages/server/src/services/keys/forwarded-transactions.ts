@@ -1,10 +1,11 @@
 import { NotForwarded } from '../../replication/paxos/forwarder'
 
+/** A transaction that may have to be forwarded to the home datacenters of its keys. */
 export interface AwayTransaction<Reply> {
   /** Transactions with the same `line`, such as one connection's, take effect in order. */
   readonly line: object | undefined
   readonly deadlineMs: number
-  /** Returns undefined, or rejects with `NotForwarded`, if this node must run it. */
+  /** Forwards the transaction. Undefined or a `NotForwarded` error means: run it here. */
   readonly forward: (deadlineMs: number) => Promise<Reply> | undefined
   /** @param isDeclined Another node has declined the transaction, so do not forward it again. */
   readonly runHere: (deadlineMs: number, isDeclined?: boolean) => Promise<Reply>
@@ -14,8 +15,8 @@ export interface AwayTransaction<Reply> {
  * Runs transactions whose Paxos rounds would cross datacenters. Each is forwarded whole to the
  * keys' home if possible.
  *
- * Their keys are read before they begin, so they could reach the home in any order. Transactions
- * with the same `line` therefore wait for each other here.
+ * A transaction's keys are read before it begins, so transactions could reach the home in any
+ * order. Transactions with the same `line` therefore wait for each other here.
  */
 export class ForwardedTransactions {
   /** Resolves when the last transaction of a line has ended. */

@@ -28,8 +28,9 @@ export const READ_ONLY_ERROR: CassioError = new CassioError(
 )
 
 /**
- * Step 3. The keyspace is checked before the grant, which names it. The grant is checked before
- * read-only mode, so that the refusal is audited and the client does not try other nodes in vain.
+ * Step 3. The keyspace is checked before the user's grant, because a grant names a keyspace. The
+ * grant is checked before read-only mode, so that the refusal is audited and the client does not
+ * try other nodes in vain.
  * @param checkGrant Looks the request up in its protocol's table in `access/needs`.
  * @throws CassioError CASSIO_UNAVAILABLE, CASSIO_NO_KEYSPACE; what `checkGrant` throws.
  */

@@ -22,7 +22,7 @@ import { PAGE_BYTES_MAX } from '../../replication/replica/page-reader'
 import type { FoundValue } from './key-operation'
 import type { KeyService } from './key-service'
 
-/** Where a client continues. As text it is these fields after `CURSOR_VERSION`, in Base64url. */
+/** Where a client's next page begins. Sent as `CURSOR_VERSION` and these fields, in Base64url. */
 interface Cursor {
   /** The id of the collection's generation, which changes when the key is deleted or replaced. */
   readonly generation: Buffer
@@ -37,8 +37,8 @@ const STAMP_AT = 1 + STAMP_BYTES
 const POSITION_AT = STAMP_AT + STAMP_BYTES
 
 /**
- * Serves a client's call 'items'. The node keeps no state between two pages.
- * @throws CassioError CASSIO_INVALID if the key's value is no collection; as reads do.
+ * Serves the call 'items' with one page of a collection. The node keeps no state between pages.
+ * @throws CassioError CASSIO_INVALID if the key's value is no collection; the errors of reads.
  */
 export function answerItems(
   keys: Pick<KeyService, 'readInPlace' | 'forms'>,

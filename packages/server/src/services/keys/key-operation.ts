@@ -8,12 +8,12 @@ type FoundState = Pick<KeyState, 'value' | 'changed'>
 export interface FoundValue extends StoredValue {
   /**
    * Within a transaction, read the stamp only if needed, and before the operation returns: see
-   * `TransactionView`. It is empty if the same transaction has changed the key.
+   * `TransactionView`. The stamp is empty if the same transaction has changed the key.
    */
   readonly stamp: Buffer
   /**
-   * Opens a large collection. Set if the value is such a collection's header, in
-   * `KeyService.update`, `transact` and `readInPlace`. Each call begins again from this value.
+   * Opens a large collection. Present if the value is such a collection's header, and was found by
+   * `KeyService.update`, `transact` or `readInPlace`. Each call begins again from this value.
    */
   readonly open?: (() => FoundCollection) | undefined
 }
@@ -61,7 +61,10 @@ export function foundWith(
   return new FoundHeader(header, value.expiryMs, state, () => elements.open(key, header))
 }
 
-/** A found header, encoded lazily. `{ ...found }` loses `bytes`, but `headerOf` still works. */
+/**
+ * A large collection's header. `bytes` is a lazy getter, which `{ ...found }` loses. `headerOf`
+ * still works on such a copy.
+ */
 class FoundHeader implements FoundValue {
   readonly kind = HEADER_KIND
 

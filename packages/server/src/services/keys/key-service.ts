@@ -66,8 +66,9 @@ import { ValueBudget } from './value-budget'
 export interface UpdateOptions {
   /** The client's consistency level, which matters with datacenters: see `HomeRequest`. */
   readonly level?: ConsistencyCode | undefined
+  /** Whether the update may run non-atomically if old nodes require it: see `update`. */
   readonly mayRace?: boolean
-  /** Whether the operation often changes nothing, so that a read may save the Paxos round. */
+  /** Set if the operation often changes nothing. A read may then replace the Paxos round. */
   readonly mayBeIdle?: boolean
   readonly deadlineMs?: number
 }
@@ -120,8 +121,9 @@ export interface KeyServiceParts {
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
- * With little memory, the limits are these shares of what a store accepts: for all changes, and for
- * pipelined ones. The rest is for a large value, which would otherwise wait for all pipelines.
+ * On a node with little memory, all changes and pipelined changes are limited to these shares of
+ * what a store accepts. The rest is kept for a large value, which would otherwise wait for all
+ * pipelines.
  */
 const CHANGE_SHARE_MAX = 3 / 4
 const PIPELINED_SHARE_MAX = 1 / 4
@@ -138,7 +140,7 @@ const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
 
 /** What a tombstone has in place of a value. */
 const NOTHING = Object.freeze({ bytes: Buffer.alloc(0), kind: ValueKind.bytes, expiryMs: 0 })
-/** `race` starts again at most this many times because a newer version was written meanwhile. */
+/** How often a non-atomic update (`race`) is tried if other writes keep overtaking it. */
 const CHANGES_MAX = 16
 /** After this many outdated reads of a large collection, the next read blocks its writers. */
 const READ_ATTEMPTS_MAX = 2
@@ -262,7 +264,7 @@ export class KeyService {
     )
   }
 
-  /** Explains the error if a LOCAL read of large collections needed the home and failed. */
+  /** Returns `read`. If it fails, the error says why a LOCAL read needed the home datacenters. */
   namingHome<Result>(
     keys: readonly Buffer[],
     level: ConsistencyCode,
@@ -281,7 +283,7 @@ export class KeyService {
     deadlineMs = this.deadlineMs(),
   ): Promise<Result> {
     let found = copyOf(borrowed)
-    // Outside the home datacenters the first attempt is local and usually fails, so add one.
+    // Outside the home datacenters the first attempt is local and usually fails. Allow one more.
     const isAway = level === LOCAL_QUORUM && this.isAway(own)
     const attemptsMax = READ_ATTEMPTS_MAX + Number(isAway)
     for (let attempts = 1; found?.kind === HEADER_KIND; attempts += 1) {
@@ -443,8 +445,8 @@ export class KeyService {
   }
 
   /**
-   * Like `update`, for operations that run one after the other and take effect together. Only the
-   * first few may run, at least one: see `inSequence`. Call it only if `isAtomic`.
+   * Like `update`, for operations that run one after the other and take effect together. It may
+   * stop early, after at least one operation: see `inSequence`. Call it only if `isAtomic`.
    * @param bytesOf Returns the approximate size of a reply.
    * @returns the reply or the error of each operation that has run. @throws CassioError.
    */
@@ -571,7 +573,7 @@ export class KeyService {
       return reply
     }
     const forward = (untilMs: number, keys: readonly Buffer[]) => {
-      // The runs on this node so far were undone.
+      // Forget the runs on this node so far, because they were undone.
       last = undefined
       // Do not forward once the keyspaces have changed: the other node would not notice that.
       return keyspaces.epoch === epoch ? elsewhere?.(untilMs, keys) : undefined

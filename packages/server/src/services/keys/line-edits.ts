@@ -21,12 +21,13 @@ import { found } from '../../replication/paxos/operations/commands'
 
 /**
  * Changes the *line* of a lock, its queue of holder and waiters
- * (`protocol/src/values/lock-line.ts`), in the order in which the calls arrive. With conditional
- * writes, a distant caller would always lose to nearer callers.
+ * (`protocol/src/values/lock-line.ts`), in the order in which the calls arrive. If clients changed
+ * the line with conditional writes instead, a distant client would always lose to nearer ones.
  *
- * A caller's fencing token is the time part ("moment") of the stamp with which it joined, and all
- * operations of a Paxos round share that moment. So a round may have at most one join: joins of a
- * key wait for each other here, and a join moves to the next round if its own may already have one.
+ * A caller's fencing token is the time part ("moment") of the stamp with which it joined the line.
+ * All operations of a Paxos round share that moment, and tokens must differ. So a round may have at
+ * most one join. Joins of a key wait for each other here, and a join moves to the next round if the
+ * current round may already have a join.
  */
 
 export interface LineEditOptions {

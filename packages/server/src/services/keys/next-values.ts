@@ -18,9 +18,9 @@ import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { FoundValue } from './key-operation'
 
 /**
- * While a watch follows its key, a collection stays one value up to this many times the usual
- * limit, as long as the value fits into the change journal. Every event then carries its value,
- * however soon the next change comes.
+ * A large collection is normally split into a cell per element. While a watch follows its key, it
+ * stays one value up to this many times the usual size limit, as long as it fits into the change
+ * journal. Every event then carries its value, however soon the next change comes.
  */
 const FOLLOWED_FACTOR = 8
 
@@ -110,7 +110,7 @@ export class NextValues {
     return next.bytes.length > followedBytesMax || !isFollowed(key)
   }
 
-  /** Converts to a large collection; undefined if damaged, or a header cannot list all items. */
+  /** Converts to a large collection. Undefined if the value is damaged or its header too large. */
   private enlarged(key: Buffer, small: StoredValue, elements: ElementSession) {
     const type = small.bytes[ITEMS_TYPE_AT]!
     const form = this.parts.forms(type)

@@ -5,10 +5,11 @@ import { feedName } from '../../replication/watch/watches'
 import type { NodeContext } from './node-context'
 import { nodeSource, type PrefixFilter } from './node-source'
 
+/** A mirror (see `NodeMirrors`), and the number of callers that use it. */
 interface Shared {
   readonly mirror: Mirror
   users: number
-  /** Its share of `NodeMirrors.bytes`. */
+  /** The size of this mirror, as it is counted in `NodeMirrors.bytes`. */
   bytes: number
 }
 

@@ -16,16 +16,14 @@ import type { NodeContext } from './node-context'
 /** The keys with one prefix, or with one of several. */
 export type PrefixFilter = { readonly prefix: Buffer } | PrefixesFilter
 
-/** The mirror gets an event at this interval even when nothing changes, which renews `staleMs`. */
+/** A mirror gets an event this often even without changes, so it knows that it is current. */
 const WAIT_MS = 1_000
 /** The limit for one batch of changes. The mirror applies it without yielding to requests. */
 const BATCH_BYTES_MAX = 256 * 1024
 const PAGE_CELLS = 1_000
 const PAGE_MS = 5_000
 
-/**
- * The source for a mirror inside a node. It reads on the node's own behalf, and checks no login.
- */
+/** Feeds a mirror, a self-updating copy of keys, inside a node. No login is checked. */
 export function nodeSource(
   node: NodeContext,
   filter: PrefixFilter,

@@ -6,9 +6,9 @@ export interface BudgetWaiter {
   goOn(): void
 }
 
-/** Added to each request's bytes, so that many small requests also reach the limit. */
+/** Added to each request's bytes, so that many small requests also fill a `RequestBudget`. */
 export const OVERHEAD_BYTES = 64
-/** How soon requests try again after `isFullFor` has kept them waiting. */
+/** How soon a request tries again if the check `isFullFor` has made it wait. */
 const RECHECK_MS = 5
 
 /**
@@ -33,8 +33,8 @@ export class RequestBudget {
   ) {}
 
   /**
-   * @returns true if the request fits or is the only one. Call `give` when it has ended. After
-   * false, `waiter.goOn` is called when the request may try again.
+   * Reserves bytes for a request, if it fits or is the only one. `give` returns them afterwards.
+   * @returns false if the request must wait. `waiter.goOn` is called when it may try again.
    */
   take(bytes: number, waiter: BudgetWaiter, isPipelined = false): boolean {
     const taken = bytes + OVERHEAD_BYTES
@@ -76,6 +76,7 @@ export class RequestBudget {
     timer?.cancel()
   }
 
+  /** Gives back the bytes that `take` or `enter` reserved for a request. */
   give(bytes: number): void {
     this.bytes -= bytes + OVERHEAD_BYTES
     invariant(this.bytes >= 0, 'requests return the bytes that they took')

@@ -27,9 +27,9 @@ export interface ScanTerms {
   readonly deadlineMs: number
 }
 
-/** At most this many collections are assembled for one page. Each needs reads of its own. */
+/** At most this many large collections are read for one page. Each needs reads of its own. */
 const ASSEMBLED_MAX = 128
-/** The approximate overhead of each item in an assembled value. */
+/** The approximate overhead of each item when a collection is assembled into one value. */
 const ITEM_BYTES = 8
 
 /**

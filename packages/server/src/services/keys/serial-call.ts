@@ -24,7 +24,7 @@ import { found, type KeyCommand, perform } from '../../replication/paxos/operati
 import type { SerialService } from '../../replication/paxos/serial-service'
 import type { LineEdits, RunOnKey } from './line-edits'
 
-const NAME = /^[0-9a-f]{32}$/
+const STAMP_TEXT = /^[0-9a-f]{32}$/
 const FENCE = /^[0-9a-f]{16}$/
 const INTEGER = /^-?\d{1,19}$/
 
@@ -39,7 +39,7 @@ export type CollectionChanger = (
   run: (task: Task['run'], mayBeIdle: boolean) => Promise<SerialAnswer>,
 ) => Promise<SerialAnswer>
 
-/** The answer to a retry whose first result was too large to be stored. */
+/** The answer to a retry if the result of the first attempt was too large to be stored. */
 const DONE: SerialAnswer = Object.freeze({ applied: true })
 
 export interface SerialCallOptions {
@@ -56,17 +56,17 @@ export interface SerialCallOptions {
 }
 
 /**
- * Serves a client's call 'serial', an atomic operation on one key. It may be forwarded to the node
- * that coordinates that key for all nodes.
- * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and as
- * `SerialService.run`.
+ * Serves a client's call 'serial', an atomic operation on one key. The call may be forwarded to the
+ * one node that coordinates all such operations on that key.
+ * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and the errors
+ * of `SerialService.run`.
  */
 export async function answerSerial(
   serial: SerialService,
-  notDone: unknown,
+  unchecked: unknown,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
-  const parsed = parseParams(notDone)
+  const parsed = parseParams(unchecked)
   const params = options.isFirst ? { ...parsed, ...options.keyspaces.forwarded } : parsed
   const { key, command } = params
   if (command.do === 'set') {
@@ -116,7 +116,7 @@ export function runFromOutside(
   )
 }
 
-/** Returns the level that a client's call names. Clients that know no datacenters name none. */
+/** Returns a call's consistency level, or QUORUM. Clients unaware of datacenters send none. */
 export function levelIn(params: unknown): ConsistencyCode {
   const { level } = (params ?? {}) as { readonly level?: ConsistencyLevel }
   return ConsistencyLevel[Object.hasOwn(ConsistencyLevel, String(level)) ? level! : 'QUORUM']
@@ -142,7 +142,7 @@ async function carryOut(
     })
   } else {
     const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
-    // A retry must not be skipped as idle: its first attempt may have made the condition false.
+    // A retry must not end after a mere read: its first attempt may have falsified the condition.
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
     // A higher fence is a change without a new value, which `runUnlessIdle` would not notice.
@@ -239,7 +239,7 @@ function isFence(fence: unknown): boolean {
 }
 
 export function isStamp(stamp: unknown): stamp is StampText {
-  return typeof stamp === 'string' && NAME.test(stamp)
+  return typeof stamp === 'string' && STAMP_TEXT.test(stamp)
 }
 
 export function isValue(value: Partial<GivenValue> | undefined): boolean {
@@ -295,8 +295,8 @@ export function expiringWithoutDefault(
 }
 
 /**
- * Returns the operation for a command, under the rules of the key's keyspace. A key that it creates
- * without naming an expiry gets the keyspace's time to live.
+ * Returns the operation for a command, under the rules of the key's keyspace. If the command
+ * creates the key and sets no expiry, the key gets the keyspace's time to live.
  */
 export function operationOf(
   key: Buffer,
@@ -305,7 +305,7 @@ export function operationOf(
   epoch: number = keyspaces.epoch,
 ): (keyState: KeyState, stamp: StampText) => Effect {
   if (!isKeyspaceKey(key)) return (keyState, stamp) => perform(command, keyState, stamp)
-  const namesNone =
+  const setsNoExpiry =
     command.do === 'set'
       ? command.keepsExpiry === true
       : command.do !== 'count' || (command.ttlMs ?? command.expiryMs) === undefined
@@ -315,7 +315,7 @@ export function operationOf(
     const effect = perform(command, keyState, stamp)
     const { next } = effect
     keyspaces.checkGrowth(key, next, keyState.value)
-    if (!next || !namesNone || keyState.value !== undefined) return effect
+    if (!next || !setsNoExpiry || keyState.value !== undefined) return effect
     return { ...effect, next: { ...next, expiryMs: keyspaces.expiryOf(key, DEFAULT_EXPIRY) } }
   }
 }

@@ -69,7 +69,7 @@ export function runInTransaction(
   return transactions.run(program, [key], deadlineMs, { locksFirst })
 }
 
-/** Fetches the stamp only on demand, because that may end the batch of transactions. */
+/** Fetches the stamp only on demand, because fetching it may end the batch of transactions. */
 class StateInView implements KeyState {
   readonly value: StoredValue | undefined
   readonly fence: Moment = NEVER

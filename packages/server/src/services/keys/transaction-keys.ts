@@ -37,9 +37,10 @@ export interface AtomicKeys {
   /** @throws the errors of `operation`, or CASSIO_VALUE_TOO_LARGE. Nothing has changed then. */
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result
   /**
-   * Moves a value to another key of the same keyspace. A large collection's header must move only
-   * this way: the first cell of its generation must name the new key in the same transaction, or
-   * the sweeper would remove the elements. The quota applies only if `from` is a hidden key.
+   * Moves a value to another key of the same keyspace. This is the only way to move a large
+   * collection's header. The first of the collection's cells names the key that owns it, and must
+   * change in the same transaction, or the sweeper would remove the elements. The quota applies
+   * only if `from` is a hidden key.
    * @param value The value that `from` has, or its next one. @throws as `update`.
    */
   move(from: Buffer, to: Buffer, value: StoredValue): void
@@ -89,7 +90,7 @@ export class TransactionKeys implements AtomicKeys {
     return versionIn(this.view.find(key))
   }
 
-  /** Compares with an earlier `versionOf`. Unlike that, it never waits for the next batch. */
+  /** Compares with an earlier result of `versionOf`. It never waits for the next batch. */
   hasVersion(key: Buffer, version: string): boolean {
     return !this.view.isChanged(key) && this.versionOf(key) === version
   }
@@ -144,9 +145,9 @@ export class TransactionKeys implements AtomicKeys {
   }
 
   /**
-   * Points the generation's first cell at `key`. A generation that this transaction has created is
-   * skipped: it gets its first cell later, for the key that has it then. Its id differs in each
-   * run, so the transaction would ask for a key that it has not read yet, again and again.
+   * Records `key` as the owner in the first cell of a collection's generation. A generation that
+   * this transaction has created is skipped, because it gets its first cell later, with its final
+   * owner. Also, its id differs in each run, so each run would ask for a new key to read.
    */
   private setOwner(generation: Generation, key: Buffer): void {
     if (this.view.elements!.hasCreated(generation)) return

@@ -6,11 +6,11 @@ import {
   OutputShare,
 } from '../../base/transport/output-budget'
 
-/** Values up to this size are not counted. */
+/** No memory is reserved for values up to this size. */
 const SMALL_BYTES = 4 * 1024
-/** The weight of a smaller value in the average `usualBytes`. A larger value replaces it. */
+/** A smaller value lowers the expected size (`usualBytes`) by this share of the difference. */
 const DECAY = 1 / 16
-/** Reserved values may take this share of the memory for answers, since sending copies them. */
+/** Values may reserve only this share of the memory for answers, since sending copies them. */
 const SHARE_MAX = 1 / 8
 
 /**
@@ -77,6 +77,7 @@ export class ValueBudget implements OutputHolder {
     this.share.trim(this.heldBytes)
   }
 
+  /** Starts the waiting reads for which there is memory now. */
   goOn(): void {
     while (this.waiting.size > 0 && this.admitsNext()) {
       const [begin] = this.waiting

@@ -21,7 +21,7 @@ export interface BlockKeeperParts {
   readonly store: CellStore
   readonly local: LocalReplica
   readonly state: RepairState
-  /** The keyspace id of each block, as recorded on disk at startup (`block-record.ts`). */
+  /** The keyspace id of each block of partitions, as on disk at startup (`block-record.ts`). */
   readonly recorded: ReadonlyMap<number, number>
   readonly ports: Pick<Ports, 'disk' | 'timers' | 'random' | 'logger'>
 }
@@ -121,15 +121,15 @@ export class BlockKeeper implements KeyspaceCells {
   /** Waits up to `timeoutMs` until all blocks match the map. Returns whether they do. */
   async settle(timeoutMs: number): Promise<boolean> {
     if (this.isSettled) return true
-    const rest = new Sleeper(this.parts.ports.timers)
-    this.waiting.add(rest)
-    await rest.sleep(timeoutMs)
-    this.waiting.delete(rest)
+    const sleeper = new Sleeper(this.parts.ports.timers)
+    this.waiting.add(sleeper)
+    await sleeper.sleep(timeoutMs)
+    this.waiting.delete(sleeper)
     return this.isSettled
   }
 
   close(): Promise<void> {
-    for (const rest of this.waiting) rest.wake()
+    for (const sleeper of this.waiting) sleeper.wake()
     return this.loop.close()
   }
 
@@ -149,7 +149,7 @@ export class BlockKeeper implements KeyspaceCells {
     for (const [number, id] of this.recorded) {
       if (this.wanted.get(number) === id) this.open[number] = id
     }
-    if (this.isSettled) for (const rest of this.waiting) rest.wake()
+    if (this.isSettled) for (const sleeper of this.waiting) sleeper.wake()
   }
 
   private async step(): Promise<StepResult> {
@@ -178,7 +178,7 @@ export class BlockKeeper implements KeyspaceCells {
     ports.logger.info('keyspaces purged', { numbers: numbers.join(', ') })
   }
 
-  /** Finds the partitions with cells from before the start, by one seek in each. */
+  /** Finds the partitions that have cells from before this node's start, by one seek in each. */
   private async listUnproven(): Promise<void> {
     const { state, store, recorded } = this.parts
     const newest = store.newestStamp()
@@ -192,7 +192,7 @@ export class BlockKeeper implements KeyspaceCells {
           add(partition)
           return Visit.nextPartition
         })
-        // A damaged block may have cells of any partition.
+        // If the scan fails, as on damaged data, assume that every partition has cells.
         .catch(() => partitions.forEach(add))
     }
     this.isListed = true

@@ -17,7 +17,7 @@ import type { Membership } from '../../cluster/topology/membership'
 import { BlockKeeper, type BlockKeeperParts } from './block-keeper'
 import { KeyspaceSizes, type KeyspaceSizesParts } from './keyspace-sizes'
 
-/** How long a change waits for a member to get the map, and then to prepare or empty its block. */
+/** How long a keyspace change waits for a member to get the map, and again to apply it. */
 const CONFIRM_MS = 1_500
 
 export interface KeyspaceServiceParts

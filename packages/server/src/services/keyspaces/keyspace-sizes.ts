@@ -12,14 +12,14 @@ import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules
 import type { BlockKeeper } from './block-keeper'
 import { SizeMeter, type SizeMeterParts } from './size-meter'
 
-/** After measuring, a node rests this many times as long. */
+/** After measuring sizes, a node rests this many times as long as the measuring took. */
 const REST_FACTOR = 20
-/** A node spends about this long on measuring for a list of sizes. */
+/** A node measures for about this long when a client lists the sizes of keyspaces. */
 const LIST_MS = 300
-/** Tiny shares are not gossiped. Those of all nodes total at most this part of the quota. */
+/** Nodes do not gossip tiny shares of a keyspace, which total at most this part of its quota. */
 const NEGLECTED_SHARE = 0.001
 const ANSWER_MS = 4_000
-/** Shares that heartbeats do not bring are fetched this often, while clients write. */
+/** While clients write, shares that come with no heartbeat are fetched at this interval. */
 const REFRESH_MS = 5_000
 
 export interface KeyspaceSizesParts extends Pick<SizeMeterParts, 'store' | 'cutoffs'> {
@@ -149,7 +149,7 @@ export class KeyspaceSizes {
     const { clock } = this.parts.ports
     const ids = this.ids()
     const untilMs = clock.monotonicMs() + LIST_MS
-    // Clients cannot keep a node measuring: it may owe the rest of at most one listing.
+    // Listings must not keep a node measuring. Skip this one if too much rest is still due.
     if (this.restUntilMs > untilMs + LIST_MS * REST_FACTOR) return this.sharesOf(ids)
     for (let due = ids, rounds = 0; due.length > 0 && rounds < REST_FACTOR; rounds += 1) {
       while (this.working !== undefined) await this.working

@@ -8,7 +8,7 @@ export interface Measured {
   readonly expiryMs: number
 }
 
-/** The weight of earlier samples in the growth rate, after each new sample. */
+/** Each new sample multiplies the weight of earlier samples in the growth rate by this. */
 const KEPT_WEIGHT = 0.5
 
 /**
@@ -28,7 +28,7 @@ export class SizeEstimate {
   private grownBytes = 0
   private changes = 0
 
-  /** @param arrivalsOf Returns the number of cells that a partition has got, modulo 2^32. */
+  /** @param arrivalsOf Returns how many cells a partition has received, modulo 2^32. */
   constructor(private readonly arrivalsOf: (partition: number) => number) {}
 
   /** Returns the stale partitions, and the time at which the next one becomes stale by expiry. */

@@ -15,7 +15,7 @@ import { leadingMember } from '../../cluster/topology/leadership'
 import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { type Measured, SizeEstimate } from './size-estimate'
 
-/** A sample reads about this much, unless a single partition is larger. */
+/** A sample of partitions reads about this much, unless a single partition is larger. */
 const SAMPLE_BYTES = 2 * 1024 * 1024
 /** The first sample has this many partitions. Later samples grow by up to this factor. */
 const SAMPLE_GROWTH = 8
@@ -34,7 +34,7 @@ export interface SizeMeterParts {
 export class SizeMeter {
   /** The estimate after the last sample. */
   bytes = 0
-  /** `bytes` is exact until a value expires at this time; 0 while some partitions are stale. */
+  /** `bytes` is exact until this time, when a value expires; 0 while partitions await measuring. */
   exactUntilMs = 0
   private readonly estimate: SizeEstimate
   private sampleSize = SAMPLE_GROWTH

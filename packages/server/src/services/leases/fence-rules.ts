@@ -11,14 +11,15 @@ import type { Effect, KeyState } from '../../replication/paxos/operations/advanc
  * The rules for what a lease may do to a key. Each runs inside an atomic operation on the key.
  * Pure.
  *
- * A session is one period in which a program holds the lease. It has an even fencing token F, and
- * writes its keys with that fence. `key-owner.ts` says how long a value belongs to the session. The
- * end of the session leaves F + 1, which is above every write of the session and below the fence of
- * any later session. A *rewrite* restores a key when the holder retakes a lease that it had lost.
+ * A session is one period in which a program holds the lease. It has an even fencing token (fence)
+ * F, which it stores with each key that it writes. `key-owner.ts` says how long a value belongs to
+ * the session. The end of the session stores F + 1, which is above every write of the session and
+ * below the fence of any later session. A *rewrite* restores a key when the holder retakes a lease
+ * that it had lost.
  *
- * Another datacenter may have acknowledged a plain write that the home has not seen. That write has
- * taken the key from the lease. No client has asked for a session's end or for a rewrite, so both
- * lose to such a write (`Effect.yields`), as an expiry does.
+ * Another datacenter may have acknowledged a plain write that the key's home has not seen. That
+ * write has taken the key from the lease. No client has asked for a session's end or for a rewrite,
+ * so both lose to such a write (`Effect.yields`), as an expiry does.
  *
  * Rejected: giving the tombstone the stamp of the value that it deletes. Watches and mirrors, also
  * those of released SDKs, expect a change to have a recent stamp.
@@ -27,8 +28,9 @@ import type { Effect, KeyState } from '../../replication/paxos/operations/advanc
  */
 export const FenceRules = {
   /**
-   * Returns the fence of a new session: the time of `stamp`, and 15 random bits. With the stamp's
-   * own counter, two nodes would often give the same fence to different leases.
+   * Returns the fence of a new session: the time of `stamp`, and 15 random bits. If the stamp's
+   * counter were used instead of random bits, two nodes would often give the same fence to
+   * different leases.
    * @param last The highest fence in the lease's record.
    */
   next(stamp: StampText, random: number, last: Moment | undefined): Moment {
@@ -54,12 +56,14 @@ export const FenceRules = {
   },
 
   /**
-   * Whether a holder that has lost and retaken its lease must leave a value alone. Its new fence is
-   * above those of all holders since its first session, so `write` would not protect their values.
+   * Whether a holder that has lost and retaken its lease must leave a value alone. The holder's new
+   * fence is above the fences of all other holders so far, so `write` would not protect their
+   * values.
    *
    * The lease's own values have the fence of a session in its record, because a session is removed
-   * only after its keys. A rewrite leaves all other values, since the program has not asked for it.
-   * A new write leaves those values that would have refused the first session.
+   * only after its keys. A rewrite leaves all other values alone, since the program has not asked
+   * for the rewrite. A new write leaves a value alone if its fence is above that of the holder's
+   * first session.
    * @param own The fences of the sessions in the lease's record.
    */
   isOfAnother(
@@ -86,10 +90,10 @@ export const FenceRules = {
   },
 
   /**
-   * The end of a session. A key without a value gets the higher fence too, so that it refuses a
-   * write that is still in flight. Another writer's value must keep its fence, so such a late write
-   * can still replace it. The `LeaseKeeper` therefore applies this rule again once no write can be
-   * in flight. The result is whether a value was deleted.
+   * The rule for the end of a session. A key without a value gets the higher fence too, so that it
+   * refuses a write that is still in flight. Another writer's value must keep its fence, so such a
+   * late write can still replace it. The `LeaseKeeper` therefore applies this rule again once no
+   * write can be in flight. The result is whether a value was deleted.
    */
   end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
     const ended = FenceRules.afterEnd(fence)

@@ -14,7 +14,7 @@ import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
 import type { LeaseStore } from './lease-store'
 
-/** The time limit for each key. It includes the work on the keys that began together with it. */
+/** The time limit for sweeping one key. It includes the work on other keys of the same batch. */
 const KEY_MS_MAX = 4_000
 
 /** Deletes the keys of ended lease sessions. A second pass catches writes that were in flight. */
@@ -161,7 +161,7 @@ export class KeyWaves {
   private planWave(): void {
     if (this.isWaveDue || this.inFlight > this.window / 2) return
     this.isWaveDue = true
-    // Yield first: keys may end without any wait, as on a single node, and starve other work.
+    // Yield first. On a single node the work on a key may never wait, and would starve other work.
     this.timers.soon(() => {
       this.isWaveDue = false
       this.beginKeysOf(this.urgent)
@@ -170,7 +170,7 @@ export class KeyWaves {
   }
 
   private beginKeysOf(queue: Set<Queued>): void {
-    // A pass that is added again comes up again in this loop, after the others.
+    // A pass that is added back to the set is visited again by this loop, after the others.
     for (const pass of queue) {
       if (this.inFlight >= this.window) return
       queue.delete(pass)
@@ -221,7 +221,7 @@ export interface SweepPeer {
   sweep(call: { readonly ends: readonly SweptKey[] }): Promise<readonly boolean[]>
 }
 
-/** How long another node has for its share. After that, this node deletes those keys itself. */
+/** How long another node gets to delete its share of the keys. Then this node deletes them. */
 export const SHARE_MS_MAX = 2_000
 /** A call to another node costs more than it saves for fewer keys than this. */
 const SHARE_KEYS_MIN = 8
@@ -253,7 +253,7 @@ export class SharedSweep {
     private readonly calls: Pick<PeerCalls, 'call'>,
   ) {}
 
-  /** Asks a replica of the key to apply `FenceRules.end`. Returns false if the caller must. */
+  /** Asks a replica to apply `FenceRules.end` to the key. False means: the caller must apply it. */
   async delegate(key: Buffer, fence: Moment): Promise<boolean> {
     const peer = this.serial.forwarder.leaderOf(key)
     if (peer === undefined) return false

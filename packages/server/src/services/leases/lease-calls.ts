@@ -60,12 +60,13 @@ import { bytesValue, type LeaseStore } from './lease-store'
 const WRITES_OF_ONE_CALL = 128
 const LISTED_MAX = 1_000
 /**
- * A release from outside the home datacenters first carries its keys' plain writes to the home, and
- * then brings their deletes back. This limits those keys. The rest are replicated as usual.
+ * When a client outside the home datacenters releases a lease, plain writes of the lease's keys are
+ * first sent to the home, and the keys' deletes are then brought back. This is done for at most
+ * this many keys. The other keys are replicated as usual.
  */
 const RETURNED_KEYS_MAX = 1_000
 
-/** The parts that the calls of all keyspaces share. */
+/** The parts that the `LeaseCalls` of all keyspaces share. */
 export interface SharedParts {
   readonly sweeper: KeySweeper
   readonly heartbeats: HeartbeatGroups
@@ -78,7 +79,7 @@ export interface SharedParts {
 export class LeaseCalls {
   /** Whether the keyspace is known to have had a lease. */
   isInUse = false
-  /** The epoch at which `IN_USE_KEY` was last found. Its replicas may be lost in a later map. */
+  /** The map epoch at which `IN_USE_KEY` was last found. A later map may have lost its replicas. */
   private markedEpoch: number | undefined
 
   constructor(
@@ -227,9 +228,9 @@ export class LeaseCalls {
         return effect
       }
       const operation = (keyState: KeyState, stamp: StampText) => {
-        // A busy key's ballot may have been promised earlier, so retry with a later stamp.
-        // Restoring a backup relies on the record listing a key before the stamp of its first
-        // write.
+        // A busy key's Paxos ballot, and so this stamp, may date from before `listKeys`. Then retry
+        // with a later stamp: restoring a backup relies on the record listing a key before the
+        // stamp of its first write.
         if (keyState.fence !== fence && momentOf(stamp) < listedAt) return { result: 'again' }
         if (firstFence === undefined) return withinQuota(keyState, next)
         if (FenceRules.isOfAnother(key, keyState, own, firstFence, isRewrite))
@@ -349,7 +350,7 @@ export class LeaseCalls {
   }
 }
 
-/** How long a group gathers. Well below 50 ms, after which a client pings a silent node. */
+/** How long heartbeats gather in a group. After 50 ms a client would ping the silent node. */
 const GATHER_MS = 15
 
 /**

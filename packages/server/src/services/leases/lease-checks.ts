@@ -102,7 +102,7 @@ function check(isValid: boolean, message = 'the request about a lease is malform
   if (!isValid) throw new CassioError('CASSIO_INVALID', message)
 }
 
-/** The user for whom a call is carried out, on the user's own node or in the keyspace's home. */
+/** The user for whom a call runs, on the node that the user called or in the keyspace's home. */
 export interface LeaseUser {
   readonly name: string
   readonly permissions: Permissions

@@ -1,4 +1,4 @@
-/** After this gap in the `LeaseKeeper`'s own heartbeats, the holders' may have failed too. */
+/** If the `LeaseKeeper`'s own heartbeats pause this long, lease holders' may have failed too. */
 const OWN_HEARTBEAT_LATE_MS = 2_500
 /** The bounds of the time between two reads of a heartbeat. A lease may end this much late. */
 const READ_EVERY_MS = { min: 250, max: 2_000 }
@@ -6,9 +6,9 @@ const READ_EVERY_MS = { min: 250, max: 2_000 }
 const OVERDUE_SHARE = 0.5
 /** With fewer leases than this, a silent majority does not indicate a network fault. */
 const MANY_LEASES = 10
-/** The extra wait if most leases are silent. More would keep dead programs listed too long. */
+/** The most extra time that leases get if most are silent. It delays removing dead programs. */
 const MANY_SILENT_MS_MAX = 5_000
-/** Each overdue key shortens that wait: all must be gone 15 s after the time to live. */
+/** Each key of an overdue lease shortens that time, so all keys are gone 15 s after the TTL. */
 const MS_PER_KEY = 0.2
 
 /** What the `LeaseKeeper` knows about the heartbeats of one session of a lease. */

@@ -30,8 +30,8 @@ export function isAtHome(view: ClusterView, key: Buffer): boolean {
 
 /**
  * Sends a call to the home datacenters of its keyspace. From outside, taking a lease would cross
- * the long link four times, and its slow Paxos rounds on the shared notice keys would lose to the
- * rounds of the home's own nodes.
+ * the long link four times. It also changes keys that all leases share (`NOTICE_KEYS`), and its
+ * slow Paxos rounds there would lose to the rounds of the home's own nodes.
  *
  * Heartbeats are not forwarded. They need no round, and must not depend on a single node.
  * @param here Carries the call out on this node.

@@ -20,7 +20,7 @@ export interface LeaseKeeperPorts {
   readonly repeatedLines: RepeatedLines
 }
 
-/** A session that the keeper tracks. Its list of keys is read only when it is needed. */
+/** One period in which a lease is held, as `LeaseKeeper` tracks it. Keys are read on demand. */
 interface TrackedSession {
   readonly name: string
   readonly fence: Moment
@@ -28,10 +28,10 @@ interface TrackedSession {
   liveness: Liveness | undefined
   /** When the keeper learnt that the session has ended or was replaced. */
   endedAtMs: number
-  /** Since when this replaced session's keys have all been writable, for its successor. */
+  /** For a replaced session: since when its successor has been able to write all its keys. */
   writableSinceMs?: number | undefined
   isReplaced: boolean
-  /** `isBegun`: this keeper has started the first sweep of the keys. `isSwept`: it has finished. */
+  /** Whether this keeper has begun, and has finished, the first sweep that deletes the keys. */
   isBegun: boolean
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
@@ -40,7 +40,7 @@ interface TrackedSession {
 
 const TICK_MS = 250
 const OWN_HEARTBEAT_MS = 1_000
-/** How often the keeper polls for new and changed records. */
+/** How often the keeper polls for new and changed lease records. */
 const POLL_MS = 2_000
 const CALL_MS = 1_500
 const RETRY_MS = 1_000
@@ -95,7 +95,7 @@ export class LeaseKeeper {
     private readonly ports: LeaseKeeperPorts,
   ) {
     // The id is random, so that a restarted node does not get its role back. The standby should
-    // take over, because only it knows how long holders have been silent.
+    // take over instead, because it knows how long holders have been silent.
     this.election = new KeeperElection(store, `${nodeId} ${ports.random.u32()}`)
     this.finder = new RecordFinder(store, this.reads, {
       names: () => this.leases.keys(),
@@ -166,9 +166,9 @@ export class LeaseKeeper {
     }
     if (election.role !== 'none') this.onOwnHeartbeat(this.store.nowMs())
     else for (const name of [...leases.keys()]) this.follow(name, [])
-    // A failure must not delay the next heartbeat, which reports again.
+    // A failed report must not delay the next heartbeat, which reports again.
     if (this.isLeader) this.limit.report(this.deadlineMs()).catch(() => {})
-    // A timer may fire a little early.
+    // Be due half a tick early, because the tick's timer may fire a little early.
     return beganMs + OWN_HEARTBEAT_MS - TICK_MS / 2
   }
 
@@ -233,7 +233,8 @@ export class LeaseKeeper {
     const nowMs = this.store.nowMs()
     const takeoverEndMs = (session.writableSinceMs ?? Number.NEGATIVE_INFINITY) + TAKEOVER_MS
     const startMs = session.isSwept ? session.endedAtMs + IN_FLIGHT_MS : takeoverEndMs
-    // The standby probes too, so that a change of leader does not restart `TAKEOVER_MS`.
+    // A probe checks that the keys of a replaced session are writable. The standby probes too, so
+    // that a change of leader does not restart `TAKEOVER_MS`.
     const isProbe = session.isReplaced && !session.isSwept && session.writableSinceMs === undefined
     const isDue =
       (this.isLeader || isProbe) && this.expiry.hasRecentHeartbeat(nowMs) && nowMs >= startMs
@@ -336,7 +337,7 @@ export class LeaseKeeper {
   }
 }
 
-/** The standby tracks the heartbeats too, so it can take over without restarting their timeouts. */
+/** The standby also tracks holders' heartbeats, so their timeouts survive a change of leader. */
 export type KeeperRole = 'leader' | 'standby' | 'none'
 
 /** How long a role's key must stay unchanged before the standby or another node takes over. */

@@ -3,18 +3,18 @@ import type { NodeContext } from '../keys/node-context'
 import { FULL_KEY } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
-/** A node checks the limit only once per this many takes, which bounds both cost and excess. */
+/** A node checks the `LeaseLimit` once per this many leases taken. That bounds cost and excess. */
 const TAKES_PER_CHECK = 100
-/** How long `FULL_KEY` lives: a few of the keeper's heartbeats, and a change of keepers. */
+/** How long `FULL_KEY` lives. It must outlast a few keeper heartbeats and a change of keepers. */
 const MARK_MS = 5_000
 
 /**
  * Bounds the number of leases, because the `LeaseKeeper` holds each in memory.
  *
- * Only the keeper knows that number. While it is at the limit, the keeper writes `FULL_KEY`, which
- * expires soon, and nodes that find this key refuse new names. The keeper learns of a lease within
- * some seconds, so the limit can be exceeded by the leases taken in that time. The keepers of all
- * keyspaces on a node share its memory, so their leases count together.
+ * Only the keeper knows that number. While the number is at the limit, the keeper writes
+ * `FULL_KEY`, which expires soon, and nodes that find this key refuse new leases. The keeper learns
+ * of a lease within some seconds, so the limit can be exceeded by the leases taken in that time.
+ * The keepers of all keyspaces on a node share its memory, so their leases count together.
  */
 export class LeaseLimit {
   private takesUntilCheck = TAKES_PER_CHECK

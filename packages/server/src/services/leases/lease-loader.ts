@@ -18,7 +18,7 @@ export interface LeaseLoaderParts {
   readonly nodeId: string
 }
 
-/** The `IN_USE_KEY` of a keyspace. */
+/** A keyspace's `IN_USE_KEY`, which marks that the keyspace has had a lease. */
 interface Mark {
   readonly keyspaceId: number
   readonly key: Buffer
@@ -26,7 +26,7 @@ interface Mark {
   readonly partition: number
 }
 
-/** How many marks a tick looks up. If no cell has arrived since, it looks up only one. */
+/** How many marks a tick looks up. While no new cells arrive, a tick looks up only one. */
 const MARKS_PER_TICK = 8
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
@@ -42,7 +42,7 @@ export function isLeaseMethod(method: string): method is LeaseMethod {
 export class LeaseLoader implements ReadSink {
   private service: LeaseService | undefined
   private view: ClusterView | undefined
-  /** The marks that this node replicates in their home, in the order of their next lookup. */
+  /** The marks of which this node is a replica in a home datacenter, next lookup first. */
   private marks: Mark[] = []
   /** How many marks have not been looked for since the cells or the map last changed. */
   private unseen = 0

@@ -50,7 +50,7 @@ export function withSession(record: LeaseRecord, session: LeaseSession): LeaseRe
   return record.map((each) => (each.fence === session.fence ? session : each))
 }
 
-/** Adds and forgets keys. Returns the same session object if nothing changes. */
+/** Adds keys, and removes those in `forget`. Returns the same object if nothing changes. */
 export function withKeys(
   session: LeaseSession,
   added: readonly Buffer[],
@@ -66,10 +66,10 @@ export function withKeys(
   return { ...session, sequence, keys: packSessionKeys([...keys.values()]) }
 }
 
-// The hidden keys of leases: `LEASE_KEY_PREFIX`, a letter for the kind, and the rest. These are the
-// keys in keyspace 0; `LeaseStore` adds the prefix of its keyspace.
+// The hidden keys of leases consist of `LEASE_KEY_PREFIX`, a letter for the kind, and the rest.
+// They are given here as in keyspace 0; `LeaseStore` adds the prefix of its keyspace.
 
-/** The key of a lease's record. With the beginning of a name, it is a prefix for scans. */
+/** The key of a lease's record. Given the start of a name, it returns a prefix for scans. */
 export function recordKeyOf(name: string): Buffer {
   return keyOf(`r${name}`)
 }

@@ -25,7 +25,7 @@ import type { SerialService } from '../../replication/paxos/serial-service'
 import type { NodeContext } from '../keys/node-context'
 import { heartbeatKeyOf, heldSession, NOTICE_KEYS, nameIn, recordKeyOf } from './lease-record'
 
-/** A record that a scan has found. `bytes` is empty if only keys were asked for. */
+/** A lease's record that a scan has found. `bytes` is empty if only keys were asked for. */
 export interface FoundRecord {
   readonly name: string
   readonly stamp: StampText
@@ -78,8 +78,9 @@ export class LeaseStore {
   }
 
   /**
-   * Like `read`, but it does not wait for changes that leave a session held. Only the state and the
-   * user of that session are reliable in the result. A session that has ended is never held again.
+   * Like `read`, but it does not wait for changes in progress that keep the session with this fence
+   * held. Only that session's state and user are reliable in the result. A session that has ended
+   * is never held again.
    */
   async readWhileHeld(name: string, fence: Moment, deadlineMs: number): Promise<LeaseRecord> {
     const recordIn = ({ value }: KeyState) => decodeLeaseRecord(value?.bytes)
@@ -152,10 +153,10 @@ export class LeaseStore {
   }
 
   /**
-   * Tells the keepers that a record has changed, by changing a notice key. The write is atomic,
-   * because a plain write from a slower clock would leave the stamp as it is. If a key has no
-   * majority, the next key is used. Nodes begin with different keys, because competing Paxos rounds
-   * are slow over a long link.
+   * Tells the keepers that a record has changed, by changing one of the `NOTICE_KEYS`. The write is
+   * atomic, because a plain write from a slower clock would leave the stamp as it is. If a key has
+   * no majority, the next key is used. Nodes begin with different keys, because competing Paxos
+   * rounds are slow over a long link.
    */
   async notify(deadlineMs: number): Promise<void> {
     const operation = () => ({ next: bytesValue(NOTHING), result: null })

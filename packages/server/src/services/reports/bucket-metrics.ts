@@ -1,6 +1,6 @@
 import { by, counter, gauge, type Metric } from './metric'
 
-/** Metrics of files in a bucket. They are absent where none is used. */
+/** Metrics of files that move to an object store's bucket. Absent if no bucket is used. */
 export const BUCKET_METRICS: readonly Metric[] = [
   gauge(
     'cassiopeia_bucket_files_bytes',

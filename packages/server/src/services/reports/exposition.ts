@@ -27,8 +27,8 @@ export type MetricSamples =
 export type WrittenMetric = MetricSamples & { readonly name: string; readonly help: string }
 
 /**
- * Prometheus stores a series for each bucket, so only every fourth bound is exported. These bounds
- * double, from 0.25 ms on.
+ * Prometheus stores a series for each histogram bucket, so only every fourth bucket bound is
+ * exported. The exported bounds begin at 0.25 ms, and each is twice the previous one.
  */
 const FIRST_BOUND = 12
 const BOUND_STEP = 4

@@ -2,7 +2,7 @@ import type { KeyspaceInfo } from '@cassiopeia/protocol'
 import type { Sample } from './exposition'
 import { counter, gauge, type Metric, type MetricSources } from './metric'
 
-/** One sample per keyspace with a value. Dropped keyspaces are omitted: names may repeat. */
+/** One sample per keyspace. Dropped keyspaces are omitted, because their names may be reused. */
 function byKeyspace(
   read: (keyspace: KeyspaceInfo, sources: MetricSources) => number | null | undefined,
 ) {

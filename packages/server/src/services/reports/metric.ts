@@ -36,7 +36,7 @@ export interface Metric {
   read(sources: MetricSources): readonly Sample[] | readonly TimeSample[]
 }
 
-/** undefined: the metric has no value at the moment. A list contains samples with labels. */
+/** Reads a metric: one number, a list of samples with labels, or undefined if it has no value. */
 type Reading = (sources: MetricSources) => number | undefined | readonly Sample[]
 
 export function counter(name: string, help: string, read: Reading): Metric {
@@ -71,7 +71,7 @@ export interface LeaseCounts {
   readonly kept: { readonly held: number; readonly overdue: number } | undefined
 }
 
-/** Counts of a node's work with a bucket for files since it started. */
+/** Counts of a node's work with the object store's bucket for files, since the node started. */
 export interface BucketCounts {
   /** Bytes moved to the bucket. `backBytes` were moved back to the replicas. */
   readonly outBytes: number

@@ -82,7 +82,7 @@ const ANSWER_MS = 1_000
 /** Requests that change keys, or may change them. */
 const CHANGES: readonly Verb[] = [Verb.write, Verb.atomic, Verb.transaction]
 
-const UNKNOWN: { readonly [Name in keyof NodeTraffic]: null } = Object.freeze({
+const UNKNOWN_TRAFFIC: { readonly [Name in keyof NodeTraffic]: null } = Object.freeze({
   uptimeMs: null,
   requests: null,
   reads: null,
@@ -118,7 +118,7 @@ export class NodeReports {
     this.writeTimes = new RecentTimes(times, CHANGES)
   }
 
-  /** The load that the node sends with its heartbeats. */
+  /** The report on this node's load and problems, which it sends with its heartbeats. */
   readonly load = (): NodeLoad => {
     const load = nodeLoad(this.parts, this.health.ownProblems(this.parts.time.nowMs))
     const tls = this.parts.tls?.status(this.parts.plain())
@@ -318,10 +318,12 @@ export class NodeReports {
 }
 
 /** Picks the fields that this release knows. The report may come from a newer release. */
-function knownFields(report: unknown): typeof UNKNOWN | NodeTraffic {
+function knownFields(report: unknown): typeof UNKNOWN_TRAFFIC | NodeTraffic {
   const given = (report ?? {}) as Readonly<Record<string, unknown>>
-  const names = Object.keys(UNKNOWN)
-  return Object.fromEntries(names.map((name) => [name, given[name] ?? null])) as typeof UNKNOWN
+  const names = Object.keys(UNKNOWN_TRAFFIC)
+  return Object.fromEntries(
+    names.map((name) => [name, given[name] ?? null]),
+  ) as typeof UNKNOWN_TRAFFIC
 }
 
 const NO_PARTITIONS: PartitionStates = Object.freeze({ whole: 0, degraded: 0, unavailable: 0 })

@@ -74,7 +74,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
   }
 }
 
-/** Members take turns at moving files, so the most recent progress report is the valid one. */
+/** Members take turns moving files to the bucket, so the latest progress report is valid. */
 function filesStatus(setting: FilesSetting, members: readonly MemberStatus[]): FilesStatus {
   const counts = members.flatMap(({ load }) => load?.files?.progress ?? [])
   const [progress] = counts.sort((a, b) => b.atMs - a.atMs)

@@ -4,7 +4,7 @@ import { by, counter, gauge, type Metric } from './metric'
 export const STORE_METRICS: readonly Metric[] = [
   gauge(
     'cassiopeia_keys',
-    'About how many keys with a value this node holds. Old versions count until a merge removes them.',
+    'The estimated number of keys on this node, without deleted keys. Old versions count until a merge removes them.',
     ({ store }) => store.cells - store.tombstones,
   ),
   gauge(

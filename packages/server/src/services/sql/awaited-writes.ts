@@ -16,17 +16,17 @@ import { HomeChanges } from './home-changes'
 import type { NodeView, SqlRequest } from './node-view'
 
 /**
- * Implements the SQL option `after`, which makes a query see earlier writes, outside the home
- * datacenters. A view (a node's SQLite copy of the tables) normally takes its freshness as proof
- * that it has a write. But a local view counts as fresh even without the writes that have not
- * reached its datacenter. So, for each write that `after` names by a token:
+ * Implements the SQL option `after` on nodes outside the home datacenters. The option makes a query
+ * see earlier writes. A view (a node's SQLite copy of the tables) normally takes its freshness as
+ * proof that it has a write. But a view that follows only its own datacenter counts as fresh even
+ * without the writes that have not arrived there. So, for each write that `after` names by a token:
  *
  * 1. If the view can prove that it has the write, nothing crosses the link to the home.
  * 2. Otherwise the write's keys are *fetched*. They are read in the home at LOCAL_QUORUM, which
  *    stores them in this datacenter. Then the view rereads them, because a watch does not report an
  *    old change that a Paxos round has written again.
- * 3. If the token lists no keys, all keys are fetched of which the home has a version that the view
- *    lacks (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. To save
+ * 3. If the token lists no keys, every key is fetched whose version in the home is missing from the
+ *    view (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. To save
  *    reads, a version that this datacenter already has is not read in the home.
  *
  * Afterwards the write is in this datacenter's replicas, so later queries see it too: without
@@ -36,7 +36,7 @@ import type { NodeView, SqlRequest } from './node-view'
  */
 
 const READS_IN_FLIGHT_MAX = 64
-/** The time limit of each step of case 3, which continues after the request has timed out. */
+/** The time limit of each step of case 3 above. That work outlives a request that times out. */
 const STEP_MS = 10_000
 /** The home's changes are followed for this long after the last request that has needed them. */
 const IDLE_MS = 600_000
@@ -99,7 +99,7 @@ export class AwaitedWrites {
       const advice = 'It keeps looking: try again, or allow more time.'
       throw new CassioError('CASSIO_TIMEOUT', message, { advice })
     }
-    // An empty `reread` waits until the view shows the rows that it has but still holds back.
+    // An empty `reread` waits until the view shows the rows that it has received but held back.
     await this.askView('reread', { keys: [] }, deadlineMs)
   }
 

@@ -14,11 +14,10 @@ type FeedEvent = SqlChangesAnswer['events'][number]
 
 const FEEDS_MAX = 20_000
 const WAIT_MS_MAX = 10_000
-/** A feed ends when its client has not polled for this long. */
+/** A feed, the subscriptions of one client, ends when the client has not polled for this long. */
 const SILENCE_MS_MAX = 15_000
 const ANSWER_BYTES = 1024 * 1024
 
-/** The subscriptions of one client. */
 class Feed {
   readonly unsent: UnsentOutput<FeedEvent>
   /**
@@ -26,6 +25,7 @@ class Feed {
    */
   readonly streams = new Map<number, SqlStream | undefined>()
   readonly sleeper: Sleeper
+  /** Counts the polls. Each poll must name this number, which reveals a lost answer. */
   answered = 0
   idleTimer: Timer | undefined
   error: CassioError | undefined

@@ -15,12 +15,12 @@ const START: ScanCursor = Object.freeze({ partition: 0 })
 const PAGE_CELLS = 1_000
 const PAGE_MS = 5_000
 const WAIT_MS = 1_000
-/** `keepUp` takes the watch's events above this size, long before the watch would drop them. */
+/** `keepUp` drains the watch once its backlog has this size, long before it would overflow. */
 const BACKLOG_BYTES_MAX = 1024 * 1024
 
 /**
- * Reports the version that the home datacenters have of every SQL key: first by a scan, then by a
- * watch. After a gap in the watch it scans again. It stores no keys, and resumes after a failure.
+ * Reports each SQL key's version in the home datacenters: first by a scan, then by a watch. After a
+ * gap in the watch it scans again. It stores no keys, and resumes after a failure.
  *
  * The scan includes tombstones and expired cells, because a datacenter that lacks a row's delete
  * may still get the row from a hint.
@@ -37,7 +37,7 @@ export class HomeChanges {
   private next: Promise<void> | undefined
   private isClosed = false
 
-  /** @param onCells Gets packed cells without their values. If it fails, it gets them again. */
+  /** @param onCells Gets packed cells without values. If it fails, it later gets them again. */
   constructor(
     private readonly node: NodeContext,
     private readonly onCells: (cells: Buffer) => Promise<void>,
@@ -75,7 +75,7 @@ export class HomeChanges {
     const { watches, transport } = this.node
     const watcher = await this.openWatcher()
     const beganMs = transport.time.refresh()
-    const rest = new Sleeper(transport.timers)
+    const sleeper = new Sleeper(transport.timers)
     watches.hurry(watcher, beganMs)
     for (;;) {
       await this.passOn(this.taken)
@@ -84,7 +84,7 @@ export class HomeChanges {
       if (this.taken.length < events.length) this.cursor = START
       if (this.cursor !== undefined) await this.scanPage(this.cursor)
       else if (watcher.currentMs >= beganMs) break
-      else await watcher.untilReady(rest, WAIT_MS)
+      else await watcher.untilReady(sleeper, WAIT_MS)
     }
     await this.passOn(this.taken)
     this.taken = []
@@ -107,7 +107,8 @@ export class HomeChanges {
 
   private async scanPage(cursor: ScanCursor): Promise<void> {
     const { node } = this
-    // Read the values too: a keys-only page has an atomic cell's ballot, not its change's stamp.
+    // Read the values too. Without them, a cell written by Paxos has only its ballot, not the stamp
+    // of its last change.
     const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true }
     const params = { ...cursor, ...options, prefix: SQL_KEY_PREFIX, limit: PAGE_CELLS }
     const deadlineMs = node.transport.time.refresh() + PAGE_MS

@@ -44,7 +44,7 @@ export interface SqlListener {
 }
 
 export interface SqlStream {
-  /** The view's id of the subscription. */
+  /** The subscription's id in the SQL view (see `NodeView`). */
   readonly name: string
   /** May be called twice. */
   close(): void
@@ -66,7 +66,7 @@ interface Followed {
   readonly unfollow: () => void
 }
 
-/** The limit for requests that wait for the thread. */
+/** The most requests that may wait for the view's worker thread. */
 const REQUESTS_MAX = 4_096
 const STREAMS_MAX = 50_000
 /** The node waits this long past a deadline, for the thread to report the timeout's cause. */
@@ -78,8 +78,8 @@ const CLOSE_MS = 1_000
 
 /**
  * The node's side of a view, the SQLite copy of all SQL tables that runs on a worker thread. The
- * node answers each request by its deadline, even if the thread is busy. A write that has been
- * answered can no longer commit, so `applied: 'none'` is certain.
+ * node answers each request by its deadline, even if the thread is busy. After its answer, a write
+ * can no longer begin a commit, so `applied: 'none'` in an error is certain.
  */
 export class NodeView {
   /** Resolves when the thread has ended. */
@@ -94,7 +94,7 @@ export class NodeView {
   private readonly followed = new Map<number, Followed>()
   private pendingBytes = 0
   private lastId = 0
-  /** When the thread must have answered the last ping. Undefined if it has. */
+  /** The deadline for the thread's answer to the last ping. Undefined once it has answered. */
   private pongByMs: number | undefined
   private post: (message: unknown) => void = () => {}
 
@@ -236,6 +236,7 @@ export class NodeView {
     })
   }
 
+  /** Handles a message from the thread. */
   private take(message: FromView): void {
     if (this.error !== undefined) return
     // The view opens with the first delivery, which also sets the thread's clock.

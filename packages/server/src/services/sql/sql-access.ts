@@ -16,8 +16,9 @@ const SLASH = 0x2f
 const AT_SIGN = 0x40
 
 /**
+ * Returns the key prefixes that a login may read and write.
  * @param isByRow Whether `checkCommit` will check every row that the request changes. If so, a
- *   grant to write some rows of a table counts as one for the whole table.
+ * grant to write some rows of a table counts as a grant for the whole table.
  */
 export function accessOf({ permissions }: Login, isByRow = false): SqlAccess {
   const write = permissions.write.prefixes.map((prefix) => {
@@ -29,8 +30,8 @@ export function accessOf({ permissions }: Login, isByRow = false): SqlAccess {
 }
 
 /**
- * Checks the prefixes that a request reads as tables, and records its reads in the audit log.
- * @throws as `Login.check`.
+ * Checks that the caller may read the key prefixes that a request uses as tables, and records the
+ * reads in the audit log. @throws as `Login.check`.
  */
 export function checkReads(login: Login, what: string, params: unknown): void {
   if (login.isUnchecked) return
@@ -50,8 +51,8 @@ export function checkReads(login: Login, what: string, params: unknown): void {
 }
 
 /**
- * Planning a new schema tries it on the rows, so the audit log records a read of them.
- * @throws as `Login.checkKey`.
+ * Checks the right to change the schema. Planning a change tries the new schema on the rows, so the
+ * audit log records a read of them. @throws as `Login.checkKey`.
  */
 export function checkSchemaChange(login: Login, what: string): void {
   if (!login.permissions.mayWrite(SQL_SCHEMA_KEY)) throw login.refuse('write', what, SQL_SCHEMA_KEY)

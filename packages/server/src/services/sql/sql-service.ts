@@ -17,7 +17,7 @@ import { checkReads, checkSchemaChange } from './sql-access'
 import type { Encoded, RequestMethod, SubscribeMethod } from './thread/messages'
 import { UnsentOutput, type UnsentTotal } from './unsent-output'
 
-/** A view is closed when it has had no request and no subscriber for this long. */
+/** A view (see `SqlService`) is closed after this long without a request or a subscriber. */
 const IDLE_MS = 600_000
 /** How often the service checks whether the view is idle, stuck or has failed. */
 const CHECK_EVERY_MS = 5_000
@@ -39,14 +39,14 @@ const REQUEST_METHODS = {
  * - `node-view` is the node's side of that thread: requests, deadlines and subscriptions.
  *   `store-calls` reads and writes keys for it.
  * - `sql-access` checks permissions.
- * - `awaited-writes` and `home-changes` make queries with `after` see those writes outside the
- *   home.
+ * - `awaited-writes` and `home-changes` make a query outside the home datacenters see the writes
+ *   that its option `after` names.
  * - `feeds` carries events to the SDK, and `unsent-output` limits what clients leave unread.
  *
- * Outside the home datacenters, a node with a LOCAL level answers queries from a view of its own
- * datacenter. Writes get a second view, which follows the home. That is because a unique index
- * relies on every writer having seen the home's schema within a lease period, and a local view
- * looks fresh even while it is cut off.
+ * Outside the home datacenters, a node with a LOCAL consistency level answers queries from a view
+ * of its own datacenter. Writes get a second view, which follows the home. A unique index relies on
+ * every writer having seen the home's schema within a lease period. The local view cannot ensure
+ * that, because it looks fresh even while it is cut off.
  */
 export class SqlService {
   writesInFlight = 0
@@ -104,7 +104,7 @@ export class SqlService {
     const isWrite = method === 'write' || method === 'applySchema'
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
-    // Do this for writes too: the SDK names each earlier write to a node only once, in any call.
+    // Do this for writes too: the SDK sends each `after` token to a node only once, in any call.
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
     const level = local && ConsistencyLevel.LOCAL_QUORUM
     if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
@@ -150,7 +150,7 @@ export class SqlService {
     await Promise.all([...this.views.values()].map((view) => view.close(stopping())))
   }
 
-  /** The level of the view for queries and subscriptions. */
+  /** The consistency level of the view for queries and subscriptions. */
   private get readLevel(): WatchLevel {
     const { node } = this
     const { map, ownDatacenter } = node.view
@@ -170,7 +170,7 @@ export class SqlService {
     return Math.max(0, ...followed.map(({ staleMs }) => staleMs))
   }
 
-  /** Waits until the local view has a write, as clients expect. The write stands if this fails. */
+  /** Waits until the local view shows a write that has committed. A failure is ignored. */
   private async untilQueriesSee(seen: string | undefined, request: SqlRequest): Promise<void> {
     const local = this.views.get(ConsistencyLevel.LOCAL_QUORUM)
     if (seen === undefined || local === undefined) return

@@ -11,7 +11,7 @@ import type { NodeContext } from '../keys/node-context'
 import { nodeSource } from '../keys/node-source'
 import type { StoreCall } from './thread/messages'
 
-/** Reads and writes the cluster's keys for the view's thread. It checks no login. */
+/** Reads and writes the cluster's keys for the thread of a SQL view. It checks no login. */
 export class StoreCalls {
   private readonly watches = new Map<number, { watch: SourceWatch; aborter: AbortController }>()
   private readonly scans = new Map<number, AsyncIterator<Buffer>>()
@@ -39,7 +39,7 @@ export class StoreCalls {
   /** @returns false if a key is no longer as it was read. */
   async commit(params: TransactionParams, deadlineMs: number): Promise<boolean> {
     const { node } = this
-    // At a LOCAL level the rows are in this datacenter before the answer, where queries find them.
+    // Use LOCAL_QUORUM, so that queries in this datacenter find the rows once this returns.
     const { level } = node.keyspace
     const given = isLocalLevel(level) ? { ...params, level: 'LOCAL_QUORUM' } : params
     const answer = await node.call('transaction', given, deadlineMs, node.access.own)

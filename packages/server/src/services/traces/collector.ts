@@ -9,11 +9,11 @@ const TIMEOUT_MS = 10_000
 const ANSWER_BYTES_MAX = 64 * 1024
 /** How often the certificate files are reread, so that renewed certificates are used. */
 const READ_FILES_MS = 60_000
-/** The statuses after which OTLP allows another attempt. */
+/** The HTTP statuses after which OTLP, OpenTelemetry's protocol, allows another attempt. */
 const RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
 
 export interface ExportFailure {
-  /** A status, a code, or a file's fault. Never the answer's text, which may echo secrets. */
+  /** An HTTP status, error code or file error. Never the answer's text: it may echo secrets. */
   readonly reason: string
   readonly isRetryable: boolean
   /** The pause that the collector has asked for; 0 if none. */
@@ -22,7 +22,7 @@ export interface ExportFailure {
 
 type Pem = Pick<HttpClientRequest, 'ca' | 'cert' | 'key'>
 
-/** Sends single requests of OTLP/HTTP to a collector. */
+/** Sends spans to an OpenTelemetry collector, by OTLP/HTTP. It does not retry. */
 export class Collector {
   /** The only part of the address that may be logged: path and query may hold secrets. */
   readonly origin: string

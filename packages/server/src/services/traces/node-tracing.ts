@@ -69,7 +69,7 @@ export class NodeTracing implements Tracing {
     })
   }
 
-  /** Traces the requests of an accepted connection. @returns the link's owner. */
+  /** Traces an accepted connection's requests. @returns a wrapper that replaces `session`. */
   observe(link: Link, session: LinkOwner, isPeer: boolean): LinkOwner {
     const parentsMax = isPeer ? CALLS_MAX : REQUEST_TRACES_MAX
     const traced = new TracedLink(session, this.source, this.open, parentsMax)
@@ -179,6 +179,7 @@ export class NodeTracing implements Tracing {
     return key && this.spanOf(key)
   }
 
+  /** Waits for a request's answer, and sends the peer a TRACE message with the span's context. */
   private announce(
     peer: TracedPeer,
     wireId: number,

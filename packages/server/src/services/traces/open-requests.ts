@@ -13,7 +13,7 @@ import type { NodeSpan } from './span'
 
 /** Limits a node's spans that wait for answers. Further spans are dropped. */
 export const OPEN_SPANS_MAX = 4_000
-/** An answer may follow a request's deadline by this much, as that of an overdue write does. */
+/** A span waits this long past its request's deadline: an overdue write is answered late. */
 const GRACE_MS = 2_000
 /** Caps how long a span waits for its answer, because callers may send any deadline. */
 const REQUEST_MS_MAX = 600_000
@@ -35,7 +35,7 @@ interface OpenRequest {
   readonly untilMs: number
 }
 
-/** Returns the id of a WRITE or READ, above the 32-bit ids of the connection's other calls. */
+/** Returns an id for a WRITE or READ message, above the 32-bit ids of the connection's calls. */
 export function replicaId(sequence: number): number {
   return 2 ** 32 + sequence
 }

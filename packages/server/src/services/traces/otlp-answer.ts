@@ -1,14 +1,14 @@
 import type { HttpClientResponse } from '@cassiopeia/env'
 
 /**
- * Reads a collector's answers. Pure.
+ * Reads the answers of an OpenTelemetry collector. Pure.
  * @see https://opentelemetry.io/docs/specs/otlp/#otlphttp-response
  */
 
-/** Caps `Retry-After`. A longer pause is probably a mistake, and would silence the node. */
+/** Caps `Retry-After`. A longer pause is probably a mistake, and would stop the node's traces. */
 export const ASKED_PAUSE_MS_MAX = 3_600_000
 const MESSAGE_LENGTH_MAX = 300
-/** Shorter words of secrets, such as `v1`, are not redacted: they occur in every message. */
+/** Words of secrets are redacted from this length on. Short ones like `v1` occur everywhere. */
 const SECRET_LENGTH_MIN = 4
 
 export interface PartialSuccess {
@@ -24,14 +24,14 @@ export function partialSuccessIn(body: Buffer, secrets: readonly string[]): Part
     const count = Number(rejectedSpans)
     return {
       rejected: Number.isSafeInteger(count) && count > 0 ? count : 0,
-      message: typeof errorMessage === 'string' ? without(secrets, errorMessage) : '',
+      message: typeof errorMessage === 'string' ? redacted(secrets, errorMessage) : '',
     }
   } catch {
     return { rejected: 0, message: '' }
   }
 }
 
-function without(secrets: readonly string[], message: string): string {
+function redacted(secrets: readonly string[], message: string): string {
   const words = secrets
     .flatMap((secret) => secret.split(/[^\w+~.-]+/))
     .filter(({ length }) => length >= SECRET_LENGTH_MIN)

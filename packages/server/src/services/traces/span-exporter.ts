@@ -110,7 +110,7 @@ export class SpanExporter implements SpanSink {
     return !('reason' in outcome)
   }
 
-  /** OTLP forbids sending rejected spans again. */
+  /** Removes the batch, even if spans were rejected: OTLP forbids sending those again. */
   private onAccepted(batch: readonly NodeSpan[], { rejected, message }: PartialSuccess): void {
     const spans = Math.min(batch.length, rejected)
     const fields = { collector: this.collector.origin, ...(message && { reason: message }) }

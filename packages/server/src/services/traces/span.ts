@@ -19,7 +19,7 @@ export interface SpanSink {
 
 /** Begins the spans of a node, as long as its rate allows. */
 export class SpanSource {
-  /** The span that each key's buffer, or each peer call's parameters, belongs to. */
+  /** The span that an object belongs to. The objects are key buffers and peer calls' parameters. */
   readonly carried = new WeakMap<object, NodeSpan>()
   private tokens = SPANS_PER_SECOND_MAX
   private filledMs: number
@@ -62,8 +62,9 @@ export class SpanSource {
   }
 
   /**
-   * Estimates `offsetMs` to below a millisecond, since most spans are shorter than the wall clock's
-   * resolution. Each reading bounds the offset from both sides, so it converges and follows jumps.
+   * Estimates `offsetMs` more finely than the wall clock's resolution of a millisecond, since most
+   * spans are shorter. Each reading gives a lower and an upper bound, so the estimate converges,
+   * and follows jumps of the clock.
    */
   private readOffsetMs(): number {
     const beforeMs = this.clock.monotonicMs()
@@ -73,7 +74,7 @@ export class SpanSource {
     return this.offsetMs
   }
 
-  /** Draws no random number, so that tracing a request changes no other choice of the node. */
+  /** Uses a counter, because drawing a random number would change the node's other choices. */
   private newId(): string {
     this.ids += 1
     const words = this.idSeeds.map((seed) => mix32((seed + this.ids) >>> 0) >>> 0 || 1)
@@ -88,7 +89,7 @@ export class NodeSpan implements Span {
   /** By the monotonic clock. */
   beganMs: number
   endedMs: number | undefined
-  /** If several requests share a step, the other request's span that has the step's children. */
+  /** If requests share a step, only one span has its children. The other spans link to it here. */
   link: TraceContext | undefined
 
   constructor(

@@ -17,6 +17,7 @@ import { CALL_NEEDS } from '../../cluster/access/needs/calls'
 import { type OpenRequests, replicaId } from './open-requests'
 import type { NodeSpan, SpanSource } from './span'
 
+/** A request's span name, and the byte offsets of the fields in its message. */
 interface RequestLayout {
   readonly name: string
   readonly id: number
@@ -30,7 +31,7 @@ interface RequestLayout {
 
 const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence, isToReplica: true }
 
-/** The messages that a TRACE may precede. */
+/** The requests that may follow a TRACE message, which carries their caller's trace context. */
 export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<number, RequestLayout>([
   [MessageType.GET, { ...Request, name: 'get' }],
   [MessageType.PUT, { ...Request, name: 'put' }],

@@ -9,14 +9,17 @@ import {
 import type { ManifestState } from '../../manifest/format'
 import { TableKind } from '../../table/table-info'
 
-/** Free space is measured after this many bytes, or this share of the reserve if that is less. */
+/**
+ * Free space is measured after this many written bytes, or after this share of the reserve (the
+ * space that is kept free) if that is less.
+ */
 const MEASURE_EVERY_BYTES_MAX = 8 * 1024 * 1024
 const MEASURE_EVERY_SHARE = 1 / 8
 /** While the disk is full, free space is checked this often. */
 const MEASURE_EVERY_MS = 1_000
 /** `freeBytes` starts a new measurement when the last one is older than this. */
 const FREE_BYTES_AGE_MS = 10_000
-/** Without a reserve, a full disk counts as free again when it has this much space. */
+/** Without a reserve, a disk stops counting as full once it has this much free space. */
 const FREE_BYTES_MIN = 1024 * 1024
 /** Deletes may not use this share of the reserve: flushes and merges need it to free space. */
 const KEPT_SHARE = 1 / 4
@@ -45,7 +48,7 @@ export class DiskSpaceMonitor {
   /** Bytes that removals may still use while the disk is full. */
   private forRemovals = 0
   private sinceMeasured = 0
-  /** The total ever passed to `spend`, and the last amount, which may not be on the disk yet. */
+  /** The sum of all amounts passed to `spend`, and the last one, which may not be on disk yet. */
   private spentBytes = 0
   private lastSpentBytes = 0
   private measuredBytes: number | undefined
@@ -154,8 +157,8 @@ export class DiskSpaceMonitor {
   }
 
   /**
-   * The free space below which values are refused. This may exceed the configured reserve: merges
-   * need working space, and without merges no number of deletes frees any space.
+   * The free space below which values are refused. This may exceed the configured reserve, because
+   * merges need working space, and deletes free no space until a merge has run.
    */
   private reserveNow(): number {
     const { reserveBytes } = this

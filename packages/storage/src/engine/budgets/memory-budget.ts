@@ -10,19 +10,20 @@ const GROWTH_BYTES = 256 * 1024
 /** The share of the memory that is kept for threads, which need it for sorting and writing. */
 const WORKER_SHARE = 1 / 16
 /** A memtable allocates this many times the bytes that it uses. */
-const HELD_FACTOR = 1.25
+const ALLOCATION_FACTOR = 1.25
 /** A memtable allocates at least this much, because its index is made of whole pages. */
 const MEMTABLE_BYTES_HELD_MIN = 176 * 1024
+/** A memtable that is mostly overwritten may grow to this many times its usual size. */
 const REWRITTEN_GROWTH = 1.25
 const CACHE_BYTES_MIN = 64 * 1024
 /** The share of the memory for the cache of single cells. */
 const CELLS_SHARE = 1 / 8
-/** The cached cells lie in one buffer, which in Node.js 20 can have at most 4 GiB. */
+/** The cached cells lie in one buffer, so stay well below Node.js 20's limit of 4 GiB. */
 const CELLS_BYTES_MAX = 2 ** 30
 
 /** Memory of a full memtable. */
 function memtableBytesHeld({ memtableBytes }: StoreSettings): number {
-  return Math.max(memtableBytes * HELD_FACTOR, MEMTABLE_BYTES_HELD_MIN)
+  return Math.max(memtableBytes * ALLOCATION_FACTOR, MEMTABLE_BYTES_HELD_MIN)
 }
 
 /**
@@ -31,7 +32,7 @@ function memtableBytesHeld({ memtableBytes }: StoreSettings): number {
  * usual size, and the cache of single cells.
  */
 export function rewrittenBytesMax({ memtableBytes }: StoreSettings): number {
-  const isTiny = memtableBytes * HELD_FACTOR < MEMTABLE_BYTES_HELD_MIN
+  const isTiny = memtableBytes * ALLOCATION_FACTOR < MEMTABLE_BYTES_HELD_MIN
   return isTiny ? memtableBytes : memtableBytes * REWRITTEN_GROWTH
 }
 
@@ -62,8 +63,8 @@ export class MemoryBudget {
   ) {}
 
   /**
-   * Resizes the block cache to all memory that the memtables will not need before the next memtable
-   * is started or flushed. So in times without writes, reads have most of the memory.
+   * Divides the memory anew. The block cache gets all that the memtables will not need before the
+   * next memtable is started or flushed. So in times without writes, reads have most of the memory.
    */
   share(): void {
     const { cache, settings, memtables, pool } = this.parts
@@ -86,7 +87,7 @@ export class MemoryBudget {
     this.sharedBytes = this.memtableBytes
   }
 
-  /** To be called after each batch, and after sorting: memtables may have outgrown their size. */
+  /** Call it after each batch, and after sorting keys for a scan: both make memtables grow. */
   shareIfGrown(): void {
     if (this.memtableBytes > this.sharedBytes + GROWTH_BYTES) this.share()
   }

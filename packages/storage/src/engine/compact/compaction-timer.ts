@@ -4,7 +4,8 @@ import type { Timer, Timers } from '@cassiopeia/env'
 const QUIET_MS = 500
 /**
  * The store is quiet if less than this share of a memtable is written in `QUIET_MS`: about 1,000
- * small writes a second. The extra merges of a quiet store then take a few percent of a processor.
+ * small writes a second. A quiet store merges more often, which at that rate takes a few percent of
+ * a processor.
  */
 const QUIET_SHARE = 1 / 256
 /** Merges for expired values are at least this far apart, so that each finds more of them. */
@@ -47,7 +48,7 @@ export class CompactionTimer {
     return isQuiet
   }
 
-  /** Wakes the compactor for values that expire in `leftMs`. Infinity cancels the timer. */
+  /** Sets the timer for values that expire in `leftMs`. Infinity cancels the timer. */
   awaitExpiry(leftMs: number): void {
     if (leftMs === Number.POSITIVE_INFINITY) this.cancel()
     else this.set(Math.min(EXPIRY_WAIT_MS_MAX, Math.max(EXPIRY_DELAY_MS, leftMs)), this.parts.wake)

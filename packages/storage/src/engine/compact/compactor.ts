@@ -36,8 +36,9 @@ export interface CompactorParts {
   readonly logger: Logger
   readonly worker: WorkerHandle
   /**
-   * The worker of `SideMerges`. It is kept between full merges, because each new thread may use
-   * another arena of glibc's `malloc`, and an arena never returns the memory that it once needed.
+   * The worker for small merges that run beside a full merge (`SideMerges`). It is kept between
+   * full merges, because each new thread may use another arena of glibc's `malloc`, and an arena
+   * never returns the memory that it once needed.
    */
   readonly sideWorker: WorkerHandle
   readonly tables: TableSet
@@ -71,7 +72,7 @@ export class Compactor {
   /** Counts the calls of `proofsMoved`. */
   private proofChanges = 0
   private readonly gate: PurgeGate
-  /** Set when the gate has refused a merge. The next merge purges nothing, so it can finish. */
+  /** Set when `gate` has refused a purge. The next merge purges nothing, so it can finish. */
   private wasRefused = false
   /** Exists during a full merge. */
   private side: SideMerges | undefined
@@ -162,7 +163,7 @@ export class Compactor {
       for (const damage of result.damages) tables.quarantine(damage)
       return result
     } catch (error) {
-      // A merge that cannot be installed cancels all jobs of the worker, this one too. Try again.
+      // A merge that fails to install its outputs cancels all the worker's jobs. So try again.
       if (this.closed || systemCode(error) !== 'ECANCELED') throw error
     } finally {
       version.release()

@@ -6,7 +6,7 @@ import { type TableInfo, TableKind } from '../../table/table-info'
 export interface MergeTarget {
   readonly run: number
   readonly inputs: ReadonlySet<number>
-  /** Whether all live data takes part. */
+  /** Whether the merge reads all undamaged data tables. */
   readonly full: boolean
   /** Delete tables that have now been applied to all data. */
   readonly applied: ReadonlySet<number> | undefined
@@ -53,7 +53,7 @@ export function installMerge(
     if (target.inputs.has(info.number)) {
       if (upTo === undefined || comparePositions(info.last, upTo) <= 0) continue
       // An input's cells up to `after` are already merged. An earlier merge, cut short by a crash,
-      // may have come further. Never move `after` back, or removed cells would reappear.
+      // may have gone beyond `upTo`. Never move `after` back, or removed cells would reappear.
       const isUntouched = comparePositions(upTo, entry.after ?? info.first) < 0
       tables.push(isUntouched ? entry : { ...entry, after: upTo })
     } else if (target.applied?.has(info.number)) tables.push({ ...entry, applied: true })
@@ -83,9 +83,9 @@ function withFiles(
 }
 
 /**
- * Whether the output of a merge of `inputs` may be added to a run. It may not if another table of
- * the run lies between the inputs, which can happen when only the tables at both ends have expired.
- * Pure.
+ * Whether the output of a merge of `inputs` may be added to a run. It may not if it would overlap
+ * another table of the run that lies between the inputs. That can happen when only the tables at
+ * both ends have expired. Pure.
  */
 export function mayJoin(state: ManifestState, run: number, inputs: readonly number[]): boolean {
   const isInput = new Set(inputs)

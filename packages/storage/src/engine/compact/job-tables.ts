@@ -48,8 +48,8 @@ export function outputSettings(
 }
 
 /**
- * A merge compresses its output if it writes the bottom run, or if any input is compressed. The
- * space that is kept free for merges assumes that no output is larger than its inputs.
+ * A merge compresses its output if it writes the bottom (largest) run. It also does if any input is
+ * compressed, because the space kept free for merges assumes that no output exceeds its inputs.
  */
 export function compressionOf(
   { compression, compressBottomRun }: StoreSettings,

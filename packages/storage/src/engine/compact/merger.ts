@@ -29,7 +29,7 @@ export type MergeCompaction = Extract<Compaction, { type: 'merge' }>
 export interface CompactionCounts {
   compactions: number
   bytesCompacted: number
-  /** Includes the expired values that were purged without becoming tombstones. */
+  /** Tombstones purged, plus expired values that were purged without becoming tombstones. */
   tombstonesPurged: number
 }
 
@@ -38,7 +38,7 @@ export interface MergerParts extends OutputParts {
   readonly worker: WorkerHandle
   readonly mover: ValueMover
   readonly counts: CompactionCounts
-  /** Without a gate the merge purges nothing: every expired value becomes a tombstone. */
+  /** Confirms purges. If undefined, nothing is purged: each expired value becomes a tombstone. */
   readonly gate: PurgeGate | undefined
   /** Whether a caller waits for the merge. */
   readonly isRequested: boolean
@@ -129,8 +129,8 @@ export class Merger {
   }
 
   /**
-   * All delete tables that one merge writes share a run, since they do not overlap. There is one
-   * for each data table, and a run for each would slow down reads and writes during the merge.
+   * All delete tables that one merge writes share a run, since they do not overlap. The merge
+   * writes one for each data table, and a run for each would slow down reads and writes meanwhile.
    */
   private readonly takeDeleteRun = (): number => {
     this.deleteRun ??= this.parts.tables.takeRun()

@@ -16,7 +16,7 @@ import { writesFormat2 } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 import type { ValueMover } from './value-mover'
 
-/** Upper runs of less than this many memtables are not worth merging into the bottom run. */
+/** The smaller runs are merged into the largest only once they hold this many memtables. */
 const SPACE_MEMTABLES = 2
 
 export interface PickerParts {
@@ -91,8 +91,8 @@ export function fullCompaction(
   const undamaged = state.tables.filter(({ info }) => !damage.tables.has(info.number))
   const data = undamaged.filter(({ info }) => info.kind === TableKind.data)
   const deletes = undamaged.filter(({ info }) => info.kind === TableKind.tombstones)
-  // Leave out delete tables that were flushed since the merge. They are not applied, and one
-  // unapplied input would make the whole output count as unapplied.
+  // Leave out delete tables that were flushed since the last full merge. They are not applied to
+  // the data yet, and one unapplied input would make the whole output count as unapplied.
   const applied = data.length === 0 ? deletes : deletes.filter((entry) => entry.applied)
   const inputs = (type === 'merge' ? data : applied).map(({ info }) => info.number)
   const moved = inputs.length === 0 ? [] : mover.pickAmong(wanted)
@@ -103,7 +103,7 @@ export function fullCompaction(
   return { type, inputs, outputRun: 'new', full: true, moved, reason }
 }
 
-/** Milliseconds until some mergeable table is half expired; Infinity if none ever will be. */
+/** Milliseconds until half the cells of some mergeable table have expired; Infinity if never. */
 export function untilExpiryMs(parts: Pick<PickerParts, 'settings' | 'clock' | 'tables'>): number {
   const { state, damage } = parts.tables
   const damagedRuns = new Set(

@@ -3,7 +3,7 @@ import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import { type MergeCompaction, Merger, type MergerParts } from './merger'
 import { nextCompaction } from './next-compaction'
 
-/** Side merges start once there are this many sorted runs, shortly before writes are slowed. */
+/** `SideMerges` starts once there are this many sorted runs, shortly before writes are slowed. */
 const RUNS_MIN = 10
 
 export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | 'isRequested'> {

@@ -10,7 +10,7 @@ import { plainSizeOf } from './job-tables'
 
 /** Value files may have this many memtables' worth of garbage before they are compacted. */
 const GARBAGE_MEMTABLES = 8
-/** Merges of at least this size, in memtables, move large values from tables to value files. */
+/** A merge must read this share of a memtable or more to move large values out of tables. */
 const VALUES_MEMTABLES = 0.25
 /**
  * The data is spread over about this many value files, each at least as large as a memtable. Larger
@@ -66,7 +66,7 @@ export class ValueMover {
   /**
    * Plans what a merge of `inputs` does with large values.
    * @param moved The value files to empty. If there are none, a large store may pick small files to
-   * combine (see `compaction/scattered`).
+   * combine (see `compaction/scattered-values`).
    */
   planFor(inputs: readonly TableRef[], moved: readonly ValueFileId[]): MovedValues {
     const { settings, tables, space } = this.parts

@@ -36,7 +36,7 @@ const NUMBERS_PER_FLUSH = 2
  */
 const FILL_SHARE = 0.3
 const WORK_SHARE_MIN = 0.25
-/** A flush warms the cell cache if the reads since the last flush reach this share of its keys. */
+/** Flushed cells are cached if the reads since the last flush reach this share of their number. */
 const READS_SHARE = 1 / 8
 
 export interface FlusherParts {
@@ -57,7 +57,7 @@ export interface FlusherParts {
   /** The store's number of reads so far. */
   readonly reads: () => number
   readonly rewriter: MemtableRewriter
-  /** The first segment that is still needed once the oldest memtable is flushed. */
+  /** The first log segment that is still needed once the oldest memtable is flushed. */
   readonly logFirstAfterOldest: () => number
   /** The existing segments from `from` to below `to`. */
   readonly segments: (from: number, to: number) => readonly SegmentSize[]
@@ -77,7 +77,7 @@ const NOTHING: JobOutcome = Object.freeze({ infos: [], valueFiles: [] })
 /** Writes full memtables to tables, one at a time, the oldest first. */
 export class Flusher {
   flushes = 0
-  /** Memtables that were rewritten instead of flushed. */
+  /** Memtables whose live cells were copied to the next memtable, instead of being flushed. */
   rewrites = 0
   bytesFlushed = 0
   private running: Promise<void> | undefined
@@ -118,7 +118,7 @@ export class Flusher {
     await this.running
   }
 
-  /** While `action` runs, memtables are flushed at full speed and not rewritten. */
+  /** Runs `action`. Meanwhile, memtables are flushed at full speed and never rewritten. */
   async intoTables(action: () => Promise<void>): Promise<void> {
     this.awaited += 1
     this.hurryWhereNeeded()
@@ -305,7 +305,7 @@ export class Flusher {
     onReleased()
   }
 
-  /** Removes cells from the cache whose partitions were dropped while they were being flushed. */
+  /** Removes from the cache the cells of partitions that were dropped during the flush. */
   private forgetHidden({ infos }: JobOutcome): void {
     const { tables, cells } = this.parts
     for (const { entry, hidden } of tables.version.tables) {
@@ -333,8 +333,8 @@ export class FullDiskFlusher {
   work(): void {
     const { settings, memtables, flush } = this.parts
     const { usedBytes, memtable } = memtables.at(-1)!
-    // A memtable whose flush has failed waits for free space, which perhaps only that flush can
-    // provide. So try again.
+    // After a failed flush, a memtable waits for free space. But perhaps only that flush can free
+    // any, so try it again.
     const isWaiting = memtables.length > 1
     const isUseful = isWaiting || usedBytes >= settings.memtableBytes || memtable.tombstones > 0
     if (!isUseful || this.flushing) return

@@ -10,32 +10,31 @@ import type { Committer } from '../write/committer'
 
 /** Cells that are visited in one turn of the event loop: about half a millisecond. */
 const CELLS_PER_TURN = 2_048
-/**
- * The share of `pendingBytesMax` that may be rewritten in one turn: clients' writes need the rest.
- */
+/** The share of `pendingBytesMax` that one turn may copy: clients' writes need the rest. */
 const PENDING_SHARE = 1 / 16
 /**
- * The old memtable is rewritten when the current memtable is this full. The longer the wait, the
- * more of the old keys have been overwritten. But enough space must remain to take writes during a
+ * To *rewrite* a full memtable is to copy its live cells to the current memtable, instead of
+ * flushing it. That happens when the current memtable is this full. The longer the wait, the more
+ * of the old keys have been overwritten. But enough space must remain to take writes during a
  * flush, in case one is needed after all.
  */
-const FILL = 0.6
+const FILL_SHARE = 0.6
 /**
  * The old memtable is flushed if its live cells still exceed this share of a memtable by then: keys
  * that are written only once belong in tables.
  */
 const LIVE_SHARE_MAX = 1 / 5
 /**
- * The rewriter waits for the next memtable to fill for this many times as long as the previous one
- * took, and at least `WAIT_MS_MIN`. After that the load has probably ended, so there is time for a
- * flush. The minimum covers loads that pause or switch to reads for some seconds.
+ * The rewriter waits for the current memtable to fill. It waits this many times as long as the old
+ * memtable took, and at least `WAIT_MS_MIN`. After that the load has probably ended, so there is
+ * time for a flush. The minimum covers loads that pause or switch to reads for some seconds.
  */
-const SLOWER_MAX = 2
+const WAIT_FACTOR = 2
 const WAIT_MS_MIN = 10_000
 /**
  * After this many rewrites in a row the next memtable is flushed, if there are tombstones.
- * Rewritten cells keep their old stamps, and while memory has such old cells no tombstone can be
- * purged.
+ * Rewritten cells keep their old stamps, and a tombstone cannot be purged while memory has an older
+ * cell.
  */
 const IN_A_ROW_MAX = 4
 
@@ -99,7 +98,7 @@ export class MemtableRewriter {
     this.lastMs = nowMs
     const isRewritten =
       this.isWorthwhile(mem) &&
-      (await this.isNextFilled(Math.max(WAIT_MS_MIN, filledMs * SLOWER_MAX))) &&
+      (await this.isNextFilled(Math.max(WAIT_MS_MIN, filledMs * WAIT_FACTOR))) &&
       (await this.rewriteLive(mem))
     this.inARow = isRewritten ? this.inARow + 1 : 0
     // The old segments are about to be removed, and the new segments may not be synced yet.
@@ -165,7 +164,7 @@ export class MemtableRewriter {
 
   /**
    * Checks the slots `[from..to)`, and adds a slot to `live` unless `newest` has a newer version.
-   * @returns the bytes of their cells.
+   * @returns the total size of the added slots' cells.
    */
   private collectLive(
     memtable: Memtable,
@@ -207,7 +206,7 @@ export class MemtableRewriter {
 
   private isTime(): boolean {
     const { memtables, settings } = this.parts
-    return memtables.at(-1)!.usedBytes >= settings.memtableBytes * FILL
+    return memtables.at(-1)!.usedBytes >= settings.memtableBytes * FILL_SHARE
   }
 
   /**

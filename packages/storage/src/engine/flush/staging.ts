@@ -3,7 +3,7 @@ import { CELL_HEADER_BYTES, cellKeyLength, cellSize } from '@cassiopeia/protocol
 import type { MemtableImage } from '../../jobs/job'
 import type { MemtableWithLog } from '../memtable-with-log'
 
-/** Sizes are rounded up to a multiple of this, so that pieces can be reused. */
+/** Sizes are rounded up to a multiple of this, so that buffers can be reused. */
 const STEP_BYTES = 4 * 1024
 
 /**
@@ -62,9 +62,9 @@ export class StagingMemory {
   }
 }
 
-/** Bytes copied per turn of the event loop. More would take milliseconds in untouched memory. */
+/** Bytes copied per turn of the event loop. More would take milliseconds in fresh memory. */
 const BYTES_PER_TURN = 256 * 1024
-/** This many pages of slots take about `BYTES_PER_TURN`. */
+/** This many pages of a memtable's index have about `BYTES_PER_TURN` bytes. */
 const PAGES_PER_TURN = 3
 
 /**
@@ -82,8 +82,8 @@ export async function stageMemtable(
   let index = 0
   for (let i = 0; i < arena.buffers.length; i += 1) {
     const chunk = arena.chunk(i)
-    // Take the size of the whole chunk: there are few such sizes, so the piece can be reused for
-    // the next memtable.
+    // Ask for the size of the whole chunk, not of its used part. Chunks have few different sizes,
+    // so the piece can be reused for the next memtable.
     const copy = staging.take(arena.buffers[i]!.length).subarray(0, chunk.length)
     for (let at = 0; at < chunk.length; ) {
       const cell = locationChunks[index] === i ? offsets[index]! : chunk.length

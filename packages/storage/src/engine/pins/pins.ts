@@ -9,7 +9,7 @@ import { closed } from '../store-errors'
 import type { Committer } from '../write/committer'
 import { Pin } from './pin'
 
-/** While there are pins, free space is measured this often, and after each table of a merge. */
+/** While backups pin files, free space is measured this often, and after each merged table. */
 const CHECK_EVERY_MS = 1_000
 
 /**
@@ -38,7 +38,7 @@ export class Pins {
     private readonly scanner: Scanner,
   ) {}
 
-  /** Whether memtables must be flushed, and not rewritten. */
+  /** Whether full memtables must be flushed, instead of being copied into the next memtable. */
   get needsTables(): boolean {
     return this.isHolding || [...this.pins].some((pin) => pin.hasMemtables)
   }

@@ -20,7 +20,7 @@ export function keyOnlySize(cell: Buffer, at: number): number {
   return CELL_HEADER_BYTES + cellKeyLength(cell, at)
 }
 
-/** Collects copies of the cells of a page. Reused for many pages. Pure. */
+/** Collects copies of the cells for one page of a range read. Reused for many pages. Pure. */
 export class PageBuilder implements RangePage {
   cells: Buffer = NO_MEMORY
   bytes = 0
@@ -35,7 +35,7 @@ export class PageBuilder implements RangePage {
     this.count += 1
   }
 
-  /** Adds a cell or a reference without its value. */
+  /** Adds only the header and key of a cell, which may be a reference to a large value. */
   addKey(cell: Buffer, at: number): void {
     const size = this.copy(cell, at, keyOnlySize(cell, at))
     clearReferenceFlag(this.cells, this.bytes)

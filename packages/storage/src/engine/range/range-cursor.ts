@@ -1,7 +1,7 @@
 import { CELL_HEADER_BYTES, cellKeyLength, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import { compareBytes, sharedBytes } from '../../memtable/key-bytes'
 
-/** The bounds of a whole partition: no key is this short, and none is this long. */
+/** The bounds of a whole partition: every key sorts between these two. */
 const BELOW_ALL: Buffer = Buffer.alloc(0)
 const ABOVE_ALL: Buffer = Buffer.alloc(KEY_BYTES_MAX + 1, 0xff)
 
@@ -86,7 +86,7 @@ export interface RangeCursor {
   /** Leaves the current cell. Call `settle` next. */
   advance(): void
   /**
-   * Moves to the current cell, unless the cursor is there already.
+   * Finds the current cell after `advance`. Does nothing if that cell is found already.
    * @returns false when a block or an index must be loaded first.
    * @throws CassioError CASSIO_CORRUPT.
    */

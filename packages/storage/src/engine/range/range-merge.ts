@@ -14,7 +14,7 @@ import { RangeBounds, type RangeCursor } from './range-cursor'
 import { RunRangeCursor } from './run-range-cursor'
 import { RANGE_KEYS_MAX, type ShortRange } from './short-range'
 
-/** A load counts as at least this many bytes: the usual size of a block. */
+/** A load from disk counts as at least this many bytes: the usual size of a block. */
 const LOAD_BYTES_MIN = 4 * 1024
 
 /**
@@ -35,7 +35,7 @@ const LOAD_BYTES_MIN = 4 * 1024
 export class RangeMerge {
   readonly page = new PageBuilder()
   readonly bounds = new RangeBounds()
-  /** Set when `step` returns false: what must be loaded, and about how many bytes that reads. */
+  /** Set when `step` returns false: what must be loaded, and the estimated size of that read. */
   source: Loadable | undefined
   wantedBytes = 0
   private cellsMax = 0
@@ -45,7 +45,7 @@ export class RangeMerge {
   /** Read from the clock when the first cell needs it; -1 until then. */
   private wallMs = -1
   private version: Version | undefined
-  /** The memtables that `detach` has retained, together with the version. */
+  /** The memtables that `detach` has retained. If set, `version` is retained too. */
   private retained: readonly MemtableWithLog[] | undefined
   private readonly inMemory: MemtableRangeCursor[] = []
   private memtables = 0
@@ -71,7 +71,7 @@ export class RangeMerge {
     this.keysOnly = range.keysOnly === true
   }
 
-  /** Opens the cursors. In each memtable the partition must be fully sorted, or have few slots. */
+  /** Opens the cursors. In each memtable, the partition must be fully sorted or have few keys. */
   open(memtables: readonly MemtableWithLog[], version: Version): void {
     const { bounds, inMemory, inTables } = this
     const { partition } = bounds

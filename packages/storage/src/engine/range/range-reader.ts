@@ -11,9 +11,9 @@ import type { RangeSink, ShortRange } from './short-range'
 
 /** At most this many `RangeMerge` objects are kept for reuse. */
 const POOL_MAX = 16
-/** The most that one read loads synchronously per turn: 64 blocks, or half a millisecond. */
+/** Bytes that one read may load synchronously per turn: 64 blocks, or half a millisecond. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
-/** A new read sorts only this many slots if other reads wait in `sorting`, to keep turns short. */
+/** A new read sorts only this many memtable keys if others wait to sort, to keep turns short. */
 const SORTED_BESIDE_OTHERS = 16
 
 export interface RangeReaderParts {
@@ -33,8 +33,9 @@ interface WaitingRead {
 /**
  * Reads short ranges:
  *
- * 1. Bring the partition's sorted order up to date in each memtable. Usually few or no slots are
- *    new. The first read of a large partition waits in `sorting` for some turns of the event loop.
+ * 1. Bring the partition's sorted order up to date in each memtable. Usually few or no slots (one
+ *    for each key) are new. The first read of a large partition waits in `sorting` for some turns
+ *    of the event loop.
  * 2. Open a `RangeMerge` over the memtables and the current tables. This is the read's snapshot.
  * 3. Fill the page from memory, and with synchronous file reads as long as these are quick.
  * 4. If an asynchronous read is needed, detach the merge from later changes, and continue after
@@ -47,7 +48,7 @@ export class RangeReader {
   private readonly pool: RangeMerge[] = []
   /** Reads that wait for step 1, the oldest first. */
   private sorting: WaitingRead[] = []
-  /** The number of slots that a turn of sorting may still add. */
+  /** The number of slots that may still be sorted in this turn. */
   private slotsLeft = 0
   /** The store's number of writes at the last turn of sorting. */
   private writesBefore = 0

@@ -25,9 +25,10 @@ const Stage = Object.freeze({
 type Stage = (typeof Stage)[keyof typeof Stage]
 
 /**
- * A cursor over a run. It reads blocks in place in the cache. It opens only blocks that may have
- * keys of the range: any other block may be uncached, or damaged in a partition that was dropped
- * since. The caller must retain the run's version. Reused for many reads.
+ * A cursor over a sorted run of tables. It reads blocks directly in the cache, without a copy. It
+ * opens only blocks that may have keys of the range: any other block may be uncached, or may have
+ * damage in a partition that was dropped. The caller must retain the `Version` that the run belongs
+ * to. Reused for many reads.
  */
 export class RunRangeCursor implements RangeCursor {
   ended = true
@@ -78,7 +79,7 @@ export class RunRangeCursor implements RangeCursor {
     return true
   }
 
-  /** Copies the current block, so that a load may evict it. */
+  /** Copies the current block, so that it stays valid if a load evicts it from the cache. */
   copyBlock(): void {
     if (!this.isBorrowed) return
     const { reader } = this
@@ -140,7 +141,7 @@ export class RunRangeCursor implements RangeCursor {
     const { partition, lower, upper, reverse } = this.bounds
     const isFirst = this.stage === Stage.findBlock
     const key = isFirst === reverse ? upper : this.beginsAtFloor() ? this.floor! : lower
-    // For `isFirst`, the block in which the range begins; otherwise the block in which it ends.
+    // If `isFirst`, this is the block in which the range begins, else the one in which it ends.
     const block = this.table.findBlock(partition, key, 0, key.length)
     if (block < 0) return false
     if (isFirst) {

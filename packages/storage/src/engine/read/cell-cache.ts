@@ -8,7 +8,7 @@ import {
 } from '@cassiopeia/protocol'
 import { sameBytes } from '../../memtable/key-bytes'
 
-/** The cache has about one slot for each `USUAL_CELL_BYTES` of its memory. */
+/** The cache's hash table has about one slot for each `USUAL_CELL_BYTES` of memory. */
 const USUAL_CELL_BYTES = 128
 /** Cells larger than this share of the cache are not cached: they would evict too many others. */
 const CELL_SHARE_MAX = 1 / 64
@@ -23,10 +23,10 @@ const GROWTH = 4
  * Caches single cells that reads have found in tables, so that the next read of the key searches no
  * table. Once the cache is full, a cell is added when its key is read for the second time.
  *
- * Invariant: a cached cell is its key's newest version in any table. Tables get new versions only
- * from memtables. So `forget` is called when a memtable gets a key that it lacked, and `add` is
- * never called for a key that a memtable has. Reads search the memtables first. Tombstones and
- * cells with an expiry are not cached, because merges may remove them.
+ * Invariant: a cached cell is the newest version of its key that the tables have. Tables get new
+ * versions only from memtables. So `forget` is called when a memtable gets a key that it lacked,
+ * and `add` is never called for a key that a memtable has. Reads search the memtables first.
+ * Tombstones and cells with an expiry are not cached, because merges may remove them.
  *
  * The cells lie in a ring buffer, in which new cells overwrite the oldest. Pure.
  */
@@ -119,7 +119,7 @@ export class CellCache {
     if (this.asked.length === 0 && !this.begin(Math.min(this.bytesMax, BYTES_FIRST))) return
     const tag = hash >>> 0
     const asked = tag & (this.asked.length - 1)
-    // While the ring has free space, no other cell is evicted.
+    // Once the ring is full, a key's first read is only noted, so that it evicts no other cell.
     if (this.asked[asked] !== tag && this.written + size > this.bytesMax) {
       this.asked[asked] = tag
       return
@@ -171,9 +171,9 @@ export class CellCache {
   }
 
   /**
-   * Converts an address to an offset in the ring. V8 treats the remainder as a floating-point
-   * number, and would recompile the functions that get the offset to slower code. `| 0` makes it a
-   * small integer.
+   * Converts an address to an offset in the ring. `| 0` makes the offset a small integer. Otherwise
+   * V8 would treat it as a floating-point number, and recompile the functions that use it to slower
+   * code.
    */
   private offsetOf(address: number): number {
     return (address % this.buffer.length) | 0

@@ -13,21 +13,22 @@ const COUNTED_MS_MAX = 0.4
 /** One read that blocks the event loop this long is enough to switch to asynchronous reads. */
 const LONG_MS = 5
 /**
- * This many reads in a row of at least `UNCOUNTED_MS` mean a slow disk, even if the system counts
- * no disk reads, as on some network file systems. A busy processor would not delay all of them.
+ * This many reads in a row that each take `UNCOUNTED_MS` or more mean a slow disk, even if the
+ * operating system counts no disk reads, as on some network file systems. A busy processor would
+ * not delay all of them.
  */
 const UNCOUNTED_READS = 3
 const UNCOUNTED_MS = 20
-const WEIGHT = 1 / 16
+const NEW_READ_WEIGHT = 1 / 16
 const COPIED_BYTES_PER_MS = 1_000_000
 /** Synchronous reads are tried again after this time: the page cache may be warm by then. */
 const RETRY_MS = 1_000
 
 /**
- * Decides whether blocks are read synchronously on the event loop. They are as long as such reads
- * usually take less time than handing them to another thread. A slow read counts only if the system
- * has really read from the disk since the previous slow read. Otherwise the processor was busy, and
- * another thread would make that worse.
+ * Decides whether blocks are read synchronously on the event loop. That is done as long as such
+ * reads usually take less time than handing them to another thread. A slow read counts only if the
+ * operating system has really read from the disk since the previous slow read. Otherwise the
+ * processor was busy, and another thread would make that worse.
  *
  * Node.js cannot ask whether a read would block, so the only way to measure a quick disk is to try.
  * A slow disk is not tried again until asynchronous reads have become quick: see `DiskPace`.
@@ -71,7 +72,7 @@ export class InlineReads {
     if (elapsedMs >= LONG_MS) this.usage?.diskPace?.noteSlowRead()
     const countedMs = Math.min(elapsedMs, COUNTED_MS_MAX)
     if (elapsedMs >= LONG_MS || this.usualMs > USUAL_MS_MAX) this.usualMs = countedMs
-    else this.usualMs += (countedMs - this.usualMs) * WEIGHT
+    else this.usualMs += (countedMs - this.usualMs) * NEW_READ_WEIGHT
     if (this.usualMs > USUAL_MS_MAX) this.notBeforeMs = nowMs + RETRY_MS
   }
 

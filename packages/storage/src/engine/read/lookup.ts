@@ -8,9 +8,9 @@ import type { Version } from '../versions/version'
 import type { CellCache } from './cell-cache'
 
 export const Step = Object.freeze({
-  /** `best` is the newest cell; undefined when the key has none. */
+  /** `Lookup.best` is the newest cell; undefined when the key has none. */
   done: 0,
-  /** `source` must load something before the next step. */
+  /** `Lookup.source` must load something before the next step. */
   load: 1,
   /** The block or value that the search needs is damaged. */
   damaged: 2,
@@ -76,7 +76,7 @@ export class Lookup {
   lookInCache(cells: CellCache): boolean {
     const at = cells.find(this.hash, this.partition, this.key, this.from, this.to)
     if (at < 0) return false
-    // A cached reference is stale if a merge has since moved the value to another file.
+    // The cell may refer to a value file. It is stale if a merge has since moved the value.
     const { memory } = cells
     const { valueFiles } = this.version
     if (isReference(memory, at) && !valueFiles.has(locationOf(memory, at).file)) return false
@@ -176,7 +176,7 @@ export class Lookup {
     this.table = undefined
     this.values = undefined
     this.key = NO_KEY
-    if (this.scratch.length > SCRATCH_KEPT) this.scratch = NO_KEY
+    if (this.scratch.length > SCRATCH_KEPT_BYTES_MAX) this.scratch = NO_KEY
   }
 
   private mayImprove(maxStamp: Buffer): boolean {
@@ -212,4 +212,4 @@ export class Lookup {
   }
 }
 
-const SCRATCH_KEPT = 64 * 1024
+const SCRATCH_KEPT_BYTES_MAX = 64 * 1024

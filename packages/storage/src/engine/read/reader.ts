@@ -9,7 +9,7 @@ import { Lookup, Step } from './lookup'
 
 /** At most this many ended lookups are kept for reuse. */
 const POOL_MAX = 1_024
-/** Larger values are read asynchronously. This much takes about 50 µs from the page cache. */
+/** Larger values are read asynchronously. This size takes about 50 µs from the page cache. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
 
 /**
@@ -160,7 +160,7 @@ export class Reader {
     }
   }
 
-  /** The time of the newest stamp outside `mem`. A later cell is the newest of its key. */
+  /** The time of the newest stamp outside `mem`. A cell with a later stamp is its key's newest. */
   newestMsOutside(mem: MemtableWithLog): number {
     let newest = this.tables.version.maxStampMs
     for (const other of this.memtables) {

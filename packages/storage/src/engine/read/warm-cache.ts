@@ -27,9 +27,9 @@ export interface WarmCacheParts {
  * Copies cells of the oldest memtable to the cache before the memtable is released. Otherwise all
  * of these keys would miss the cache at the same time, and a busy node would be slow for a second.
  *
- * A cached cell must be its key's newest version in any table. So a cell is copied only if its
- * stamp is above those of all tables, and no newer memtable has its key. If a key is written
- * meanwhile, the write removes it from the cache.
+ * A cached cell must be the newest version of its key that the tables have. So a cell is copied
+ * only if its stamp is above those of all tables, and no newer memtable has its key. If a key is
+ * written meanwhile, the write removes it from the cache.
  */
 export async function warmCache(parts: WarmCacheParts): Promise<void> {
   const { cells, timers, memtables, tablesMaxStampMs } = parts

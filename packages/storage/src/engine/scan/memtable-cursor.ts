@@ -13,10 +13,10 @@ import type { SkippingCursor } from '../../merge/cell-cursor'
 import type { ScanSpan } from './scan-span'
 
 const NOTHING: Buffer = Buffer.alloc(0)
-/** For a partition with more slots than this, the sorted order is kept for later scans. */
+/** If a partition has more slots (one per key) than this, its sorted order is kept for reuse. */
 const SMALL_PARTITION = 512
 /** Sorting one slot into a partition's order takes as long as visiting this many slots. */
-const SORTED_COST = 4
+const SORTING_COST = 4
 /** Slots that a scan may visit in one turn of the event loop: about a millisecond. */
 const TURN_SLOTS = 8_192
 
@@ -29,14 +29,14 @@ export class MemtableCursor implements SkippingCursor {
   buffer: Buffer = NOTHING
   at = 0
   partition = 0
-  /** The sorted slots of the current partition, and their number when `entry` was found. */
+  /** The sorted slots of the current partition, and how many it had when `entry` was found. */
   private tree: SlotTree | undefined
   private treeSize = 0
   /** The sorted slots of a partition without a tree. */
   private slots: readonly number[] = []
   /** The current entry of `tree`, or index in `slots`. */
   private entry = 0
-  /** The position that the cursor is looking for, in case it must continue later. */
+  /** The partition and key that the cursor is looking for, in case it must continue later. */
   private goal = 0
   private goalKey = NOTHING
   private visited = 0
@@ -135,7 +135,7 @@ export class MemtableCursor implements SkippingCursor {
       order = this.orders.begin(partition)
     }
     if (order !== this.sorted) {
-      this.visited += order.sort(SORTED_PER_STEP) * SORTED_COST
+      this.visited += order.sort(SORTED_PER_STEP) * SORTING_COST
       if (!order.isComplete) return false
     }
     this.sorted = undefined
@@ -171,8 +171,8 @@ export class MemtableCursor implements SkippingCursor {
 
   /**
    * Sorts the slots of a small partition that are in the span. Returns undefined if the partition
-   * is large enough for a kept order. That threshold is far lower for a scan with key bounds,
-   * because more such scans are likely to follow.
+   * is large enough to keep its order in `orders`. That threshold is far lower for a scan with key
+   * bounds, because more such scans are likely to follow.
    */
   private sortSmall(partition: number, from: Buffer): number[] | undefined {
     const { memtable } = this

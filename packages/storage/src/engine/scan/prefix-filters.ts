@@ -7,8 +7,9 @@ import { SortedRun } from '../versions/version'
 import type { ScanSpan } from './scan-span'
 
 /**
- * A scan for a range of keys must search a table in every partition, which costs as much as reading
- * this many cells. A table gets a prefix filter once such scans have cost as much as building it.
+ * A scan for a range of keys must search each partition of a table, which costs as much as reading
+ * this many cells. A filter of key prefixes can save that search. A table gets such a filter once
+ * these scans have cost as much as building it.
  */
 const CELLS_PER_SCAN = 40_000
 /** Building a filter reads this many cells at a time (about 1 ms), with a pause in between. */
@@ -72,8 +73,8 @@ export class PrefixFilters {
       }
       table.keepPrefixFilter(prefixFilter)
     } catch {
-      // The table is damaged, or the store is closing. Scans work without the filter, and much
-      // later another attempt follows.
+      // The table is damaged, or the store is closing. Scans work without the filter. The negative
+      // count puts off the next attempt for a long time.
       this.scans.set(table, -table.info.cells)
     } finally {
       await cursor.close().catch(() => {})

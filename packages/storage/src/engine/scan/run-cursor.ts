@@ -18,7 +18,7 @@ const NO_MEMORY: Buffer = Buffer.alloc(0)
 const READ_AHEAD_BYTES_MAX = 64 * 1024
 /** If a seek skips at most this many blocks, the cursor reads ahead instead of block by block. */
 const HOP_BLOCKS_MAX = 16
-/** The cost of reading a block, in cells visited. */
+/** The cost of reading a block, as a number of visited cells. */
 const READ_WORK = 10
 /** Inflating this many bytes costs as much as visiting a cell. */
 const INFLATED_BYTES_PER_WORK = 256
@@ -53,7 +53,7 @@ export class RunCursor implements SkippingCursor {
    */
   private floor: Position | undefined
   private readonly indexes: ScanIndex
-  /** If the search has stopped for an asynchronous read-ahead: the index of the blocks to read. */
+  /** Set when the search needs an asynchronous read-ahead: the index that locates the blocks. */
   private aheadBy: BlockIndex | undefined
   /** The current block; -1 until the index was searched. */
   private block = -1
@@ -63,7 +63,7 @@ export class RunCursor implements SkippingCursor {
   private isBorrowed = false
   /** Whether the cursor is reading sequentially, and so will need the following blocks too. */
   private walks = false
-  /** The last block of this table that a seek has opened; -1 if there is none. */
+  /** The block of this table that the last seek has opened; -1 if there is none. */
   private soughtBlock = -1
   /** The cursor looks for the first cell at or above this position. */
   private goal = 0

@@ -7,7 +7,7 @@ import type { BlockIndex, TableIndex } from '../../table/table-index'
 import { TopIndex } from '../../table/top-index'
 import type { ScanSpan } from './scan-span'
 
-/** What a table's outline (a Bloom filter of key prefixes) says about a span in one partition. */
+/** What a table's outline (a Bloom filter of key prefixes) says about a scan's span of keys. */
 export const Outlined = Object.freeze({
   maybe: 0,
   /** This table has no keys of the span in that partition. */
@@ -19,17 +19,18 @@ export const Outlined = Object.freeze({
 })
 export type Outlined = (typeof Outlined)[keyof typeof Outlined]
 
-/** An outline is probed with this many of the prefix's `Beginnings`, the longest first. */
+/** An outline is probed with at most this many prefixes (`Beginnings`), the longest first. */
 const BEGINNINGS_ASKED = 3
-/** With more partitions per block, reading all blocks beats probing for each partition. */
+/** If a table has more partitions per block than this, reading it beats probing its outlines. */
 const PARTITIONS_PER_BLOCK_MAX = 128
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 const NO_BEGINNINGS: Int32Array = new Int32Array(0)
 
 /**
  * A scan's view of the index and the outlines of one table at a time. It holds on to the index, so
- * that other reads cannot evict it: the whole index in format 1, and in format 2 the top index and
- * a copy of one section's piece.
+ * that other reads cannot evict it. In table format 1, that is the whole index. In format 2, a
+ * table is split into sections, each with its own piece of the index. Then this class holds the top
+ * index, which lists the sections, and a copy of one piece.
  *
  * When a method says that something must be loaded, call `loadSync` or `load` of the table. Methods
  * throw CASSIO_CORRUPT for a damaged index.
@@ -58,7 +59,7 @@ export class ScanIndex {
     this.asked = -1
   }
 
-  /** The only block that may hold a position, at least 0; -1 when something must be loaded. */
+  /** The only block that may hold this key, at least 0; -1 when something must be loaded. */
   find(partition: number, key: Buffer): number {
     const meta = this.metaNow()
     const index =

@@ -45,8 +45,8 @@ export class ScanSpan {
   static of({ partitions, lower, upper }: ScanRange): ScanSpan {
     const first = partitions[0] ?? 0
     const last = partitions.at(-1) ?? -1
-    const isRow = last - first === partitions.length - 1
-    return new ScanSpan(isRow ? undefined : partitions, first, last, lower, upper)
+    const isConsecutive = last - first === partitions.length - 1
+    return new ScanSpan(isConsecutive ? undefined : partitions, first, last, lower, upper)
   }
 
   get isEmpty(): boolean {

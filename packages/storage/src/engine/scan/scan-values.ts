@@ -21,7 +21,7 @@ import type { TimeSlice } from './time-slice'
  * the background, the buffers live so long that garbage collection takes half of the time.
  */
 const AHEAD_BYTES_MAX = 128 * 1024
-/** This many bytes of a value cost as much as visiting a cell. */
+/** Reading this many bytes of a value costs as much as visiting a cell. */
 const BYTES_PER_CELL = 2_048
 const NO_MEMORY = Buffer.alloc(0)
 
@@ -36,8 +36,8 @@ interface Window {
 const NOTHING: Window = { file: -1, from: 0, memory: NO_MEMORY, filled: 0 }
 
 /**
- * Reads the values to which cells refer, for a scan. It does not add them to the cache, so that a
- * long scan does not evict everything else, and reads ahead where values are consecutive.
+ * Reads large values from value files for a scan. It does not add them to the cache, so that a long
+ * scan does not evict everything else. It reads ahead where values are consecutive.
  */
 export class ScanValues {
   /** The last cell that was found, valid until the next call. */
@@ -155,7 +155,7 @@ export class ScanValues {
   }
 }
 
-/** The cells of a merge of memtables and tables, with references replaced by the whole cells. */
+/** The cells that a scan's merge yields, with references to large values resolved. */
 export class ScannedCells {
   buffer: Buffer = Buffer.alloc(0)
   at = 0
@@ -163,7 +163,7 @@ export class ScannedCells {
   isKept = false
 
   /**
-   * @param inTables The cursors of `merged` from index `firstInTables` on.
+   * @param inTables The cursors over tables. In `merged`, they begin at index `firstInTables`.
    * @param valuesAboveMs Values in value files are read only for cells with later stamps than this.
    */
   constructor(

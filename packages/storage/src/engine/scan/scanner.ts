@@ -26,7 +26,7 @@ type IsSkipped = (error: unknown) => boolean
 export interface ScanSource {
   readonly version: Version
   readonly memtables: readonly MemtableWithLog[]
-  /** Memtables and tables without a later stamp are left out; -1 leaves out none. */
+  /** Memtables and tables with no stamp after this time are left out; -1 leaves out none. */
   readonly aboveMs: number
   readonly withoutTables?: boolean
 }
@@ -169,7 +169,7 @@ export class Scanner {
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))
   }
 
-  /** Uses the scan's retained version, since the store's may have changed during `narrow`. */
+  /** Uses the tables from the scan's start, since the store's may have changed during `narrow`. */
   private runCursors(
     span: ScanSpan,
     { version, aboveMs }: ScanSource,
@@ -193,9 +193,9 @@ export class Scanner {
     isSkipped: IsSkipped | undefined,
   ): Promise<void> {
     const { merged } = cells
-    let isThere = merged.skipTo(span.first, startOf(span, afterKey))
+    let isLoaded = merged.skipTo(span.first, startOf(span, afterKey))
     for (;;) {
-      if (!isThere) {
+      if (!isLoaded) {
         await merged.load()
         this.check()
       }
@@ -203,7 +203,7 @@ export class Scanner {
       if (slice.isOver) await slice.next()
       slice.spend(1)
       if (except !== undefined && isExcepted(merged, except)) {
-        isThere = merged.skipTo(merged.partition, except.upper)
+        isLoaded = merged.skipTo(merged.partition, except.upper)
         continue
       }
       try {
@@ -214,16 +214,16 @@ export class Scanner {
         }
       } catch (error) {
         if (isSkipped?.(error) !== true) throw error
-        isThere = merged.advance()
+        isLoaded = merged.advance()
         continue
       }
       const step = visit(cells.buffer, cells.at, merged.partition, cells.isKept)
       if (step === Visit.stop) return
-      if (step === Visit.next) isThere = merged.advance()
+      if (step === Visit.next) isLoaded = merged.advance()
       else {
         const partition = span.next(merged.partition + 1)
         if (partition < 0) return
-        isThere = merged.skipTo(partition, span.lower)
+        isLoaded = merged.skipTo(partition, span.lower)
       }
     }
   }

@@ -8,7 +8,7 @@ import {
 import type { TableInfo } from '../../table/table-info'
 import type { LiveTable } from './version'
 
-/** `stats` reports at most this many damaged pieces; more are only logged. */
+/** The store's `stats` report at most this many damaged pieces; more are only logged. */
 const DAMAGES_MAX = 1_000
 
 export interface DamageMapParts {
@@ -34,7 +34,8 @@ interface Piece {
 
 /**
  * Records the damage found in tables, and the partitions that it affects. Damage is forgotten once
- * all these partitions were dropped: the piece is never read again, and its table can be merged.
+ * all these partitions have been dropped: the damaged piece is then never read again, and its table
+ * can be merged.
  */
 export class DamageMap {
   /** The numbers of the tables that have lost cells. Compaction does not use these tables. */

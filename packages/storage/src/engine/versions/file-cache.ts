@@ -6,7 +6,7 @@ import { ForwardingDisk } from '../../forwarding-disk'
 export const REOPENING_MAX = 64
 
 /**
- * A disk that limits the descriptors of files opened for reading, because a large store has more
+ * A disk that limits how many descriptors are open for reading, because a large store has more
  * files than a process may open. The least recently used descriptor is closed, and the next read
  * opens its file again. So a file must not be removed before its `close`.
  */
@@ -87,6 +87,7 @@ export class FileCache extends ForwardingDisk {
     return file.descriptor
   }
 
+  /** Gives back the descriptor that `take` has returned. */
   private give(file: CachedFile): void {
     invariant(file.users > 0, 'a file is given back once for each use')
     file.users -= 1
@@ -104,7 +105,7 @@ export class FileCache extends ForwardingDisk {
   }
 }
 
-/** A file that was opened for reading. Writes reach its descriptor, which refuses them. */
+/** A file that was opened for reading. Writes are passed to its descriptor, and fail there. */
 class CachedFile implements DiskFile {
   /** The number of running operations. */
   users = 0

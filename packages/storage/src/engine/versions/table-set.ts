@@ -45,7 +45,7 @@ const OPENING_MAX = 16
 
 interface Opened {
   readonly table: Table
-  /** The number of versions that contain the table. */
+  /** The number of `Version`s (immutable sets of tables) that contain the table. */
   versions: number
 }
 
@@ -134,8 +134,8 @@ export class TableSet {
       const path = `${directory}/${name}`
       const number = tableNumberOf(name) ?? valueFileNumberOf(name)
       if (number === undefined || named.has(path)) continue
-      // The number is not used again. The job that wrote the file may belong to a paused owner,
-      // which deletes its output by name when it continues.
+      // Never use this number again. The file's writer may be an earlier process of this store that
+      // is only paused. When it continues, it deletes its output by name.
       this.nextNumber = Math.max(this.nextNumber, number + 1)
       if (missing === undefined) await disk.unlink(path)
       else {
@@ -226,8 +226,9 @@ export class TableSet {
   }
 
   /**
-   * Returns a version for a pin: `base` plus the tables that a flush has just added. Partitions
-   * dropped during that flush stay visible in the added tables. The caller releases the version.
+   * Returns a version for a backup's pin: `base` plus the tables that a flush has just added.
+   * Partitions dropped during that flush stay visible in the added tables. The caller releases the
+   * version.
    */
   extend(base: Version, infos: readonly TableInfo[]): Version {
     const added = this.version.tables.filter(({ entry }) => infos.includes(entry.info))

@@ -7,7 +7,10 @@ import { type CellLocation, locationFault } from '../../values/reference'
 import { type ValueDirectories, type ValueFileId, valueFilePath } from '../../values/value-file-id'
 import { MISSING, OpenFiles } from '../../values/value-source'
 
-/** Tracks the value files (large values outside the tables) that versions of the store use. */
+/**
+ * Tracks the value files (large values outside the tables) that each `Version` uses. A version is
+ * an immutable set of the store's files, which reads hold on to.
+ */
 export class ValueFiles {
   private readonly known = new Map<ValueFileId, ValueFile>()
   /** Buffers of cached values that are never overwritten, so callers need not copy them. */
@@ -23,16 +26,12 @@ export class ValueFiles {
     this.opened = new OpenFiles(disk, directories)
   }
 
-  /**
-   * The value files of a state. The caller must `retain` them before it creates the next version.
-   */
+  /** Maps the ids to their files. `retain` the result before creating the next version. */
   of(files: readonly ValueFileInfo[]): ReadonlyMap<ValueFileId, ValueFile> {
     return new Map(files.map(({ file }) => [file, this.fileOf(file)]))
   }
 
-  /**
-   * Whether a version contains the file: the current one, or an older one that is still being read.
-   */
+  /** Whether any version contains the file: the current one, or an older one still being read. */
   isUsed(file: ValueFileId): boolean {
     return this.known.has(file)
   }
@@ -86,7 +85,7 @@ export class ValueFiles {
 const CHANCES = 2
 /** Smaller values are not `lendable`. Copying them is quick, and the cache may move them. */
 const LENT_BYTES_MIN = 64 * 1024
-/** Values of this size or more are read only a few at a time, which bounds their memory. */
+/** Only `LARGE_READS_MAX` values of this size or more are read at a time, to bound memory. */
 const LARGE_BYTES = 256 * 1024
 const LARGE_READS_MAX = 8
 

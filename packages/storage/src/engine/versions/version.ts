@@ -73,7 +73,7 @@ export class SortedRun {
     return table
   }
 
-  /** The index of the first table that does not end below the key, or else of the last table. */
+  /** The index of the first table that ends at or above the key, or else of the last table. */
   indexOf(partition: number, key: Buffer, from: number, to: number): number {
     const { tables } = this
     let low = 0

@@ -7,12 +7,16 @@ import { SeparableCells } from './separable-cells'
 const CAPACITY_MIN = 256
 /** A batch that grew beyond this many cells releases its memory afterwards. */
 const CAPACITY_KEPT = 65_536
-/** The size of the filter `marks`: several times a usual batch, so false positives are rare. */
+/**
+ * The size of `marks`, a filter of key hashes. It is several times a usual batch, so that false
+ * positives are rare.
+ */
 const MARKS = 4_096
 
 /**
- * The writes of one batch in parallel arrays: for each cell its address in the arena, and the sink
- * and token for the answer. Reused, so that a write allocates nothing.
+ * The writes of one batch, in parallel arrays. Each write has its cell's address in the memtable's
+ * arena, the sink that receives the answer, and a token that is passed to the sink. Reused, so that
+ * a write allocates nothing.
  */
 export class Batch {
   /** The memtable that gets the batch's cells; set when the first cell is added. */

@@ -30,10 +30,10 @@ export interface CommitterParts extends DelayParts {
 }
 
 /**
- * The write path. A write's *sink* is the callback that receives its result. Each write passes
- * through three batches, which never overtake each other:
+ * The write path. A write's *sink* is the callback that receives its result. Writes are grouped in
+ * batches. Each batch passes through three stages, and never overtakes another batch:
  *
- * 1. `gathering`: the cell is copied to the arena of the current memtable. The batch is closed at
+ * 1. `gathering`: each cell is copied to the arena of the current memtable. The batch is closed at
  *    the end of the turn of the event loop, or earlier when it has many cells.
  * 2. `inFlight`: the log writes the batch from the arena, and syncs it if the mode demands that.
  *    Only one batch is in flight; later cells gather meanwhile, so that they share the next sync.
@@ -57,12 +57,13 @@ export class Committer {
   /** Counts the cells that were passed to `rewrite` and are still pending. */
   readonly rewrites = new RewriteSink()
   private turnArmed = false
+  /** The actions that were passed to `between` and have not run yet. */
   private exclusive: Exclusive[] = []
   /** How many batches were passed to the log so far. */
   private begun = 0
   private stopped: CassioError | undefined
   private readonly delay: WriteDelay
-  /** Durable writes that still search tables for a newer version. */
+  /** Durable writes whose answer waits for a search for a newer version of their key. */
   private readonly newer: NewerLookups
   private readonly applying: ApplyParts
   /** A batch with this many cells is committed before the turn ends. */
@@ -142,7 +143,7 @@ export class Committer {
   /** Reserves memory for the next cell; -1 when it must be encoded elsewhere. See `CellStore`. */
   reserve(size: number): number {
     const { mem } = this.gathering
-    // A tombstone that gets no memory here may still be accepted by `write`.
+    // Checked as a value. On a full disk a tombstone gets -1 too, but `write` may accept it.
     if (mem === undefined || this.refusalOf(size, false) !== undefined) return -1
     return mem.arena.reserve(size)
   }
@@ -218,8 +219,8 @@ export class Committer {
   }
 
   /**
-   * Sends all batches that have not begun to an empty memtable. So the next action that is passed
-   * to `between` finds all earlier writes in the older memtables, and no later writes.
+   * Makes an empty memtable receive all batches that have not begun. So the next action that is
+   * passed to `between` finds all earlier writes in the older memtables, and no later writes.
    * @returns false if there is no memory for another memtable.
    */
   rotateNow(): boolean {

@@ -2,7 +2,7 @@ import { resized } from '../../words'
 
 const CAPACITY_MIN = 64
 
-/** A copy of `LogLocations` as plain data, sorted by the cells' addresses in the arena. */
+/** Where the log has the large cells of a memtable, sorted by their addresses in memory. */
 export interface LogLocationsImage {
   /** The cell's address in the arena. */
   readonly chunks: Uint32Array

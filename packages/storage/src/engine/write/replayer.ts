@@ -6,11 +6,11 @@ import { PREFETCH_MAX } from '../../memtable/memtable'
 import { isSeparable } from '../../values/reference'
 import { MemtableWithLog } from '../memtable-with-log'
 
-/** Cells that are added to the index together. */
+/** This many cells are added to a memtable's index together. */
 const INDEX_BATCH_CELLS = 512
 
 export interface ReplayerSettings {
-  /** When a segment begins and the memtable has at least this size, a new memtable is started. */
+  /** At the start of a log segment, a new memtable begins if the current one has this size. */
   readonly memtableBytes: number
   readonly partitionOf: PartitionOf
   /** Values of this size or more may stay in the log; 0: none. */
@@ -66,7 +66,7 @@ export class Replayer implements ReplayTarget {
   /** Call it after the last cell. */
   finish(): void {
     this.indexQueued()
-    // Mark the replayed cells as written, since they come from the log.
+    // The replayed cells come from the log, so mark them as logged.
     for (const { arena } of this.memtables) arena.takeRanges()
   }
 

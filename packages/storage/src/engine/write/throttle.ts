@@ -2,8 +2,9 @@
 const RUNS_SLOW = 12
 const RUNS_SLOWEST = 32
 /**
- * Writes are slowed when the upper runs exceed both this share of the bottom run and this many
- * memtables. Writes are slowest at `UPPER_SLOWEST` times that size.
+ * Writes are also slowed when the upper runs (all but the largest, the bottom run) exceed both this
+ * share of the bottom run and `UPPER_MEMTABLES_SLOW` memtables. Writes are slowest at
+ * `UPPER_SLOWEST` times that size.
  */
 const UPPER_SHARE_SLOW = 0.34
 const UPPER_MEMTABLES_SLOW = 3.4
@@ -12,11 +13,11 @@ const UPPER_SLOWEST = 1.3
 const SLOWEST_BYTES_PER_MS = 500
 /** The assumed speed of flushes until the first flush has been measured. */
 const FLUSH_BYTES_PER_MS_FIRST = 50_000
-/** The weight of the newest flush in the estimate. */
+/** The weight of the newest flush in the estimate of that speed. */
 const WEIGHT = 0.3
 /** The longest single delay, because acknowledgements wait for it. */
 const PAUSE_MS_MAX = 50
-/** A batch that waits for memory is checked again after this time, if no flush has ended before. */
+/** A batch that waits for memory is checked again after this time, or when a flush ends. */
 const STUCK_MS = 50
 
 /** The work that compaction has left to do. */
@@ -51,7 +52,7 @@ export class Throttle {
   throttledMs = 0
   /** Accumulated delay. Timers count whole milliseconds, so small batches share one delay. */
   private owedMs = 0
-  /** Whether the gathering batch has been delayed already. It may still have to wait for memory. */
+  /** Whether the next batch has been delayed already. It may still have to wait for memory. */
   private isPaid = false
   /** The estimated speed of flushes, in bytes per millisecond. */
   private flushBytesPerMs = FLUSH_BYTES_PER_MS_FIRST
@@ -69,7 +70,7 @@ export class Throttle {
     this.flushBytesPerMs += (rate - this.flushBytesPerMs) * WEIGHT
   }
 
-  /** Milliseconds by which the gathering batch must be delayed now; 0 when it may be written. */
+  /** Milliseconds by which the next batch must be delayed now; 0 when it may be written. */
   dueMs(load: WriteLoad): number {
     if (this.isPaid) return 0
     if (lacksMemory(load)) return STUCK_MS
@@ -78,8 +79,8 @@ export class Throttle {
   }
 
   /**
-   * Call it when the gathering batch is written. If the batch was not delayed, a later batch
-   * inherits its delay.
+   * Call it when a batch is written. If the batch did not wait for its delay, a later batch
+   * inherits that delay.
    *
    * @param load Undefined when the batch is exempt from delays.
    */
@@ -89,8 +90,7 @@ export class Throttle {
   }
 
   /**
-   * Call it when the gathering batch has been delayed. It is not delayed again, unless it waits for
-   * memory.
+   * Call it when a batch has been delayed. It is not delayed again, unless it waits for memory.
    *
    * @param load The load before the delay.
    */

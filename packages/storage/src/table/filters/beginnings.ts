@@ -1,13 +1,13 @@
 /**
- * Chooses the *beginnings* of keys: the prefixes that go into an outline, the Bloom filter by which
- * a scan for a prefix skips partitions without matching keys. Pure.
+ * Chooses the *beginnings* of keys: the prefixes that go into an outline. An outline is the Bloom
+ * filter that lets a scan for a prefix skip partitions without matching keys. Pure.
  *
  * An outline may say "absent" only because of this invariant: **every beginning of a scan's prefix
- * is also a beginning of each key with that prefix, and has the same rank there.** It holds
- * because:
+ * is also a beginning of each key with that prefix, and has the same index among that key's
+ * beginnings.** It holds because:
  *
  * - whether a beginning ends after a byte depends only on the bytes up to there;
- * - a prefix has no beginnings if longer keys could follow another rule than the prefix itself;
+ * - a prefix has no beginnings if keys that start with it could fall under another rule;
  * - each table stores the rules with which it was written, and is searched with those.
  *
  * The rules are data and not a function, because threads write the tables, and tables store them.
@@ -35,7 +35,10 @@ export const BEGINNINGS_MAX = 64
 const BYTE_MAX = 255
 const TEXT_BYTES = 64
 const TEXT_LENGTHS: readonly number[] = [1, 2, 4, 8]
-/** A beginning ends after a byte if `ends[offset] > IS_LETTER[byte]`, where `ends` holds these. */
+/**
+ * For each offset in a key, one of these values says whether a beginning ends after that byte. It
+ * does if the value is greater than `IS_LETTER[byte]`.
+ */
 const End = Object.freeze({ never: 0, unlessLetter: 1, always: 2 })
 const IS_LETTER = Uint8Array.from({ length: 256 }, (_, byte) =>
   byte >= 128 || /[a-z]/i.test(String.fromCharCode(byte)) ? 1 : 0,
@@ -105,7 +108,7 @@ export class Beginnings {
     this.prefixBytesMax = this.rules[0]?.prefix.length ?? 0
   }
 
-  /** The hashes of the beginnings that all keys with a prefix have. */
+  /** Returns the hashes of the beginnings that are common to all keys with this prefix. */
   ofPrefix(prefix: Buffer): Int32Array {
     const isUndecided = this.rules.some(
       (rule) => rule.prefix.length > prefix.length && startsWith(rule.prefix, 0, prefix),

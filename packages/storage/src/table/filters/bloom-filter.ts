@@ -17,7 +17,7 @@ const BITS_STEP = 64
 /** Bit numbers stay below 2^31, so that integer arithmetic stays quick. */
 const BITS_MAX = 2 ** 31 - BITS_STEP
 const PROBES_MAX = 16
-/** The library wants an element, but `FilterHashing` gets the hash separately. */
+/** A dummy for the element that the library expects. Only `FilterHashing.hash` is used. */
 const UNUSED = ''
 
 /**

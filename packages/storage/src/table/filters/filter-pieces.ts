@@ -9,8 +9,8 @@
 import { LOCATOR_BLOCK_CELLS_MAX, mixHash, NO_LOCATION, slotsFor } from './locator'
 
 /**
- * The largest piece of a filter or locator. A cold read needs one piece from every run, and there
- * may be 17 runs or more, so these pieces are much smaller than a block.
+ * The largest piece of a filter or locator. A cold read needs one piece from every sorted run of
+ * tables, and there may be 17 runs or more, so these pieces are much smaller than a block.
  */
 export const FILTER_PIECE_BYTES = 512
 /** This value of `probes` marks the pieces as a locator instead of a Bloom filter. */
@@ -18,7 +18,7 @@ export const LOCATOR_PROBES = 0
 
 const GOLDEN = 0x9e3779b1 | 0
 const SLOT_BYTES = 4
-/** The average keys in a locator piece of 128 slots. About 1 piece in 2 million then overflows. */
+/** Average keys per locator piece of 128 slots. About 1 piece in 2 million then overflows. */
 const LOCATOR_PIECE_KEYS = 80
 
 /** The number and size of the pieces, and how they are searched. */

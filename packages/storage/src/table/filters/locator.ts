@@ -1,9 +1,10 @@
 import { bytesOfWords, wordsOf } from '../../words'
 
 /**
- * Finds the keys of a delete table: a hash table with open addressing, in place of a Bloom filter.
- * It says that a key is not in the table, or names a block and a cell in it. That cell may belong
- * to another key with the same tag, so the caller must read it and compare the keys. Pure.
+ * A *locator* finds the keys of a delete table. It is a hash table with open addressing, in place
+ * of a Bloom filter. It says that a key is not in the table, or names a block and a cell in it. It
+ * stores only 8 bits of each key's hash, the *tag*. So the cell may belong to another key with the
+ * same tag, and the caller must read it and compare the keys. Pure.
  *
  * The payload consists of u32 slots. Their number is a power of two, and at least a quarter of them
  * are empty. An empty slot is 0; others have these bits, from the highest on:

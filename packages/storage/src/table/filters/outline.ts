@@ -4,10 +4,11 @@ import { addToBloom, emptyBloom, type Pieces } from './filter-pieces'
 import { scramble } from './locator'
 
 /**
- * An outline's entries are limited to this many for each key, plus this many for each partition.
+ * An *outline* is a Bloom filter whose entries are selected prefixes of keys, their *beginnings*.
+ * Its size limit is `ENTRIES_PER_KEY` for each key plus `ENTRIES_PER_PARTITION` for each partition.
  * Four per key cover decimal ids: with 4,096 partitions, only about the last 3.6 digits of an id
- * make beginnings that no other key of its partition has. Each partition also repeats the
- * beginnings that all keys share.
+ * make beginnings that no other key of its partition has. Each partition also needs its own entries
+ * for the beginnings that all keys share.
  */
 const ENTRIES_PER_KEY = 4
 const ENTRIES_PER_PARTITION = 8
@@ -27,9 +28,9 @@ export function outlineHash(beginning: number, partition: number): number {
 }
 
 /**
- * Builds the outlines of a table's sections. An outline is a Bloom filter of selected prefixes of
- * the section's keys, their *beginnings*, each hashed with its partition. A scan for a prefix
- * probes the outline for each partition, and reads blocks only where there may be keys. Pure.
+ * Builds one outline for each section (group of blocks) of a table. Each beginning is hashed with
+ * its partition. A scan for a prefix probes the outline for each partition, and reads blocks only
+ * where there may be keys. Pure.
  *
  * Long random keys have many beginnings that no other key has. So an outline takes only the first
  * `depth` beginnings of each key, with the highest depth that keeps it within its size limit.

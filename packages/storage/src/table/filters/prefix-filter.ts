@@ -1,7 +1,7 @@
 import { keyHash } from '@cassiopeia/protocol'
 import { KeyFilter } from './bloom-filter'
 
-/** The filter contains each key's prefixes of these lengths. */
+/** A prefix filter is a Bloom filter that contains each key's prefixes of these lengths. */
 const LENGTHS: readonly number[] = [1, 2, 4, 8]
 /**
  * It also contains the prefixes that end with a separator (any character but a letter or digit, as
@@ -29,9 +29,8 @@ export function prefixFilterBytes(cells: number): number {
 /**
  * Tells whether a table may have keys in a range, so that scans can skip the table. Pure.
  *
- * It is a Bloom filter over selected prefixes of each key. All keys of a range share a common
- * prefix. If any selected prefix of that common prefix is missing, the table has no key in the
- * range.
+ * All keys of a range share a common prefix. The filter selects prefixes of that common prefix as
+ * it does for a key. If any of them is missing from the filter, the table has no key in the range.
  */
 export class PrefixFilter {
   /** Its memory in bytes, roughly. */

@@ -1,11 +1,12 @@
 import { deflateBlock } from '@cassiopeia/protocol'
 import type { BlockCompression } from '../table-info'
 
-/** With 'deflate', a block is stored compressed if it shrinks to this share of its size. */
+/** In the mode 'deflate', a block is stored compressed if it shrinks to this share or less. */
 const SHARE_MAX = 7 / 8
 /**
- * Replaces `SHARE_MAX` for 'sampled'. Compressing only headers and keys shrinks a block of small
- * random values to four fifths, which is not worth inflating the block for each read.
+ * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much. A block
+ * of small random values shrinks to four fifths through its headers and keys alone, which is not
+ * worth inflating the block for each read.
  */
 const SAMPLED_SHARE_MAX = 2 / 3
 /** 'sampled' does not compress larger blocks, because the event loop would have to inflate them. */

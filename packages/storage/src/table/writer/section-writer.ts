@@ -54,7 +54,7 @@ export class SectionWriter {
     this.pieceBytes = settings.pieceBytes ?? settings.blockBytes
   }
 
-  /** Begins a block, whose separator has the key `key[from..to)`. */
+  /** Begins a block. `key[from..to)` is the key of its separator, its entry in the index. */
   beginBlock(partition: number, key: Buffer, from: number, to: number): void {
     const { index, output } = this
     // A section has at least two blocks, so that long keys do not all end up in the top index.

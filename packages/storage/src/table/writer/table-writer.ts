@@ -159,8 +159,8 @@ export class TableWriter implements FrameOutput {
     const keyAt = at + CELL_HEADER_BYTES
     const keyEnd = keyAt + cellKeyLength(cell, at)
     if (this.cells === 0) this.begin(partition, cell, keyAt, keyEnd)
-    // The separator, a block's key in the index, is the shortest prefix of the key that is above
-    // the previous key. It is empty in a new partition.
+    // The separator is a block's key in the index. It is the shortest prefix of the block's first
+    // key that is above the previous key. It is empty in a new partition.
     let separatorEnd = keyAt
     if (partition !== this.lastPartition) {
       if (partition < this.lastPartition) this.refuseOrder()
@@ -370,7 +370,7 @@ export class TableWriter implements FrameOutput {
   }
 }
 
-/** When at least half of `cells` cells will have expired; 0 for never. Sorts `expiries`. */
+/** The time at which at least half of the cells have expired; 0 for never. Sorts `expiries`. */
 function halfExpired(expiries: Float64Array, cells: number): number {
   const half = Math.ceil(cells / 2)
   return expiries.length < half ? 0 : expiries.sort()[half - 1]!

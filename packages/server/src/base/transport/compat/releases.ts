@@ -15,7 +15,7 @@ export function runsForwardedCommands(peer: {
   return peer.knowsGroups === true
 }
 
-/** Mirrors came with the SDK of 0.2.0. */
+/** Whether a client's SDK is new enough to have mirrors, which came with 0.2.0. */
 export function mayHaveMirrors(client: { readonly knowsLeaving: boolean }): boolean {
   return client.knowsLeaving
 }

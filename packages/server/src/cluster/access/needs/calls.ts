@@ -13,8 +13,9 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   explain: 'read',
   items: 'read',
   'collection-read': 'read',
-  // Commands may return the value that they found, hence 'update'. The command 'get' needs only
-  // 'read', and a command on a collection needs the same as from a Redis client.
+  // Atomic commands may return the value that they found, so they need 'update' (both 'read' and
+  // 'write'). The command 'get' needs only 'read'. A command on a collection needs the same
+  // permission as it does from a Redis client.
   serial: 'update',
   // Checked by key: keys that are read need 'read', and keys that are written need 'write'.
   transaction: 'update',
@@ -49,7 +50,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   status: 'metrics',
   traffic: 'metrics',
   'hot-keys': 'metrics',
-  // To see the progress of these two needs only 'metrics'.
+  // Asking only for the progress of a repair or a change of members needs just 'metrics'.
   repair: 'members',
   members: 'members',
   // Listing keyspaces needs only 'login'.
@@ -63,7 +64,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'restore-report': 'write-all',
   users: 'users',
   refusals: 'users',
-  // The TLS mode needs 'members' instead. Users may revoke their own tokens.
+  // Changing the TLS mode needs 'members' instead. Users may revoke their own tokens.
   access: 'users',
   // The answer is the whole cluster map, with the hashes of passwords.
   join: 'root',

@@ -33,7 +33,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/watch': 'read',
   // Leases are left out if the caller may not write their name or one of their keys.
   'GET /v1/leases': 'login',
-  // Lines that set or delete need 'write' instead.
+  // Lines of a batch that set or delete keys need 'write' instead.
   'POST /v1/batch': 'read',
 
   // These need 'read' for each table that they read, and 'update' for each row that they change.

@@ -8,8 +8,8 @@ const COPY: RedisNeed = ['read', 'write']
 const STORE: RedisNeed = ['write', 'read']
 
 /**
- * The permission that each Redis command needs. For a command with subcommands, the bare name
- * stands for its HELP. Only the root user may run a command that is not listed.
+ * The permission that each Redis command needs. For a command with subcommands, the entry without a
+ * subcommand applies to HELP. Only the root user may run a command that is not listed.
  *
  * A command that changes a key and returns something of its value needs 'update'. Some do so only
  * with an option, such as SET with GET: `redis/required-permissions.ts` knows these options.

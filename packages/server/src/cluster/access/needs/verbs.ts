@@ -18,7 +18,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   scan: 'read',
   items: 'read',
   watch: 'read',
-  // 'read' for each table. Changed rows need 'update', as does sql/.schema with --schema.
+  // Needs 'read' for each table, and 'update' for changed rows or, with --schema, sql/.schema.
   sql: 'read',
   // With --prefix it needs 'read' for all keys with that prefix.
   export: 'read-all',
@@ -27,7 +27,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   backup: 'backup',
   // This command reads only the bucket.
   backups: 'anyone',
-  // With --prefix it needs 'update' for those keys, with --to nothing, and for users 'root'.
+  // With --prefix it needs 'update' for those keys; with --to, nothing; to restore users, 'root'.
   restore: 'write-all',
   put: 'write-files',
   fetch: 'read-files',
@@ -104,7 +104,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cluster stop': 'anyone',
   // It also needs 'metrics'.
   scaler: 'members',
-  // It writes services/NAME/, or with --maintenance, maintenance/NAME/.
+  // It writes keys below services/NAME/. With --maintenance, it writes below maintenance/NAME/.
   service: 'write',
   services: 'read',
   hosts: 'read',

@@ -13,7 +13,7 @@ import {
  *
  * A report may arrive twice, or out of order. So the time of the latest backup never falls, a run
  * of a restore begins only if it names the previous run, and an ended restore stays ended. The
- * exception is a time in the future: it came from a wrong clock, so an earlier time replaces it.
+ * backup's time falls only if it lies in the future, because it then came from a wrong clock.
  */
 
 /** The clocks of a cluster differ by less than this, unless one is wrong. */
@@ -24,7 +24,7 @@ export function isInFuture(atMs: number | undefined, nowMs: number): boolean {
   return atMs !== undefined && atMs > nowMs + CLOCKS_APART_MS_MAX
 }
 
-/** The most repositories in the map. Beyond it, the oldest one without a schedule is forgotten. */
+/** The map records this many repositories. Beyond that, the oldest unscheduled one goes. */
 export const REPOSITORIES_MAX = 8
 
 export const NO_BACKUPS: ClusterBackups = Object.freeze({ repositories: [] })
@@ -67,7 +67,8 @@ export function withBackupReport(
           ...(gaps && { gaps: { keyspaces: gaps.keyspaces, files: gaps.files } }),
         }
       : (known ?? { to })),
-    // Keeps the first `scheduledAtMs`, or a backup job in a crash loop would put off the alarm.
+    // The first `scheduledAtMs` is kept. Otherwise a backup job in a crash loop would for ever put
+    // off the alarm about late backups.
     ...(everyMs !== undefined && { everyMs, scheduledAtMs: past(known?.scheduledAtMs) ?? nowMs }),
   }
   const others = known ? repositories : [...withSpace(repositories), record]

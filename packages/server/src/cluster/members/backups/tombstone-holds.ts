@@ -20,7 +20,7 @@ import {
 
 /** A hold lapses this long after the last backup that is known to be saved. */
 export const HOLD_LAPSE_MS = 24 * 3_600_000
-/** The most holds in the map. Further repositories get only full backups. */
+/** How many holds the map records, one per repository. Further ones get only full backups. */
 export const HOLDS_MAX = 8
 
 export type HoldEdit =

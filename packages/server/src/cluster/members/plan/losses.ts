@@ -7,7 +7,7 @@ import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
 export interface LossFacts {
   /** Ids of the dead members that the change is about to remove. */
   readonly dead: ReadonlySet<string>
-  /** Whether the node with this seat answers. */
+  /** Whether the node with this seat (member number) answers. */
   isLive(seat: number): boolean
 }
 
@@ -17,9 +17,9 @@ export interface Losses {
   readonly gone: KeyShares
   /** The partitions that have so few replicas left that the latest writes may be missing. */
   readonly stale: KeyShares
-  /** The number of partitions for each count of remaining replicas, as in '1 of 3 replicas'. */
+  /** Maps a text such as '1 of 3 replicas' to the number of partitions with that many left. */
   readonly groups: ReadonlyMap<string, number>
-  /** The seats (member numbers) of the nodes whose replicas are missing. */
+  /** The seats of the nodes whose replicas are missing. */
   readonly missing: ReadonlySet<number>
 }
 
@@ -55,8 +55,8 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
 }
 
 /**
- * Whether a partition has lost a majority in its home datacenters, or in any other datacenter with
- * replicas. The latter may have had the only copies of its latest LOCAL_QUORUM writes.
+ * Whether a partition has lost a majority of its replicas in the home datacenters (which decide on
+ * QUORUM), or in any other datacenter, which may have had the only copies of LOCAL_QUORUM writes.
  */
 export function hasLostQuorum(
   row: ReplicaRow,
@@ -116,9 +116,9 @@ export function acceptLossCommand(map: ClusterMap): string {
 export function lostCommand(map: ClusterMap, lost: readonly string[]): string {
   const isLeft = ({ datacenter }: { readonly datacenter: string }) => !lost.includes(datacenter)
   const kept = map.scheme!.filter(isLeft)
-  const heir = (kept[0] ?? map.members.find(isLeft)!).datacenter
-  const add = sharingIn(map.members, heir).length === 0 ? ` --add ${heir}` : ''
-  const factor = kept.length === 0 ? `${add} --rf ${heir}=N` : ''
-  const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${heir}`
+  const newHome = (kept[0] ?? map.members.find(isLeft)!).datacenter
+  const add = sharingIn(map.members, newHome).length === 0 ? ` --add ${newHome}` : ''
+  const factor = kept.length === 0 ? `${add} --rf ${newHome}=N` : ''
+  const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${newHome}`
   return `cassio members --lost ${lost.join(',')}${factor}${home} --accept-loss`
 }

@@ -10,16 +10,17 @@ import {
 import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
 
 /**
- * Records the replicas that a keyspace loses by `--lost`, so that it gets them back. Pure.
+ * Records the replicas that a keyspace loses when `cassio members --lost` gives up a datacenter, so
+ * that the keyspace gets them back if the datacenter returns. Pure.
  *
  * 1. `--lost` records the keyspace's replication factor in each datacenter that it gives up.
  * 2. A change that adds nodes to such a datacenter restores the factor, as far as there are nodes.
  *    The home datacenters stay the same. The record is deleted once the full factor is restored.
- * 3. `--rf` on the keyspace itself deletes the record of each datacenter that it names. A single
- *    number names all datacenters in which the keyspace has replicas.
+ * 3. `--rf` on the keyspace itself deletes the record of each datacenter that it names. A plain
+ *    `--rf N` counts as naming all datacenters in which the keyspace has replicas.
  *
  * Rejected: giving every keyspace replicas in a returning datacenter, as the cluster's first `--rf`
- * by datacenter does. That would copy data to a site from which an operator has kept it.
+ * by datacenter does. That could copy data to a site that an operator has excluded on purpose.
  */
 
 type LostReplicas = NonNullable<Keyspace['lostReplicas']>

@@ -20,10 +20,10 @@ import {
   sitesOf,
 } from './replications'
 
-/** The rate at which even empty partitions move. */
+/** At most this many replicas are expected to move per second, even if they are empty. */
 const REPLICAS_PER_SECOND = 400
 
-/** Numbers of partitions or of bytes, by seat. */
+/** Counts of partitions or of bytes for each node, indexed by its seat (member number). */
 interface Moves {
   readonly held: number[]
   readonly incoming: number[]
@@ -195,8 +195,8 @@ function replicasIn(holdings: Holdings, partition: number): number[] {
 }
 
 /**
- * The size of a partition of each keyspace. The members whose load is known give the total, which
- * is divided in the proportion of the keyspaces' sizes.
+ * Estimates the bytes of one partition, for each keyspace. The bytes that the members report are
+ * divided among their partitions, weighted by the size of each partition's keyspace.
  */
 function partitionSizes(map: ClusterMap, counted: readonly Counted[], facts: PlanFacts): number[] {
   const measured = counted.map(({ keyspace }) => facts.keyspaceBytes?.get(keyspace.id) ?? 0)

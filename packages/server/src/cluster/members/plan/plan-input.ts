@@ -73,7 +73,7 @@ export function checkDatacenter(map: ClusterMap, name: string): void {
   )
 }
 
-/** Includes datacenters that have only a placement table: `--recover` may leave no member. */
+/** Includes datacenters that `--recover` has left with a placement table but no members. */
 function knownDatacenters(map: ClusterMap): string[] {
   return datacentersOf([...map.members, ...(map.tables ?? [])])
 }
@@ -93,7 +93,7 @@ function invalidChange(what: string): CassioError {
 
 /** The facts about nodes that the planner needs besides the cluster map. */
 export interface PlanFacts {
-  /** Whether the node with this seat answers. */
+  /** Whether the node with this seat (member number) answers. */
   isLive(seat: number): boolean
   /** undefined if the node has not reported its load. */
   load(id: string): { readonly cellBytes: number; readonly freeBytes?: number } | undefined

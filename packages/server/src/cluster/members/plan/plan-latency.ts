@@ -22,10 +22,10 @@ const LEVELS = [
   'ALL',
 ] as const
 
-/** Replicas may lie in different datacenters for each partition, so this many are averaged. */
+/** Times are averaged over this many partitions, whose replicas' datacenters may differ. */
 const SAMPLED_ROWS = 32
-/** A level is listed if its time grows by this factor, and by at least this much. */
-const SLOWER_BY = 1.25
+/** A consistency level counts as slower if its time grows by both of these amounts. */
+const SLOWER_FACTOR = 1.25
 const SLOWER_MIN_MS = 2
 
 /**
@@ -57,7 +57,7 @@ export function slowerLevels(
       const [nowMs, thenMs] = samples.map((rows) => mean(rows.map(timeOf))) as [number, number]
       // The time is infinite if the level cannot be met, or a round trip is unknown.
       const isSlower =
-        Number.isFinite(thenMs) && thenMs >= Math.max(nowMs * SLOWER_BY, nowMs + SLOWER_MIN_MS)
+        Number.isFinite(thenMs) && thenMs >= Math.max(nowMs * SLOWER_FACTOR, nowMs + SLOWER_MIN_MS)
       return isSlower ? [{ datacenter, level, nowMs, thenMs }] : []
     })
   })

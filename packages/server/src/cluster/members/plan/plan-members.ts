@@ -45,14 +45,14 @@ export function plannedMembers(
     named.add(member.id)
     return member
   }
-  const isThere = (member: ClusterMember) => !isSucceeded(map, member)
+  const ownsAddress = (member: ClusterMember) => !isSuperseded(map, member)
   const answers = (member: ClusterMember) =>
-    facts.isLive(map.seats.indexOf(member.id)) && isThere(member)
+    facts.isLive(map.seats.indexOf(member.id)) && ownsAddress(member)
   const setPhase = (member: ClusterMember, phase?: 'draining') => {
     const { phase: _, ...rest } = member
     members.set(member.id, phase === undefined ? rest : { ...rest, phase })
   }
-  const bury = ({ id }: ClusterMember) => {
+  const removeDead = ({ id }: ClusterMember) => {
     members.delete(id)
     dead.add(id)
   }
@@ -73,15 +73,15 @@ export function plannedMembers(
     const lost = map.members.filter(({ datacenter }) => datacenter === name)
     const running = lost.filter(answers)
     if (running.length > 0) throw stillAnswers(name, listOf(running))
-    for (const { id } of lost) bury(take(id, isThere))
+    for (const { id } of lost) removeDead(take(id, ownsAddress))
   }
   for (const { old, by } of requested.replace ?? []) {
     const leaver = take(old, hasData)
-    const heir = take(by, isThere)
-    if (isJoined(leaver) && answers(leaver)) {
+    const heir = take(by, ownsAddress)
+    if (awaitsData(leaver) && answers(leaver)) {
       throw refuse(`${leaver.address} has no data: add ${heir.address} instead`)
     }
-    if (!isJoined(heir))
+    if (!awaitsData(heir))
       throw refuse(`${heir.address} has data already: it cannot replace another node`)
     if (map.scheme !== undefined && heir.datacenter !== leaver.datacenter) {
       throw refuse(
@@ -94,10 +94,10 @@ export function plannedMembers(
     // a share of its own.
     if (hasData(leaver)) heirs.set(heir.id, leaver.id)
     if (answers(leaver)) setPhase(leaver, 'draining')
-    else bury(leaver)
+    else removeDead(leaver)
   }
-  for (const name of nodesIn(requested.add, (m) => m.phase !== undefined && isThere(m))) {
-    const member = take(name, isThere)
+  for (const name of nodesIn(requested.add, (m) => m.phase !== undefined && ownsAddress(m))) {
+    const member = take(name, ownsAddress)
     if (member.phase === undefined) throw refuse(`${member.address} has its share already`)
     setPhase(member)
   }
@@ -110,13 +110,17 @@ export function plannedMembers(
   for (const name of nodesIn(requested.remove, () => true)) {
     const member = take(name, (each) => !answers(each))
     if (answers(member)) throw refuse(`${member.address} answers: drain it instead`)
-    bury(member)
+    removeDead(member)
   }
   for (const { node, weight } of requested.weights ?? []) {
     if (!Number.isInteger(weight) || weight < 1 || weight > WEIGHT_MAX) {
       throw refuse(`a weight is a whole number from 1 to ${WEIGHT_MAX}, not ${weight}`)
     }
-    const { id, address } = findMember(map, node, (each) => isThere(each) && members.has(each.id))
+    const { id, address } = findMember(
+      map,
+      node,
+      (each) => ownsAddress(each) && members.has(each.id),
+    )
     const member = members.get(id)
     if (member === undefined) throw refuse(`${address} is to be removed: it needs no weight`)
     members.set(id, { ...member, weight })
@@ -124,7 +128,11 @@ export function plannedMembers(
 
   for (const { node, ...names } of requested.place ?? []) {
     checkPlace(map, requested, names)
-    const { id, address } = findMember(map, node, (each) => isThere(each) && members.has(each.id))
+    const { id, address } = findMember(
+      map,
+      node,
+      (each) => ownsAddress(each) && members.has(each.id),
+    )
     const member = members.get(id)
     if (member === undefined) throw refuse(`${address} is to be removed: it needs no place`)
     members.set(id, { ...member, datacenter: names.datacenter, rack: names.rack ?? member.rack })
@@ -163,16 +171,16 @@ function checkPlace(
   )
 }
 
-function isJoined({ phase }: ClusterMember): boolean {
+function awaitsData({ phase }: ClusterMember): boolean {
   return phase === 'joined'
 }
 
 function hasData(member: ClusterMember): boolean {
-  return !isJoined(member)
+  return !awaitsData(member)
 }
 
 /** Whether another node has since joined at this member's address, and answers there instead. */
-function isSucceeded(map: ClusterMap, { id, address }: ClusterMember): boolean {
+function isSuperseded(map: ClusterMap, { id, address }: ClusterMember): boolean {
   const seat = map.seats.indexOf(id)
   return map.members.some(
     (other) => other.address === address && map.seats.indexOf(other.id) > seat,

@@ -12,7 +12,7 @@ import { recordsLostReplicas } from './lost-replicas'
 import type { Replicas } from './plan-schemes'
 import { datacentersOf } from './replications'
 
-/** Returns notes on how a change affects, or leaves out, the non-default keyspaces. Pure. */
+/** Returns notes for the operator on the non-default keyspaces that a change affects or skips. */
 export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses): string[] {
   const { scheme = [], keyspaces = [] } = goal
   const added = datacentersOf(scheme).filter((name) => !hasReplicas(map.scheme, name))

@@ -15,7 +15,7 @@ export interface PlanProgress {
    */
   readonly total: number
   readonly done: number
-  /** By seat: how many replicas the node still has to receive. */
+  /** How many replicas each node still has to receive, by its seat (member number). */
   readonly waiting: ReadonlyMap<number, number>
   /** Absent unless replicas are set by datacenter. */
   readonly steps?: readonly MoveStep[]
@@ -24,8 +24,8 @@ export interface PlanProgress {
 const STEPS: readonly MoveStep['step'][] = ['fill', 'prove', 'count', 'home', 'remove']
 
 /**
- * Counts how many replicas have moved since the last change of members. For a new map it looks only
- * at the partitions that have changed.
+ * Counts how many replicas have moved since the last change of members. When the cluster map
+ * changes, only the partitions that differ are counted again.
  */
 export class PlanProgressCount {
   private map: ClusterMap | undefined
@@ -86,12 +86,12 @@ export class PlanProgressCount {
     const holders = row?.holders ?? wanted
     const missing = without(wanted, holders)
     for (const seat of missing) waiting[seat]! += by
-    const toDo = distance(row ?? goal, goal)
+    const toDo = movesBetween(row ?? goal, goal)
     const had = before?.rowOf(partition) ?? goal
     // A keyspace that was created or purged during the change moves nothing.
     const isKept = had.holders.length > 0 && wanted.length > 0
     this.left += by * toDo
-    this.total += by * Math.max(toDo, isKept ? distance(had, goal) : 0)
+    this.total += by * Math.max(toDo, isKept ? movesBetween(had, goal) : 0)
     if (row === undefined) return
     for (const [name, counts] of this.steps) {
       const step = stepOf(row, goal, name, this.sites)
@@ -100,7 +100,7 @@ export class PlanProgressCount {
   }
 }
 
-function distance(row: ReplicaRow, goal: ReplicaRow): number {
+function movesBetween(row: ReplicaRow, goal: ReplicaRow): number {
   const [comes, goes] = [without(goal.holders, row.holders), without(row.holders, goal.holders)]
   return Math.max(comes.length, goes.length) + (isSameScheme(row.scheme, goal.scheme) ? 0 : 1)
 }
@@ -120,7 +120,7 @@ function stepOf(
     return 'home'
   if (without(holders, goal.holders).some(isHere)) return 'remove'
   if (wanted === undefined || present !== undefined) return undefined
-  // Before the first scheme, all replicas act as the home, so a new home needs no step.
+  // Without a scheme, all replicas act as the home (decide on QUORUM), so no step is needed.
   if (scheme === undefined && wanted.isHome) return undefined
   return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }

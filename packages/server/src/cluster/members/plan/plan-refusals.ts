@@ -22,7 +22,7 @@ import {
 
 /**
  * @param earlier The present target placement, then any earlier ones. A cluster that already has
- *   too few nodes may change, as long as it gets no worse than one of them.
+ * too few nodes may still change, if `goal` is no worse than one of these placements.
  * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
  */
 export function refuseTooFew(goal: Sharing, earlier: readonly Sharing[]): void {
@@ -55,7 +55,7 @@ function describeTooFew(keyspace: Replication, site: Site, left: number): string
   return `${subject} needs ${needs}, ${left} would be left: add nodes, or ${first}`
 }
 
-/** Sets of replicas are bit masks, which must fit the old and the new replicas during a move. */
+/** Refuses more replicas than fit a bit mask, which holds the old and new ones during a move. */
 function refuseTooMany(keyspace: Replication, present: Sharing): void {
   const { id, replicationFactor, scheme } = keyspace
   const isFactor = Number.isInteger(replicationFactor) && replicationFactor > 0
@@ -76,8 +76,8 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
 }
 
 /**
- * @throws CassioError CASSIO_REFUSED if a new datacenter is added without a replication factor.
- * With replicas by datacenter its nodes would get no data; otherwise quorums would span the sites.
+ * @throws CassioError CASSIO_REFUSED if a new datacenter is added without a replication factor. If
+ * replicas are set by datacenter, its nodes would get no data. If not, quorums would span sites.
  */
 export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: MembersRequest): void {
   const { factors = {}, add = [] } = requested

@@ -18,9 +18,10 @@ export type Replicas = Omit<Sharing, 'members'>
 export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
 
 /**
- * Returns the factors and schemes after a change of members. `--rf` and `--home` change the default
- * keyspace. Other keyspaces change only with the cluster's first scheme, and when a datacenter is
- * lost. `withReplicasBack` changes them when that datacenter returns.
+ * Returns the factors and schemes after a change of members. `--rf` and `--home` (the datacenters
+ * that decide on QUORUM) change the default keyspace. Other keyspaces change here only when the
+ * cluster gets its first scheme, and when a datacenter is lost. For its return, see
+ * `withReplicasBack`.
  *
  * @throws CassioError CASSIO_REFUSED if the request is impossible.
  */
@@ -90,8 +91,8 @@ export function changedScheme(
 }
 
 /**
- * The scheme that the first `--rf` by datacenter starts from. If all data is in one datacenter,
- * that datacenter keeps the factor and is the home. Otherwise the request must name all of them.
+ * The scheme that the first `--rf` by datacenter starts from. If all data is in one datacenter, it
+ * keeps the factor and is the home. Otherwise the request must name every datacenter with data.
  */
 function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
   const holding = holdingDatacenters(map.members)
@@ -107,10 +108,11 @@ function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
 }
 
 /**
- * The first scheme of a non-default keyspace. It has used all members so far, so it gets the
- * datacenters and the home of the default keyspace (`first`), and also the factors if both had the
- * same factor. Otherwise it keeps its own factor, capped at the default keyspace's factor in each
- * datacenter except one that held all data.
+ * The first scheme of a non-default keyspace. The keyspace has used all members so far, so it gets
+ * the datacenters and the home of the default keyspace's scheme (`first`). If both keyspaces had
+ * the same factor, it gets the factors of `first` too. Otherwise it keeps its own factor, but at
+ * most that of `first` in each datacenter. This cap does not apply to a datacenter that held all
+ * data.
  */
 function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first: Scheme): Scheme {
   if (replicationFactor === map.replicationFactor) return first

@@ -22,15 +22,15 @@ export type Tables = Pick<TargetPlacement, 'placement' | 'tables'>
 export interface TableOptions {
   /** From a new member's id to the id of the member whose partitions it takes over. */
   readonly heirs?: ReadonlyMap<string, string>
-  /** An earlier target, whose tables are preferred wherever they fit the goal. */
+  /** An earlier target placement. Its tables are reused wherever they fit the new members. */
   readonly restored?: TargetPlacement
 }
 
 /**
- * Computes the placement tables for a goal, so that the least data moves. Each datacenter has one
- * table for all keyspaces, and a keyspace with factor N uses the first N nodes of each partition.
- * While the members stay the same, so do the replicas of every factor that is already in use. An
- * unchanged table keeps its buffer. Pure.
+ * Computes the placement tables for a goal, so that the least data moves. Each site (a datacenter,
+ * or else the whole cluster) has one table for all keyspaces. A keyspace with replication factor N
+ * uses the first N nodes of each partition. While the members stay the same, a keyspace whose
+ * factor is unchanged keeps its replicas. An unchanged table keeps its buffer. Pure.
  *
  * @param goal Each site in it must have a member that takes data: see `refuseTooFew`.
  */

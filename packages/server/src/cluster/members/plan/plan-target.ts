@@ -12,7 +12,7 @@ import { refuseTooFew } from './plan-refusals'
 import { nextTables, type TableOptions } from './plan-tables'
 import type { Sharing } from './replications'
 
-/** The fields of a map that say where its data should be. */
+/** The map's target: the fields that say where the data should be. */
 export function targetOf(map: TargetPlacement): TargetPlacement {
   const { members, replicationFactor, placement, scheme, tables, keyspaces } = map
   return {
@@ -26,8 +26,8 @@ export function targetOf(map: TargetPlacement): TargetPlacement {
 }
 
 /**
- * The map's target with other members, factors, schemes or keyspaces, and the tables for them.
- * @throws CassioError CASSIO_REFUSED if there are too few nodes for a factor.
+ * Applies `changes` to the map's target, and computes the placement tables for the result.
+ * @throws CassioError CASSIO_REFUSED if there are too few nodes for a replication factor.
  */
 export function nextTarget(
   map: ClusterMap,

@@ -59,7 +59,7 @@ export function planChange(
   const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
   const asked = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
   if (isSameSharing(asked, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
-  // Before `withReplicasBack`, so that a returning datacenter still needs an explicit `--rf`.
+  // This check precedes `withReplicasBack`, so a returning datacenter still needs `--rf`.
   refuseIdleNodes(map, asked, requested)
   const goal = withReplicasBack(map, asked)
   refuseTooFew(goal, [map])

@@ -9,7 +9,7 @@ import {
   type TargetPlacement,
 } from '@cassiopeia/protocol'
 
-/** The members and replication settings of a target, from which its placement tables follow. */
+/** The members and replication settings from which the placement tables are computed. */
 export type Sharing = Omit<TargetPlacement, 'placement' | 'tables'>
 
 /** How many replicas one keyspace has, and where. The default keyspace has the id 0. */
@@ -54,7 +54,7 @@ export function datacentersBySeat({ seats, members, removed }: ClusterMap): stri
   return seats.map((id) => names.get(id) ?? '')
 }
 
-/** A keyspace's replication factor in a site. Without a scheme, it is the whole factor. */
+/** A keyspace's replication factor in a site; its only factor if none is set by datacenter. */
 export function factorIn({ replicationFactor, scheme }: Replication, site: Site): number {
   if (scheme === undefined) return replicationFactor
   return scheme.find(({ datacenter }) => datacenter === site)?.factor ?? 0

@@ -22,7 +22,7 @@ import {
 } from './row-moves'
 import type { SchemeRow } from './scheme-steps'
 
-/** At most this many rebuilds begin at a time, and only while fewer partitions are moving. */
+/** At most this many rebuilds begin at once, and none while this many partitions are moving. */
 const ROWS_MAX = 64
 
 /**
@@ -46,7 +46,7 @@ const ROWS_MAX = 64
  * of an exclusion. A new leader moves the row back, until the damage is reported again.
  */
 export class DamagedReplicas {
-  /** By partition: the seat of the damaged replica, and the row version that it reported. */
+  /** By partition: the damaged node's seat (member number), and the row version it reported. */
   private readonly reports = new Map<number, { readonly seat: number; readonly version: number }>()
 
   /** @param exclusions Shared with the `Rebalancer`. */

@@ -14,7 +14,7 @@ import {
   type SiteOf,
 } from './row-moves'
 
-/** A condition on the participants of a comparison. Only `replicas` can help to meet it. */
+/** A condition on which replicas take part in a comparison. Only `replicas` can help meet it. */
 interface Need {
   readonly replicas: number
   isMet(taking: number): boolean
@@ -23,19 +23,20 @@ interface Need {
 /**
  * Decides which replicas must compare their data before a partition's move may finish. Pure.
  *
- * Each level that promises anything needs a majority of one *group* of replicas. For QUORUM the
- * group is the home datacenters. For LOCAL_QUORUM it is the client's datacenter, or the home if
- * that datacenter is part of it or does not *count* (is not in the partition's scheme). EACH_QUORUM
- * and ALL include a majority of each of these groups. A set of replicas *witnesses* a group if it
- * intersects every majority of the group.
+ * Each consistency level that promises anything needs a majority of one *group* of replicas. For
+ * QUORUM the group is the home datacenters. For LOCAL_QUORUM it is the client's datacenter. But if
+ * that datacenter is part of the home, or does not *count* (the partition's scheme of replicas by
+ * datacenter omits it), the group is the home. EACH_QUORUM and ALL include a majority of each of
+ * these groups. A set of replicas *witnesses* a group if it intersects every majority of the group.
  *
  * **If a move changes any client's group, the participants of the comparison must witness the
  * present group, and include a majority of the next.** Then that client sees its earlier writes:
  *
- * - A write made under an earlier version of the partition's row is on a majority of the present
- *   group. A witness took it before the comparison, because it refuses that version afterwards. The
- *   comparison copies it to all participants, so a majority of the next group has it.
- * - A write made in the joint stage ('joining') needs a majority of the next group itself.
+ * - A write made under an earlier version of the partition's row (its entry in the cluster map) is
+ *   on a majority of the present group, and so on some participant. That participant took it before
+ *   the comparison, because it refuses that version afterwards. The comparison copies the write to
+ *   all participants, so a majority of the next group has it.
+ * - A write made in the move's joint stage ('joining') needs a majority of both groups anyway.
  * - A group that stays the same needs nothing.
  *
  * Rejected: looking only at QUORUM. When a datacenter starts or stops counting, the home stays the
@@ -90,20 +91,24 @@ export class Handover {
     }
   }
 
-  isEnough(taking: number): boolean {
-    return this.needs.every((need) => need.isMet(taking))
+  isEnough(participants: number): boolean {
+    return this.needs.every((need) => need.isMet(participants))
   }
 
   /** The replicas that could help with the conditions that these participants do not meet. */
-  helpful(taking: number): number {
-    return this.needs.reduce((all, need) => (need.isMet(taking) ? all : all | need.replicas), 0)
+  helpful(participants: number): number {
+    return this.needs.reduce(
+      (all, need) => (need.isMet(participants) ? all : all | need.replicas),
+      0,
+    )
   }
 
   /**
-   * The replicas that take part if they can: those that start or stop counting. A write at ONE may
-   * be on just one of them, and a read at ONE may ask just one of them.
+   * The replicas that take part if they can: those that enter or leave the quorums. A write at ONE
+   * may be on just one of them, and a read at ONE may ask just one of them.
    *
-   * If the only witness may be damaged, all take part: any of them may have a write that it lost.
+   * A replica that is alone in its group may be damaged. So if a change of the scheme changes that
+   * group, all members take part: any of them may have a write that the replica lost.
    */
   get desired(): number {
     if (this.isRecovery) return this.members
@@ -117,8 +122,8 @@ export class Handover {
   }
 
   /**
-   * Whether requests can meet the next groups, as they must in the joint stage. Also true if all
-   * members of such a group are live, because waiting would not help then.
+   * Whether the live replicas can give a majority of each next group, as requests in the joint
+   * stage need. A group whose members are all live passes too, because waiting would not help.
    */
   isServed(live: number): boolean {
     return this.changes.every(
@@ -129,20 +134,26 @@ export class Handover {
   }
 
   private needWitnesses(present: ReplicaQuorum): void {
-    this.needs.push({ replicas: present.replicas, isMet: (taking) => present.isWitnessed(taking) })
+    this.needs.push({
+      replicas: present.replicas,
+      isMet: (participants) => present.isWitnessed(participants),
+    })
   }
 
   private needHeirs(next: ReplicaQuorum): void {
-    const isMet = (taking: number) => {
-      const heirs = taking | ~this.members
+    const isMet = (participants: number) => {
+      const counted = participants | ~this.members
       // The next group may have fewer replicas than a majority needs. Then all of them take part.
-      return next.isMet(heirs) || (next.replicas & ~heirs) === 0
+      return next.isMet(counted) || (next.replicas & ~counted) === 0
     }
     this.needs.push({ replicas: next.replicas, isMet })
   }
 
   private needAll({ replicas }: ReplicaQuorum): void {
-    this.needs.push({ replicas, isMet: (taking) => (replicas & this.members & ~taking) === 0 })
+    this.needs.push({
+      replicas,
+      isMet: (participants) => (replicas & this.members & ~participants) === 0,
+    })
   }
 }
 
@@ -176,8 +187,8 @@ export function workerOf(
 ): number {
   if (row.move === undefined) return -1
   if (row.move.joiner >= 0) return row.move.joiner
-  const heirs = changedGroups(row, siteOf).reduce((all, { next }) => all | next.replicas, 0)
-  const able = row.holders.filter((seat, i) => (heirs & (1 << i)) !== 0 && isLive(seat))
+  const counted = changedGroups(row, siteOf).reduce((all, { next }) => all | next.replicas, 0)
+  const able = row.holders.filter((seat, i) => (counted & (1 << i)) !== 0 && isLive(seat))
   // With a scheme, the replica that joined last is chosen. It knows whether repair has proven the
   // partition consistent since then.
   return (row.scheme === undefined ? able[0] : able.at(-1)) ?? -1

@@ -7,7 +7,7 @@ import type { SchemeRow, SchemeSteps, SeatFacts } from './scheme-steps'
 /** A partition whose row (its present replicas) does not match the target placement. */
 export interface MisplacedRow extends RowDifference {
   readonly goal: ReplicaRow
-  /** Set if the row has a scheme. */
+  /** Set if the row has a scheme (replicas by datacenter). */
   readonly steps?: SchemeSteps
   /** Set if too many replicas were removed for a move to be safe. */
   readonly isLost?: boolean
@@ -40,7 +40,7 @@ export class MisplacedRows {
   readonly exclusions = new Map<number, DatacenterExclusion>()
   /** Rises whenever all rows are compared with the placement anew. */
   goalsSeen = 0
-  /** By seat: how many misplaced rows the node holds or joins. */
+  /** By seat (member number): how many misplaced rows the node holds or joins. */
   private uses: number[] = []
   private map: ClusterMap | undefined
   private goal: GoalRows | undefined

@@ -7,9 +7,10 @@ import { moveOf, type RowDifference } from './row-moves'
 /** Each choice compares this many partitions, and takes the one whose replicas are least busy. */
 const COMPARED = 8
 
-/** One pass skips at most this many blocked partitions per group. The next call sees the rest. */
+/** One pass skips at most this many blocked partitions per priority. The next sees the rest. */
 const STALLED_MAX = 1_024
 
+/** How many partitions (rows of the cluster map) one call of `pick` may choose. */
 export interface PickLimits {
   readonly rows: number
   /** The limit for rows that have all the live replicas they need. */
@@ -25,10 +26,11 @@ export interface PickLimits {
  */
 export class MoveQueues {
   private groups: Map<number, Queue>[] = []
-  /** By seat: how many rows were queued for the node. */
+  /** By seat (member number): how many rows were queued for the node. */
   private planned: number[] = []
   /** By partition: the joiner for which the row was queued last. */
   private readonly joiners = new Map<number, number>()
+  /** Identifies the target placement and the live nodes for which the queues were built. */
   private madeFor = ''
 
   pick(misplaced: MisplacedRows, nodes: NodeLiveness, limits: PickLimits): Map<number, RowMove> {
@@ -65,7 +67,7 @@ export class MoveQueues {
         picked.set(partition, move)
         loads.add(difference.row.holders, joiner)
       }
-      // The change with the chosen rows may never be committed, so they stay in the queue.
+      // The map change that starts these moves may never commit, so the rows stay in the queue.
       for (const queue of this.groups[lost]!.values()) queue.putBack()
     }
     return picked

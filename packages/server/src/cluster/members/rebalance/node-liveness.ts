@@ -5,13 +5,13 @@ import type { Racks } from './rack-spread'
 import type { SiteOf } from './row-moves'
 
 export interface RebalancerFacts {
-  /** Whether the node with this seat answers. */
+  /** Whether the node with this seat (member number) answers. */
   isLive(seat: number): boolean
   /** How long the node has been silent; 0 if it answers. */
   silentMs(seat: number): number
   /**
-   * Whether the node is still a voter. A voter stays a member until another node has replaced it.
-   * Default: no node is one.
+   * Whether the node is still a Raft voter, which stays a member until it has been replaced. If
+   * this method is absent, no node counts as a voter.
    */
   isVoter?(seat: number): boolean
 }
@@ -52,7 +52,7 @@ export class NodeLiveness {
     return this.silences[seat] !== Number.POSITIVE_INFINITY
   }
 
-  /** How long too few replicas have answered for the row's move; 0 if it can continue. */
+  /** For how long a partition's move has lacked the live replicas it needs; 0 if it has them. */
   stalledMs(row: ReplicaRow): number {
     const { joiner } = row.move!
     const handover = new Handover(row, this.siteOf, (seat) => this.isMember(seat))

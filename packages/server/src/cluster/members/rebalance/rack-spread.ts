@@ -1,6 +1,6 @@
 import type { RowDifference } from './row-moves'
 
-/** By seat: the rack of a member; undefined for a node that was removed. */
+/** Each member's rack, by seat (member number); undefined for a node that was removed. */
 export type Racks = readonly (string | undefined)[]
 
 /**
@@ -15,11 +15,12 @@ export type Racks = readonly (string | undefined)[]
  * 3. A member leaves without a replacement only if no rack is short.
  *
  * So each rack's count only moves towards its target. If the replicas are in different racks before
- * and after a change, they are at each step.
+ * and after a change, then they are in different racks at every step between.
  *
- * Any surplus replica can leave next, so a dead one blocks nothing. If its rack lacks a wanted
- * node, that node replaces it. Otherwise its rack is over, and a node of a short rack replaces it,
- * or none if no rack is short. A move waits only while the nodes that may join do not answer.
+ * Any replica that the target does not want can leave next, so a dead one blocks nothing. If its
+ * rack lacks a wanted node, that node replaces it. Otherwise its rack is over. Then a node of a
+ * short rack replaces it, or it leaves without a replacement if no rack is short. A move waits only
+ * while the nodes that may join do not answer.
  */
 export class RackSpread {
   constructor(
@@ -37,14 +38,14 @@ export class RackSpread {
     return short.includes(joiner) && short.every((seat) => this.held(seat) >= this.held(joiner))
   }
 
-  /** The share of the row's replicas that the fullest rack holds after a move. */
+  /** The share of the partition's replicas that the fullest rack holds after a move. */
   crowding(joiner: number, leaver: number): number {
     const next = this.difference.row.holders.filter((seat) => seat !== leaver)
     if (joiner >= 0) next.push(joiner)
     return Math.max(...next.map((seat) => this.inRackOf(seat, next))) / next.length
   }
 
-  /** How many holders share the rack of this seat. */
+  /** How many of the partition's present replicas are in the rack of this seat. */
   private held(seat: number): number {
     return this.inRackOf(seat, this.difference.row.holders)
   }

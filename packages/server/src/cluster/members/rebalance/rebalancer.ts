@@ -29,7 +29,7 @@ import {
 } from './row-moves'
 
 export interface RebalancerOptions {
-  /** At most this many rows move at a time, unless several keyspaces move. */
+  /** At most this many partitions (rows of the map) move at a time, but see `SCALE_MAX`. */
   readonly rowsMovingMax?: number
   /** A move that is blocked this long goes back a stage. After twice as long it is given up. */
   readonly silenceMaxMs?: number
@@ -38,10 +38,10 @@ export interface RebalancerOptions {
 type ChangedRow = readonly [partition: number, row: ReplicaRow]
 
 /**
- * A report causes an immediate change of the map only if this share of the moving rows can advance.
- * Otherwise they wait for the next regular call, which keeps the number of maps small.
+ * Nodes report when rows are ready for their next stage. A report changes the map immediately only
+ * if this share of the moving rows can advance. Waiting otherwise keeps the number of maps small.
  */
-const REPORTED_MIN = 1 / 8
+const REPORTED_SHARE_MIN = 1 / 8
 
 /** The default of `rowsMovingMax`. Each moving row is a task for a node, and a part of the map. */
 export const ROWS_MOVING_MAX = 1_024
@@ -50,8 +50,9 @@ export const ROWS_MOVING_MAX = 1_024
 const OPENED_MAX = 256
 
 /**
- * Each change costs every node time in proportion to all misplaced rows. So the two limits above
- * grow with the number of keyspaces that these rows would fill, up to this factor.
+ * Each change of the map costs every node time in proportion to all misplaced rows. With many of
+ * them, changes should be fewer and larger. So the two limits above are multiplied by the number of
+ * keyspaces that these rows would fill, but at most by this factor.
  */
 const SCALE_MAX = 8
 
@@ -100,7 +101,7 @@ export class Rebalancer {
   private readonly misplaced = new MisplacedRows()
   private readonly queues = new MoveQueues()
   private hasNewReports = false
-  /** By seat, then by partition: the version of the row that the node has reported. */
+  /** By seat (member number), then by partition: the row version that the node has reported. */
   private readonly reports = new Map<number, Map<number, number>>()
 
   constructor({ rowsMovingMax = ROWS_MOVING_MAX, silenceMaxMs = 5_000 }: RebalancerOptions = {}) {
@@ -139,7 +140,7 @@ export class Rebalancer {
     rows.push(...this.open(nodes, rows, scale))
     if (rows.length === 0) return this.finish(map, facts)
     checkRows(rows, nodes.siteOf)
-    if (isReport && rows.length < this.misplaced.moving.size * REPORTED_MIN) return undefined
+    if (isReport && rows.length < this.misplaced.moving.size * REPORTED_SHARE_MIN) return undefined
     return { epoch: map.epoch, rows }
   }
 
@@ -154,11 +155,11 @@ export class Rebalancer {
     this.misplaced.forgetExclusions()
   }
 
-  /** Whether to wait for more reports: too many rows move to examine all after each report. */
+  /** Whether to wait for more reports, because examining all moving rows after each is too slow. */
   private get awaitsReports(): boolean {
     const { size } = this.misplaced.moving
     const reported = [...this.reports.values()].reduce((sum, each) => sum + each.size, 0)
-    return size > this.rowsMovingMax && reported < size * REPORTED_MIN
+    return size > this.rowsMovingMax && reported < size * REPORTED_SHARE_MIN
   }
 
   private advance(map: ClusterMap, nodes: NodeLiveness): ChangedRow[] {
@@ -297,9 +298,9 @@ function checkHolders({ holders, factor, scheme }: ReplicaRow, siteOf: SiteOf): 
 }
 
 /**
- * A row without the holders that were removed from the cluster. A node that was joining counts as a
- * holder, because it may have the only copy of some writes. If no holder is left, the partition
- * starts again empty on another node.
+ * Returns the row without the holders that were removed from the cluster. A node that was joining
+ * counts as a holder, because it may have the only copy of some writes. If no holder is left, the
+ * partition starts again empty on another node.
  *
  * @returns undefined while no node can take the partition over.
  */

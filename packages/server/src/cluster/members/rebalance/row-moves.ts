@@ -10,7 +10,7 @@ import {
   type Sites,
 } from '@cassiopeia/protocol'
 
-/** The replicas (holders) of a partition after its move. */
+/** The holders (replicas) after a move. A row is a partition's entry in the cluster map. */
 export function nextHolders({ holders, move }: ReplicaRow): readonly number[] {
   if (move === undefined) return holders
   const staying = holders.filter((seat) => seat !== move.leaver)
@@ -38,13 +38,13 @@ export function withFactor(scheme: Scheme, datacenter: string, factor: number): 
     .filter((each) => each.factor > 0)
 }
 
-/** The datacenter of a seat. Only rows with a scheme need it. */
+/** Maps a seat (member number) to its datacenter. Only rows with a scheme need it. */
 export type SiteOf = Sites['of']
 
 /** A row as the cluster map has it, or a node's view of it. */
 export type MovingRow = Omit<ReplicaRow, 'move'> & { readonly move?: RowMove | undefined }
 
-/** Whether a holder is the only replica of its quorum group: the home, or its datacenter. */
+/** Whether a holder is alone in its quorum: that of the home datacenters, or of its own. */
 export function isAloneInGroup(
   { holders, factor, scheme }: MovingRow,
   seat: number,
@@ -56,8 +56,8 @@ export function isAloneInGroup(
 }
 
 /**
- * Removes a datacenter from a goal. If it was the home, the one with most replicas becomes that.
- * @returns `goal` itself if it has no other datacenter.
+ * Removes a datacenter from a goal. If it was the only home, the datacenter with most replicas
+ * becomes the home. Returns `goal` itself if it has no other datacenter.
  */
 export function withoutDatacenter(
   goal: ReplicaRow,
@@ -137,9 +137,9 @@ export function leadsToGoal(difference: RowDifference): boolean {
 }
 
 /**
- * The next move of a row that does not move yet. It adds one node, removes one, or both. The
- * replication factor of a set of holders is never below the size of that set. Otherwise two of its
- * quorums might not share a replica.
+ * The next move of a row that does not move yet. It adds one node, removes one, or both. The move's
+ * replication factor is never below the number of holders after it. Otherwise two quorums of these
+ * holders might not share a replica.
  *
  * @param joiner -1 if no node joins.
  * @param factor The replication factor of the placement.

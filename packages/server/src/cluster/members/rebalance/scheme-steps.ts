@@ -25,7 +25,8 @@ export interface SeatFacts {
 export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
 
 /**
- * Finds the steps that take one partition (row) with replicas by datacenter to its goal. Pure.
+ * Finds the steps that take one partition (row) to its goal, if the row has a *scheme*: a number of
+ * replicas for each datacenter. Pure.
  *
  * A datacenter *counts* if the row's scheme lists it, so that quorums use its replicas. The *home*
  * datacenters decide on QUORUM and Paxos. Replicas join and leave within their datacenter, one at a
@@ -37,6 +38,7 @@ export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
  *                  clear      ▼    │       uncount
  *                              home
  *
+ * - To *prove* a datacenter is to compare its replicas with the others.
  * - A datacenter that does not count is in no quorum, so it is filled and cleared without a stage
  *   of joint quorums. Its clients are served by the home.
  * - No datacenter stops counting before all replicas of the goal have arrived.

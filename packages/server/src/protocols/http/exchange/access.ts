@@ -5,9 +5,9 @@ import { HttpProblem } from './problem'
 import { keyIn } from './services'
 
 /**
- * Checks a request with `checkRequest`, and against the permission that its route needs. The checks
- * read no data, so a refusal is the same whether or not the key exists.
- * @throws as `checkRequest`; HttpProblem 403; as `keyIn`.
+ * Runs the checks that all protocols share (`checkRequest`), and checks the permission that the
+ * route needs. No data is read, so a refusal is the same whether or not the key exists.
+ * @throws the errors of `checkRequest` and `keyIn`; HttpProblem 403.
  */
 export function guardRoute(exchange: Exchange, need: Need, use: KeyUse = useOf(need)): void {
   exchange.guard(use, exchange.login.isUnchecked ? undefined : grantCheckOf(exchange, need))

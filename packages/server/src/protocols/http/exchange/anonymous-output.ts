@@ -2,13 +2,13 @@ import { invariant } from '@cassiopeia/protocol'
 
 /** A connection, or an HTTP/2 request, that has no login. */
 export interface AnonymousReader {
-  /** The memory of the answers that it has not read. */
+  /** The memory taken by answers that the caller has not read yet. */
   readonly unreadBytes: number
   /** Closes the reader now. */
   onStalled(): void
 }
 
-/** Enough for a hundred browsers that load the console over slow links. */
+/** The budget for unread answers: enough for a hundred browsers that slowly load the console. */
 const BYTES_MAX = 16 * 1024 * 1024
 
 /**

@@ -96,7 +96,7 @@ function stampsIn(etag: string): readonly string[] {
   }
 }
 
-/** Proxies that compress answers make ETags weak. */
+/** The advice after a weak ETag. Proxies that compress answers make ETags weak. */
 const WEAK = 'Send the ETag without W/.'
 
 function badRequest(message: string): HttpProblem {

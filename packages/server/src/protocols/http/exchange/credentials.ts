@@ -6,7 +6,7 @@ export interface HttpCredentials {
   readonly user?: string | undefined
   /** A password, a token or the secret. */
   readonly password: string | Buffer
-  /** The password read as Latin-1, if it is not valid UTF-8. */
+  /** A second reading of the password, as Latin-1. Set only if it is not valid UTF-8. */
   readonly passwordAlso?: string | undefined
 }
 

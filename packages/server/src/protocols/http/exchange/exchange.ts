@@ -26,7 +26,7 @@ export class Exchange {
   private readonly onGone: (() => void)[] = []
   private isAborted = false
   private caller: Login | undefined
-  /** The checks that the request has passed, and the caller's permissions at that time. */
+  /** The checks that the request has passed. `checked` holds the permissions that they saw. */
   private readonly checks: (() => void)[] = []
   private checked: Permissions | undefined
   /** The default keyspace, until the parameter `keyspace` is read. */
@@ -39,7 +39,7 @@ export class Exchange {
   onPermissions: (() => void) | undefined
   /** Whether the answer is a stream of server-sent events, which then also carries errors. */
   hasEvents = false
-  /** The error with which an endless answer ends after `stop`. Without one it just ends. */
+  /** The error that ends an endless answer, such as a watch, after `stop`. May be absent. */
   stopProblem: HttpProblem | undefined
   private isStopped = false
   private onStop: (() => void) | undefined
@@ -95,8 +95,8 @@ export class Exchange {
   }
 
   /**
-   * Passes the request through `checkRequest`. If the caller's permissions change, `checkGrant` runs
-   * again before the next part of the body is taken or the next part of the answer is sent.
+   * Runs the checks that all protocols share (`checkRequest`). `checkGrant` checks the caller's
+   * permissions. If they change, it runs again before the next part of the body or of the answer.
    */
   guard(use: KeyUse, checkGrant: (() => void) | undefined): void {
     checkRequest(this.node, use, this.keyspace, checkGrant)
@@ -176,7 +176,7 @@ export class Exchange {
 
   /**
    * Reads the whole body.
-   * @param onPart Awaited before a part is kept.
+   * @param onPart Called with the size of each part, and awaited before that part is kept.
    * @throws CassioError, CallerGone
    */
   async body(bytesMax: number, onPart?: (bytes: number) => Promise<void>): Promise<Buffer> {
@@ -272,7 +272,7 @@ export class Exchange {
     if (this.isAborted) throw new CallerGone()
   }
 
-  /** @param error A last line. Unlike `write`, this sends it even after the login has ended. */
+  /** @param error A last line of the answer. It is sent even if the login has ended. */
   end(error?: string): void {
     this.response.end(error)
   }

@@ -26,11 +26,11 @@ export interface HttpSessionOwner {
   readonly anonymousOutput: AnonymousOutput
   readonly outputPauseBytes: number
   /**
-   * The limit for receiving a complete request. A client that exceeds it is disconnected after at
-   * most twice this time.
+   * The time limit for receiving a complete request on a connection that has not requested data
+   * yet. A caller that exceeds it is disconnected after at most twice this time.
    */
   readonly requestMs: number
-  /** The same limit for admitted clients. While a body arrives, it is the limit for each part. */
+  /** The same limit once data was requested. While a body arrives, it applies to each part. */
   readonly clientRequestMs: number
   /** How long a connection may be idle after an answer. */
   readonly idleMs: number
@@ -50,8 +50,9 @@ export interface OpenExchange {
 }
 
 /**
- * One HTTP connection. It is anonymous until it requests data: it has less time for each request,
- * and is closed first if there are too many such connections. After that it counts as a client.
+ * One HTTP connection. It is *anonymous* until it requests data, and then is admitted as a
+ * *client*. An anonymous connection has less time for each request, and only a limited number may
+ * be open.
  */
 export class HttpSession implements InboundConnection, Progress, OutputHolder, AnonymousReader {
   /** Whether a route is waiting for the next part of a body. */
@@ -69,7 +70,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   private idleFromMs = 0
   private readonly share: OutputShare
   private waiting: (() => void)[] = []
-  /** Whether `goOn` ran since `hasBudgetFor` began, which may itself free memory. */
+  /** Whether `goOn` has signalled free memory since the last `hasBudgetFor` began. */
   private isWoken = false
 
   /** @param askAdmission Returns whether the node accepts one more client. */
@@ -151,8 +152,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   hasBudgetFor(bytes: number): boolean {
     this.isWoken = false
     if (this.share.admits(this.outputBytes + this.heldBytes + bytes, this.outputBytes)) return true
-    // Wait for twice the size: the value is read again, and the read uses the same budget as the
-    // answer. With less, the read would block its own answer, and be repeated in a loop.
+    // Wait for twice the size: the route then reads the value again, and that read uses the same
+    // budget as the answer. With less, the read would block its own answer, again and again.
     this.share.awaitedBytes += bytes
     return false
   }
@@ -183,7 +184,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
       this.exchanges.delete(exchange)
       this.trim()
       if (this.exchanges.size === 0) {
-        // The bytes that have arrived since the headers were the body.
+        // The bytes that have arrived since the headers were the body, not a new request.
         if (exchange.request.complete) this.stream.isAssembling = false
         this.rest()
       }
@@ -321,7 +322,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   private watchFor(requestMs: number): ProgressWatch {
     const drop = () => this.stream.destroy()
     const late = () => {
-      // The client may not read the error either.
+      // The client may not read the error below either, so a second watch drops it then.
       this.watch = new ProgressWatch(this.owner.timers, requestMs, this, drop, drop)
       const [first] = this.exchanges
       if (first === undefined) this.leave()

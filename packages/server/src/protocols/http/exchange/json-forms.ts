@@ -97,7 +97,7 @@ export const COLLECTION = Object.freeze({
   },
 })
 
-/** Returns the field `value` of a line in a list, or `collection` if it was too large to send. */
+/** Returns a listed key's field `value`; or `collection`, for a collection too large to send. */
 export function valueField(json: JsonForm, kind: ValueKind, bytes: Buffer): object {
   const collection = omittedIn(kind, bytes)
   return collection === undefined ? { value: json.ofField(kind, bytes) } : { collection }

@@ -13,7 +13,7 @@ import { checkHost } from './cross-site'
 import type { Exchange } from './exchange'
 
 /**
- * Logs the caller of a request in. Each request logs in by itself, because a proxy sends the
+ * Authenticates the caller of a request. Each request logs in by itself, because a proxy sends the
  * requests of many callers over one connection.
  *
  * A 401 asks for Bearer and never for Basic, which would open the browser's own dialog over the
@@ -21,8 +21,8 @@ import type { Exchange } from './exchange'
  */
 export class Logins {
   /**
-   * The names of the cookie, one for each accepted secret; the node sets the first. They differ
-   * between clusters, so that one browser can use several.
+   * The names of the login cookie, one for each accepted secret; the node sets the first. They
+   * differ between clusters, so that one browser can use several clusters.
    */
   readonly cookieNames: readonly string[]
 

@@ -106,8 +106,8 @@ function isNotation(text: string, error: unknown): boolean {
 
 /**
  * Converts a body in MessagePack. It is stored unchanged, because other languages have types of
- * numbers and keys that JavaScript would change. Only texts and bytes are stored as such, so that
- * all other clients see them correctly.
+ * numbers and keys that JavaScript would change. But a body that is just a text or bytes is
+ * unpacked, so that all other clients see it correctly.
  */
 function parsePacked(bytes: Buffer): EncodedValue {
   const value = unpacked(bytes)

@@ -7,7 +7,7 @@ export type Method = 'GET' | 'HEAD' | 'POST' | 'PUT' | 'PATCH' | 'DELETE' | 'OPT
 /** A JSON schema, as in OpenAPI 3.1. */
 export type Schema = Readonly<Record<string, unknown>>
 
-/** Describes a header that is required or is not text. Other headers need only a string. */
+/** Describes a header that is required or is not text. Other headers are described by a string. */
 export interface HeaderDoc {
   readonly doc: string
   readonly type?: 'integer'
@@ -31,9 +31,9 @@ export interface Route<P extends Parameters = Parameters> {
   readonly path: string
   readonly summary: string
   readonly parameters: P
-  /** Overrides the use that `ROUTE_NEEDS` implies, if only the body shows whether it writes. */
+  /** Whether the route reads or writes keys. Set it if the body decides, not `ROUTE_NEEDS`. */
   readonly use?: KeyUse
-  /** The other headers that the route supports, from HTTP or another protocol. */
+  /** Supported request headers besides the parameters: those of HTTP or another protocol. */
   readonly headers?: Readonly<Record<string, string | HeaderDoc>>
   /** Headers of every answer, also of a refusal that comes before `run`. */
   readonly commonHeaders?: () => Readonly<Record<string, string | number>>

@@ -42,8 +42,9 @@ export class HttpServices {
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
     // Bodies have their own budget, apart from the key service's budget for writes. A body holds
-    // its memory for as long as its client takes to send it, so a few slow uploads would stop all
-    // writes of the node, also those by Redis. Both waits count against the request's one timeout.
+    // its memory until its client has sent it. With one budget, a few slow uploads would stop all
+    // writes of the node, also those by Redis. A request's timeout covers the waits for both
+    // budgets.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
@@ -65,7 +66,7 @@ export class HttpServices {
     const { session } = exchange
     const job = this.slices.newJob()
     for (;;) {
-      // A page holds no memory while it waits for time, or a queue of them would use it all.
+      // A page holds no memory while it awaits its time slice, or waiting pages would use it all.
       session.trim()
       await this.slices.wait(job)
       if (exchange.isOver) throw new CallerGone()
@@ -79,8 +80,8 @@ export class HttpServices {
    * Reads the whole body. Each part is counted against the budget only when it has arrived, so slow
    * clients do not block others. A part waits for memory only up to a time limit, because
    * half-received bodies could otherwise wait for each other forever.
-   * @param timeoutMs The time limit for the request. It counts from the end of the body, less the
-   *   time for which parts have waited for memory.
+   * @param timeoutMs The time limit for the request. It begins when the body has arrived, and is
+   * shortened by the time that parts have waited for memory.
    * @throws CassioError CASSIO_OVERLOADED; as `Exchange.body`.
    */
   async receive(

@@ -4,7 +4,7 @@ import { findFile, receiveFile, sendFile } from './file-transfer'
 
 /**
  * Serves files to programs that were written for the file store Cask. Cask names a file `sha1:`
- * plus its SHA-1. Its `/local/` is the storage of one node; here every node can read all files.
+ * plus its SHA-1. In Cask, `/local/` reaches one node's storage; here it reaches all files.
  *
  * @see https://github.com/thraxil/cask
  */
@@ -21,7 +21,7 @@ export function caskRoutes(services: FileServices): readonly Route[] {
         await sendFile(services, exchange, await findFile(services, exchange))
       },
     })
-  const keyOf = async (exchange: Parameters<typeof receiveFile>[1]) => {
+  const storeFile = async (exchange: Parameters<typeof receiveFile>[1]) => {
     const { file } = await receiveFile(services, exchange)
     return { file, key: `sha1:${file.record.sha1.toString('hex')}` }
   }
@@ -32,7 +32,7 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       path: '/',
       summary: 'Stores a file',
       async run(exchange) {
-        const { file, key } = await keyOf(exchange)
+        const { file, key } = await storeFile(exchange)
         exchange.sendJson(200, { key, success: true, sha256: file.sha256.toString('hex') })
       },
     }),
@@ -42,7 +42,7 @@ export function caskRoutes(services: FileServices): readonly Route[] {
       path: '/local/',
       summary: 'Stores a file',
       async run(exchange) {
-        const { key } = await keyOf(exchange)
+        const { key } = await storeFile(exchange)
         exchange.send(200, { 'Content-Type': 'text/plain' }, key)
       },
     }),

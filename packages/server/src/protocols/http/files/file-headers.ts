@@ -32,7 +32,7 @@ export function fileHeaders({ sha256, record }: FoundFile): Headers {
   const isShown = SHOWN.test(type)
   const disposition = {
     type: isShown ? 'inline' : 'attachment',
-    // Clients disagree about other characters than ASCII. The header also has a UTF-8 name.
+    // An ASCII name for clients that cannot read the UTF-8 name, which the header also has.
     fallback: name.replaceAll(/[^\x20-\x7e]/g, '?'),
   }
   return {

@@ -3,10 +3,10 @@ import { CassioError } from '@cassiopeia/protocol'
 import { NodeFileStore } from '../../../services/files/node-file-store'
 import type { HttpServices } from '../exchange/services'
 
-/** An upload keeps up to five chunks in memory; a download three, and one in its socket. */
+/** Memory per transfer: five chunks for an upload; three, and one in the socket, for a download. */
 const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 * 1024 * 1024 })
 
-/** A download from an S3 bucket reads eight chunks ahead, so it counts as this many. */
+/** A download from an S3 bucket reads eight chunks ahead, so it counts as this many downloads. */
 const BUCKET_DOWNLOAD_WEIGHT = 3
 
 /** Limits concurrent uploads and downloads by the memory that they need. */
@@ -27,7 +27,7 @@ export class FileServices {
   }
 
   /**
-   * @param run Gets the file to read. It reads far ahead only while memory is plentiful.
+   * @param run Gets the file, marked to be read far ahead only if memory is plentiful.
    * @throws CassioError CASSIO_OVERLOADED if there are too many downloads.
    */
   download(file: FoundFile, run: (file: FoundFile) => Promise<void>): Promise<void> {

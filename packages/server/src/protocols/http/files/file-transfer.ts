@@ -14,7 +14,7 @@ import type { FileServices } from './file-services'
 import { isForm, readForm } from './read-form'
 
 /** `curl --data-binary` sends this type for everything, so it counts as no type. */
-const UNSAID = 'application/x-www-form-urlencoded'
+const CURL_DEFAULT_TYPE = 'application/x-www-form-urlencoded'
 
 /**
  * Stores the body of a request as a file.
@@ -45,7 +45,7 @@ export function receiveFile(
     if (isForm(exchange)) return readForm(exchange, ({ parts, ...terms }) => take(terms, parts))
     const type = exchange.header('content-type') ?? ''
     services.files.checkSize(exchange.bodyBytes ?? 0)
-    return take({ type: type.startsWith(UNSAID) ? '' : type, name }, exchange.parts())
+    return take({ type: type.startsWith(CURL_DEFAULT_TYPE) ? '' : type, name }, exchange.parts())
   })
 }
 

@@ -10,7 +10,7 @@ export interface FormFile {
   readonly parts: AsyncIterable<Buffer>
 }
 
-/** Other fields than the file are skipped, within these limits. */
+/** Limits on a multipart form. Fields other than the file are skipped. */
 const LIMITS = {
   files: 1,
   fields: 100,
@@ -111,8 +111,8 @@ export async function readForm<Result>(
 }
 
 /**
- * Returns the type of a file in a form. A part without a type counts as plain text, and Python's
- * `requests` sends files without one. So for plain text the file's extension decides.
+ * Returns the media type of a file in a form. The parser reports a missing type as `text/plain`,
+ * and Python's `requests` sends files without a type. So for `text/plain` the extension decides.
  */
 function typeIn(type: string, name: string): string {
   const { lookup } = require('mrmime') as typeof import('mrmime')

@@ -62,12 +62,13 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       const writer = files.writer({ name, type, size, metadata }, id)
       await services.upload(() => writer.open())
       // An empty file is complete now.
-      const end = size === 0 ? ended(0, (await services.upload(() => writer.finish())).sha256) : {}
+      const end =
+        size === 0 ? completedHeaders(0, (await services.upload(() => writer.finish())).sha256) : {}
       exchange.send(201, { ...end, Location: `/v1/uploads/${id.toString('hex')}` })
     },
   })
 
-  const look = route({
+  const progress = route({
     method: 'GET',
     path: '/v1/uploads/{key}',
     summary: 'Returns the progress of an upload',
@@ -128,10 +129,10 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       409: { doc: 'Upload-Offset does not equal the number of stored bytes.', headers: OFFSET },
       415: { doc: `The Content-Type is not ${PATCH_TYPE}.` },
     },
-    run: goOn,
+    run: resumeUpload,
   })
 
-  async function goOn(exchange: Exchange): Promise<void> {
+  async function resumeUpload(exchange: Exchange): Promise<void> {
     if (exchange.header('content-type') !== PATCH_TYPE) {
       throw new HttpProblem(415, `the body must be sent as ${PATCH_TYPE}`, {}, INVALID)
     }
@@ -145,10 +146,10 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     if (record === undefined) throw noUpload()
     checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
-    // Take over only after checking the offset: another request may still write to this upload.
+    // `resume` takes the upload from any request that still writes, so the offset is checked first.
     const writer = earlier?.goesOn(record) ? earlier : await files.resume(id, 'end')
     if (writer === undefined) throw noUpload()
-    if (!(writer instanceof FileWriter)) return ended(record.size, writer)
+    if (!(writer instanceof FileWriter)) return completedHeaders(record.size, writer)
     // An earlier request whose connection broke may have stored more in the meantime.
     checkOffset(wanted, writer.position)
     try {
@@ -165,7 +166,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       return { 'Upload-Offset': stored }
     }
     try {
-      return ended(record.size, (await writer.finish()).sha256)
+      return completedHeaders(record.size, (await writer.finish()).sha256)
     } catch (error) {
       void (areReplicasFull(error) ? writer.cancel() : writer.leave()).catch(() => {})
       throw error
@@ -188,14 +189,14 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
 
   const hidden = { parameters: {}, answers: {}, isHidden: true } as const
   // POST can stand for PATCH and DELETE: Java's client lacks PATCH, and some proxies block both.
-  const disguised = route({
+  const overridden = route({
     ...hidden,
     method: 'POST',
     path: '/v1/uploads/{key}',
     summary: 'PATCH or DELETE, as X-HTTP-Method-Override says',
     run(exchange) {
       const method = (exchange.header('x-http-method-override') ?? '').toUpperCase()
-      if (method === 'PATCH') return goOn(exchange)
+      if (method === 'PATCH') return resumeUpload(exchange)
       if (method === 'DELETE') return giveUp(exchange)
       const message = 'use PATCH to resume an upload; POST needs X-HTTP-Method-Override'
       throw new HttpProblem(405, message, { Allow: 'GET, HEAD, PATCH, DELETE' }, INVALID)
@@ -212,7 +213,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   )
 
   const commonHeaders = () => ({ ...TUS, 'Tus-Max-Size': files.bytesMax })
-  const routes = [create, look, patch, del, disguised, ...abilities]
+  const routes = [create, progress, patch, del, overridden, ...abilities]
   return routes.map((each) => ({ ...each, commonHeaders }))
 }
 
@@ -226,7 +227,7 @@ const UPLOAD = Object.freeze({
   },
 })
 
-function ended(size: number, sha256: Buffer): Headers {
+function completedHeaders(size: number, sha256: Buffer): Headers {
   return { 'Upload-Offset': size, 'Cassio-Key': sha256.toString('hex') }
 }
 
@@ -283,7 +284,7 @@ function noUpload(): HttpProblem {
   return new HttpProblem(404, 'there is no such upload')
 }
 
-/** At most this many writers are kept, because each one holds a chunk in memory. */
+/** The limit of `KeptWriters`. It is low, because each writer holds a chunk in memory. */
 const KEPT_MAX = 16
 
 /**

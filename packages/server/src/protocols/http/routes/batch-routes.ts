@@ -29,8 +29,8 @@ const LINES_MAX = 10_000
 /** An atomic batch has at most this many keys, like a transaction of the SDK. */
 const ATOMIC_MAX = 1_024
 /**
- * How many operations run at the same time. There are fewer reads, because their results are all in
- * memory and may be large.
+ * How many operations run at the same time, and how many of them may be reads. The limit for reads
+ * is lower, because their results are all in memory and may be large.
  */
 const AT_ONCE = 128
 const READS_AT_ONCE = 16

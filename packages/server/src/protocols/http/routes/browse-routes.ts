@@ -23,7 +23,7 @@ const ENTRIES_DEFAULT = 100
 const EXCEPTED_MAX = 16
 const NO_BYTES = Buffer.alloc(0)
 
-/** The parameters that select keys, which both routes have. */
+/** The parameters that select keys, shared by `/v1/browse` and `/v1/usage`. */
 const SELECTION = {
   keyspace: KEYSPACE,
   prefix: { type: 'key', doc: 'Selects only keys that begin with this.' },
@@ -63,7 +63,7 @@ interface Page {
 
 /**
  * `GET /v1/browse` and `GET /v1/usage`: keys by folder and type, and their sizes. Each request
- * reads one page of a scan, however few keys it selects. So the caller can show progress and stop
+ * reads one page of a scan, even if it selects few keys. So the caller can show progress and stop
  * at any time, and the node keeps no state.
  */
 export function browseRoutes(services: HttpServices): readonly Route[] {

@@ -40,7 +40,7 @@ export function consoleRoutes(): readonly Route[] {
   ]
 }
 
-/** Extracts the Content-Security-Policy that the build wrote into the page with its hashes. */
+/** Extracts the Content-Security-Policy, which the build has written into the page. */
 function policyOf(page: string): string {
   const [, policy] =
     /<meta http-equiv="Content-Security-Policy" content="([^"]+)">/.exec(page) ?? []

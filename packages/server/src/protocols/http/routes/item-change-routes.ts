@@ -14,7 +14,7 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024
-/** These limits suit edits of a few items. Redis clients load many items much faster. */
+/** Limits on commands per request, and words per command. For bulk loads, Redis is much faster. */
 const COMMANDS_MAX = 16
 const WORDS_MAX = 1_024
 const EXAMPLE = '{"commands":[{"run":["HSET","name","Ann"]}]}'

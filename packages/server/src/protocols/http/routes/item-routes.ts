@@ -62,7 +62,7 @@ const FINDERS = Object.freeze({
   sortedSet: 'ZSCORE',
 })
 
-/** Reads hashes, lists, sets, sorted sets and streams in pages, and the groups of streams. */
+/** Routes that read collections in pages, and the consumer groups of streams. */
 export function itemRoutes(services: HttpServices, redis: RespGateway): readonly Route[] {
   const { node } = services
   const get = route({

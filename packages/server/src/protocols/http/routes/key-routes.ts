@@ -67,8 +67,9 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     async run(exchange, { consistency, timeout, json }) {
       const key = keyIn(exchange)
       const deadlineMs = services.deadlineMs(timeout)
-      // A separate function, because a suspended function keeps all its variables. This way the
-      // value is not kept in memory while the request waits, and is read again when there is space.
+      // Reads and sends the value; false if memory is short. It is a separate function so that the
+      // value is freed while the request waits for memory: a suspended function keeps its
+      // variables.
       const sendIfItFits = async () => {
         const level = consistency === SERIAL ? SERIAL : levelOf(exchange, consistency)
         const found = await collections.read(key, level, deadlineMs)
@@ -121,7 +122,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         confirm(exchange, await keyService.write(key, value, level, deadlineMs))
         return
       }
-      judge(
+      answerConditional(
         exchange,
         await keyService.perform(
           key,
@@ -164,7 +165,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       )
       // The key had no value and still has none, which is what the client wants.
       if (when.isThere === false && answer.found === undefined) exchange.send(204)
-      else judge(exchange, answer, when)
+      else answerConditional(exchange, answer, when)
     },
   })
 
@@ -213,7 +214,7 @@ function confirm(exchange: Exchange, { stamp, acknowledged, required }: WriteRec
 
 const OTHER_VERSION = 'the key has another version'
 
-function judge(
+function answerConditional(
   exchange: Exchange,
   { applied, stamp, found }: SerialAnswer,
   { isThere }: SerialCondition,

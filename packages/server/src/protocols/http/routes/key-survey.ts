@@ -20,7 +20,7 @@ import { sizeOfSmall } from '../../../services/keys/items-call'
 export const KEY_TYPES = ['value', 'hash', 'list', 'set', 'sortedSet', 'stream', 'lock'] as const
 export type KeyType = (typeof KEY_TYPES)[number]
 
-/** The field name 'entries' of a lock lies within the first this many bytes of its value. */
+/** A lock is recognised by its field name 'entries', within this many bytes of the value. */
 const LOCK_HEAD_BYTES = 32
 /** The summary of a page names only this many keys outside folders, the largest ones. */
 const LARGEST_KEYS = 20

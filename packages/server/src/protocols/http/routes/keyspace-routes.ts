@@ -146,7 +146,7 @@ function nameIn({ pathVariables }: Exchange): string {
   return decodePercent(pathVariables.name ?? '').toString('utf8')
 }
 
-/** Drops null `factors` and `home`, which callers may copy from answers without datacenters. */
+/** Drops `factors` and `home` if null, so that callers may send back what an answer had. */
 function withoutNullReplicas({ factors, home, ...rest }: Fields): Fields {
   return { ...rest, factors: factors ?? undefined, home: home ?? undefined }
 }

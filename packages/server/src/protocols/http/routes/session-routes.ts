@@ -9,7 +9,7 @@ import { type Route, route } from '../exchange/route'
 import type { HttpServices } from '../exchange/services'
 import { LOGIN_MS, sessionToken } from './session-token'
 
-/** Enough for the longest token. */
+/** Limits the body of a login. It is enough for the longest token. */
 const BODY_BYTES_MAX = 8_192
 const JSON_TYPE = 'application/json'
 const TEXT = { type: 'string' } as const
@@ -71,7 +71,8 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
 
   /**
    * Revokes the session of the request's cookie.
-   * @returns why the cookie may still be accepted; undefined if it is not, or has no session.
+   * @returns why a copy of the cookie may still be accepted; undefined after a confirmed
+   * revocation, or if there is no session to revoke.
    */
   async function endSession(exchange: Exchange): Promise<string | undefined> {
     const { cookie } = exchange.request.headers
@@ -90,7 +91,10 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
     }
   }
 
-  /** Sets the cookie of the node's own secret if there is a token, and deletes all others. */
+  /**
+   * Returns Set-Cookie values. Each accepted secret has a cookie: that of the node's own secret
+   * gets `token`, if there is one, and all others are deleted.
+   */
   function cookies({ session }: Exchange, token?: string): readonly string[] {
     const secure = session.connection.channel === undefined ? '' : ' Secure;'
     return logins.cookieNames.map((name, i) => {
@@ -181,10 +185,10 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
   ]
 }
 
-function sessionOf(login: Login | undefined, first: ClientKeyspace): object {
+function sessionOf(login: Login | undefined, defaultKeyspace: ClientKeyspace): object {
   if (login === undefined) return { rights: 'none', hasSecret: true }
   const { user, method, tokenId, expiresAtMs, read, write, abilities } = login.whoami()
-  const keyspaces = first
+  const keyspaces = defaultKeyspace
     .all()
     .slice(1)
     .map(({ id, name }) => ({ name, ...login.permissions.inKeyspace(id).list }))

@@ -14,11 +14,11 @@ export interface SqlParameters {
   readonly table?: string
 }
 
-/** A subscription as one user may resume it. */
+/** What the node remembers of a subscription, so that the same user can resume it by its id. */
 interface ResumableSubscription {
   readonly user: string
   readonly name: string
-  /** Kept as JSON, because substrings of the URL would keep the whole URL in memory. */
+  /** The parsed parameter `table`, as JSON: its substrings would keep the whole URL in memory. */
   readonly tables: string | undefined
 }
 
@@ -29,6 +29,7 @@ const TIMEOUT_MS = 10_000
 const IDS_MAX = 20_000
 /** The limit for the `tables` of all remembered subscriptions together. */
 const IDS_BYTES_MAX = 8 * 1024 * 1024
+/** About this many bytes of a subscription's events are sent at a time. */
 const WRITE_BYTES = 256 * 1024
 
 /** Passes HTTP requests to the node's SQL view (its copy in SQLite), and sends the answers. */
@@ -63,7 +64,7 @@ export class SqlAnswers {
   async answer(exchange: Exchange, method: RequestMethod, request: SqlRequest): Promise<void> {
     const answer = await this.sql().ask(method, request)
     const unsent = this.sql().unsent<Encoded>()
-    // The answer to a write is sent in any case: an error would say that nothing was written.
+    // Only a query is refused for lack of memory. After a write, an error would imply no change.
     const full = method === 'query' ? unsent.add(answer, answer) : undefined
     if (full !== undefined) throw full
     try {
@@ -75,7 +76,7 @@ export class SqlAnswers {
     }
   }
 
-  /** Returns the parameters that resume a subscription. Another user's id becomes empty. */
+  /** Returns the parameters that resume a subscription; an empty id unless it is the caller's. */
   resumeParamsOf(exchange: Exchange, id: string): object {
     const known = this.ids.get(id)
     return known?.user === exchange.login.user
@@ -131,7 +132,7 @@ export class SqlAnswers {
     }
   }
 
-  /** Returns a subscription id in the form of a UUID, which Corrosion's clients require. */
+  /** Returns a new subscription id. Clients of Corrosion (a replicated SQLite) require a UUID. */
   private newId(): string {
     const hex = this.services.node.transport.random.bytes(16).toString('hex')
     return hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')

@@ -100,7 +100,7 @@ export function userDocument(user: UserInfo): object {
 }
 
 /**
- * Converts a body to rules.
+ * Converts the body of a request to rules: the single edits of a user.
  * @param schema `NEW_USER` or `USER_CHANGE`. Fields that it lacks are refused.
  * @throws CassioError CASSIO_INVALID.
  */

@@ -6,7 +6,7 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, TIMEOUT } from '../exchange/services'
 import { NEW_USER, rulesOf, USER, USER_CHANGE, userDocument } from './user-forms'
 
-/** Enough for the most grants that a user can have, each with the longest prefix. */
+/** Limits a body: enough for the most grants that a user can have, with the longest prefixes. */
 const BODY_BYTES_MAX = 256 * 1024
 const PASSWORD_BYTES = 32
 const JSON_TYPE = 'application/json'

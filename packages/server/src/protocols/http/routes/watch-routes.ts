@@ -94,8 +94,8 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       const filter = readableFilter(asked, login, what)
       exchange.guard('read', () => {
         const names = 'key' in filter ? [filter.key] : prefixesOf(filter)
-        const lost = names.find((name) => !login.permissions.mayRead(name))
-        if (lost !== undefined) throw login.refuse('read', what, lost)
+        const forbidden = names.find((name) => !login.permissions.mayRead(name))
+        if (forbidden !== undefined) throw login.refuse('read', what, forbidden)
       })
       // Without this header, nginx would collect events until they fill a buffer.
       const noBuffering = { 'X-Accel-Buffering': 'no' }
@@ -108,16 +108,16 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         exchange.end()
         return
       }
-      // The getter throws if the cluster has not formed, where the client would wait in vain.
+      // Reading `view` throws if the cluster has not formed, so the client does not wait in vain.
       node.view
-      const writing = eventFormatFor(exchange.hasEvents, jsonForm(parameters.json))
+      const eventFormat = eventFormatFor(exchange.hasEvents, jsonForm(parameters.json))
       const given = parameters.consistency && ConsistencyLevel[parameters.consistency]
       if (parameters.values !== undefined && !('key' in filter)) {
-        // Nodes that serve no such request do not load the code of mirrors.
+        // The module is loaded on first use, because it loads the code of mirrors.
         const loaded = require('./present-values') as typeof import('./present-values')
         present ??= new loaded.PresentValues(node)
         const level = given ?? watchLevelFor(keyspace.level)
-        const terms = { ...writing, filter, level, headers: type, timeoutMs: timeout }
+        const terms = { ...eventFormat, filter, level, headers: type, timeoutMs: timeout }
         return present.answer(exchange, terms)
       }
       const watcher = await watches.open(filter, {
@@ -137,12 +137,12 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       }
       exchange.begin(200, type)
       try {
-        await follow(exchange, watcher, writing)
+        await follow(exchange, watcher, eventFormat)
       } catch (error) {
         if (error instanceof CallerGone) throw error
         // The client can continue later or at another node, so the error is sent as an event.
         const problem = isEnding ? exchange.stopProblem : problemOf(error)
-        exchange.end(problem && writing.line('error', problemDocument(problem)))
+        exchange.end(problem && eventFormat.line('error', problemDocument(problem)))
       }
     },
   })
@@ -151,16 +151,17 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
   async function follow(
     exchange: Exchange,
     watcher: Watcher,
-    writing: EventFormat,
+    eventFormat: EventFormat,
   ): Promise<never> {
     const format = ({ events, cursor }: WatchBatch) => {
       const text = watches.textOf(cursor)
-      if (events.length === 0) return writing.line('heartbeat', watches.freshnessOf(watcher), text)
+      if (events.length === 0)
+        return eventFormat.line('heartbeat', watches.freshnessOf(watcher), text)
       // Only the last event of a batch has a cursor: continuing after an earlier one would repeat
       // the whole batch.
       const last = events.length - 1
       return events
-        .map((event, i) => formatEvent(event, writing, i === last ? text : undefined))
+        .map((event, i) => formatEvent(event, eventFormat, i === last ? text : undefined))
         .join('')
     }
     const sleeper = new Sleeper(timers)
@@ -224,18 +225,23 @@ function eventFormatFor(hasEvents: boolean, json: JsonForm): EventFormat {
   return { json, line: (event, data, cursor) => eventText(event, json.write(data), cursor) }
 }
 
-function formatEvent(event: WatchEvent, writing: EventFormat, cursor: string | undefined): string {
-  if (event.type === 'gap') return writing.line('gap', { reason: event.reason }, cursor)
+function formatEvent(
+  event: WatchEvent,
+  eventFormat: EventFormat,
+  cursor: string | undefined,
+): string {
+  if (event.type === 'gap') return eventFormat.line('gap', { reason: event.reason }, cursor)
   const { cell, isOverwritten } = event
   const expiresAtMs = cellExpiryMs(cell, 0)
-  const known = {
+  const keyAndStamp = {
     key: keyNotation(withoutKeyspace(cellKey(cell, 0))),
     stamp: formatStamp(cell, CELL_STAMP_AT),
   }
-  if (isTombstone(cell, 0)) return writing.line('change', { ...known, deleted: true }, cursor)
+  if (isTombstone(cell, 0))
+    return eventFormat.line('change', { ...keyAndStamp, deleted: true }, cursor)
   const value = isOverwritten
     ? { overwritten: true }
-    : valueField(writing.json, cellKind(cell, 0), cellValue(cell, 0))
+    : valueField(eventFormat.json, cellKind(cell, 0), cellValue(cell, 0))
   const expiry = expiresAtMs > 0 && { expiresAtMs }
-  return writing.line('change', { ...known, ...value, ...expiry }, cursor)
+  return eventFormat.line('change', { ...keyAndStamp, ...value, ...expiry }, cursor)
 }

@@ -33,7 +33,7 @@ export function parseCountFrom(text: Buffer | undefined): number | undefined {
   return parseIndex(text)
 }
 
-/** @throws ReplyError, also for numbers that would become infinite or 0 as a double. */
+/** Parses a score. Refuses numbers that would overflow or become 0 as a double. */
 export function parseScore(text: Buffer, errorMessage = 'value is not a valid float'): number {
   const small = smallInteger(text)
   if (small !== undefined) return small
@@ -56,7 +56,7 @@ function parseNumber(text: Buffer, errorMessage: string): number {
 /** A bound that begins with `(` is not part of the range. */
 export function parseScoreRange(min: Buffer, max: Buffer): ScoreRange {
   const read = (text: Buffer) => {
-    const isExclusive = text[0] === OPEN
+    const isExclusive = text[0] === OPEN_PARENTHESIS
     const score = parseNumber(isExclusive ? text.subarray(1) : text, 'min or max is not a float')
     return { score, isExclusive }
   }
@@ -99,16 +99,16 @@ export function parseScan([cursor, ...options]: readonly Buffer[]): ScanRequest 
   return request
 }
 
-const OPEN = 0x28
+const OPEN_PARENTHESIS = 0x28
 const OPEN_SQUARE = 0x5b
 
 function parseLexBound(text: Buffer): { bound: Buffer | '-' | '+'; isExclusive: boolean } {
   const word = text.toString('latin1', 0, 2)
   if (word === '-' || word === '+') return { bound: word, isExclusive: false }
-  if (text[0] !== OPEN && text[0] !== OPEN_SQUARE) {
+  if (text[0] !== OPEN_PARENTHESIS && text[0] !== OPEN_SQUARE) {
     throw refusal('min or max not valid string range item')
   }
-  return { bound: text.subarray(1), isExclusive: text[0] === OPEN }
+  return { bound: text.subarray(1), isExclusive: text[0] === OPEN_PARENTHESIS }
 }
 
 export function parseCursor(text: Buffer): number {

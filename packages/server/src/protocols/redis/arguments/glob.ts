@@ -31,12 +31,13 @@ export class Glob {
   /** Every match begins with these bytes. */
   readonly prefix: Buffer
   /**
-   * The cost of `matches` per byte of a key. It is 0 unless something follows a `*`, because for
-   * other patterns the cost is bounded by the pattern's length, however long the key is.
+   * The cost of `matches` per byte of a key. It is 0 if nothing follows a `*`, or there is no `*`.
+   * The cost of such a pattern is bounded by its length, however long the key is.
    */
   readonly searchSteps: number
+  /** The length of each bitmap of pattern positions, in 32-bit words. */
   private readonly words: number
-  /** For each byte value, a bitmap of `words` words: the pattern positions that it matches. */
+  /** For each byte value, a bitmap of the pattern positions that match it. */
   private readonly positions: Int32Array
   /** The positions at which a `*` may skip bytes. */
   private readonly stars: Int32Array

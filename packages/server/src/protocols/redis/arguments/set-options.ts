@@ -41,8 +41,8 @@ export function parseSetOptions(command: 'set' | 'getex', args: readonly Buffer[
     } else if ((FLAGS[command] as readonly string[]).includes(option)) given.add(option)
     else throw syntaxError()
   }
-  const concernTime = [time !== undefined, given.has('KEEPTTL'), given.has('PERSIST')]
-  if (concernTime.filter(Boolean).length > 1) throw syntaxError()
+  const expiryOptions = [time !== undefined, given.has('KEEPTTL'), given.has('PERSIST')]
+  if (expiryOptions.filter(Boolean).length > 1) throw syntaxError()
   const conditions = [given.has('NX'), given.has('XX'), equals !== undefined]
   if (conditions.filter(Boolean).length > 1) throw syntaxError()
   return {

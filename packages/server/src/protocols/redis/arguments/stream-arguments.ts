@@ -34,9 +34,10 @@ export const TRIM = block(
 )
 
 /**
- * In a cluster without large collections, a stream with `MAXLEN ~` fills at most this share of its
- * size limit. The rest is for entries that are added without MAXLEN. BullMQ adds entries in both
- * ways, and would stop working if the second kind were refused.
+ * A stream that is trimmed with `MAXLEN ~` (roughly) fills at most this share of its size limit.
+ * The rest is for entries that are added without MAXLEN. BullMQ adds entries in both ways, and
+ * would stop working if the second kind were refused. This applies only in a cluster without large
+ * collections, where a stream is a single value.
  */
 const ROUGH_SHARE = 3 / 4
 const TILDE = 0x7e

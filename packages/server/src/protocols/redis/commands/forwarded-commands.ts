@@ -16,14 +16,19 @@ import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
 
 /**
- * Limits the total size of the answers that wait for their commit, so that the link can take them
- * all. If the link refused an answer after the commit, the sender would not know the outcome.
+ * Limits the total size of the answers whose transactions have not committed yet, so that the
+ * connection to the sender can take them all. If it refused an answer after the commit, the sender
+ * would not know the outcome.
  */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** An answer up to this size is exempt from `WAITING_BYTES_MAX`. */
 const SMALL_BYTES = 1024
 const TOO_LARGE = 'the answer is too large to be passed back'
-const NOTHING_DONE: ForwardedAnswer = Object.freeze({ replies: null, messages: [], changed: [] })
+const WATCHED_KEY_CHANGED: ForwardedAnswer = Object.freeze({
+  replies: null,
+  messages: [],
+  changed: [],
+})
 
 /**
  * Executes commands that another node has forwarded: see `forwarding.ts`.
@@ -66,7 +71,7 @@ async function execute(
   const parts = commands.map((words) => parseCommand(caller, words))
   const known = [...watched.map(([key]) => key), ...parts.flatMap(({ keys }) => keys)]
   // A node of an earlier release does not say whether its commands came from MULTI.
-  const isWhole = isTransaction ?? commands.length > 1
+  const isAllOrNothing = isTransaction ?? commands.length > 1
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
@@ -78,7 +83,7 @@ async function execute(
   }
   const program = (keys: TransactionKeys): ForwardedAnswer => {
     reserve(0)
-    if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return NOTHING_DONE
+    if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return WATCHED_KEY_CHANGED
     const turn = new TurnLimit(gateway.node.transport)
     const runner = new CommandRunner(keys)
     let replyBytes = 0
@@ -89,7 +94,7 @@ async function execute(
       if (replyBytes > VALUE_BYTES_MAX) throw declined(TOO_LARGE)
       return reply
     })
-    if (isWhole && runner.refusal !== undefined) throw declined(runner.refusal.message)
+    if (isAllOrNothing && runner.refusal !== undefined) throw declined(runner.refusal.message)
     const answer = { replies, messages: keys.messages.splice(0), changed: [...keys.changedKeys] }
     if (lacksChannels) throw declined("a script publishes, and the node's channels are unknown")
     const bytes = sizeOf(answer)
@@ -108,14 +113,14 @@ async function execute(
   }
 }
 
-/** Whether an answer may be sent. An older sender (no `origin`) cannot run declined commands. */
+/** Whether an answer may be sent. Older senders (no `origin`) cannot run declined commands. */
 function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): boolean {
   if (origin === undefined) return bytes <= VALUE_BYTES_MAX
   if (bytes > gateway.forwardedAnswerBytesMax) return false
   return bytes <= SMALL_BYTES || gateway.forwardedAnswerBytes + bytes <= WAITING_BYTES_MAX
 }
 
-/** A command whose reply is too large to be encoded is undone, like any other that fails. */
+/** Runs a command and encodes its reply. If the reply is too large, the command is undone. */
 function replyOf(operation: MultiKeyOperation, runner: CommandRunner, version: RespVersion) {
   const encoded = runner.run((keys) => {
     const reply = operation(keys)

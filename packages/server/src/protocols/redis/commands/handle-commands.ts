@@ -1,9 +1,10 @@
 /**
- * Serves the SDK's handles for collections, by running the corresponding Redis commands.
+ * Serves the SDK's collection handles (its objects for hashes, lists and so on), by running the
+ * corresponding Redis commands.
  *
  * A change runs as an atomic operation on its key, under an id that the client chose, so a retry
- * gets the first result. Unlike a contended Redis command, it is never turned into a transaction,
- * because a transaction does not record that id.
+ * gets the first result. A Redis command on a contended key may be turned into a transaction. These
+ * changes never are, because a transaction does not record that id.
  */
 
 import {

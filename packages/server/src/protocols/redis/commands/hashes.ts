@@ -23,8 +23,13 @@ const READ_FLAGS = ['readonly', 'fast'] as const
 const { changing, reading, scanning } = inForms(DataType.hash)
 
 export const HASH_COMMANDS: readonly CommandSpec[] = [
-  setting('hset', '2.0.0', 'Sets fields. Returns the number of new ones.', (added) => added),
-  setting('hmset', '2.0.0', 'Sets fields. Returns OK.', () => OK),
+  setFieldsCommand(
+    'hset',
+    '2.0.0',
+    'Sets fields. Returns the number of new ones.',
+    (added) => added,
+  ),
+  setFieldsCommand('hmset', '2.0.0', 'Sets fields. Returns OK.', () => OK),
   command(
     'hsetnx',
     4,
@@ -153,7 +158,7 @@ export const HASH_COMMANDS: readonly CommandSpec[] = [
   ),
 ]
 
-function setting(
+function setFieldsCommand(
   name: string,
   since: string,
   summary: string,

@@ -10,7 +10,7 @@ import type { RespGateway } from '../resp-gateway'
 import { COMMANDS } from './.'
 import { describingGroups } from './streams/stream-info'
 
-/** The commands on single items of a collection. Each returns one value, which bounds answers. */
+/** The commands on single items of a collection. Each returns one value, never a long list. */
 export const ITEM_COMMAND_NAMES: readonly string[] = [
   ...['HGET', 'HSET', 'HSETNX', 'HDEL'],
   ...['LINDEX', 'LPUSH', 'RPUSH', 'LSET', 'LREM'],
@@ -82,7 +82,7 @@ export class ItemCommands {
     return this.readWith(this.operationOf(command), itemReplyOf, level, deadlineMs)
   }
 
-  /** Returns the reply to XINFO GROUPS, with an object for each group. See also `read`. */
+  /** Like `read`, for XINFO GROUPS. Returns an object for each consumer group of the stream. */
   groups(level: ConsistencyCode, deadlineMs: number): Promise<Record<string, ItemReply>[]> {
     const convert = (reply: Reply) =>
       (reply as ReadonlyMap<string, Reply>[]).map((group) =>

@@ -114,7 +114,7 @@ function subscribing(
     summary,
     run: (session, names) => {
       const { channels, keyspaceEvents, remoteSubscribers } = session.gateway
-      // EXEC continues after its client has left. A subscription made now would never end.
+      // The client may have left during an EXEC. A subscription made now would never end.
       if (session.closed) return null
       const isFirst = session.subscriptions === 0
       const had = session.subscribed?.[kind]

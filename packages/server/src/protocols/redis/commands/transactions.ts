@@ -36,7 +36,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
     summary: 'Runs the commands since MULTI, in order.',
     run: (session, args) => {
       const { transaction, watched } = session
-      // A stray EXEC leaves the keys watched.
+      // An EXEC without MULTI leaves the keys watched.
       if (transaction === undefined && args.length === 0) throw refusal('EXEC without MULTI')
       // This releases the commands' memory budget early, which is safe: EXEC's time is bounded.
       session.discard()
@@ -112,7 +112,7 @@ async function watch(session: RespSession, keys: readonly Buffer[]): Promise<voi
   const versionOf = (key: Buffer) => keyService.versionOf(key, session.level)
   const beganMs = node.nowMs()
   const versions = await forEach(session, fresh, versionOf)
-  // The connection has closed, and nothing would cancel a new timer.
+  // The connection has closed meanwhile, so nothing would cancel the timer of `BlankKeys`.
   if (session.watched !== watched) return
   for (const [i, key] of fresh.entries()) {
     const name = key.toString('latin1')

@@ -24,7 +24,7 @@ const ESCAPES: Readonly<Record<string, number>> = Object.freeze({
 })
 
 const UNBALANCED = 'unbalanced quotes in request'
-/** Matches lines that betray a browser which was tricked into sending HTTP to this connection. */
+/** Matches lines of an HTTP request, which a tricked browser may send to this connection. */
 const HTTP_PART = /^(POST|Host:)(\s|$)/i
 
 /**

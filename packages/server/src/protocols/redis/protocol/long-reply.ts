@@ -32,17 +32,17 @@ export function* encodeInSlices(
     parts = []
     items = 0
   }
-  const open: Iterator<Reply>[] = [[reply].values()]
-  while (open.length > 0) {
-    const { done, value } = open.at(-1)!.next()
+  const stack: Iterator<Reply>[] = [[reply].values()]
+  while (stack.length > 0) {
+    const { done, value } = stack.at(-1)!.next()
     const count = done ? 0 : itemsIn(value, SLICE_ITEMS)
-    if (done) open.pop()
+    if (done) stack.pop()
     else if (count <= SLICE_ITEMS) {
       parts.push(value)
       items += count
     } else {
       parts.push(new Encoded(Buffer.from(`${headOf(value, version)}\r\n`)))
-      open.push(partsOf(value, version))
+      stack.push(partsOf(value, version))
     }
     if (items < SLICE_ITEMS) continue
     endSlice()

@@ -3,7 +3,7 @@ import { type MemoryPage, MemoryPages } from '../../../base/common/memory-pages'
 
 const EMPTY = Buffer.alloc(0)
 const CRLF = Buffer.from('\r\n')
-/** `takeCopied` copies only runs below this size, which is a quarter of a page. */
+/** `takeCopied` copies only runs of reply bytes below this size, a quarter of a page. */
 const COPIED_BYTES_MAX = 16 * 1024
 const CR = 13
 const LF = 10
@@ -17,9 +17,9 @@ export class ReplyPages extends MemoryPages {
 }
 
 /**
- * The replies that one connection has yet to send, as runs of bytes in pages that all connections
- * share, so that an idle connection holds no memory. The owner takes the replies at the end of a
- * turn of the event loop, or earlier if there are many.
+ * The replies that one connection has yet to send. They are kept as runs (ranges of bytes) in pages
+ * that all connections share, so an idle connection holds no memory. The owner takes the replies at
+ * the end of a turn of the event loop, or earlier if there are many.
  */
 export class ReplyBuffer {
   /** The page in which `reserve` last reserved space. Valid until the next call of `reserve`. */
@@ -126,8 +126,8 @@ export class ReplyBuffer {
   }
 
   /**
-   * Call this instead of `release` if it will remain unknown when the taken bytes are no longer
-   * needed. Their memory is left to the garbage collector.
+   * Call this instead of `release` if the caller will never learn when the taken bytes have been
+   * sent. Their memory is left to the garbage collector.
    */
   abandon(): void {
     this.used.length = 0
@@ -137,7 +137,7 @@ export class ReplyBuffer {
     const { pages } = this
     pages.writer?.endRun()
     pages.rewind()
-    // Reserve and undo: this only moves on to a new page if the current page is too full.
+    // Reserve, then undo. The only effect is a new page, if the current one is too full.
     pages.reserve(bytes)
     pages.at -= bytes
     pages.writer = this

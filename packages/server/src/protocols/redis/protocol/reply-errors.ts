@@ -20,7 +20,7 @@ const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
 })
 /** Redis clients that know several nodes try another one when they get this text. */
 const READ_ONLY = "READONLY You can't write against a read only replica."
-const REPEATING = /^(?:TRYAGAIN|CLUSTERDOWN) (?=CASSIO_)/
+const RETRIED_BY_CLIENTS = /^(?:TRYAGAIN|CLUSTERDOWN) (?=CASSIO_)/
 
 /** Turns an error into one that Redis clients understand, with our error code in the text. */
 export function replyErrorOf(error: Error): ReplyError {
@@ -56,12 +56,12 @@ export function closingError({ code, message }: CassioError, isUnderWay: boolean
  * retry more than the part that failed.
  */
 export function unrepeatable(error: ReplyError): ReplyError {
-  return REPEATING.test(error.message)
-    ? new ReplyError(error.message.replace(REPEATING, 'ERR '), error.code)
+  return RETRIED_BY_CLIENTS.test(error.message)
+    ? new ReplyError(error.message.replace(RETRIED_BY_CLIENTS, 'ERR '), error.code)
     : error
 }
 
-/** Limits the distinct first words that are counted, as in Redis: scripts can invent any. */
+/** Errors are counted by first word. As in Redis the words are limited: scripts can invent any. */
 const WORDS_MAX = 128
 const FIRST_WORD = /^[!-9;-~]{1,32}(?= |$)/
 

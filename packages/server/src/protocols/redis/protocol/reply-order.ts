@@ -8,7 +8,7 @@ const MASK = IN_FLIGHT_MAX - 1
 /** Used in place of a key's hash: the request runs alone, after all earlier ones have ended. */
 export const EVERY_KEY = -1
 
-/** Like `EVERY_KEY`, but such requests may overlap, since their executor keeps their order. */
+/** Like `EVERY_KEY`, for transactions. They may overlap: their executor keeps their order. */
 export const IN_ORDER = -2
 
 /**

@@ -35,13 +35,14 @@ const MALFORMED = -2
 /** A length has at most this many digits. */
 const DIGITS_MAX = 10
 const INLINE_BYTES_MAX = 64 * 1024
-/** How many bytes of a chunk are copied at a time while a request's length is still unknown. */
+/** The step in which input is copied to an incomplete request whose length is still unknown. */
 const STEP_BYTES = 4 * 1024
 /** The buffer of a copied request has at most this many free bytes for each byte received. */
 const GROWTH = 8
 /**
- * A request can reach this size before the input budget stops it. Up to this size its buffer only
- * doubles, because any number of connections may be waiting for that budget.
+ * A request can reach this size before the node's memory budget for input stops it. Up to this size
+ * its buffer only doubles, instead of growing by `GROWTH`, because any number of connections may be
+ * waiting for that budget.
  */
 const UNADMITTED_BYTES_MAX = 2 * INPUT_FREE_BYTES
 /** An idle connection keeps space for the offsets of this many arguments. */
@@ -72,7 +73,7 @@ export class RequestReader {
   private lastName = ''
   /** Whether the client speaks HTTP to this port. */
   isHttp = false
-  /** Counts complete requests. With `assembling`, it reveals a client that never finishes one. */
+  /** Counts complete requests, so the owner can detect a client that never finishes one. */
   requests = 0
 
   private buffer: Buffer = EMPTY
@@ -303,7 +304,7 @@ export class RequestReader {
    */
   private beginInline(): boolean | undefined {
     const { buffer, end, requestAt, limits } = this
-    if (!TYPED.includes(buffer[requestAt]!)) return this.fail("expected '*'")
+    if (!TYPED_CHARACTERS.includes(buffer[requestAt]!)) return this.fail("expected '*'")
     const lineEnd = buffer.subarray(0, end).indexOf(LF, requestAt)
     const bytesMax = Math.min(INLINE_BYTES_MAX, limits.requestBytesMax)
     if ((lineEnd < 0 ? end : lineEnd) - requestAt > bytesMax)
@@ -436,6 +437,6 @@ export class RequestReader {
 
 const EMPTY = Buffer.alloc(0)
 /** The characters with which a typed line may begin. Anything else is another protocol. */
-const TYPED = Buffer.from(
+const TYPED_CHARACTERS = Buffer.from(
   ['\t\n\r', ...Array.from({ length: 95 }, (_, i) => String.fromCharCode(32 + i))].join(''),
 )

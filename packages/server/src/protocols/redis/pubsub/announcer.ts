@@ -8,19 +8,20 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
 /**
  * Lets PUBLISH skip the nodes that have no subscribers, from feature level 2 on.
  *
- * A node without subscribers *promises* to announce its first subscriber. It makes that promise in
- * its WELCOME handshake, and in its answer to a published message. The other node skips it while it
- * holds the promise (`QuietNodes`). Without a promise, the other node sends every message, so
- * forgetting a promise is always safe.
+ * A node without subscribers *promises* another node to announce its first subscriber. It makes
+ * that promise in its WELCOME handshake, and in its answer to a published message. While the other
+ * node holds the promise (in `QuietNodes`), it sends no messages to this node. Without a promise,
+ * it sends every message, so forgetting a promise is always safe.
  *
  * The rule: **when SUBSCRIBE is answered, no other node holds a promise from this node.**
- * `Announcer` calls every member that may hold a promise; after a start, that is all members.
- * SUBSCRIBE waits for each member until one of these is true:
+ * `Announcer` calls every member that may hold a promise; after this node starts, that is all
+ * members. SUBSCRIBE waits for each member until one of these is true:
  *
  * 1. The member has answered, directly or through a third node, which covers a broken link.
  * 2. The member's port is closed. Its process is gone, and promises are kept in memory only.
- * 3. The member has been suspected for `SUSPECTED_MS`. If it is cut off, it suspects this node by
- *    then, and has dropped the promise. If it was paused, it drops all promises before publishing.
+ * 3. This node has suspected the member of having failed for `SUSPECTED_MS`. If the member is cut
+ *    off, it suspects this node by then, and has dropped the promise. If it was paused, it drops
+ *    all promises before publishing.
  * 4. `WAIT_MS_MAX` has passed, which only happens if failures are detected slowly.
  *
  * The calls are repeated until they are answered. Nothing is sent when the last subscriber leaves:
@@ -56,7 +57,7 @@ interface Announcement {
   suspectedMs: number | undefined
 }
 
-/** The interval at which announcements and promises are checked. It may stretch to double. */
+/** How often announcements and promises are checked. A check may be late by as much again. */
 export const TICK_MS = 200
 /** The timeout of calls about subscribers. A slower node's subscribers are not counted. */
 export const CALL_MS = 1_000
@@ -156,7 +157,7 @@ export class Announcer {
     return (error.cause as NodeJS.ErrnoException | undefined)?.code === 'ECONNREFUSED'
   }
 
-  /** @param through The seat of the member that is to pass the call on. */
+  /** @param through The seat (index in the cluster map) of a member that is to relay the call. */
   private call(view: ClusterView, id: string, through?: number): void {
     const announcement = this.pending.get(id)!
     const flag = through === undefined ? 'isCalling' : 'isRelaying'

@@ -59,7 +59,7 @@ export class ChangeFollower {
       if (this.closed) return
       try {
         for (const event of watcher.take().events) announce(event)
-        // A message may have disconnected the last subscriber.
+        // Delivering a message may have disconnected the last subscriber, and closed this follower.
         if (!this.closed) this.follow(watcher)
       } catch (error) {
         // Changes during the interruption are not reported. Redis does not guarantee the delivery

@@ -6,7 +6,8 @@ import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
  * Decides who may receive which messages. An ordinary channel needs a channel grant. A keyspace
  * notification instead needs permission to read its key, whatever channels are granted. Pure.
  *
- * A channel names its keyspace by number. The `keyspace` argument serves only to look that up.
+ * A notification channel names its keyspace by number. The functions here use their `keyspace`
+ * argument only to find the keyspace with that number.
  */
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)

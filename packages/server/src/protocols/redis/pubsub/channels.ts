@@ -47,7 +47,7 @@ export interface Subscribers {
 const SUBSCRIPTION_BYTES = 320
 /** How many subscriptions are removed per event loop turn, which takes about a millisecond. */
 export const NAMES_PER_TURN = 2_048
-/** Limits subscribed names: V8 hashes longer strings by length alone, so they would collide. */
+/** Limits a subscribed name's length. V8 hashes longer strings by length, so they would collide. */
 const SUBSCRIBED_BYTES_MAX = 16_383
 /** Long enough for the notifications of any key. */
 const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
@@ -71,14 +71,14 @@ export class Channels {
   private readonly byName = new Map<string, Set<Subscriptions>>()
   private readonly patterns = new Map<string, Pattern>()
   private searchSteps = 0
-  /** How many subscriptions `isAboutKeys` accepts, without and with `isAskedFor`. */
+  /** How many subscriptions need notifications: without and with `notify-keyspace-events`. */
   private aboutKeys = 0
   private aboutKeysIfAsked = 0
   /** Clients that have left and whose subscriptions are still being removed, oldest first. */
   private readonly leaving = new Set<Subscriptions>()
 
   /**
-   * @param onUnwatched Called when the last subscriber to changes of keys has left.
+   * @param onUnwatched Called when the last subscriber to keyspace notifications has left.
    * @param areEventsAskedFor Whether `notify-keyspace-events` was set.
    */
   constructor(
@@ -242,7 +242,7 @@ export class Channels {
     if (left === 0) this.onUnwatched()
   }
 
-  /** Updates the counts of subscriptions about keys. Returns whether `name` can be one. */
+  /** Updates both counts of subscriptions about keys. Returns whether either counts `name`. */
   private countAboutKeys(name: string, change: 1 | -1): boolean {
     if (!isAboutKeys(name, true)) return false
     this.aboutKeysIfAsked += change

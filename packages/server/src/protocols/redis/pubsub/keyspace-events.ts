@@ -26,19 +26,20 @@ const EVENT_CHANNEL_BYTES_MAX = '__keyspace@63__:'.length
 const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
-/** Stands for the keyspace of a pattern that names no number. */
+/** Used in place of a keyspace's number for a pattern that names no number. */
 const ANY_KEYSPACE = 'any'
 
 /** The parsed prefix of a notification channel, such as `__keyspace@1__:`. */
 export interface EventChannel {
-  /** True if the channel names a key and messages are events; false for the reverse. */
+  /** If true, the channel names a key and its messages name events. If false, the reverse. */
   readonly hasKey: boolean
   /** The number of the keyspace. */
   readonly number: number
+  /** The length of the prefix. */
   readonly bytes: number
 }
 
-/** Parses the prefix. Returns undefined for other channels, or if it contains a wildcard. */
+/** Parses a name's prefix. Undefined for other channels, or if the prefix has a wildcard. */
 export function eventChannelOf(name: Buffer): EventChannel | undefined {
   const found = EVENT_CHANNEL.exec(name.toString('latin1', 0, EVENT_CHANNEL_BYTES_MAX))
   if (found === null) return undefined
@@ -178,7 +179,7 @@ export class KeyspaceEvents {
 const CLASSES = 'g$lshzxetd'
 const CHANNELS = 'KE'
 /** Letters that Redis accepts but `A` does not include. No change here has these classes. */
-const OTHERS = 'mn'
+const UNUSED_CLASSES = 'mn'
 
 const TYPE_CLASSES: Readonly<Record<DataType, string>> = {
   [DataType.hash]: 'h',
@@ -197,7 +198,7 @@ export const ALL_EVENTS = 'AKE'
  */
 export function parseEvents(text: string): string | undefined {
   const given = new Set(text.replaceAll('A', CLASSES))
-  const order = [...CLASSES, ...CHANNELS, ...OTHERS]
+  const order = [...CLASSES, ...CHANNELS, ...UNUSED_CLASSES]
   if ([...given].some((letter) => !order.includes(letter))) return undefined
   return order
     .filter((letter) => given.has(letter))

@@ -2,8 +2,9 @@ import type { Timer } from '@cassiopeia/env'
 import { type AnnouncementPorts, hasAnnouncements, TICK_MS } from './announcer'
 
 /**
- * If no tick has run for this long, this node may have been paused, and other nodes may have
- * stopped waiting for its answer. The value is above two ticks and below their `SUSPECTED_MS`.
+ * `QuietNodes` has a timer that ticks every `TICK_MS`. If it has not run for this long, this node
+ * may have been paused, and other nodes may have stopped waiting for its answer to their
+ * announcements. The value is above two ticks and below `SUSPECTED_MS` in `announcer.ts`.
  */
 const PAUSE_MS = 800
 
@@ -13,7 +14,7 @@ const PAUSE_MS = 800
  */
 export class QuietNodes {
   private readonly quiet = new Set<string>()
-  /** When each member's promise was last dropped. `allDroppedMs` is when all promises were. */
+  /** When each member's promise was last dropped. `allDroppedMs` is the time of `dropAll`. */
   private readonly droppedMs = new Map<string, number>()
   private allDroppedMs = Number.NEGATIVE_INFINITY
   private tickedMs = 0
@@ -50,7 +51,10 @@ export class QuietNodes {
     this.droppedMs.set(nodeId, this.ports.nowMs())
   }
 
-  /** Call this on a new map. Founding members promise before they know the feature level. */
+  /**
+   * Call this when the cluster map has changed. Founding members promise before they know the
+   * feature level, so all promises are dropped if that level has no announcements.
+   */
   onView(): void {
     const view = this.ports.view()
     if (!hasAnnouncements(view)) this.dropAll()

@@ -16,7 +16,7 @@ import {
 import type { Channels, Subscribers } from './channels'
 import { QuietNodes } from './quiet-nodes'
 
-/** The answer to 'publish' that promises to announce the first subscriber. Others are counts. */
+/** The answer to 'publish', in place of a count, that promises to announce the first subscriber. */
 const NO_SUBSCRIBERS = 'none'
 
 /**
@@ -27,7 +27,7 @@ export class RemoteSubscribers {
   private readonly announcer: Announcer
   private readonly quiet: QuietNodes
 
-  /** @param ownLevelMax The feature level that this node announces. */
+  /** @param ownLevelMax The highest feature level that this node supports. */
   constructor(
     private readonly channels: Pick<Channels, 'publish' | 'isEmpty'>,
     private readonly ownLevelMax: number,

@@ -67,7 +67,7 @@ export class UnreadMessages {
   }
 
   /**
-   * Stops counting the messages that a connection has sent.
+   * Stops counting the messages that have left a connection's output.
    * @returns an upper bound on the bytes of shared messages in its remaining output.
    */
   settle(reader: MessageReader, outputBytes = reader.outputBytes): number {

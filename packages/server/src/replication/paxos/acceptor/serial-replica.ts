@@ -115,10 +115,14 @@ export class SerialReplica {
   }
 
   /**
-   * Promises a step's ballot, in place of an earlier promise for the key. The promise binds
-   * immediately. The result resolves once it is durable.
+   * Promises a step's ballot, in place of an earlier promise for the key. The Paxos promise binds
+   * immediately. The returned `Promise` resolves once it is durable.
    */
-  private promise({ partition, key, ballot }: Step, hash: number, isHeld: boolean): Promise<void> {
+  private promise(
+    { partition, key, ballot }: Step,
+    hash: number,
+    isKeyLocked: boolean,
+  ): Promise<void> {
     const { local, log, monotonicMs } = this.parts
     const earlier = local.promises.of(hash, key)
     invariant(earlier === undefined || mayReplace(earlier, ballot!), 'promises never fall')
@@ -128,7 +132,7 @@ export class SerialReplica {
       key: copyOf(key, 0, key.length),
       ballot: copyOfStamp(ballot!, 0),
       madeMs: monotonicMs(),
-      isLocked: isHeld,
+      isLocked: isKeyLocked,
     }
     local.promises.add(promise)
     return log.keep(promise)
@@ -163,7 +167,7 @@ export class SerialReplica {
     return cutoff
   }
 
-  /** Makes this node's later stamps exceed a stamp. @returns false if it is too far ahead. */
+  /** Makes later stamps of this node exceed the given one. False if that is too far ahead. */
   private observes(stamps: Buffer, at: number): boolean {
     const { stamper } = this.parts
     if (stamper.isTooFarAhead(stamps, at)) return false
@@ -199,7 +203,7 @@ class Reading implements ReadSink, PromiseWaiter {
         answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
       } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
-    // Ask for this after the read, so that it covers a tombstone purged just before the read.
+    // Call `forgottenMs` after the read, to cover a tombstone purged just before the read.
     if (ballot !== undefined)
       answer.forgottenMs = this.parts.local.forgottenMs(partition, this.hash)
     this.sink.onAnswer(this.token, answer)
@@ -214,7 +218,7 @@ class Reading implements ReadSink, PromiseWaiter {
   }
 }
 
-/** Answers an accept once its cell is durable, and also the next ballot's promise, if any. */
+/** Answers an accept once its cell and the next ballot's promise, if any, are durable. */
 class Writing implements WriteSink, PromiseWaiter {
   private answer = TAKEN
 

@@ -21,7 +21,7 @@ import {
 import { answerBytes, readStep, writeAnswer } from '../steps/step-format'
 import type { SerialReplica } from './serial-replica'
 
-/** An answer up to this size is always sent, because a refusal would need as much memory. */
+/** An answer up to this size ignores the link's memory budget: a refusal would be as large. */
 const SMALL_BYTES = 256
 
 export interface StepServiceParts {
@@ -86,7 +86,7 @@ export class StepService {
   }
 }
 
-/** Sends the answers to the steps of one link. A token is a step's id. */
+/** Sends the answers to the steps that came over one link. A step's id serves as its token. */
 export class StepAnswers implements StepSink {
   constructor(readonly link: Link) {}
 

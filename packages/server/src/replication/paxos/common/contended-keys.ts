@@ -1,21 +1,20 @@
 import type { Tuning } from '@cassiopeia/env'
 import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 
-/**
- * Keys share a slot by their hash, so a key may count as contended because another one is.
- */
+/** Keys are hashed into this many slots, so a key may seem contended because another is. */
 const SLOTS = 4_096
 /** How long a key counts as contended after two changes of it have conflicted. */
 const CONTENDED_MS = 10_000
-/** The refusal of an older ballot than this is no sign of a concurrent change. */
+/** If a ballot older than this is refused, that is no sign of a concurrent change. */
 const BALLOT_AGE_MS_MAX = 5_000
 /** The second half of a stamp names the node that has made it. */
 const TAG_AT = STAMP_BYTES / 2
 
 /**
- * Whether the refusal of a Paxos round shows that another node changes the key at the same time.
- * Two other causes are ruled out: a plain write of this node, and a ballot that was promised in
- * advance but has been ended by a replica since. A wrong answer only costs time.
+ * Whether the refusal of a Paxos round shows that another node changes the key at the same time. It
+ * does not if the refusal comes from a plain write of this node. Nor does it if the ballot is old:
+ * it was then promised in advance, and a replica has ended that promise since. A wrong answer only
+ * costs time.
  * @param above The stamps that the replicas have reported with their refusals.
  */
 export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs: number): boolean {
@@ -48,6 +47,7 @@ export class ContendedKeys {
   }
 }
 
+/** The window of time in which `BusyKeys` counts a key's changes. */
 const WINDOW_MS = 1_000
 /** Across datacenters, the window lasts at least this many round trips, so several rounds fit. */
 const WINDOW_TRIPS = 16
@@ -59,7 +59,7 @@ const WINDOW_TRIPS = 16
 export class BusyKeys {
   private readonly sinceMs = new Float64Array(SLOTS)
   private readonly changes = new Uint32Array(SLOTS)
-  /** The key that each slot counts. Otherwise many keys that change once would look busy. */
+  /** The hash of the key that each slot counts, so that changes of other keys do not add up. */
   private readonly hashes = new Uint32Array(SLOTS)
 
   /** @param changesMin A key with this many changes within the window is busy. */

@@ -5,13 +5,13 @@ import { REMEMBERED_MAX } from '../operations/advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB
-/** The size of the cache of last cells. The cache is a part of the program's memory. */
+/** Limits for the cache of busy keys' latest cells: in bytes, and as a share of all memory. */
 const CACHE_BYTES_MAX = 16 * MIB
 const CACHE_SHARE_MAX = 1 / 128
 
-/** The thresholds and shortcuts of atomic operations. Only their cost depends on these. */
+/** The thresholds and shortcuts of atomic operations. They affect only cost, not results. */
 export interface PaxosTuning {
-  /** A busy key's accept also promises the next ballot, so the next round needs no prepare. */
+  /** If set, a busy key's accept also promises the next ballot, which saves the next prepare. */
   readonly promisesAhead: boolean
   /** A key with this many changes within a second will probably change again soon. */
   readonly busyChanges: number
@@ -19,8 +19,9 @@ export interface PaxosTuning {
   readonly lastCellsBytes: number
 
   /**
-   * Two delays: before a prepare also asks the replicas beyond a majority (`Hedges`), and before a
-   * decided cell is sent to other datacenters, in case a newer one replaces it (`CellSpreader`).
+   * The length of two delays. A prepare waits this long before it also asks the replicas beyond a
+   * majority (`Hedges`). A decided cell waits this long before it is sent to other datacenters, in
+   * case a newer one replaces it (`CellSpreader`).
    */
   readonly holdMs: number
   /** `CellSpreader` sends its cells early once more than this many wait. */
@@ -28,13 +29,13 @@ export interface PaxosTuning {
   /** The most bytes of cells in the answer to a batch of calls from an earlier release. */
   readonly batchBytes: number
 
-  /** A key's only replica needs neither promises nor locks. */
+  /** If set, a key's only replica uses neither promises nor locks. */
   readonly usesSoleReplica: boolean
-  /** On a key's only replica, an operation on a key that is not in use needs no queue either. */
+  /** If set, a key's only replica also skips the queue for a key that is not in use. */
   readonly runsImmediately: boolean
-  /** A busy key is read first if the last operation on it changed nothing. */
+  /** If set, a key is read before any round if the last operation on it changed nothing. */
   readonly remembersIdleKeys: boolean
-  /** The SDK's operations are passed to the first live replica of their key. */
+  /** If set, the SDK's operations are passed to the first live replica of their key. */
   readonly hasLeaders: boolean
 
   /** The most operations in a round. The key's `SerialRecord` must be able to list them all. */

@@ -33,7 +33,7 @@ import { acceptorsOf } from './home-replicas'
  * the home is unreachable, and the cell that ends the lock follows anyway.
  */
 
-/** Cells are sent early once they have this many bytes together. */
+/** The waiting cells are sent before `holdMs` is over once they exceed this many bytes. */
 const BYTES_MAX = 4 * 1024 * 1024
 
 export interface CellSpreaderParts {

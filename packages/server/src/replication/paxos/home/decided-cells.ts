@@ -10,7 +10,7 @@ import {
 /** The newest cell of a key that this node has seen decided during `DecidedCells.during`. */
 export interface DecidedCell {
   readonly key: Buffer
-  /** Whether a Paxos round or a majority read of the key has ended. */
+  /** Whether a Paxos round or a majority read of the key has ended during that time. */
   isSeen: boolean
   /** Undefined if the key has no cell. */
   newest: Buffer | undefined
@@ -20,7 +20,8 @@ export interface DecidedCell {
 
 /**
  * Collects the decided cells that this node's Paxos rounds and majority reads see while some work
- * runs. The work cannot have seen anything newer, so its keys need not be read again. Pure.
+ * runs. The work cannot have seen anything newer. So a caller that needs the cells behind the
+ * work's result does not have to read the keys again. Pure.
  */
 export class DecidedCells {
   /** By the key's bytes as latin1. */

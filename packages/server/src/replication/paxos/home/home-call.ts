@@ -17,11 +17,11 @@ export interface CarriedCells {
   readonly epoch: number
 }
 
-/** The call 'at-home'. Without `method` it only brings plain cells. */
+/** The call 'at-home', which forwards a call. Without `method` it only delivers plain cells. */
 export interface HomeCall extends CarriedCells {
   readonly method?: ForwardedMethod | undefined
   readonly params?: unknown
-  /** A node of the home has passed it on, so it goes no further. */
+  /** A node of the home has passed this call on, so it is not passed on again. */
   readonly isPassedOn?: boolean
 }
 
@@ -32,7 +32,7 @@ export interface HomeAnswer<Result = unknown> {
   readonly left: readonly Buffer[]
   /** The highest version of the keys' rows in the home's map. */
   readonly version: number
-  /** `version` is above `CarriedCells.epoch`, so this call has done nothing. */
+  /** The sender's map is too old (`version` is above its `epoch`), so the call did nothing. */
   readonly isMapOld?: boolean
 }
 

@@ -110,26 +110,26 @@ export interface HomeRequest<Result> {
   readonly keyspaceId?: number | undefined
   /** The client's level for plain requests. LOCAL_QUORUM if it is unknown. */
   readonly level?: ConsistencyCode | undefined
-  /** A plain request has become this operation, so its level's guarantees must still hold. */
+  /** The operation began as a plain request, so the guarantees of `level` must still hold. */
   readonly isPlain?: boolean
   readonly deadlineMs: number
   /** An earlier attempt may have taken effect. */
   readonly isRepeat?: boolean | undefined
   /** Returns the keys that the operation has changed, which may be more than `keys`. */
   readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
-  /** Another node may run the rounds, so the cells that this node sees decided may be older. */
+  /** Another node may run the rounds, so the cells that this node sees decided may be stale. */
   readonly mayRunElsewhere?: boolean
 }
 
-/** Says whose home an operation needs. */
+/** The keys, or else the keyspace, that determine an operation's home. */
 export type HomeScope = Pick<HomeRequest<unknown>, 'keys' | 'keyspaceId'>
 
 /** Cells beyond this size travel in calls of their own, so that each message fits into a frame. */
 const CELL_BYTES_MAX = 1024 * 1024
-/** At most this many plain cells are taken to the home by rule 3 at a time. */
+/** The most plain cells that rule 3 sends to the home at a time. Each is called a rescue. */
 const RESCUES_MAX = 1_024
 /**
- * Limits on the operations that wait for another datacenter. These do not count at the
+ * Limits on the operations that wait for another datacenter. Such operations do not count at the
  * `RequestGate`: otherwise a cut link would stop local requests until the cut is noticed.
  */
 const REQUESTS_MAX = 4_096
@@ -198,7 +198,7 @@ export class Home {
     return !isHomeIn(this.rowOf(key).scheme, this.parts.view().ownDatacenter)
   }
 
-  /** Like `isAway`. A script without declared keys is judged by its keyspace. */
+  /** Like `isAway`, for any of the keys. Without declared keys, the keyspace decides. */
   isAnyAway(scope: HomeScope): boolean {
     return scope.keys.length === 0
       ? !isHomeIn(this.schemeOf(scope), this.parts.view().ownDatacenter)
@@ -279,8 +279,8 @@ export class Home {
         this.carryOut(carried, homeRequest, work),
       )
     }
-    // Rule 2 also holds for keys that a script has not declared, and if this datacenter has begun
-    // to serve the LOCAL levels meanwhile.
+    // Rule 2 may apply after all: a script may have changed keys that it has not declared, or this
+    // datacenter may have begun to serve the LOCAL levels meanwhile.
     return work().then(async (result) => {
       const outside = [...keys, ...(changedBy?.(result) ?? [])].filter(isOutside)
       if (outside.length > 0) await this.storeDecided(outside, level, deadlineMs).catch(inDoubt)
@@ -289,7 +289,7 @@ export class Home {
   }
 
   /**
-   * Applies the outside node's part of rules 1 and 2 around an operation.
+   * Runs an operation from a node outside the home, and does that node's part of rules 1 and 2.
    * @param travel Carries the operation out, through `send` or `carryOut`. It is called again if
    * the answer says `isMapOld`.
    * @throws the errors of `travel`; CassioError.
@@ -348,7 +348,8 @@ export class Home {
     { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<HomeRequest<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
-    // Under the newer map, the client's datacenter may hold writes that rule 1 has not read.
+    // The sender's map is too old. Under the newer map, the sender's datacenter may hold writes
+    // that it has not read for rule 1.
     if (wantsCells && this.versionOf(keys) > epoch) {
       const version = this.versionOf(keys)
       return { result: null as Result, cells: [], left: [], version, isMapOld: true }
@@ -396,7 +397,7 @@ export class Home {
   }
 
   /**
-   * Returns a cell of a key that is decided, and no older than any that was decided before.
+   * Returns the key's latest decided cell: no cell that was decided before this call is newer.
    * Undefined if the key has none. @throws CassioError as `SerialService.run`.
    */
   private async decidedCell(key: Buffer, deadlineMs: number): Promise<Buffer | undefined> {

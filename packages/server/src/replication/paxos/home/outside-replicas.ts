@@ -44,7 +44,7 @@ export class OutsideReplicas {
 
   /**
    * Rule 1: returns the newest plain cell of a key at a level. Atomic cells are ignored, even with
-   * a higher stamp: a round that missed the plain write has rewritten the older value.
+   * a higher stamp, because a round that missed the plain write may have rewritten the older value.
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   async newestPlain(
@@ -74,7 +74,7 @@ export class OutsideReplicas {
   }
 
   /**
-   * Rule 2: resolves once the replicas of a level have a decided cell, or a later value.
+   * Rule 2: stores a decided cell. Resolves once the level's replicas have it, or a later value.
    * @throws CassioError CASSIO_TIMEOUT, with an unknown outcome.
    */
   async store(cell: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<void> {
@@ -139,7 +139,7 @@ export class OutsideReplicas {
   }
 }
 
-/** A plain write also counts as newer if `cell` yields to it: see `Effect.yields`. */
+/** Whether `held` is no older than `cell`. A plain write that `cell` yields to counts too. */
 function isAtLeastAsNew(held: Buffer, cell: Buffer): boolean {
   return versionOf(held, 0) >= versionOf(cell, 0) || precedenceOf(held, 0) > precedenceOf(cell, 0)
 }

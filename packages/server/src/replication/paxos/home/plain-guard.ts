@@ -13,14 +13,14 @@ import type { CellGuard } from '../../replica/local-replica'
  * keeps its plain cell and sends it to the home, which later returns a cell with that value.
  */
 
-/** A check reads again if a plain write arrives meanwhile, but gives up after this many reads. */
+/** The guard reads the stored cell again if a plain write arrives, up to this many reads. */
 const READS_MAX = 4
 
 export interface PlainGuardParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled'>
-  /** See `CellGuard`. */
+  /** Whether the guard applies to a partition: see `CellGuard`. */
   readonly covers: (partition: number) => boolean
-  /** Gets a copy of each plain cell that has kept an atomic one out. */
+  /** Called with a copy of each plain cell for whose sake an atomic cell was refused. */
   readonly onKept: (plain: Buffer) => void
 }
 
@@ -74,7 +74,7 @@ export class PlainGuard implements CellGuard {
         if (isKept) verdict = 'hides'
         else if (arrivals === reading.arrivals) verdict = 'free'
       } catch (error) {
-        // A damaged cell cannot be returned by any read, and repair must be able to replace it.
+        // No read can return a damaged stored cell, and repair must be able to replace it.
         if ((error as CassioError).code === 'CASSIO_CORRUPT') verdict = 'free'
         break
       }

@@ -53,8 +53,8 @@ import { isLater } from '../../replica/promises'
 /** A transaction's lock on a key, as an operation finds it. */
 export interface HeldLock extends KeyLock {
   /**
-   * A minority of the replicas has taken a plain write since the lock was set. That write is
-   * ordered after the transaction.
+   * Whether a minority of the replicas has taken a plain write since the lock was set. That write
+   * is ordered after the transaction.
    */
   readonly isOverwritten: boolean
 }
@@ -96,8 +96,9 @@ export interface Effect {
   /** The owner of `next`. By default `ownerAfter` chooses it. */
   readonly owner?: KeyOwner
   /**
-   * No client has asked for this change now (a lease has ended, for example). So it yields to every
-   * plain write that is newer than the previous value, even one still in another datacenter.
+   * No client has asked for this change now (a lease has ended, for example). So the change yields:
+   * any plain write that is newer than the previous value wins over it, even a write that is still
+   * in another datacenter.
    */
   readonly yields?: boolean
   /** Undefined: the lock stays as it is; null: the key is unlocked. */
@@ -119,9 +120,10 @@ export interface Task {
   /** Whether running the operation twice does no harm. */
   readonly mayRepeat: boolean
   /**
-   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown. The
-   * write runs again if only plain writes have changed the key since. If an atomic operation has
-   * built on one of those writes, that may have been the first attempt, so it must not run again.
+   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown, so
+   * any plain write since that attempt began may be that attempt. The write runs again if only
+   * plain writes have changed the key since. If an atomic operation has built on one of them, it
+   * must not run again.
    */
   readonly isPlain?: boolean | undefined
   /**
@@ -134,8 +136,8 @@ export interface Task {
   /** The operation's transaction. The operation waits only for locks of other transactions. */
   readonly transaction?: StampText | undefined
   /**
-   * This node will write the key again soon, so the round asks replicas to promise its next ballot
-   * in advance. False: this operation is no reason for such a promise, even on a busy key.
+   * True: this node will write the key again soon, so the round asks replicas to promise its next
+   * ballot in advance. False: this operation is no reason for such a promise, even on a busy key.
    */
   readonly comesBack?: boolean | undefined
   /** The result if it is no longer known whether the operation was done. Unset: an error. */
@@ -164,7 +166,7 @@ export type TaskOutcome =
   | { readonly state: 'refused'; readonly error: Error }
   | { readonly state: 'unknown' }
 
-/** A key's record lists at most this many operations, for `REMEMBERED_MS`. */
+/** A key's record lists at most this many operations, each for up to `REMEMBERED_MS`. */
 export const REMEMBERED_MAX = 64
 /** The node that coordinates a key remembers this many of its operations (see `newHistories`). */
 const HISTORY_MAX = 1_024
@@ -201,7 +203,7 @@ export interface AdvanceInput {
   readonly shouldContinue?: (() => boolean) | undefined
   /** The lock on the key. */
   readonly held?: HeldLock | undefined
-  /** Operations that the record no longer lists. Ignored unless it belongs to `newest`. */
+  /** Adds operations that the record has dropped. Ignored unless it belongs to `newest`. */
   readonly history?: History | undefined
   /** See `Task.run`. */
   readonly elements?: ElementSession | undefined
@@ -317,8 +319,9 @@ export function advance(input: AdvanceInput): Advance {
   invariant(owner === undefined || fence !== NEVER, 'only a key with a fence has an owner')
   invariant(precedence === undefined || momentOf(precedence) <= at, 'a precedence lies in the past')
   const isWaiting = outcomes.length > 0 && outcomes.every(({ state }) => state === 'locked')
-  // Write no cell if all operations wait. Nor if a plain write has come since the lock: it must
-  // stay ordered after the transaction, so only the operation that unlocks writes the next cell.
+  // Write no cell if all operations wait. Write none either if a plain write has arrived since the
+  // lock was set. That write must stay ordered after the transaction, so only the operation that
+  // unlocks may write the next cell.
   if (isWaiting || (lock !== undefined && lock === held && held.isOverwritten)) {
     return { cell: undefined, outcomes, hasEffect: false }
   }
@@ -443,8 +446,9 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
 
 /** Whether the record begins with a plain write, and lists only plain writes after it. */
 function isAllPlain({ since, done }: SerialRecord): boolean {
-  // An entry for a plain cell has `at` equal to its name's moment, and comes first. A later entry
-  // like that is an atomic operation that got its ballot in the same millisecond as its name.
+  // A plain cell's entry comes first, and its `at` equals the moment of its name. In a later entry,
+  // this equality only means that an atomic operation got its ballot and its name in the same
+  // millisecond.
   const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
     (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
   return done[0]?.at === since && done.every(isPlain)

@@ -53,8 +53,8 @@ export function perform(command: KeyCommand, keyState: KeyState, stamp: StampTex
 }
 
 /**
- * Returns an answer with the key's value. For a large collection it has only the fixed part of the
- * header, and the client's node then reads the elements.
+ * Returns an answer with the key's value. For a large collection, the answer has only the fixed
+ * part of the collection's header, and the client's node then reads the elements.
  */
 export function found({ value, changed }: KeyState, applied: boolean): SerialAnswer {
   if (value?.kind !== HEADER_KIND)

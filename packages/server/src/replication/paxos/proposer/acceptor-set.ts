@@ -33,9 +33,9 @@ export interface AcceptorSet {
    */
   readonly onMissed?: (replica: number, cell: Buffer) => void
   /**
-   * Set if the partition has replicas by datacenter. Gets each decided cell, for the replicas
-   * outside the home (the datacenters that run Paxos). A replica may leave the home before its
-   * hints arrive, so if this is set, `onMissed` also gets only decided cells.
+   * Set if the partition has replicas by datacenter. Called with each decided cell, to pass it to
+   * the replicas outside the home (the datacenters that run Paxos). If this is set, `onMissed` also
+   * gets only decided cells, because a replica may leave the home before its hints arrive.
    */
   readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
 }
@@ -43,9 +43,9 @@ export interface AcceptorSet {
 /** The replicas that a round calls in a cluster with datacenters. */
 export interface HomeAcceptors {
   readonly seats: readonly number[]
-  /** Its bits are indexes into `seats`. */
+  /** In its bit masks, bit i stands for `seats[i]`. */
   readonly quorum: ReplicaQuorum
-  /** Set if some are in another datacenter. */
+  /** Set if some of the replicas are in another datacenter. */
   readonly far?: {
     readonly tripMs: number
     readonly tripMsOf: (seat: number) => number
@@ -101,8 +101,9 @@ export function acceptorSetOf(
   const isCalm =
     row.move === undefined &&
     (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
-  // A spare replica may get a transaction's lock without a prepare. Earlier releases may forget the
-  // promise that comes with the lock when they restart, so with those there are no spares.
+  // A spare replica (see `hedges.ts`) may get a transaction's lock without a prepare. A replica of
+  // an earlier release may forget the lock's promise when it restarts. So there are no spares while
+  // any replica runs such a release.
   const isCurrent = (seat: number) =>
     seat === view.ownIndex || keepsPromiseOfLock(view.peers[seat]!)
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM

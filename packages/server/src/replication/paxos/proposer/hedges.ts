@@ -17,7 +17,7 @@ const PAUSE_MS = 1_000
 
 /** The spare replicas of a round or a look. */
 export interface Spares {
-  /** As bits. */
+  /** The spare replicas, as bits. */
   readonly replicas: number
   /** The seat of each replica of the round. */
   readonly seats: readonly number[]
@@ -76,8 +76,9 @@ export class Hedges {
   }
 
   /**
-   * Returns the index of the other node that was slow most recently. If none was, it is the one
-   * that comes last after this node's seat, so that each node prefers other replicas.
+   * Returns the index of the replica, other than this node, that was slow most recently. If none
+   * was, it counts the seats from this node's seat on, wrapping around, and takes the last replica.
+   * So each node prefers different replicas.
    * @param chosen Indexes to leave out, as bits.
    */
   private slowest(

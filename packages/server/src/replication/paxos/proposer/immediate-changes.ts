@@ -31,7 +31,7 @@ export interface ImmediateChangesParts {
 
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
-/** These operations are never retried by name, so they need no unique token. */
+/** Operations of `ImmediateChanges` are never retried by name, so they need no unique token. */
 const UNNAMED = Object.freeze([NO_STAMP])
 
 /**
@@ -43,7 +43,7 @@ const UNNAMED = Object.freeze([NO_STAMP])
 export class ImmediateChanges {
   /** The number of operations that wait for the store. */
   size = 0
-  /** These operations, and some that have ended since the last check of deadlines. */
+  /** The waiting operations, and some that have ended since the last check of deadlines. */
   private pending: PendingChange[] = []
   private readonly ballot = Buffer.alloc(STAMP_BYTES)
   private timer: Timer | undefined
@@ -130,7 +130,7 @@ export class ImmediateChanges {
   }
 }
 
-/** An operation whose cells the store has taken, until it has confirmed them. */
+/** An operation whose cells the store has taken, but has not confirmed yet. */
 class PendingChange implements WriteSink {
   readonly result: Promise<unknown>
   isOver = false

@@ -17,8 +17,8 @@ export interface Job {
   /** An earlier round may have carried out the operation. */
   mayBeDone: boolean
   /**
-   * Set if the last round that may have carried out the operation was refused. Returns true once it
-   * is certain that neither that round nor an earlier one did.
+   * Set if the last round that may have carried out the operation was refused. The function returns
+   * true once it is certain that no round has carried the operation out.
    */
   isUndone?: (() => boolean) | undefined
   /** Replaces the task's `tokens` with earlier ones: see `KeyQueue.takeBefore`. */
@@ -122,8 +122,8 @@ export class KeyQueue {
   }
 
   /**
-   * Ends the operations that try to lock the key without waiting, unless they may have locked it
-   * already. Their result is undefined. @returns whether there were any.
+   * Ends the operations that try to lock the key without waiting, except those that may have locked
+   * it already. They get the result undefined. @returns whether any were ended.
    */
   declineLocks(): boolean {
     const isTry = ({ task }: Job) => task.seesLocks === true && task.comesBack === true

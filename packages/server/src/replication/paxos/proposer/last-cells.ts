@@ -16,8 +16,8 @@ export interface LastCell {
 }
 
 /**
- * Large enough for the largest collection that is stored as one value. Without an entry, each write
- * of such a value needs a prepare.
+ * The largest cell that is cached. It allows for the largest collection that is stored as one
+ * value, because each write of such a value would otherwise need a prepare.
  */
 const CELL_BYTES_MAX = 5 * 1024 * 1024
 /** An entry takes several hundred bytes besides its cell, so their number is limited too. */
@@ -37,7 +37,7 @@ export class LastCells {
 
   /**
    * Removes and returns a key's entry: each ballot is used only once.
-   * @param version The row's current version. @returns undefined if the entry has another version.
+   * @param version The current `LastCell.version`. An entry with another version is not returned.
    */
   take(name: string, version: number): LastCell | undefined {
     const last = this.cells.take(name)

@@ -73,7 +73,7 @@ abstract class Phase<Result> implements StepSink, Due {
     if (!this.isOver) this.ask(~0)
   }
 
-  /** Only the first call counts. @param answered The quorum, as bits; 0 if there is none. */
+  /** Ends the phase. Later calls do nothing. `answered` is the quorum as bits, or 0 if none. */
   protected end(result: Result, answered: number): void {
     if (this.isOver) return
     this.isOver = true
@@ -167,8 +167,9 @@ export class Vote extends Phase<boolean> {
   }
 
   /**
-   * Reports failed replicas, for hints. With datacenters, this waits until the cell is decided,
-   * because the replica may no longer take part in Paxos when its hint arrives.
+   * Reports failed replicas, so that they get hints. With datacenters, it waits until the cell is
+   * decided. A replica may have left Paxos when its hint arrives, and may then get only decided
+   * cells.
    */
   private reportMissed(): void {
     const { missed, acceptors } = this
@@ -186,7 +187,7 @@ export interface AgreedCell {
   readonly cell: Buffer | undefined
 }
 
-/** The replicas whose answers to a look are the same cell, or all pass `isEnough`. */
+/** A group of replicas that have returned the same cell, or cells that all pass a `CellTest`. */
 interface Alike extends AgreedCell {
   readonly isEnough: boolean
   readonly tally: Tally
@@ -201,7 +202,7 @@ export class Look extends Phase<AgreedCell | undefined> {
   private readonly answered: Tally
   private left: number
 
-  /** @param isEnough Cells that pass this test count as the same. The result may be undecided. */
+  /** @param isEnough Cells that pass this test count as equal, even if none of them is decided. */
   constructor(
     acceptors: AcceptorSet,
     key: Buffer,

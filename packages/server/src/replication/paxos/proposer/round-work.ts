@@ -9,8 +9,8 @@ import { type Job, type KeyQueue, mayBeDone } from './key-queue'
 import type { RoundWork } from './round'
 
 /**
- * A round takes no further operation once the earlier ones have read or changed this many bytes of
- * large collections.
+ * A Paxos round runs no further operation once its earlier operations have read or changed this
+ * many bytes of large collections.
  */
 const ELEMENT_BYTES_MAX = 1024 * 1024
 
@@ -105,7 +105,7 @@ export class Work implements RoundWork {
       job.isUndone = undefined
       const { task, mayBeDone: isRepeat } = job
       const run: Task['run'] = (keyState, stamp, elements) => {
-        // The deadline passed while elements were being read, and the caller has had an answer.
+        // The job ends early if its deadline passes while a collection's elements are read.
         if (job.isOver) throw late(job)
         const effect = task.run(keyState, stamp, elements)
         // The result is sent to the replicas next, so the operation may take effect from now on. An
@@ -185,8 +185,8 @@ function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): v
   else {
     invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
     const message = 'the operation may have been done earlier, which is no longer known'
-    // Final only if the client has named the call. Other calls get a new name when they are
-    // retried, and may succeed.
+    // The error is final only if the client has named the call (given it a unique token). Other
+    // calls get a new name when they are retried, and may succeed.
     const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
     job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
   }

@@ -102,7 +102,7 @@ export interface RoundWork {
   /** See `AdvanceInput.shouldContinue`. */
   readonly shouldContinue?: () => boolean
   readonly history?: History | undefined
-  /** Whether the accept also promises the next ballot. Undefined: if a task has `comesBack`. */
+  /** Whether the accept also promises the next ballot. By default, if a task has `comesBack`. */
   readonly comesBack?: boolean | undefined
   /** The operations' access to large collections. */
   readonly elements?: ElementSession | undefined
@@ -237,8 +237,9 @@ export function newestOf(cells: readonly Buffer[]): Buffer | undefined {
 }
 
 /**
- * Returns the transaction's lock in the newest cell that an atomic operation has written. A replica
- * that the lock has not reached may have a newer plain write, but a majority never does.
+ * Returns the transaction's lock, if any, in the newest cell that an atomic operation has written.
+ * That need not be `newest`: a replica that the lock has not reached may have a newer plain write.
+ * A majority never has such a write.
  */
 function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLock | undefined {
   if (newest === undefined) return undefined
@@ -248,8 +249,8 @@ function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLo
 }
 
 /**
- * Converts the time up to which a key's tombstone may have been purged to a moment. If the key has
- * no cell, its operations up to that moment may have been forgotten.
+ * Converts `fenceMs` to a moment. `fenceMs` is the time up to which a key's tombstone may have been
+ * purged. If the key has no cell, its operations up to that moment may have been forgotten.
  */
 export function forgottenBy(forgottenMs: number): Moment {
   if (forgottenMs <= 0) return momentOf(NO_STAMP)

@@ -39,7 +39,7 @@ import { runSoleRound, type SoleRoundPorts } from './sole-round'
 export interface SerialCoordinatorParts {
   /**
    * Returns the replicas that currently decide on a partition.
-   * @param span Gets a child for each call to them.
+   * @param span A trace span that gets a child for each call to these replicas.
    * @throws CassioError if too few are live.
    */
   readonly acceptors: (partition: number, span?: Span) => AcceptorSet
@@ -76,16 +76,17 @@ export interface SerialCoordinatorParts {
 type RoundEnd = 'done' | 'refused' | HeldLock
 
 /**
- * The backoff after a round that was refused or found a lock is a random time. Its upper limit
- * begins at `REST_MS_MIN`, and doubles each time up to `REST_MS_MAX`. Across datacenters it goes up
- * to `REST_TRIPS` round trips (a round takes two). After a refusal it goes up to `REFUSED_TRIPS`,
- * which leaves time for the rounds of several other nodes.
+ * After a round that was refused or found a lock, the node backs off for a random time. The upper
+ * limit of that time begins at `REST_MS_MIN`, and doubles each time up to `REST_MS_MAX`. Across
+ * datacenters the limit grows further: to `REST_TRIPS` round trips after a lock (a round takes
+ * two), and to `REFUSED_TRIPS` after a refusal, which leaves time for the rounds of several other
+ * nodes.
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 const REST_TRIPS = 4
 const REFUSED_TRIPS = 16
-/** Names are backdated (`KeyQueue.takeBefore`) only to a ballot that is at most this old. */
+/** Only a ballot up to this age may backdate operations' names: see `KeyQueue.takeBefore`. */
 const BACKDATED_MS_MAX = 1_000
 
 /**
@@ -291,8 +292,8 @@ export class SerialCoordinator {
   }
 
   /**
-   * Reads a key without a round: see `Look`. The result is undefined at the deadline, because the
-   * replicas may stay silent for longer than many callers wait.
+   * Reads a key without a round: see `Look`. It gives up at the deadline and returns undefined,
+   * because the replicas may stay silent for longer than many callers wait.
    * @throws CassioError if too few replicas are live.
    */
   async lookUp(
@@ -322,7 +323,7 @@ export class SerialCoordinator {
   private async round(queue: KeyQueue, partition: number): Promise<RoundEnd> {
     const { stamper, time, tracing } = this.parts
     const { key, name } = queue
-    // The next ballot may have been promised before the clock went wrong.
+    // Check the clock here, because a ballot may have been promised before it went wrong.
     if (stamper.servingRefusal !== undefined) throw stamper.servingRefusal
     // A purged key's partition has no replicas, or another keyspace's, which refuse every round.
     if (this.parts.isPurged?.(key))
@@ -373,8 +374,8 @@ export class SerialCoordinator {
       const { cell, isChanged = false } = result.decided ?? {}
       if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
       if (cell !== undefined) this.parts.onDecided?.(key, cell)
-      // The round took no operation, because all their names are later than this node's stamps. On
-      // a sole replica, rounds never wait, so pause here to let the stamps catch up.
+      // If the round took no operation, all their names (times) are later than this node's stamps.
+      // Rounds on a sole replica never wait, so pause here to let the stamps catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
       return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
     }
@@ -399,8 +400,8 @@ export class SerialCoordinator {
   private earlierMoment(key: Buffer, hash: number, { next }: LastCell): Moment | undefined {
     const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
     if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
-    // Use the latest moment before the ballot's. With the last cell's moment, a retry would give up
-    // as soon as the key's record has dropped one operation of the last round.
+    // Use the latest moment before the ballot's. If the last cell's moment were used, a retry would
+    // give up as soon as the key's record has dropped one operation of the last round.
     const earlier = copyOfStamp(next, 0)
     let at = STAMP_BYTES / 2 - 1
     for (; earlier[at] === 0; at -= 1) earlier[at] = 0xff
@@ -426,7 +427,7 @@ export class SerialCoordinator {
     return new Promise<void>((resolve) => stamper.whenReady(resolve)).then(() => this.ballot())
   }
 
-  /** @param isForLock The pause ends when an operation arrives that need not wait for locks. */
+  /** Pauses. With `isForLock`, an arriving operation that ignores locks ends the pause early. */
   private rest(queue: KeyQueue, ms: number, isForLock: boolean): Promise<void> {
     return new Promise((resolve) => {
       const timer = this.parts.timers.after(ms, resolve)

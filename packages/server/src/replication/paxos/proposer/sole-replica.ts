@@ -24,8 +24,8 @@ export interface SoleReplicaParts {
 }
 
 /**
- * `load` gives up after writes have interrupted it this many times. The key then gets a Paxos
- * round, whose promise keeps plain writes out.
+ * `SoleReplica.load` gives up after writes have interrupted it this many times. The key then gets a
+ * Paxos round, whose promise keeps plain writes out.
  */
 const LOADS_MAX = 4
 
@@ -33,8 +33,8 @@ const LOADS_MAX = 4
  * Access to keys whose only replica is this node. Everything in its store is decided, so atomic
  * operations on these keys need neither Paxos promises nor locks:
  *
- * 1. `find` returns the newest cell of a key, unless a write to that key is in progress, which may
- *    still fail.
+ * 1. `find` returns the newest cell of a key. It returns nothing while a write to that key is in
+ *    progress, because that write may still fail.
  * 2. The operation works on that cell, and `write` passes the result to the store in the same turn
  *    of the event loop. So no other write can come between.
  * 3. The store takes all cells of a call as one group: they become visible together, and survive a
@@ -60,7 +60,7 @@ export class SoleReplica {
       onReadFailed() {},
     }
     if (!store.readNow(key, 0, key.length, partition, hash, sink, 0)) return undefined
-    // When there were other replicas, a transaction may have locked the key.
+    // A transaction may have locked the key at a time when the key had other replicas.
     return found?.cell !== undefined && isLocked(found.cell, 0) ? undefined : found
   }
 

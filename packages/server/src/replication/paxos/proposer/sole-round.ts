@@ -40,7 +40,7 @@ export async function runSoleRound(
       return tasks && refusedBy(BUSY, () => true)
     }
     const newest = found.cell
-    tasks ??= work.tasks().map(withoutMemory)
+    tasks ??= work.tasks().map(unrecorded)
     const input = { key, ballot, tasks, wallMs: ports.wallMs(), shouldContinue, history, elements }
     const { done, cells } = advanceAlone(sole, partition, hash, found, input, ports.headers)
     const { outcomes, hasEffect } = done
@@ -108,7 +108,7 @@ export function advanceAlone(
  * Keeps an operation out of the key's record of recent operations, unless a client may retry it.
  * This node learns from its own store whether the write was done, and needs no record for that.
  */
-function withoutMemory(task: Task): Task {
+function unrecorded(task: Task): Task {
   const isAskedFor = task.isNamed || task.isRepeat || task.isPlain === true
   return isAskedFor ? task : { ...task, mayRepeat: true }
 }

@@ -11,7 +11,7 @@ export class RoundTrace {
   private readonly parent: Span | undefined
   private readonly beganMs: number
 
-  /** @param waiting The operations that wait as the round begins. Others may join it. */
+  /** @param waiting The operations that wait when the round begins. Others may join it later. */
   constructor(
     private readonly tracing: Tracing,
     waiting: readonly Job[],
@@ -21,7 +21,7 @@ export class RoundTrace {
     this.span = this.parent?.child('round')
   }
 
-  /** Ends the span with the round. Other traced operations get a span that links to it. */
+  /** Ends `span` when the round ends. The other traced operations get spans that link to it. */
   endWith(round: RoundResult | Promise<RoundResult>, work: { readonly jobs: readonly Job[] }) {
     const end = ({ state }: RoundResult) => {
       const attributes = { 'cassiopeia.outcome': state, 'cassiopeia.operations': work.jobs.length }

@@ -26,8 +26,8 @@ import { readAnswer, stepBytes, writeStep } from './step-format'
 import type { TripTimes } from './trip-times'
 
 /**
- * A cell is sent only if its link then has as much space left as the cell takes, up to this size.
- * That space is kept for plain writes, which retry less often than Paxos rounds.
+ * A cell is sent only if its link still has spare space afterwards: as much as the cell's size, but
+ * at most this much. That space is kept for plain writes, which retry less often than Paxos rounds.
  */
 const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 
@@ -35,7 +35,7 @@ export interface StepSenderParts {
   /** This node's own replica. */
   readonly own: Pick<Acceptor, 'send'>
   readonly calls: Pick<PeerCalls, 'newId'>
-  /** Sends a step below `FeatureLevel.paxosSteps`. The promise settles within `ANSWER_MS`. */
+  /** Sends a step in the format of earlier releases. The promise settles within `ANSWER_MS`. */
   readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
   readonly time: LoopTime

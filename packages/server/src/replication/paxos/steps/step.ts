@@ -15,7 +15,7 @@ import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/p
  * large cell, would hold up all others, and the frame already gathers them at no cost.
  */
 
-/** Replicas that take longer are not waited for. The round succeeds if the others suffice. */
+/** How long a step waits for its answer. A round needs only a majority of the answers. */
 export const ANSWER_MS = 2_000
 
 export const StepKind = Object.freeze({
@@ -49,11 +49,12 @@ export class Step {
   ballot: Buffer | undefined = undefined
   cell: Buffer | undefined = undefined
   /**
-   * The version on which the round has built (`versionOf`). Watches learn from it which versions
-   * have taken effect. Earlier releases send none.
+   * The key's version on which the round has built (`versionOf`). Watches learn from it which
+   * versions have taken effect. Earlier releases send none.
    *
    * A round that only confirms an earlier round's change (`Advance.confirms`) sends its own ballot
-   * instead. Watches then treat the version as new, because they may have begun after that round.
+   * instead. Watches then report the change as new, because they may have begun after the earlier
+   * round.
    */
   parent: StampText | undefined = undefined
 

@@ -2,7 +2,7 @@ import { LatencyEstimate, type ReplicaQuorum } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 
-/** No link on earth is slower. Longer times come from a node that is stuck. */
+/** Caps a measured round trip. No link on earth is slower, so more means a stuck node. */
 const TRIP_MS_MAX = 1_000
 
 /**

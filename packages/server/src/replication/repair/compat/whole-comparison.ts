@@ -6,8 +6,8 @@ import type { Participant } from '../repair-calls'
 import { type Comparison, DAMAGED, type RepairContext, type Work } from '../repair-context'
 
 /**
- * The comparison below `FeatureLevel.partialRepair`, which all releases know. Each replica flushes
- * and hashes whole partitions, or has their roots cached.
+ * The repair comparison that all releases support, used below `FeatureLevel.partialRepair`. Each
+ * replica flushes and hashes whole partitions, unless it has cached their root hashes.
  */
 export class WholeComparison implements Comparison {
   /** The partitions that differ, each with the replicas that differ from this node. */

@@ -44,8 +44,8 @@ export class ReservedKeys {
   ) {}
 
   /**
-   * Whether a colocated key comes from a coordinator of an old release, which has hashed it to
-   * another partition.
+   * Whether a colocated key (one that names its partition) comes from a coordinator of an old
+   * release, which has hashed the key to another partition.
    */
   isMisplaced(cell: Buffer, at: number, partition: number, hash: number): boolean {
     const from = at + CELL_HEADER_BYTES
@@ -57,8 +57,8 @@ export class ReservedKeys {
   }
 
   /**
-   * Like the function `isLeftover`. Below `FeatureLevel.colocatedKeys`, a colocated key (one that
-   * names its partition) is a leftover even in the partition that it names.
+   * Like the function `isLeftover`. Below `FeatureLevel.colocatedKeys`, a colocated key is a
+   * leftover even in the partition that it names.
    */
   isLeftover(cell: Buffer, at: number, partition: number): boolean {
     const from = at + CELL_HEADER_BYTES

@@ -9,7 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Encoded, EncodingName } from './messages'
 
-/** Encodes what the view returns. Pure. */
+/** Encodes the answers and events of a SQL view for clients. Pure. */
 export interface Encoding {
   query(answer: SqlQueryAnswer): Encoded
   write(answer: SqlWriteAnswer, tookMs: number): Encoded
@@ -23,7 +23,7 @@ export type ViewEvent = Exclude<SqlEvent | SqlTableEvent, { readonly type: 'erro
 /** Lines are sent in parts of about this many characters. */
 const PART_LENGTH = 256 * 1024
 
-/** The SDK's encoding. An event's row begins with its id, and in a change the type follows. */
+/** The SDK's encoding. An event's row is its id, the type of change (if any), and its values. */
 const packed: Encoding = {
   query: ({ rows, ...head }) => packSql(head, rows),
   write: (answer) => packSql(answer),

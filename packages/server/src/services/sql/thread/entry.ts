@@ -1,6 +1,6 @@
 import type { WorkerEntry } from '@cassiopeia/env'
 
-/** The function that the view's thread runs. The node's own thread does not load SQLite. */
+/** The function that the SQL view's thread runs. The node's own thread does not load SQLite. */
 export const sqlEntry: WorkerEntry = Object.freeze({
   run: (job, context) =>
     (require('./sql-thread') as typeof import('./sql-thread')).runSqlView(job, context),

@@ -55,7 +55,7 @@ export type StoreCall =
   | { readonly do: 'watch' | 'scan'; readonly cursor: number; readonly prefix: Buffer }
   | { readonly do: 'end'; readonly cursor: number }
   | { readonly do: 'hurry'; readonly cursor: number }
-  /** Reads a key at the view's level, as a cell for the mirror. */
+  /** Reads a key at the view's consistency level, as a cell for the view's mirror of the keys. */
   | { readonly do: 'get'; readonly key: Buffer }
   /** Reads a key atomically, with the stamp that a commit checks. */
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
@@ -75,7 +75,7 @@ export interface Answered {
   readonly seen?: string | undefined
   /** For each write in `after` that the view may lack: its keys (`SqlEngine.unproven`). */
   readonly unproven?: readonly (readonly string[])[]
-  /** The keys of which the view lacks the given version (`SqlEngine.lacking`). */
+  /** The keys whose given version is missing from the view (`SqlEngine.lacking`). */
   readonly lacking?: readonly Buffer[]
 }
 
@@ -116,7 +116,7 @@ export class Outbox<Message> {
   }
 }
 
-/** Copies subarrays for the other thread. Otherwise their whole buffers would be cloned. */
+/** Copies subarrays, because sending one to another thread would clone its whole buffer. */
 export function withOwnBytes<Data>(data: Data): Data {
   const own = (bytes: Uint8Array) =>
     bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)

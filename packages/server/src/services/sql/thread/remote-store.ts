@@ -14,11 +14,11 @@ interface Waiting {
 }
 
 /**
- * The cluster's keys as the thread reaches them: by calls to the node. The thread asks for each
- * page and each batch of changes, so a busy thread gets no more than it can apply.
+ * Gives the SQL view's thread access to the cluster's keys, by calls to the node. The thread asks
+ * for each page and each batch of changes, so a busy thread gets no more than it can apply.
  */
 export class RemoteStore implements SqlStore {
-  /** The request that each `access` came with. The node checks a commit by that request's login. */
+  /** The request id of each `access`. The node checks a commit against that request's login. */
   readonly requests = new WeakMap<SqlAccess, number>()
   private readonly waiting = new Map<number, Waiting>()
   private lastId = 0

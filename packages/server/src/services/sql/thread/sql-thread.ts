@@ -32,7 +32,7 @@ export function runSqlView(job: unknown, context: WorkerContext): Promise<void> 
   })
 }
 
-/** A jump of the clock that passes every deadline. */
+/** On cancellation the thread's clock jumps this far ahead, so that every deadline has passed. */
 const BEYOND_DEADLINES_MS = 3_600_000
 
 class ViewThread {

@@ -21,7 +21,7 @@ const NO_PREFIX = Buffer.alloc(0)
 const KEY_KINDS: readonly GrantKind[] = ['read', 'write', 'write-only']
 /** The prefix of categories that Redis lacks. `+@cassio-users` grants the privilege 'users'. */
 export const PRIVILEGE_CATEGORY = 'cassio-'
-const ADMINISTRATION: UserRule = {
+const REVOKE_ADMINISTRATION: UserRule = {
   do: 'revoke-all',
   kinds: ['metrics', 'members', 'users', 'backup'],
 }
@@ -66,8 +66,8 @@ const WORDS: Readonly<Record<string, readonly UserRule[]>> = {
   '-@write': [withhold('write', 'flush')],
   '+@pubsub': [allow('channels')],
   '-@pubsub': [withhold('channels')],
-  '-@admin': [ADMINISTRATION],
-  '-@dangerous': [ADMINISTRATION, withhold('flush')],
+  '-@admin': [REVOKE_ADMINISTRATION],
+  '-@dangerous': [REVOKE_ADMINISTRATION, withhold('flush')],
   '+flushall': [allow('flush')],
   '+flushdb': [allow('flush')],
   '-flushall': [withhold('flush')],
@@ -83,8 +83,8 @@ const WITHOUT_EFFECT: ReadonlySet<string> = new Set([
 ])
 /** Redis' finer categories, which cannot be allowed or denied here. */
 const FINER = /^(keyspace|string|bitmap|hash|list|set|sortedset|stream|fast|slow|blocking)$/
-const BY_CATEGORY = 'use +@read, +@write and +@pubsub, and limit the keys with ~PREFIX*'
-const FOR_EVERY_USER = 'every user has these commands, within its keys; leave this rule out'
+const CATEGORY_ADVICE = 'use +@read, +@write and +@pubsub, and limit the keys with ~PREFIX*'
+const EVERY_USER_HAS_IT = 'every user has these commands, within its keys; leave this rule out'
 
 /**
  * @param isUnsupported Whether a name is a Redis command that this server lacks.
@@ -101,7 +101,7 @@ export function parseRules(
   })
 }
 
-/** @returns the reason if the rule is refused. */
+/** Returns the changes for one rule, or a text that says why the rule is refused. */
 function parseRule(
   word: Buffer,
   isUnsupported: (name: string) => boolean,
@@ -166,8 +166,9 @@ function categoryRule(isAdded: boolean, name: string): readonly UserRule[] | str
   if (name === 'admin' || name === 'dangerous') {
     return 'name what the user needs: +@cassio-metrics, +@cassio-members, +@cassio-users, +flushall'
   }
-  if (WITHOUT_EFFECT.has(`+@${name}`)) return FOR_EVERY_USER
-  if (FINER.test(name)) return `this category cannot be allowed or denied by itself; ${BY_CATEGORY}`
+  if (WITHOUT_EFFECT.has(`+@${name}`)) return EVERY_USER_HAS_IT
+  if (FINER.test(name))
+    return `this category cannot be allowed or denied by itself; ${CATEGORY_ADVICE}`
   return 'Unknown command or category name in ACL'
 }
 
@@ -188,6 +189,6 @@ function commandRule(isAdded: boolean, name: string): readonly UserRule[] | stri
     return `this needs a privilege; write +@${PRIVILEGE_CATEGORY}${privileges[0]}`
   }
   const isForAll = needs.every((need) => need === 'login' || need === 'anyone')
-  if (isForAll || WITHOUT_EFFECT.has(`+${name}`)) return isAdded ? [] : FOR_EVERY_USER
-  return `single commands cannot be allowed or denied; ${BY_CATEGORY}`
+  if (isForAll || WITHOUT_EFFECT.has(`+${name}`)) return isAdded ? [] : EVERY_USER_HAS_IT
+  return `single commands cannot be allowed or denied; ${CATEGORY_ADVICE}`
 }

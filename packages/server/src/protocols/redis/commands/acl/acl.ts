@@ -29,7 +29,7 @@ import { ACL_CATEGORIES, commandsIn, logEntry, rootUser, userFields, userLine } 
 type Find = (name: string) => CommandSpec | undefined
 
 const USERNAME = argument('username')
-/** This default and the two below are the same as in Redis. */
+/** How many entries ACL LOG shows by default. It and the two constants below match Redis. */
 const LOG_SHOWN = 10n
 const PASSWORD_BITS = 256n
 const PASSWORD_BITS_MAX = 4096n
@@ -132,7 +132,7 @@ async function edit({ gateway, login }: RespSession, change: AccessEdit): Promis
   const { node, deadlineMs, repeatedLines } = gateway
   try {
     const answer = (await node.call('access', change, deadlineMs, login)) as AccessAnswer
-    // Logged, because Redis' reply has no field for it.
+    // The members that lack the change are logged, because Redis' reply has no field for them.
     if (answer.pending.length > 0) {
       const members = answer.pending.join(', ')
       repeatedLines.warn('a change of users has not reached all members yet', { members })

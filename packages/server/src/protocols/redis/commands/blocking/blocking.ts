@@ -37,7 +37,7 @@ const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /** How often a waiting command reads again, to find changes made through other nodes. */
 const POLL_EVERY_MS = 50
-/** One poll in this many uses the client's level. The others ask only the nearest replica. */
+/** One poll in this many uses the client's consistency level. The others ask one replica. */
 const QUORUM_POLL_EVERY = 8
 /** The memory overhead of each awaited key, besides its name, which is stored twice. */
 const KEY_BYTES = 512
@@ -49,14 +49,14 @@ const RESET_WAIT_MS = 50
  * Commands such as BLPOP, which wait until there is something to take.
  *
  * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
- * and its command must take nothing more. The last check is made when the change is applied to the
- * value. If the client disconnects while the replicas commit that change, the element is put back.
- * So an element is lost only if the client disconnects while the answer is on its way, or if the
- * node stops before it has put the element back.
+ * and its command must take nothing more. The connection is checked for the last time when the pop
+ * is applied to the value. If the client disconnects while the replicas commit that pop, the
+ * element is put back. So an element is lost only if the client disconnects while the answer is on
+ * its way, or if the node stops before it has put the element back.
  *
- * The first attempt does not count as waiting, because a client may send its requests, close its
- * sending side and then read the answers. Whether such a client has closed the whole connection
- * shows only when something is sent to it: see `beginAnswer`.
+ * A command's first attempt to pop is made even if the sending side is closed, because a client may
+ * send its requests, close that side and then read the answers. To find out whether such a client
+ * has closed the whole connection, the node must send it something: see `beginAnswer`.
  */
 export const BLOCKING_COMMANDS: readonly CommandSpec[] = [
   popping(
@@ -318,8 +318,9 @@ function nearestLevel({ level }: RespSession): ConsistencyCode {
  * closed its sending side. It fails when the client loses a permission that the command needs, or
  * when TLS becomes required and the connection lacks it.
  *
- * @param find Gets the consistency level to read at. That is the client's level at first, and after
- * a change, which the nearest replica may not have yet. Most polls ask only that replica.
+ * @param find Gets the consistency level to read at. Most polls ask only the nearest replica. The
+ * first poll uses the client's level. So does a poll after a change, which the nearest replica may
+ * not have yet.
  */
 export async function waitUntil(
   session: RespSession,
@@ -329,7 +330,7 @@ export async function waitUntil(
 ): Promise<Reply> {
   const { node, waiters } = session.gateway
   const untilMs = node.nowMs() + timeoutMs
-  // A blocking command is the only one in progress, so `order.bytes` is its size.
+  // A blocking command is its connection's only request, so `order.bytes` is its size.
   const bytes = session.executing ? 0 : 2 * session.writer.order.bytes + keys.length * KEY_BYTES
   session.account.take(bytes, 'wait for fewer keys')
   const waiter = waiters.add(keys)

@@ -96,13 +96,13 @@ export function parsePositive(text: Buffer, message: string): number {
 /** Takes one element from a list, or an array of them if there is a count. */
 function elementsAt(side: Side, count?: number): PopOperation {
   return {
-    take: () => popping(side, count, one),
+    take: () => popping(side, count, elementReply),
     putBack: ([taken]) =>
       pushing(side, count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()),
   }
 }
 
-function one(element: Buffer | readonly Buffer[] | null): Reply {
+function elementReply(element: Buffer | readonly Buffer[] | null): Reply {
   return element === null ? null : [element]
 }
 

@@ -13,7 +13,7 @@ import { keysOf } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 
-/** Limits the keys of one read command. Transactions reread keys, so their limit is lower. */
+/** Limits the keys of one read command. Transactions have a lower limit: they reread keys. */
 const KEYS_MAX = 100_000
 
 /**
@@ -124,7 +124,7 @@ export async function readAndRun(
     })
     const { level } = session
     const reply = await keyService.readElements(level, undefined, run)
-    // A large collection kept changing during the read. A transaction holds off the writers.
+    // A large collection kept changing. Retry as a transaction, which holds off the writers.
     if (reply === OUTDATED) {
       return keyService.namingHome(known, level, keyService.transact(operation, known, { level }))
     }

@@ -4,7 +4,7 @@ import type { RespSession } from '../../resp-session'
 
 const ID_BYTES = 16
 
-/** Returns what a command needs to build its result in pages. Call it as the command begins. */
+/** Returns what a command needs to stage (build in pages) its result. Call it at the start. */
 export function stagingCallerOf(session: RespSession, keys: readonly Buffer[]): StagingCaller {
   const { node } = session.gateway
   const { shared } = node.coordinator

@@ -12,8 +12,8 @@ export interface Computed<Cursor> {
   /** Whether computing all of it in one transaction would delay other clients. */
   isLong(page: PageLimits): boolean
   /**
-   * @param alternative The advice for the error if the result is too large.
-   * @returns the whole result as a small collection; undefined if it is empty.
+   * Computes the whole result as a small collection; undefined if it is empty.
+   * @param alternative The advice that the error gives if the result is too large.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE.
    */
   value(alternative: string): Buffer | undefined
@@ -23,14 +23,15 @@ export interface Computed<Cursor> {
 export interface StoreRequest<Cursor> {
   readonly to: Buffer
   readonly sources: readonly Buffer[]
-  /** @throws ReplyError WRONGTYPE. */
+  /** Opens the source keys. @throws ReplyError WRONGTYPE. */
   readonly open: (keys: AtomicKeys) => Computed<Cursor>
 }
 
 /**
  * Defines a command such as SUNIONSTORE, which stores a computed collection and returns its number
  * of members. Outside transactions, a long result is built in pages and may have any size. If the
- * sources keep changing meanwhile, the command falls back to one transaction, if the result fits.
+ * sources keep changing meanwhile, the command falls back to one transaction. The result must then
+ * fit in a single value.
  */
 export function storingCommand<Cursor>(
   spec: Omit<CommandSpec, 'run' | 'multiKey'>,
@@ -39,11 +40,11 @@ export function storingCommand<Cursor>(
   const alternative = `send ${spec.name.toUpperCase()} outside transactions and scripts`
   const command: CommandSpec = {
     ...spec,
-    multiKey: (_session, args) => whole(parse(args), alternative),
+    multiKey: (_session, args) => storeWhole(parse(args), alternative),
     run: (session, args) => {
       const request = parse(args)
       const { keyService } = session.gateway
-      const short = (keys: AtomicKeys) => {
+      const storeIfShort = (keys: AtomicKeys) => {
         const computed = request.open(keys)
         if (computed.isLong(keyService.stagedPage))
           throw new CassioError('CASSIO_VALUE_TOO_LARGE', 'it needs pages')
@@ -51,7 +52,10 @@ export function storingCommand<Cursor>(
       }
       const elsewhere = forwarderFor(session, command, args)
       return keyService
-        .transact(short, [request.to, ...request.sources], { elsewhere, level: session.level })
+        .transact(storeIfShort, [request.to, ...request.sources], {
+          elsewhere,
+          level: session.level,
+        })
         .catch((error: CassioError) => {
           if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)
             throw error
@@ -86,10 +90,10 @@ async function inPages<Cursor>(
   if (count !== undefined) return count
   caller.check()
   const alternative = 'a larger result needs sources that do not change while it is stored'
-  return keyService.transact(whole(request, alternative), [to, ...sources])
+  return keyService.transact(storeWhole(request, alternative), [to, ...sources])
 }
 
-function whole<Cursor>(
+function storeWhole<Cursor>(
   { to, open }: StoreRequest<Cursor>,
   alternative: string,
 ): (keys: AtomicKeys) => number {

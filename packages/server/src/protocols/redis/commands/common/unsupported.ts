@@ -2,7 +2,7 @@ import { ownRefusal } from '@cassiopeia/protocol'
 import type { ReplyError } from '../../protocol/reply'
 
 /** Commands of Redis 7 that do not make sense here, or are not implemented yet. */
-const OTHERS: ReadonlySet<string> = new Set(
+const UNSUPPORTED: ReadonlySet<string> = new Set(
   (
     'asking bgrewriteaof bgsave cluster debug dump failover fcall fcall_ro geoadd ' +
     'geodist geohash geopos georadius georadius_ro georadiusbymember ' +
@@ -21,6 +21,6 @@ const OTHERS: ReadonlySet<string> = new Set(
  */
 export function unsupported(name: string): ReplyError | undefined {
   const shown = name.toUpperCase()
-  if (!OTHERS.has(name)) return undefined
+  if (!UNSUPPORTED.has(name)) return undefined
   return ownRefusal(`${shown} is not supported by Cassiopeia`)
 }

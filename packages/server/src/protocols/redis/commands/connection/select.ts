@@ -13,7 +13,7 @@ export const SELECT_COMMAND: CommandSpec = {
   name: 'select',
   arity: 2,
   flags: ['loading', 'stale', 'fast'],
-  // Runs alone, so that requests in progress keep their keyspace and level.
+  // Runs alone, so that requests in progress keep their keyspace and consistency level.
   alone: true,
   group: 'connection',
   since: '1.0.0',
@@ -25,8 +25,9 @@ export const SELECT_COMMAND: CommandSpec = {
       session.select(findKeyspace(gateway, word!))
       return OK
     } catch (error) {
-      // Some clients ignore the error, and would continue in the wrong keyspace. So disconnect if
-      // the node has no cluster map yet, or else select a stand-in that refuses all keys.
+      // Some clients ignore the error, and would continue in the wrong keyspace. So select a
+      // stand-in keyspace that refuses all keys. If the node has no cluster map yet, disconnect
+      // instead.
       if (gateway.node.epoch === 0) session.quit()
       else if (isMissing(error, word!)) session.select(session.keyspace.missing(shown(word!)))
       throw error
@@ -69,9 +70,9 @@ function isNumber(word: Buffer): boolean {
 }
 
 /**
- * Returns the keyspace with a number or a name.
+ * Returns the keyspace that `word` identifies, by number or by name.
  * @throws ReplyError, with Redis' texts in a cluster that has never had a keyspace; CassioError
- *   CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a map.
+ * CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a cluster map.
  */
 export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspace {
   const { keyspace } = node

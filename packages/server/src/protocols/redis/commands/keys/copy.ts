@@ -50,7 +50,7 @@ export const COPY_COMMAND: CommandSpec = {
     }
     return [from!, whole, ...rest]
   },
-  multiKey: (caller, args) => copying(caller, orderOf(args), 'whole'),
+  multiKey: (caller, args) => copying(caller, parseCopyRequest(args), 'whole'),
   run: copy,
 }
 
@@ -74,25 +74,26 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
     parseInteger(number!)
     if (to === undefined) throw refusal(OUT_OF_RANGE)
     if (from!.equals(to)) throw refusal(SAME)
-    // Copy and delete, because the keys of a large collection's elements contain their keyspace.
+    // Copy and delete instead of renaming: a large collection stores each element under a key of
+    // its own, and these keys contain the keyspace.
     const copy = copying(caller, { from: from!, to, isReplacing: false }, 'whole')
     return (keys) => (copy(keys) === 0 ? 0 : keys.update(from!, () => ({ next: null, reply: 1 })))
   },
 })
 
-/** Returns `key` with the prefix of the keyspace numbered `word`; undefined if there is none. */
+/** Returns `key` with the prefix of keyspace number `word`; undefined if that does not exist. */
 function keyIn(own: ClientKeyspace, word: Buffer | undefined, key: Buffer): Buffer | undefined {
   const number = word && smallInteger(word)
   return number === undefined ? undefined : own.at(number)?.wholeKey(withoutKeyspace(key))
 }
 
 /**
- * Runs COPY. A collection of more than one page is copied page by page. If it keeps changing
- * meanwhile, the copy falls back to one transaction, if the collection fits.
+ * Runs COPY. A large collection that exceeds one page is copied page by page. If it keeps changing
+ * meanwhile, COPY falls back to one transaction, which fails if the collection is too large.
  */
 async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   const { keyService, node } = session.gateway
-  const order = orderOf(args)
+  const order = parseCopyRequest(args)
   const keys = [order.from, order.to]
   const { level } = session
   const caller = stagingCallerOf(session, keys)
@@ -124,7 +125,7 @@ function copying(caller: Caller, order: CopyOrder, limit: 'page' | 'whole'): Mul
   }
 }
 
-function orderOf([from, to, ...options]: readonly Buffer[]): CopyOrder {
+function parseCopyRequest([from, to, ...options]: readonly Buffer[]): CopyOrder {
   let isReplacing = false
   for (let i = 0; i < options.length; i += 1) {
     const option = options[i]!.toString('latin1').toUpperCase()

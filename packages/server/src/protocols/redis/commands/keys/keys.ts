@@ -20,7 +20,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     arguments: [many(KEY)],
     summary: 'Deletes keys. Returns how many of them existed.',
     plan: deletePlan,
-    multiKey: countAtOnce(deletePlan()),
+    multiKey: countAtomically(deletePlan()),
     run: deleteMany,
   },
   {
@@ -33,7 +33,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     arguments: [many(KEY)],
     summary: 'The same as DEL.',
     plan: deletePlan,
-    multiKey: countAtOnce(deletePlan()),
+    multiKey: countAtomically(deletePlan()),
     run: deleteMany,
   },
   {
@@ -46,7 +46,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     arguments: [many(KEY)],
     summary: 'Returns how many of the keys exist. A key that is given twice counts twice.',
     plan: existsPlan,
-    multiKey: countAtOnce(existsPlan()),
+    multiKey: countAtomically(existsPlan()),
     run: countMany,
   },
   {
@@ -59,7 +59,7 @@ export const KEY_COMMANDS: readonly CommandSpec[] = [
     arguments: [many(KEY)],
     summary: 'The same as EXISTS, because unused keys are never evicted.',
     plan: existsPlan,
-    multiKey: countAtOnce(existsPlan()),
+    multiKey: countAtomically(existsPlan()),
     run: countMany,
   },
   keyCommand({
@@ -82,7 +82,7 @@ function existsPlan(): KeyOperation<number> {
   return (found) => ({ reply: found === undefined ? 0 : 1 })
 }
 
-function countAtOnce(operation: KeyOperation<number>): NonNullable<CommandSpec['multiKey']> {
+function countAtomically(operation: KeyOperation<number>): NonNullable<CommandSpec['multiKey']> {
   return (_session, args) => (keys) =>
     args.reduce((sum, key) => sum + keys.update(key, operation), 0)
 }

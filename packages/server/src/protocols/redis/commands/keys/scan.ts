@@ -115,8 +115,8 @@ async function randomKey(
   for (;;) {
     const { keys, next } = await scanKeys(session, keyspace, from, 1)
     if (keys.length > 0) return keys[Math.floor(random.unit() * keys.length)]
-    const isRound = next === 0 ? hasWrapped || start === 0 : hasWrapped && next >= start
-    if (isRound || session.closed) return undefined
+    const hasSeenAll = next === 0 ? hasWrapped || start === 0 : hasWrapped && next >= start
+    if (hasSeenAll || session.closed) return undefined
     hasWrapped ||= next === 0
     from = next
   }

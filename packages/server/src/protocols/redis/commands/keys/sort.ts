@@ -54,7 +54,7 @@ interface SortRequest {
 
 type Finder = Pick<AtomicKeys, 'find'>
 
-/** Limits the items that several GET options produce. A list has about this many at most. */
+/** Limits the result of SORT with several GET options, to about the size of the longest list. */
 const RESULTS_MAX = 1_000_000
 const STAR = '*'.charCodeAt(0)
 const NOTHING = Buffer.alloc(0)
@@ -151,7 +151,8 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
   const { key, limit, gets, destination } = request
   const prefix = prefixOf(key)
   return (keys) => {
-    // Check each key, since an element could complete a readable prefix to an internal key.
+    // Check the permission for each key. The prefix of a pattern may be readable, and yet form an
+    // internal key together with an element.
     const referred: Finder = {
       find: (name) => {
         const whole = prefix.length === 0 ? name : Buffer.concat([prefix, name])
@@ -216,7 +217,7 @@ function inOrder(
     large?.scan(['sort', isOrdered], () => readSortSource(large, isOrdered)) ??
     sortSourceOf(dataOf(found))
   if (by !== undefined && !by.includes(STAR)) {
-    // There is nothing to sort by. Only lists and sorted sets have an order that can be reversed.
+    // BY without a `*` means no sorting. DESC still reverses a list or a sorted set.
     if (!isDescending || found === undefined || typeOf(found) === 'set') return source
     return { count: source.count, at: (index) => source.at(source.count - 1 - index) }
   }

@@ -49,7 +49,7 @@ export function callsOn(
     if (isReadOnly && flags.includes('write')) {
       return refusal('Write commands are not allowed from read-only scripts.')
     }
-    if (WAITING.has(name) && mayBlock(args)) {
+    if (MAY_BLOCK.has(name) && mayBlock(args)) {
       return refusal(`${name} command is not allowed with BLOCK option from scripts`)
     }
     try {
@@ -124,7 +124,7 @@ function runOn(
 }
 
 /** Commands that block only with the option BLOCK. */
-const WAITING: ReadonlySet<string> = new Set(['xread', 'xreadgroup'])
+const MAY_BLOCK: ReadonlySet<string> = new Set(['xread', 'xreadgroup'])
 
 function mayBlock(args: readonly Buffer[]): boolean {
   const words = args.map((arg) => arg.toString('latin1').toUpperCase())

@@ -61,10 +61,10 @@ const SUBCOMMANDS: Subcommands = {
 /** @param find Finds the commands that scripts call. */
 export function scriptCommands(find: Find): readonly CommandSpec[] {
   return [
-    evaluating('eval', '2.6.0', find, sent),
-    evaluating('eval_ro', '7.0.0', find, sent),
-    evaluating('evalsha', '2.6.0', find, known),
-    evaluating('evalsha_ro', '7.0.0', find, known),
+    evaluating('eval', '2.6.0', find, fromSource),
+    evaluating('eval_ro', '7.0.0', find, fromSource),
+    evaluating('evalsha', '2.6.0', find, fromCache),
+    evaluating('evalsha_ro', '7.0.0', find, fromCache),
     {
       name: 'script',
       arity: -2,
@@ -74,7 +74,7 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       subcommands: SUBCOMMANDS,
       summary: 'Manages the scripts that EVALSHA runs.',
       run: runSubcommand('script', SUBCOMMANDS),
-      // SCRIPT LOAD runs after the commit, too late for an EVALSHA in the same MULTI. So load now.
+      // In MULTI, SCRIPT LOAD runs after the commit, too late for an EVALSHA there. So load now.
       whenQueued: ({ gateway }, [name, source, ...more]) => {
         const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
         if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
@@ -87,9 +87,12 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
 /** Finds a script by the first argument, which is its source or its SHA-1. */
 type FindSource = (caller: Caller, given: Buffer) => Pick<Script, 'source' | 'sha1'>
 
-const sent: FindSource = ({ gateway }, source) => ({ source, sha1: gateway.scripts.add(source) })
+const fromSource: FindSource = ({ gateway }, source) => ({
+  source,
+  sha1: gateway.scripts.add(source),
+})
 
-const known: FindSource = ({ gateway }, name) => {
+const fromCache: FindSource = ({ gateway }, name) => {
   const sha1 = nameOf(name)
   const source = gateway.scripts.get(sha1)
   if (source !== undefined) return { source, sha1 }
@@ -123,20 +126,21 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
     isTransaction: true,
     group: 'scripting',
     since,
-    arguments: [findSource === sent ? SCRIPT : SHA1, ...REST],
+    arguments: [findSource === fromSource ? SCRIPT : SHA1, ...REST],
     summary:
-      findSource === sent
+      findSource === fromSource
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
     keysIn: (args) => parseWords(args).keys,
-    // A script names more keys as it runs, so its first argument carries the keyspace prefix.
+    // A script can name more keys as it runs, and these need the keyspace's prefix too. So the
+    // prefix is put before the first argument, which is the script or its SHA-1.
     withKeyspace: (keyspace, args) => {
       args[0] = keyspace.wholePrefix(args[0]!)
       return args
     },
     forwardedAs: (caller, [given, ...rest]) => {
       const plain = isReadOnly ? 'eval_ro' : 'eval'
-      if (findSource === sent) return [Buffer.from(plain), given!, ...rest]
+      if (findSource === fromSource) return [Buffer.from(plain), given!, ...rest]
       // SCRIPT FLUSH may have removed the script since the command began.
       const source = caller.gateway.scripts.get(nameOf(withoutKeyspace(given!)))
       return source && [Buffer.from(plain), Buffer.concat([prefixOf(given!), source]), ...rest]

@@ -7,7 +7,7 @@ import { type Reply, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommand, type Subcommands } from '../../subcommands'
 
-/** Limits the names in a request, because each gets a description a thousand times longer. */
+/** Limits the command names in a request: each gets a description 1,000 times its size. */
 const NAMES_MAX = 1_024
 const NAMES = [optional(many(argument('command-name')))]
 
@@ -85,7 +85,7 @@ function filtered(names: readonly string[], filter: readonly Buffer[]): Reply {
   if (filter.length === 0) return names
   const [by, kind, value] = filter.map((each) => each.toString('latin1').toLowerCase())
   if (filter.length !== 3 || by !== 'filterby') throw syntaxError()
-  // There are no modules. ACL CAT lists the commands of a category.
+  // There are no modules. The filter ACLCAT is not implemented; ACL CAT does the same job.
   if (kind === 'module' || kind === 'aclcat') return []
   if (kind !== 'pattern') throw syntaxError()
   const glob = new Glob(Buffer.from(value!, 'latin1'))

@@ -9,7 +9,7 @@ import type { RespSession } from '../../resp-session'
 /** The Redis version that this server reports. Clients choose their commands by it. */
 export const REDIS_VERSION = '7.0.0'
 
-/** The number of keys in a keyspace is estimated from a page of this size. */
+/** The number of keys in a keyspace is estimated from a scan of at most this many keys. */
 const SAMPLE_KEYS = 1_000
 
 type Fields = Readonly<Record<string, string | number>>
@@ -32,8 +32,9 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
       if (!node.coordinator.shared.view?.map.keyspaces?.length) {
         return new Verbatim(infoText(all, names))
       }
-      // Nodes report only the total of all keyspaces, so counting by keyspace takes scans. A bare
-      // INFO skips them, because client libraries send one for each connection.
+      // Nodes report only the number of keys in all keyspaces together. Counting them by keyspace
+      // takes scans. A bare INFO skips the scans, because client libraries send it on each
+      // connection.
       const isAsked = names.some((name) => /^(keyspace|all|everything)$/i.test(name.toString()))
       const Keyspace = isAsked ? await keysByKeyspace(session) : {}
       return new Verbatim(infoText({ ...all, Keyspace }, names))
@@ -153,7 +154,7 @@ function replicationFields({ members, nodeId }: NodeStatus, isReadOnly: boolean)
       master_host: writer.address.slice(0, portAt).replace(/^\[|\]$/g, ''),
       master_port: writer.address.slice(portAt + 1),
     }),
-    // Always 'up': this node's answers do not depend on its link to that member.
+    // Always 'up': this node's answers do not depend on its link to the supposed master.
     master_link_status: 'up',
     slave_read_only: 1,
     connected_slaves: 0,

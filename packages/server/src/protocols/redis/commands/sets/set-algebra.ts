@@ -37,8 +37,8 @@ export const SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
 ]
 
 /**
- * Parses the number of keys and the keys.
- * @throws ReplyError if there are fewer keys.
+ * Parses the argument `numkeys` and the keys that follow it.
+ * @throws ReplyError if fewer keys follow than it says.
  */
 function parseSources([countText, ...rest]: readonly Buffer[]) {
   const count = parsePositive(countText!, 'numkeys should be greater than 0')

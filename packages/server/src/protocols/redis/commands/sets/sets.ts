@@ -15,7 +15,7 @@ const command = keyCommandsOf('set', /./)
 
 const MEMBER = argument('member')
 const COUNT = argument('count', 'integer')
-const LOOK = ['readonly', 'fast'] as const
+const READ_FLAGS = ['readonly', 'fast'] as const
 const { changing, reading, scanning } = inForms(DataType.set)
 const COUNTING = reading(sets.scard, ({ count }) => count)
 
@@ -36,7 +36,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
   command(
     'sismember',
     3,
-    LOOK,
+    READ_FLAGS,
     '1.0.0',
     [MEMBER],
     'Returns whether the set contains a member.',
@@ -45,7 +45,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
   command(
     'smismember',
     -3,
-    LOOK,
+    READ_FLAGS,
     '6.2.0',
     [many(MEMBER)],
     'Returns which of the given members the set contains.',
@@ -55,7 +55,7 @@ export const SET_COMMANDS: readonly CommandSpec[] = [
         (set) => large.smismember(set, members),
       ),
   ),
-  command('scard', 2, LOOK, '1.0.0', [], 'Returns the number of members.', () => COUNTING),
+  command('scard', 2, READ_FLAGS, '1.0.0', [], 'Returns the number of members.', () => COUNTING),
   command(
     'spop',
     -2,

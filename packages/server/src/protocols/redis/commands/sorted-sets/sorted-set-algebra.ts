@@ -23,7 +23,7 @@ const WEIGHTING = [
   optional(many(argument('weight', 'double', 'WEIGHTS'))),
   optional({ ...oneOf('aggregate', ...['SUM', 'MIN', 'MAX'].map(word)), token: 'AGGREGATE' }),
 ]
-const COMBINING = new Set(['WEIGHTS', 'AGGREGATE'])
+const WEIGHTING_OPTIONS = new Set(['WEIGHTS', 'AGGREGATE'])
 const MOVABLE = 'movablekeys'
 
 export const SORTED_SET_ALGEBRA_COMMANDS: readonly CommandSpec[] = [
@@ -89,7 +89,7 @@ function combining(
   combine: Combine,
 ): readonly CommandSpec[] {
   const weighting = name === 'zdiff' ? [] : WEIGHTING
-  const allowed = name === 'zdiff' ? new Set<string>() : COMBINING
+  const allowed = name === 'zdiff' ? new Set<string>() : WEIGHTING_OPTIONS
   const store = `${name}store`
   return [
     readingCommand({
@@ -142,8 +142,8 @@ function readAll(keys: AtomicKeys, names: readonly Buffer[]): algebra.Operand[] 
 }
 
 /**
- * Parses the number of keys and the keys.
- * @throws ReplyError if there are fewer keys.
+ * Parses the argument `numkeys` and the keys that follow it.
+ * @throws ReplyError if fewer keys follow than it says.
  */
 function parseSources(
   command: string,

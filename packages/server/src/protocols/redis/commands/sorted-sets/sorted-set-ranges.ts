@@ -60,11 +60,11 @@ export const RANGE_COMMANDS: readonly CommandSpec[] = [
       return storingScored(destination!, [source!], (keys) => find(sortedSetIn(keys.find(source!))))
     },
   ),
-  older('zrevrange', 'rank', true, '1.2.0'),
-  older('zrangebyscore', 'score', false, '1.0.5'),
-  older('zrevrangebyscore', 'score', true, '2.2.0'),
-  older('zrangebylex', 'lex', false, '2.8.9'),
-  older('zrevrangebylex', 'lex', true, '2.8.9'),
+  olderCommand('zrevrange', 'rank', true, '1.2.0'),
+  olderCommand('zrangebyscore', 'score', false, '1.0.5'),
+  olderCommand('zrevrangebyscore', 'score', true, '2.2.0'),
+  olderCommand('zrangebylex', 'lex', false, '2.8.9'),
+  olderCommand('zrevrangebylex', 'lex', true, '2.8.9'),
   command(
     'zrandmember',
     '6.2.0',
@@ -89,7 +89,7 @@ function command(
 }
 
 /** Defines a command that ZRANGE has replaced. */
-function older(name: string, by: By, isReverse: boolean, since: string): CommandSpec {
+function olderCommand(name: string, by: By, isReverse: boolean, since: string): CommandSpec {
   const args = [argument('from'), argument('to'), ...(by === 'rank' ? [] : [LIMIT])]
   const allowed = new Set(
     by === 'rank' ? ['WITHSCORES'] : by === 'score' ? ['WITHSCORES', 'LIMIT'] : ['LIMIT'],
@@ -141,10 +141,7 @@ function members(first: Buffer, last: Buffer, request: RangeRequest) {
   return readingSorted((present) => scored(find(present), request.withScores))
 }
 
-/**
- * Parses the bounds of a range.
- * @throws ReplyError for invalid bounds.
- */
+/** Parses the bounds of a range, and returns a function that finds the members in it. */
 function finding(
   first: Buffer,
   last: Buffer,

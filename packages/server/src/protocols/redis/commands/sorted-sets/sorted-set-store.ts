@@ -4,7 +4,7 @@ import { HEADER_KIND } from '@cassiopeia/protocol'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import type { StoreRequest } from '../common/storing-command'
 
-/** A result from large sources is stored in one transaction only up to this many pages. */
+/** A result from large sources is stored page by page if it fills more pages than this. */
 const TRANSACTION_PAGES_MAX = 4
 
 /** The whole result is computed for the first page, and the cursor carries it to later pages. */
@@ -13,7 +13,7 @@ interface Cursor {
   readonly from: number
 }
 
-/** @param find Returns the members to store, sorted. */
+/** Describes how to store a sorted set. @param find Returns its members, sorted. */
 export function storingScored(
   to: Buffer,
   sources: readonly Buffer[],

@@ -25,7 +25,7 @@ import { RANGE_COMMANDS } from './sorted-set-ranges'
 const MEMBER = argument('member')
 const SCORE = argument('score', 'double')
 const BOUNDS = [argument('min'), argument('max')]
-const LOOK = ['readonly', 'fast'] as const
+const READ_FLAGS = ['readonly', 'fast'] as const
 
 const SINCE: Readonly<Record<string, string>> = Object.freeze({
   zcount: '2.0.0',
@@ -69,19 +69,19 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
   command('zrem', -3, ['write', 'fast'], [many(MEMBER)], 'Removes members.', (members) =>
     changingSorted((present) => sorted.zrem(present, members), same),
   ),
-  command('zscore', 3, LOOK, [MEMBER], "Returns a member's score.", ([member]) =>
+  command('zscore', 3, READ_FLAGS, [MEMBER], "Returns a member's score.", ([member]) =>
     readingSorted((present) => score(sorted.zscore(present, member!))),
   ),
-  command('zmscore', -3, LOOK, [many(MEMBER)], 'Returns the scores of members.', (members) =>
+  command('zmscore', -3, READ_FLAGS, [many(MEMBER)], 'Returns the scores of members.', (members) =>
     readingSorted((present) => sorted.zmscore(present, members).map(score)),
   ),
-  command('zcard', 2, LOOK, [], 'Returns the number of members.', () =>
+  command('zcard', 2, READ_FLAGS, [], 'Returns the number of members.', () =>
     readingSorted(sorted.zcard),
   ),
   command(
     'zrank',
     3,
-    LOOK,
+    READ_FLAGS,
     [MEMBER],
     'Returns the index of a member, counted from the lowest score.',
     ([member]) => readingSorted((present) => sorted.zrank(present, member!)),
@@ -89,19 +89,26 @@ export const SORTED_SET_COMMANDS: readonly CommandSpec[] = [
   command(
     'zrevrank',
     3,
-    LOOK,
+    READ_FLAGS,
     [MEMBER],
     'Returns the index of a member, counted from the highest score.',
     ([member]) => readingSorted((present) => sorted.zrevrank(present, member!)),
   ),
-  command('zcount', 4, LOOK, BOUNDS, 'Counts the members with scores in a range.', ([min, max]) => {
-    const range = parseScoreRange(min!, max!)
-    return readingSorted((present) => ranges.zcount(present, range))
-  }),
+  command(
+    'zcount',
+    4,
+    READ_FLAGS,
+    BOUNDS,
+    'Counts the members with scores in a range.',
+    ([min, max]) => {
+      const range = parseScoreRange(min!, max!)
+      return readingSorted((present) => ranges.zcount(present, range))
+    },
+  ),
   command(
     'zlexcount',
     4,
-    LOOK,
+    READ_FLAGS,
     BOUNDS,
     'Counts the members in a lexicographical range.',
     ([min, max]) => {

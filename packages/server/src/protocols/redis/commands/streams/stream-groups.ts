@@ -42,11 +42,10 @@ const GROUP = argument('group')
 const CONSUMER = argument('consumer')
 const ENTRIES_READ = optional(argument('entries-read', 'integer', 'ENTRIESREAD'))
 const JUST_ID = optional(word('JUSTID'))
-/** The default COUNT of XAUTOCLAIM. */
-const CLAIMED = 100
-const NO_COUNT = 'COUNT must be > 0'
+const AUTOCLAIM_COUNT_DEFAULT = 100
+const BAD_COUNT_TEXT = 'COUNT must be > 0'
 /** Redis refuses larger counts because it could not allocate memory for them. */
-const CLAIMED_MAX = (2n ** 63n - 1n) / 16n
+const AUTOCLAIM_COUNT_MAX = (2n ** 63n - 1n) / 16n
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
   create: {
@@ -75,11 +74,11 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arity: -5,
     arguments: [GROUP, ID, ENTRIES_READ],
     summary: 'Lets a group continue after another entry.',
-    plan: ([name, id, ...options], _world, key) => {
+    plan: ([name, id, ...options], _context, key) => {
       const { entriesRead } = parseOptions(options, 'SETID')
       return inGroup(
         name!,
-        (present) => noneFor(present, key, name!),
+        (present) => missingError(present, key, name!),
         // As in Redis, `-` and `+` are accepted as ids here.
         (group) => group.moveTo(isEnd(id!) ? parseBound(id!, true) : startOf(id!), entriesRead),
         () => OK,
@@ -103,7 +102,7 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     plan: ([name, consumer], { wallMs }, key) =>
       inGroup(
         name!,
-        (present) => noneFor(present, key, name!),
+        (present) => missingError(present, key, name!),
         (group) => group.createConsumer(consumer!, wallMs),
         same,
       ),
@@ -112,10 +111,10 @@ const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
     arity: 5,
     arguments: [GROUP, CONSUMER],
     summary: 'Deletes a consumer. Returns how many entries were pending for it.',
-    plan: ([name, consumer], _world, key) =>
+    plan: ([name, consumer], _context, key) =>
       inGroup(
         name!,
-        (present) => noneFor(present, key, name!),
+        (present) => missingError(present, key, name!),
         (group) => group.deleteConsumer(consumer!),
         same,
       ),
@@ -251,7 +250,7 @@ function inGroup<Result>(
   }, replyOf)
 }
 
-function noneFor(present: StreamValue, key: Buffer, name: Buffer): ReplyError {
+function missingError(present: StreamValue, key: Buffer, name: Buffer): ReplyError {
   return present === undefined ? noStream() : noGroupFor(key, name)
 }
 
@@ -332,7 +331,7 @@ function parseRange(options: readonly Buffer[]): PendingRange {
   return { from, to, count, minIdleMs, consumer }
 }
 
-/** Parses the arguments of XCLAIM: ids, and options from the first argument that is not an id. */
+/** Parses XCLAIM's ids and options. The options begin at the first word that is not an id. */
 function parseClaim(idle: Buffer, args: readonly Buffer[], nowMs: number) {
   const minIdleMs = parseIdle(idle, 'XCLAIM')
   const parsed = args.map((arg) => parseId(arg))
@@ -364,7 +363,7 @@ function parseClaim(idle: Buffer, args: readonly Buffer[], nowMs: number) {
 
 const WITH_VALUE: ReadonlySet<string> = new Set(['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'])
 
-/** Replaces an impossible time by the present one: the caller's clock may be ahead. */
+/** Replaces a negative or future time by the present: the client's clock may be ahead. */
 function deliveredAt(ms: number | bigint, nowMs: number): number {
   return ms < 0 || ms > nowMs ? nowMs : Number(ms)
 }
@@ -375,7 +374,7 @@ function parseIdle(text: Buffer, command: string): number {
 }
 
 function parseAutoClaim(options: readonly Buffer[]) {
-  let count = CLAIMED
+  let count = AUTOCLAIM_COUNT_DEFAULT
   let isJustId = false
   for (let i = 0; i < options.length; i += 1) {
     const option = wordOf(options[i])
@@ -383,8 +382,8 @@ function parseAutoClaim(options: readonly Buffer[]) {
     if (option === 'JUSTID') isJustId = true
     else if (option === 'COUNT' && value !== undefined) {
       i += 1
-      const given = parseInteger(value, NO_COUNT)
-      if (given < 1n || given > CLAIMED_MAX) throw refusal(NO_COUNT)
+      const given = parseInteger(value, BAD_COUNT_TEXT)
+      if (given < 1n || given > AUTOCLAIM_COUNT_MAX) throw refusal(BAD_COUNT_TEXT)
       count = parseIndex(value)
     } else throw syntaxError()
   }

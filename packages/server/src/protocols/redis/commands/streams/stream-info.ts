@@ -28,7 +28,7 @@ const SHOWN = 10
  * tools expect its figures.
  */
 const NODE_ENTRIES = 100
-/** FULL lists a pending entry under its group and its consumer, with this many items in all. */
+/** The reply items for each pending entry. FULL lists it twice: by group and by consumer. */
 const PENDING_ITEMS = 7
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {

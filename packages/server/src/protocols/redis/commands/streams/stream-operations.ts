@@ -27,8 +27,9 @@ export function streamOf(found: FoundValue | undefined): StreamValue {
 }
 
 /**
- * Defines a command on one stream. As in Redis, only commands with the flag 'denyoom' are refused
- * above the quota. The other writes help to empty the stream, even if their bookkeeping grows it.
+ * Defines a command on one stream. If the keyspace exceeds its quota, only commands with the flag
+ * 'denyoom' are refused, as in Redis. The other writes help to empty the stream, even if their
+ * bookkeeping grows it.
  */
 export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec {
   const { flags } = spec

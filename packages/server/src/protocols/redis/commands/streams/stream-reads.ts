@@ -53,7 +53,7 @@ import { changingStream, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
 const STREAMS = { ...block('streams', many(KEY), many(ID)), token: 'STREAMS' }
-/** The default COUNT after a wait, as in Redis. Else a wrong id could return a whole stream. */
+/** The default COUNT after a wait, as in Redis, so that a wrong id cannot return everything. */
 const COUNT_AFTER_WAITING = 1000
 
 const NO_DOLLAR =
@@ -173,11 +173,12 @@ type Found = readonly [Buffer, Reply]
 /**
  * Returns the order in which XREAD first reads its streams: those with the id `$` come last.
  *
- * `$` must mean the last ids of all streams at one moment, but each last id is read separately. So
- * the first attempt reads these streams again. If it finds nothing new, all the ids were current at
- * a moment between the two reads. If it finds a new entry, the command counts as begun just before
- * that entry, and returns it. It must then report no further stream with `$`, because an entry
- * added there after that moment may have been taken for old.
+ * `$` stands for a stream's last id. For all streams it must refer to the same moment, but XREAD
+ * looks up each last id separately. So its first attempt to find entries reads these streams again.
+ * If it finds nothing new, all the ids were current at a moment between the two reads. If it finds
+ * a new entry, the command counts as begun just before that entry, and returns it. It must then
+ * report no further stream with `$`: an entry added there after that moment may have been mistaken
+ * for an old one.
  */
 function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
   const all = [...ids.keys()]
@@ -257,7 +258,7 @@ function deliver(
   return changeKey(session, key, forwarder, here)
 }
 
-/** Forwards an XREADGROUP that has waited. The receiver cannot know that, so COUNT is added. */
+/** Forwards an XREADGROUP that has waited, adding the COUNT that is the default after a wait. */
 function forwarderAfterWait(
   session: RespSession,
   { count, keys }: GroupRequest,
@@ -294,7 +295,7 @@ function deliverOperation(
   }
 }
 
-/** Returns the operation that delivers a stream's entries. If none is new, it has no reply. */
+/** Returns the operation that delivers entries. Its reply is undefined if none is new. */
 function readGroupOperation(
   { group, consumer, count, noAck }: GroupRequest,
   key: Buffer,

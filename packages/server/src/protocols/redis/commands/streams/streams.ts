@@ -46,8 +46,8 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
     'Adds an entry. Returns its id.',
     (args, context) => {
       const { wallMs, onSqueezed } = context
-      const isKept = wordOf(args[0]) === 'NOMKSTREAM'
-      const given = isKept ? args.slice(1) : args
+      const mustExist = wordOf(args[0]) === 'NOMKSTREAM'
+      const given = mustExist ? args.slice(1) : args
       const { trim, rest } = parseTrim(given, context)
       const [idText, ...fields] = rest
       if (idText === undefined) throw wrongCount('xadd')
@@ -64,7 +64,7 @@ export const STREAM_COMMANDS: readonly CommandSpec[] = [
         },
       )
       return (found) => {
-        return isKept && found === undefined ? { reply: null } : add(found)
+        return mustExist && found === undefined ? { reply: null } : add(found)
       }
     },
   ),
@@ -140,7 +140,6 @@ function ranging(name: string, reverse: boolean, summary: string): CommandSpec {
   })
 }
 
-/** Parses the options of XSETID. */
 function parseCounters(id: StreamId, options: readonly Buffer[]): stream.Counters {
   let added: bigint | undefined
   let deletedId: StreamId | undefined

@@ -16,7 +16,10 @@ import { NodeRefusal, type Reply } from '../../protocol/reply'
 
 const INTEGER_MAX = 2n ** 63n - 1n
 const INTEGER_MIN = -(2n ** 63n)
-/** Redis' own limit. Exceeding it is a command error; exceeding the node's limit is a refusal. */
+/**
+ * Redis' limit for a string. Exceeding it fails only the command. Exceeding the node's own limit is
+ * a `NodeRefusal`, which undoes the whole transaction or script.
+ */
 const REDIS_TEXT_BYTES_MAX = 512 * 1024 * 1024
 const TOO_LONG = 'string exceeds maximum allowed size (proto-max-bulk-len)'
 

@@ -125,7 +125,7 @@ export const BITMAP_COMMANDS: readonly CommandSpec[] = [
       ),
     ],
     'Reads and changes integers of 1 to 64 bits in a value.',
-    (args, { valueBytesMax }) => fields(parseSteps(args), valueBytesMax),
+    (args, { valueBytesMax }) => bitfieldOperation(parseSteps(args), valueBytesMax),
   ),
   command(
     'bitfield_ro',
@@ -139,7 +139,7 @@ export const BITMAP_COMMANDS: readonly CommandSpec[] = [
       if (steps.some((step) => step.do !== 'get')) {
         throw refusal('BITFIELD_RO only supports the GET subcommand')
       }
-      return fields(steps, valueBytesMax)
+      return bitfieldOperation(steps, valueBytesMax)
     },
   ),
   multiKeyCommand({
@@ -185,7 +185,10 @@ function changing(
   }
 }
 
-function fields(steps: readonly BitFieldStep[], valueBytesMax: number): KeyOperation<Reply> {
+function bitfieldOperation(
+  steps: readonly BitFieldStep[],
+  valueBytesMax: number,
+): KeyOperation<Reply> {
   const writes = steps.filter((step) => step.do !== 'get')
   const run = (text: Buffer) => steps.map((step) => bitfield(text, step))
   if (writes.length === 0) return (found) => ({ reply: run(textOf(found) ?? NOTHING) })
