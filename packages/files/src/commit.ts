@@ -78,7 +78,7 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         storedAtMs: old?.storedAtMs ?? content.storedAtMs ?? Math.floor(nowMs),
       }
       changes.push({ key: fileAt, value: encodeFile(record) })
-      // // An alias maps a SHA-1 to a file. Collisions can be constructed, so the first file keeps
+      // An alias maps a SHA-1 to a file. Collisions can be constructed, so the first file keeps
       // it.
       if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
       // An upload id can be reused after its record expires. The old chunks are then the new ones,

@@ -145,7 +145,7 @@ export class FileReader {
       if (scope === 'most') isMissing = found === undefined
       if (found === undefined) continue
       if (this.isIntact(found, hash)) {
-        // // Overwrite the damaged copy. Repair would not replace it, because it has the current
+        // Overwrite the damaged copy. Repair would not replace it, because it has the current
         // stamp.
         if (isDamaged) await this.store.write(key, found).catch(() => {})
         return found

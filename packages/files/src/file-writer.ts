@@ -208,7 +208,7 @@ export class FileWriter {
     const { id, chunk, filled, position, writer, turn } = this
     try {
       await this.settled()
-      // // A writer has two tail keys. Use the one that the record does not name, so that the
+      // A writer has two tail keys. Use the one that the record does not name, so that the
       // previous tail stays valid until the record changes.
       const tailTurn = this.saved.tailTurn === turn ? turn + 1 : turn
       // A tail has its own key, because another writer may already have stored the full chunk.

@@ -171,7 +171,7 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // // If the deletion of the chunks is cut off, a sweep must finish it. Old nodes sweep only
+      // If the deletion of the chunks is cut off, a sweep must finish it. Old nodes sweep only
       // after this announcement.
       if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)

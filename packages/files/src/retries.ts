@@ -37,7 +37,7 @@ export function withRetries<Result>(
     return failure
   }
   const mayRepeat = (error: unknown, attempt: number): boolean => {
-    // // Retry a refused stamp, as each attempt gets a new one. A full disk would not clear in
+    // Retry a refused stamp, as each attempt gets a new one. A full disk would not clear in
     // time.
     const code = error instanceof CassioError ? error.code : undefined
     const mayPass = (isTransient(error) && !isOfKind(code, 'space')) || isOfKind(code, 'stamp')

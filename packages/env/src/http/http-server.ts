@@ -65,7 +65,7 @@ export class HttpServer {
       stream.requests += 1
       stream.isAssembling = false
       stream.track(response)
-      // // A write after the end causes an 'error' event. If the event had no handler, it would end
+      // A write after the end causes an 'error' event. If the event had no handler, it would end
       // the process.
       response.on('error', () => response.destroy())
       // Set the date from our clock. Node.js would use the machine's, even in a simulation.

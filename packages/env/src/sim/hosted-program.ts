@@ -5,7 +5,7 @@ import { ProgramTimers } from './program-timers'
 import { RealWaits } from './real-waits'
 import type { Scheduler } from './scheduler'
 
-// // The real functions, saved before `program-globals.ts` replaces Node's timers.
+// The real functions, saved before `program-globals.ts` replaces Node's timers.
 const nextTurn = setImmediate
 const { nextTick } = process
 

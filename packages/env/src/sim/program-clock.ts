@@ -1,7 +1,7 @@
 import { withRealTime } from '../program-scope'
 import type { Scheduler } from './scheduler'
 
-// // The real functions, saved before `program-globals.ts` replaces them.
+// The real functions, saved before `program-globals.ts` replaces them.
 const startReal = setTimeout
 const realNowMs = performance.now.bind(performance)
 

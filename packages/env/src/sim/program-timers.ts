@@ -2,7 +2,7 @@ import type { SimEvent } from './incarnation'
 import type { ProgramClock } from './program-clock'
 import type { Scheduler } from './scheduler'
 
-// // The real functions, saved before `program-globals.ts` replaces them.
+// The real functions, saved before `program-globals.ts` replaces them.
 const startReal = setTimeout
 const stopReal = clearTimeout
 const realNowMs = performance.now.bind(performance)
@@ -102,7 +102,7 @@ export class ProgramTimer {
     this.disarm()
     this.realMs = 0
     this.dueMs = timers.clock.monotonicMs() + delayMs
-    // // With the same `tie`, timers due together keep their order, and no random number is drawn.
+    // With the same `tie`, timers due together keep their order, and no random number is drawn.
     this.event = timers.scheduler.after(delayMs, 'program', () => this.fire(), { tie: 0 })
     this.setReal(timers.add(this))
     return this

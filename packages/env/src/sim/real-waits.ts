@@ -1,6 +1,6 @@
 import { emitWarning } from '../node/process/process-warning'
 
-// // The real function, saved before `program-globals.ts` replaces it.
+// The real function, saved before `program-globals.ts` replaces it.
 const realNowMs = performance.now.bind(performance)
 
 /** The longest real wait for which virtual time is held back, so that no test stalls forever. */

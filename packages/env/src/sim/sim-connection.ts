@@ -147,7 +147,7 @@ export class SimConnection implements Connection {
 
   destroy(): void {
     if (this.state === 'closed' || !this.owner.alive) return
-    // // Like a real kernel, reset a connection that is closed with unread bytes.
+    // Like a real kernel, reset a connection that is closed with unread bytes.
     const unread = this.inbox.some((packet) => packet.type === 'data')
     if (this.state === 'open' && !this.finSent) this.transmit({ type: unread ? 'reset' : 'fin' })
     this.close(undefined)
@@ -269,7 +269,7 @@ export class SimConnection implements Connection {
     const { peer } = this
     if (peer === undefined) return
     if (!peer.isClosed) peer.receive(packet)
-    // // The peer has closed its end, so its kernel answers with a reset.
+    // The peer has closed its end, so its kernel answers with a reset.
     else if (packet.type === 'data') peer.pipe.send({ type: 'reset' })
   }
 

@@ -1,7 +1,7 @@
 /** After a simulated world has stood still for this much real time, listeners are called. */
 const stillAfterMs = 2_000
 
-// // The real functions, saved before the simulator or a test's fake timers replace them.
+// The real functions, saved before the simulator or a test's fake timers replace them.
 const startTimer = setTimeout
 const stopTimer = clearTimeout
 const nextTurn = setImmediate

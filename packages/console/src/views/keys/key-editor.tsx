@@ -97,7 +97,7 @@ export function KeyEditor({ name, permits, value, onDone, onCancel }: KeyEditorP
             value={newName}
             onInput={(event) => {
               setNewName(event.currentTarget.value)
-              // // `seenEtag` belongs to the previous name.
+              // `seenEtag` belongs to the previous name.
               setSeenEtag(undefined)
               setOther(undefined)
             }}

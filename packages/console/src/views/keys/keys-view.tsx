@@ -56,7 +56,7 @@ export function KeysView({ permits, keyspaces, selection, onSelect, onPlacement 
 
   const show = (event: Event) => {
     event.preventDefault()
-    // // Keep the prefix if the field is unchanged: for a binary prefix, the field holds escaped
+    // Keep the prefix if the field is unchanged: for a binary prefix, the field holds escaped
     // text.
     if (draft !== showKey(prefix)) setPrefix(draft)
     reload()

@@ -49,7 +49,7 @@ const fs = {
     }),
 }
 
-// // The mode 'append' does not use O_APPEND. `NodeDiskFile` tracks the write position itself, and
+// The mode 'append' does not use O_APPEND. `NodeDiskFile` tracks the write position itself, and
 // moves it to the new end after a truncation.
 const openFlags = {
   read: constants.O_RDONLY,

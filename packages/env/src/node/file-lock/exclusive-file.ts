@@ -58,7 +58,7 @@ export async function holdExclusively(sign: string): Promise<(() => Promise<void
   if (system === undefined) return undefined
   const path = `${sign}.${(await isOnOwnDisk(sign)) ? process.platform : ANY_DISK}`
   const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | system.hold
-  // // Errors are ignored. An error unrelated to locking recurs when the sign is created.
+  // Errors are ignored. An error unrelated to locking recurs when the sign is created.
   const descriptor = await fs.open(path, flags, PRIVATE_FILE).catch(() => undefined)
   const release = async (): Promise<void> => {
     if (descriptor !== undefined) await fs.close(descriptor)

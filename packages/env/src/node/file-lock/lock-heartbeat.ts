@@ -186,7 +186,7 @@ export class LockHeartbeat {
       if (systemCode(error) === 'ENOENT') return true
       throw error
     }
-    // // Another file may have replaced ours, so check our link count. It is reliable where flock
+    // Another file may have replaced ours, so check our link count. It is reliable where flock
     // is.
     return this.isLocked && (await fs.fstat(this.descriptor)).nlink === 0
   }

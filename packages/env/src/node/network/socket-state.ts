@@ -22,7 +22,7 @@ function handleOf(socket: Socket): Partial<StreamHandle> {
 
 /** How many bytes the kernel has accepted so far. */
 export function sentBytesOf(socket: Socket): number {
-  // // The handle counts a write as soon as the kernel has accepted a part of it.
+  // The handle counts a write as soon as the kernel has accepted a part of it.
   const { bytesWritten, writeQueueSize } = handleOf(socket)
   if (bytesWritten !== undefined && writeQueueSize !== undefined) {
     return bytesWritten - writeQueueSize

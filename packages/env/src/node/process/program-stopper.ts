@@ -42,7 +42,7 @@ export class ProgramStopper {
     if (signal !== undefined) this.send(signal)
     const { killAfterMs, onKill } = this.options
     if (this.timer !== undefined || killAfterMs > TIMER_MS_MAX) return
-    // // If we exit early, as on a second signal, kill the program. It must not keep running
+    // If we exit early, as on a second signal, kill the program. It must not keep running
     // without the lock that we hold for it.
     process.once('exit', this.kill)
     this.timer = setTimeout(() => {

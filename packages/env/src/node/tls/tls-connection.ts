@@ -40,7 +40,7 @@ export class TlsConnection implements Connection {
 
   /** Wraps an accepted socket. Call `answer` to begin the handshake. */
   static accepted(socket: Socket, remote: string, handlers: ConnectionHandlers): TlsConnection {
-    // // Otherwise the connection would stay open if the peer leaves during the handshake.
+    // Otherwise the connection would stay open if the peer leaves during the handshake.
     socket.allowHalfOpen = false
     return new TlsConnection(socket, remote, handlers)
   }

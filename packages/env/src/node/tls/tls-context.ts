@@ -31,7 +31,7 @@ export class NodeTlsContext implements TlsContext {
 
   constructor({ cert, key, ca, trustsPublicCas, protocols = [] }: TlsMaterial) {
     if ((cert === undefined) !== (key === undefined)) throw new Error('cert and key go together')
-    // // Without `exportKeyingMaterial`, a login could not be bound to its connection.
+    // Without `exportKeyingMaterial`, a login could not be bound to its connection.
     if (nodeTls().TLSSocket.prototype.exportKeyingMaterial === undefined) {
       const advice = 'use Node.js, or switch TLS off'
       throw new Error(`TLS needs exportKeyingMaterial, which this runtime lacks: ${advice}`)

@@ -65,7 +65,7 @@ export class TrustStore {
       else return { certificate, ...lists, settingsBytes: settings.length }
       return []
     })
-    // // A CA may be listed twice, and OpenSSL keeps the first copy. So copies with trust settings
+    // A CA may be listed twice, and OpenSSL keeps the first copy. So copies with trust settings
     // come first, or their rejections would be lost.
     usable.sort((a, b) => b.settingsBytes - a.settingsBytes)
     const cas = usable.map(({ certificate }) => certificate)
