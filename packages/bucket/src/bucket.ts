@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 
 /**
- * A store of named objects, each written whole: a prefix of an S3 bucket, or a directory.
+ * A store of named objects, each written whole. It is a prefix of an S3 bucket, or a directory.
  *
  * A name has parts separated by '/', and is relative to `address`. Each method retries its request
  * after transient failures. When it gives up, it rejects with a `CassioError` that says what to do:
@@ -11,7 +11,7 @@ import { CassioError } from '@cassiopeia/protocol'
  * A bucket may return corrupted bytes, so callers check what they read.
  */
 export interface Bucket {
-  /** The address for messages: s3://BUCKET/PREFIX, or a path. */
+  /** The bucket's address, as shown in messages: s3://BUCKET/PREFIX, or a path. */
   readonly address: string
   /** Stores an object durably and atomically. It replaces an object of the same name. */
   put(name: string, bytes: Buffer, options?: BucketCallOptions): Promise<void>
@@ -45,10 +45,10 @@ export interface ListedObject {
   readonly bytes: number
 }
 
-/** The largest object. It is far below the 5 GiB from which S3 needs a multipart upload. */
+/** The limit on an object's size. S3 needs a multipart upload only from 5 GiB on. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024
 
-/** The object exists, but must be restored from an archive. Other objects remain readable. */
+/** Thrown for an object that must first be restored from an archive. Others remain readable. */
 export class ArchivedObject extends CassioError {
   constructor(message: string, advice: string) {
     super('CASSIO_BUCKET_REFUSED', message, { advice })

@@ -41,14 +41,14 @@ export interface ValueOptions extends Omit<ReadOptions, 'consistency'> {
 }
 
 /**
- * Options of `del` and `delMany`. A write with a condition or a `fence` is an atomic operation: it
+ * Options of `del` and `delMany`. With `ifStamp` or `fence`, a write is an atomic operation: it
  * needs a quorum of the key's replicas at any `consistency`, and cannot have a `timestamp`.
  */
 export interface DeleteOptions extends ReadOptions {
   /**
-   * The stamp of this write; stamps order the versions of a key. Give the `stamp` of an earlier
-   * receipt or error to repeat exactly that write, or give whole milliseconds since the Unix epoch.
-   * Default: the coordinator chooses one.
+   * This write's stamp, which orders the versions of a key. To repeat a write exactly, give the
+   * `stamp` from its receipt or error. Or give whole milliseconds since the Unix epoch. Default:
+   * the coordinator chooses the stamp.
    */
   readonly timestamp?: string | number | undefined
   /** Write only if the key's last change has this stamp, taken from a receipt or an entry. */
@@ -99,8 +99,8 @@ export interface ScanOptions extends ValueOptions {
   /** Whether keys come as text or as Buffers. Default 'utf8'. */
   readonly keyEncoding?: 'utf8' | 'buffer' | undefined
   /**
-   * Continue after this key, usually the last key of an earlier scan in the same order. `connect`
-   * must have succeeded. Default: start at the beginning.
+   * Continue after this key, usually the last key of an earlier scan in the same order. This option
+   * requires a connected client. Default: start at the beginning.
    */
   readonly after?: string | Uint8Array | undefined
 }
@@ -127,8 +127,8 @@ export interface RepairOptions extends CallOptions {
   /** Repair only these partitions. Default: all. */
   readonly partitions?: readonly number[] | undefined
   /**
-   * Also reread data that earlier repairs found equal on all replicas. Only this finds data that a
-   * replica has lost unnoticed. Default false.
+   * Also reread data that earlier repairs found equal on all replicas. Only a full repair finds
+   * data that a replica has silently lost. Default false.
    */
   readonly full?: boolean | undefined
   /**
@@ -199,7 +199,7 @@ export function signalOf({ signal }: CallOptions): AbortSignal | undefined {
   throw new TypeError('signal must be an AbortSignal')
 }
 
-/** Stands for the keyspace's consistency level until a request is sent. No real level is 0. */
+/** A placeholder for the keyspace's consistency level, replaced on sending. No real level is 0. */
 export const KEYSPACE_LEVEL = 0
 
 /** @throws TypeError unless `name` is text, and not empty. */
@@ -221,8 +221,8 @@ export function levelOf(
 }
 
 /**
- * Returns `ttlMs`. Infinity serves to override a keyspace's default TTL, so it is returned only in
- * a keyspace. Elsewhere it becomes undefined, because nodes of earlier releases refuse it.
+ * Returns `ttlMs`. Infinity overrides a keyspace's default TTL, so it is kept only if
+ * `isInKeyspace`. Otherwise it becomes undefined, because nodes of earlier releases refuse it.
  * @throws RangeError outside 1 to `TTL_MS_MAX`, except for Infinity.
  */
 export function ttlOf(options: WriteOptions, isInKeyspace: boolean): number | undefined {

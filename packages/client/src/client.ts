@@ -107,15 +107,15 @@ type CallsOnKeys = Omit<CassioClient, Whole | 'control' | typeof Symbol.asyncDis
 /** One `getMany`, `setMany` or `delMany` has at most this many calls in flight. */
 const BATCH_WINDOW = 128
 const NO_OPTIONS = Object.freeze({})
-/** `keyspace()` caches this many clients, so that `update` calls on a key share one queue. */
+/** `keyspace()` caches this many clients, because each client has its own queues for `update`. */
 const KEYSPACE_CLIENTS_MAX = 256
 
-/** Passed to the constructor in place of options, to share `origin`'s connections in `keyspace`. */
+/** Replaces the constructor's options: makes a client of `keyspace` on `origin`'s connections. */
 class Sibling {
   constructor(
     readonly origin: CassioClient,
     readonly keyspace: string,
-    /** If given, calls fail once the keyspace with this name has a different id. */
+    /** The keyspace's id. If given, calls fail once the name belongs to a different keyspace. */
     readonly id?: number,
   ) {}
 }
@@ -124,16 +124,16 @@ class Sibling {
  * A client of a Cassiopeia cluster. Make one for each process and share it.
  *
  * Any number of calls may be in flight; those made in the same turn of the event loop are sent
- * together. Every call settles by its deadline, and is retried until then where that is safe.
+ * together. Every call settles by its deadline. Until then it is retried, if retrying is safe.
  *
  * Calls reject with a `CassioError`. Its `code` is stable, and its `applied` says whether a write
  * may have taken effect. Any call may fail with CASSIO_TIMEOUT, CASSIO_CONNECTION,
  * CASSIO_UNAVAILABLE, CASSIO_OVERLOADED, CASSIO_UNAUTHORIZED, CASSIO_FORBIDDEN, CASSIO_ABORTED or
  * CASSIO_CLOSED. Each method lists only its additional codes.
  *
- * Wrong arguments and unknown options reject with a TypeError or RangeError; calls that return no
- * promise throw them. Only `increment`, `update` and `outcome` ignore unknown options, and warn
- * once of each.
+ * Wrong arguments and unknown options cause a TypeError or RangeError: as a rejection, or thrown if
+ * the call returns no promise. Only `increment`, `update` and `outcome` ignore unknown options,
+ * with one warning per option.
  *
  * Buffers that you pass are copied before the call returns. Buffers that you get are yours.
  */
@@ -157,7 +157,7 @@ export class CassioClient {
   readonly access: ClientAccess
   /** Creates, changes, drops and lists keyspaces. */
   readonly keyspaces: ClientKeyspaces
-  /** Tables, queries and subscriptions to them. */
+  /** SQL tables, queries, and subscriptions to queries. */
   readonly sql: ClientSql
 
   /**
@@ -186,6 +186,7 @@ export class CassioClient {
     this.leaseCalls =
       origin?.leaseCalls.through(this.caller) ?? new ClientLeases(this.caller, timeoutMs)
     this.held = origin?.held ?? new Set()
+    // What the waiting lines of locks, semaphores and leaderships need from this client.
     const linePorts = () => ({
       ...this.session.waitPorts,
       atomic: this.atomic,
@@ -204,8 +205,8 @@ export class CassioClient {
 
   /**
    * Connects to a contact point and fetches the cluster map. Connections to the other members
-   * follow in the background. Calls made meanwhile wait for it, and concurrent calls of `connect`
-   * share one attempt. After a failure the next call of any kind connects again.
+   * follow in the background. Other calls wait until `connect` is done, and concurrent calls of
+   * `connect` share one attempt. After a failure the next call of any kind connects again.
    * @throws CassioError CASSIO_CONNECTION, with a cause for each contact point, when none was
    *   reached within `connectTimeoutMs`; CASSIO_UNAVAILABLE when the cluster has not formed by
    *   then; CASSIO_UNAUTHORIZED at once when every contact point refuses the secret; CASSIO_CLOSED
@@ -217,7 +218,7 @@ export class CassioClient {
 
   /**
    * Releases locks and leases, refuses new calls, waits until the calls in flight have settled, and
-   * closes all connections. The client stays closed. It never fails, and may be called twice.
+   * closes all connections for good. This method never fails, and may be called twice.
    */
   disconnect(): Promise<void> {
     const end = () => this.session.disconnect()
@@ -616,9 +617,7 @@ export class CassioClient {
     throw new CassioError('CASSIO_INVALID', 'the prefix is empty; deleteAll() deletes every key')
   }
 
-  /**
-   * Deletes every key of the keyspace that this user may read, as `deletePrefix` does. Files stay.
-   */
+  /** Like `deletePrefix`, for all keys of the keyspace that this user may read. Keeps files. */
   async deleteAll(options: DeletePrefixOptions = NO_OPTIONS): Promise<DeletionReport> {
     return this.deleteFound(Buffer.alloc(0), options)
   }
@@ -991,7 +990,7 @@ function keyspaceCaller(root: Caller, name: string, id: number | undefined): Cal
 function scanCallerOf(caller: Caller): ScanCaller {
   return {
     readLevel: caller.settings.readLevel,
-    // In a keyspace the partition is filled in when the request is sent.
+    // In a keyspace, 0 is a placeholder: the real partition is filled in when the request is sent.
     partitionOf: (key) => (caller.isInKeyspace ? 0 : caller.locate(key).partition),
     call: (method, params, options) => caller.call(method, params, -1, options),
   }

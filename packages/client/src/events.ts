@@ -6,7 +6,7 @@ export interface NodeEvent {
   readonly address: string
   /** The node's UUID. */
   readonly nodeId: string
-  /** How many nodes are connected now. While it is 0, calls wait for a node. */
+  /** How many nodes the client is connected to now. While there are none, calls wait. */
   readonly connected: number
 }
 
@@ -15,23 +15,23 @@ export interface ClientEvents {
   /** The client has connected to a node, for the first time or again. */
   readonly nodeConnected: NodeEvent
   /**
-   * The connection to a node is lost, and `error` says why. The client reconnects by itself. Not
-   * sent after `disconnect`.
+   * The connection to a node is lost, and `error` says why. The client reconnects by itself. This
+   * event does not fire after `disconnect`.
    */
   readonly nodeLost: NodeEvent & { readonly error: CassioError }
   /**
-   * The nodes have ended the client's login, and it has no credentials that they accept. It keeps
-   * trying; `nodeConnected` follows when it succeeds.
+   * The nodes have ended the client's login, and accept none of its credentials. The client keeps
+   * trying to log in; `nodeConnected` follows when it succeeds.
    */
   readonly loginEnded: { readonly error: CassioError }
   /**
-   * A function for `token`, `password` or `tls` has failed or taken too long, or a node has refused
-   * its result. The present login may still be valid. The function will be called again.
+   * A function given as `token`, `password` or `tls` has failed or taken too long, or a node has
+   * refused its result. The present login may still be valid. The function will be called again.
    */
   readonly credentialsFailed: { readonly error: CassioError }
   /**
-   * Calls at LOCAL consistency levels now go to another datacenter: one listed in `failover`, or
-   * the client's own again. Reads there may miss the latest writes, even this client's.
+   * Calls at LOCAL consistency levels now go to another datacenter: either one from `failover`, or
+   * back to the client's own. Reads there may miss the latest writes, even this client's.
    */
   readonly datacenterChanged: { readonly from: string; readonly to: string }
 }
@@ -54,7 +54,7 @@ const NAMES: ReadonlySet<string> = new Set<keyof ClientEvents>([
 export class Listeners {
   private readonly byName = new Map<string, Set<(event: never) => unknown>>()
 
-  /** @param soon Runs a function after the current work. */
+  /** @param soon Runs a function later, once the client has finished what it is doing. */
   constructor(private readonly soon: (call: () => void) => void) {}
 
   /**

@@ -47,9 +47,9 @@ export function expiredError(
   const time = formatDuration(operation.timeoutMs)
   const { lateError } = login
   if (lateError !== undefined) return operation.failureFrom(lateError)
-  // A call that is refused for too few replicas is retried until its deadline, which may cut the
-  // last attempt short. Report that refusal rather than a timeout, unless the last attempt may have
-  // written something.
+  // If a node refuses a call because too few replicas are up, the call is retried until its
+  // deadline. The deadline may cut the last attempt short. Then report the earlier refusal rather
+  // than a timeout, unless the last attempt may have written something.
   if (operation.isShortOfReplicas && !operation.hasFullAttempt && operation.outcome === 'none') {
     return operation.failureFrom(refusal!)
   }
@@ -112,18 +112,18 @@ export function unroutableError(
     return lossError && operation.failureFrom(lossError)
   }
   // `causes` are the reasons why nodes are not connected. They go into this error, but are not
-  // recorded in the operation: it may continue, and those nodes may yet connect.
+  // recorded in the operation, because the operation may continue and those nodes may yet connect.
   if (refusal !== undefined) return operation.failureFrom(refusal, refusal.message, causes)
-  // `ready` still lists connections that are closing. New connections will replace them, so wait.
+  // If all nodes in `ready` have closing connections, wait: new connections will replace them.
   if (!ready.some(({ isReady }) => isReady)) return undefined
   const message = 'the send buffers of all nodes are full (sendBufferBytesMax)'
   return operation.failure('CASSIO_OVERLOADED', message)
 }
 
-/** How error messages of older nodes begin when they do not know a call or a cell flag. */
+/** An older node's error message begins with one of these if a call or cell flag is unknown. */
 const UNSUPPORTED_MESSAGES = ['there is no method', 'unknown cell flags']
 
-/** If an older node does not know the call or option `name`, returns an error that says so. */
+/** Rewords `error` if it means that an older node lacks the call or option `name`. */
 export function explainUnsupported(error: unknown, name: string): unknown {
   const isUnknown =
     error instanceof CassioError &&

@@ -10,16 +10,17 @@
  * - `connection/` logs in, keeps one connection to each member, and fetches the cluster map.
  *   `events` tells the application when nodes connect and disconnect.
  *
- * `keyspaces/` binds requests to a keyspace, and `datacenters/` routes them within a datacenter.
+ * `keyspaces/` binds requests to a keyspace, and `datacenters/` keeps requests within a datacenter.
  * Both are loaded only when they are used.
  *
- * These build on single requests:
+ * The following features are built on top of such calls:
  *
- * - `atomic/` has conditional writes, counters and updates, on which a quorum of replicas decides.
+ * - `atomic/` has conditional writes, counters and updates, which a quorum of replicas decides.
  * - `transactions/` changes several keys atomically.
  * - `collections/` has hashes, lists, sets and sorted sets, and `sql/` has tables and queries.
- * - `coordination/` has locks and semaphores, and `leases/` has keys that end with their program.
- * - `watch/` follows changes, and `mirror/` keeps a local copy of a prefix current.
+ * - `coordination/` has locks and semaphores.
+ * - `leases/` has keys that are deleted when the program that wrote them ends.
+ * - `watch/` follows changes, and `mirror/` keeps an up-to-date local copy of a prefix's keys.
  * - `files/` stores data that is too large for a value.
  *
  * `admin/` manages users, keyspaces, members and repairs. `tracing/` creates spans for calls.

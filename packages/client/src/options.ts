@@ -25,15 +25,15 @@ export const DEFAULT_PORT = 9000
 export interface ClientPorts {
   /** Measures deadlines, and gives the time of day for expiry. */
   readonly clock: Clock
-  /** Ends calls at their deadlines, and sends a turn's calls together. */
+  /** Ends calls at their deadlines, and batches the calls of one event loop turn. */
   readonly timers: Timers
   /** Makes ids, nonces and the jitter of pauses. */
   readonly random: Random
   /** Connects to nodes. */
   readonly network: Network
-  /** Needed only for a mirror with `file`. */
+  /** Needed only by `client.mirror` with the option `file`. */
   readonly disk?: Disk
-  /** Lowers thresholds and switches shortcuts off, in simulations. */
+  /** Lets simulations lower thresholds and turn off fast paths. */
   readonly tuning?: Tuning | undefined
   /**
    * Calls `listener` when a simulation's time has stopped, so that waiting calls can fail.
@@ -43,8 +43,8 @@ export interface ClientPorts {
 }
 
 /**
- * Options of `new CassioClient()`. All may be left out. An option that is given under its present
- * and its former name must have the same value under both.
+ * Options of `new CassioClient()`. All may be left out. If you give an option under both its
+ * current and its deprecated name, the two values must be equal.
  */
 export interface ClientOptions {
   /**
@@ -53,22 +53,22 @@ export interface ClientOptions {
    */
   readonly contactPoints?: readonly string[] | undefined
   /**
-   * The datacenter in which this program runs. Nodes elsewhere serve a call only if its consistency
-   * level promises the same there. LOCAL levels need this option if there are several datacenters.
+   * The datacenter in which this program runs. Calls prefer its nodes, and calls at LOCAL
+   * consistency levels stay in it. They need this option if there are several datacenters.
    */
   readonly datacenter?: string | undefined
   /**
-   * Where calls at LOCAL levels go, in this order, when no node of `datacenter` has answered for 5
-   * s. The client switches back once `datacenter` has answered for 30 s. Default: none.
+   * Fallback datacenters, in order. Calls at LOCAL levels go there once `datacenter` has been
+   * silent for 5 s, and return once it has answered for 30 s. Default: none.
    */
   readonly failover?: readonly string[] | undefined
   /** The keyspace of all calls on keys. Files and SQL ignore it. Default 'default'. */
   readonly keyspace?: string | undefined
-  /** Consistency level of calls that name none. Default: the keyspace's level, or 'QUORUM'. */
+  /** The consistency level if a call gives none. Default: the keyspace's level, or 'QUORUM'. */
   readonly consistency?: ConsistencyLevel | undefined
-  /** Consistency level of reads and scans that name none. Default: `consistency`. */
+  /** The consistency level if a read or scan gives none. Default: `consistency`. */
   readonly readConsistency?: ConsistencyLevel | undefined
-  /** Consistency level of writes that name none. Default: `consistency`. */
+  /** The consistency level if a write gives none. Default: `consistency`. */
   readonly writeConsistency?: ConsistencyLevel | undefined
   /** Milliseconds until a call fails. 1 to 600,000; default 5,000. */
   readonly timeoutMs?: number | undefined
@@ -80,15 +80,15 @@ export interface ClientOptions {
    */
   readonly hedgeAfterMs?: number | undefined
   /**
-   * Milliseconds that a node has for one attempt of a write, or ten times its usual latency if that
-   * is longer. The time doubles with each attempt. 10 to 600,000; default 250.
+   * The timeout of a write's first attempt, in milliseconds. It is at least ten times the node's
+   * usual latency, and doubles with each attempt. 10 to 600,000; default 250.
    */
   readonly attemptTimeoutMs?: number | undefined
   /** Milliseconds before the first attempt to reconnect to a node. 1 to 60,000; default 50. */
   readonly backoffMinMs?: number | undefined
   /**
    * The longest pause between attempts to reconnect, in milliseconds. The pauses double from
-   * `backoffMinMs`, which must not be above it. 1 to 600,000; default 2,000.
+   * `backoffMinMs` up to this. At least `backoffMinMs`, at most 600,000; default 2,000.
    */
   readonly backoffMaxMs?: number | undefined
   /**
@@ -104,8 +104,8 @@ export interface ClientOptions {
   /** How many bytes may wait to be sent on one connection. 64 KiB to 1 GiB; default 32 MiB. */
   readonly sendBufferBytesMax?: number | undefined
   /**
-   * The cluster's shared secret. It is never sent. A client that has one refuses nodes that do not
-   * ask for it.
+   * The cluster's shared secret. It is never sent. A client with a secret refuses nodes that do not
+   * require one.
    */
   readonly secret?: string | undefined
   /** The user to log in as, instead of `secret`. It needs `password`. */
@@ -116,14 +116,14 @@ export interface ClientOptions {
    */
   readonly password?: string | CredentialFunction<string> | undefined
   /**
-   * A token to log in with, instead of `secret`. It is sent like a password. If you give a
-   * function, it is called at the start, before the token expires, and when a node refuses it.
+   * A token to log in with, instead of `secret`. Like a password, it is sent only over TLS. A
+   * function is called at the start, before the token expires, and when a node refuses the token.
    */
   readonly token?: string | CredentialFunction<string> | undefined
   /**
-   * `true` and an object require TLS, `false` turns it off. By default a client with `secret` uses
-   * TLS with all nodes that have it, and one with `password` or `token` requires it. A function is
-   * called at the start, before its certificate expires, and when either side refuses the other.
+   * `true` or an object requires TLS; `false` turns it off. By default, `secret` uses TLS where a
+   * node offers it, and `password` and `token` require TLS. A function is called at the start,
+   * before the client's certificate expires, and when either side refuses the other.
    */
   readonly tls?: boolean | ClientTlsOptions | CredentialFunction<ClientTlsOptions> | undefined
   /**
@@ -221,7 +221,7 @@ export interface ClientSettings
   extends Omit<Parsed, 'consistency' | 'readConsistency' | 'writeConsistency'> {
   readonly readLevel: number
   readonly writeLevel: number
-  /** Undefined unless the application set the level. A level that it set overrides a keyspace's. */
+  /** The level that the application set, or undefined. It overrides a keyspace's level. */
   readonly readLevelGiven: number | undefined
   readonly writeLevelGiven: number | undefined
 }

@@ -29,7 +29,7 @@ import type { MirrorOptions } from './mirror/mirror-options'
 import type { OpenTransaction } from './transactions/transaction'
 import type { Watch, WatchOptions } from './watch/watch'
 
-/** The calls on keys. `CassioClient` has them too, for keys without a prefix. */
+/** The methods that work on keys. Both `PrefixedClient` and `CassioClient` have them. */
 export type KeyCalls = Omit<PrefixedClient, 'lease' | 'leases'>
 
 /** The scan options, besides `prefix`, whose values are keys and so need the prefix too. */
@@ -37,8 +37,8 @@ const KEY_OPTIONS = ['after', 'from', 'to'] as const
 
 /**
  * A client for the keys that begin with one prefix, made by `client.withPrefix`. It adds the prefix
- * to every key that you pass, and removes it from every key that it returns. It shares the
- * connections of the client that made it, and ends with it.
+ * to every key that you pass, and removes the prefix from every key that it returns. It shares the
+ * connections of its parent client, and is closed when the parent disconnects.
  *
  * Errors show the full keys.
  */
@@ -190,7 +190,7 @@ export class PrefixedClient {
 
   /** Deletes the keys that begin with this client's prefix followed by `prefix`. */
   deletePrefix(prefix: Key, options?: DeletePrefixOptions): Promise<DeletionReport> {
-    // An empty prefix is passed on unchanged, so that the client refuses it.
+    // An empty prefix is passed on unchanged, so that the wrapped client refuses it.
     const isEmpty =
       typeof prefix === 'string' || prefix instanceof Uint8Array ? !prefix.length : true
     return this.client.deletePrefix(isEmpty ? prefix : this.whole(prefix), options)
@@ -206,7 +206,7 @@ export class PrefixedClient {
   keys(options: ScanOptions & { readonly keyEncoding: 'buffer' }): AsyncGenerator<Buffer, void>
   /**
    * Iterates over the keys like `client.keys`, and returns them without the prefix. The option
-   * `prefix` is what follows this client's prefix.
+   * `prefix` is appended to this client's prefix.
    */
   keys(options?: ScanOptions): AsyncGenerator<string, void>
   keys(options: ScanOptions = {}): AsyncGenerator<string | Buffer, void> {
@@ -243,7 +243,7 @@ export class PrefixedClient {
     return this.client.watch(whole).renamed(this.restAs(options))
   }
 
-  /** Takes a lease. The prefix, which must be UTF-8, is added to its name and to its keys. */
+  /** Takes a lease. This client's prefix (UTF-8 only) is added to the lease's name and keys. */
   async lease(name: string, options: LeaseOptions = {}): Promise<Lease> {
     return this.leaseCalls.take(name, options, this.leaseScope())
   }
@@ -258,7 +258,7 @@ export class PrefixedClient {
     prefix: Key,
     options: MirrorOptions & { readonly keyEncoding: 'buffer' },
   ): Mirror<T, Buffer>
-  /** Keeps a local copy of keys, like `client.mirror`. The copy omits this client's prefix. */
+  /** Keeps a local copy of keys, like `client.mirror`. Its keys lack this client's prefix. */
   mirror<T = unknown>(prefix: Key, options?: MirrorOptions): Mirror<T>
   mirror(prefix: Key, options?: MirrorOptions): Mirror<unknown, string | Buffer> {
     return this.client.mirror(this.whole(prefix), options).hiding(this.bytes)
@@ -279,7 +279,7 @@ export class PrefixedClient {
     return this.client.withPrefix(this.whole(prefix))
   }
 
-  /** Adds the prefix. An invalid key is passed on unchanged, so that the client refuses it. */
+  /** Adds the prefix. An invalid key is left unchanged, so that the wrapped client refuses it. */
   private whole(key: Key): Key {
     if (typeof key === 'string') {
       return this.text === undefined ? this.join(encodeBound(key)) : this.text + key
@@ -317,7 +317,7 @@ export class PrefixedClient {
   }
 }
 
-/** Maps a list lazily. A key given instead of a list is passed on, for the client to refuse. */
+/** Maps a list lazily. If `items` is a single key, it is left for the wrapped client to refuse. */
 function mapItems<T, U>(items: Iterable<T>, map: (item: T) => U): Iterable<U> {
   if (typeof items === 'string' || items instanceof Uint8Array) return items as Iterable<never>
   return {

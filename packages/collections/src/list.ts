@@ -3,7 +3,7 @@ import { checkCount, spanOf } from './arguments'
 import { type Change, change } from './change'
 import { Items } from './items'
 
-/** Commands on small lists, named as in Redis. `present` is the key's value, if it has one. */
+/** Commands on small lists, named as in Redis. `present` is the key's current value, if any. */
 const open = (present: Buffer | undefined) => new Items(DataType.list, present)
 
 export type Side = 'left' | 'right'
@@ -27,7 +27,7 @@ export function rpushx(present: Buffer | undefined, elements: readonly Buffer[])
   return present === undefined ? { next: undefined, reply: 0 } : rpush(present, elements)
 }
 
-/** @returns one element; an array if there is a count; null if there is no list. */
+/** @returns one element; an array if `count` is given; null if there is no list. */
 export function lpop(
   present: Buffer | undefined,
   count?: number,
@@ -73,7 +73,7 @@ export function lindex(present: Buffer | undefined, index: number): Buffer | nul
   return at === undefined ? null : list.at(at)
 }
 
-/** Returns an index counted from the left; undefined if it lies outside the list. */
+/** Resolves a negative index, which counts from the end. Undefined if outside the list. */
 export function indexIn(index: number, count: number): number | undefined {
   const at = index < 0 ? index + count : index
   return at >= 0 && at < count ? at : undefined
@@ -94,8 +94,8 @@ export function lset(present: Buffer | undefined, index: number, element: Buffer
 }
 
 /**
- * @param count 0 removes all equal elements. Otherwise at most this many are removed; if it is
- *   negative, from the end.
+ * Removes the elements that equal `element`.
+ * @param count The most to remove; 0 for all. A negative count removes `-count` from the end.
  * @returns how many were removed.
  */
 export function lrem(present: Buffer | undefined, count: number, element: Buffer): Change<number> {
@@ -146,7 +146,7 @@ export interface PositionOptions {
   readonly maxLength?: number
 }
 
-/** @returns an index or null; an array if there is a count. */
+/** @returns an index or null; an array if the option `count` is given. */
 export function lpos(
   present: Buffer | undefined,
   element: Buffer,

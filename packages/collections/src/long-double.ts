@@ -2,7 +2,7 @@
 const PRECISION = 64
 /** All finite numbers are smaller than 2 to this power. */
 const EXPONENT_END = 16_384
-/** All numbers are multiples of 2 to this power. */
+/** All numbers of this type are multiples of 2 to this power, so none is finer than that. */
 const EXPONENT_MIN = -16_445
 
 const TEXT_BYTES_MAX = 5 * 1024 - 1
@@ -46,8 +46,8 @@ export class LongDouble {
     const magnitude = BigInt(`${decimal === null ? '0x' : ''}${whole}${fraction}` || '0')
     if (magnitude === 0n) return LongDouble.zero
     const shift = Number(power) - fraction.length * (decimal === null ? 4 : 1)
-    // With such an exponent the number is out of range whatever its digits are, and computing the
-    // power below would take too long.
+    // With so large an exponent the number is out of range whatever its digits are, and computing
+    // `factor` would take too long.
     if (Math.abs(shift) > 8 * TEXT_BYTES_MAX) return undefined
     const factor = (decimal === null ? 2n : 10n) ** BigInt(Math.abs(shift))
     const signed = sign === '-' ? -magnitude : magnitude
@@ -79,7 +79,9 @@ export class LongDouble {
     const { mantissa, exponent } = this
     const scaled = (mantissa < 0n ? -mantissa : mantissa) * SCALE
     const units =
-      exponent! < 0 ? divided(scaled, 1n << BigInt(-exponent!)) : scaled << BigInt(exponent!)
+      exponent! < 0
+        ? roundedQuotient(scaled, 1n << BigInt(-exponent!))
+        : scaled << BigInt(exponent!)
     const digits = units.toString().padStart(PLACES + 1, '0')
     const fraction = digits.slice(-PLACES).replace(/0+$/, '')
     const text = digits.slice(0, -PLACES) + (fraction === '' ? '' : `.${fraction}`)
@@ -92,11 +94,11 @@ function rounded(numerator: bigint, denominator: bigint): LongDouble {
   if (numerator === 0n) return LongDouble.zero
   const magnitude = numerator < 0n ? -numerator : numerator
   let exponent = bitLength(magnitude) - bitLength(denominator) - PRECISION
-  // The quotient now has 64 or 65 bits. If it has 65, raise the exponent.
+  // The quotient, scaled by 2^-exponent, has 64 or 65 bits. If it has 65, raise the exponent.
   if (shifted(magnitude, -exponent) >= shifted(denominator, exponent) << BigInt(PRECISION))
     exponent += 1
   exponent = Math.max(exponent, EXPONENT_MIN)
-  const mantissa = divided(shifted(magnitude, -exponent), shifted(denominator, exponent))
+  const mantissa = roundedQuotient(shifted(magnitude, -exponent), shifted(denominator, exponent))
   const isInfinite = bitLength(mantissa) + exponent > EXPONENT_END
   return new LongDouble(numerator < 0n ? -mantissa : mantissa, isInfinite ? undefined : exponent)
 }
@@ -110,7 +112,7 @@ function shifted(value: bigint, bits: number): bigint {
 }
 
 /** Divides and rounds to the nearest integer; halves go to the even one. */
-function divided(numerator: bigint, denominator: bigint): bigint {
+function roundedQuotient(numerator: bigint, denominator: bigint): bigint {
   const quotient = numerator / denominator
   const twiceRest = (numerator % denominator) * 2n
   const isUp = twiceRest > denominator || (twiceRest === denominator && (quotient & 1n) === 1n)

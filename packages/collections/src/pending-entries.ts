@@ -2,7 +2,10 @@ import { compareRanges } from '@cassiopeia/protocol'
 import { fault } from './items'
 import { ID_BYTES, ID_MAX, idBytes, readIdAt, type StreamId, writeId } from './stream-id'
 
-/** Offsets in a pending entry's record: id, delivery time, delivery count, consumer number. */
+/**
+ * A stream entry is pending when it was delivered to a consumer but is not acknowledged yet. Its
+ * record holds the id, delivery time, delivery count and consumer number, at these offsets.
+ */
 const DELIVERED_AT = ID_BYTES
 const TIMES_AT = DELIVERED_AT + 8
 const OWNER_AT = TIMES_AT + 8
@@ -21,7 +24,6 @@ export function writeTime(bytes: Buffer, at: number, ms: number): number {
   return bytes.writeUIntBE(Math.floor(ms), at + TIME_BYTES - TIME_USED_BYTES, TIME_USED_BYTES)
 }
 
-/** An entry that was delivered to a consumer and not acknowledged yet. */
 export interface Pending {
   readonly id: StreamId
   readonly deliveredMs: number
@@ -58,7 +60,7 @@ function deliveredMsAt(records: Buffer, at: number): number {
 /** Selects the first `count` pending entries that match. */
 export interface PendingQuery {
   readonly from: StreamId
-  /** Included. Default: the highest id. */
+  /** The last id to include. Default: the highest id. */
   readonly to?: StreamId
   readonly count: number
   readonly owner?: number | undefined
@@ -88,14 +90,14 @@ export class PendingSelection {
 }
 
 /**
- * The pending entries of a group, sorted by id. They stay encoded, because a group may have tens of
- * thousands of them, and a command needs only a few.
+ * The pending entries of a consumer group, sorted by id. They stay encoded, because a group may
+ * have tens of thousands of them, and a command needs only a few.
  */
 export class PendingEntries {
   count: number
 
   /**
-   * @param records Is copied before the first change, unless `isOwn` is set.
+   * @param isOwn Whether `records` may be changed in place. If not, it is copied first.
    * @throws RangeError if the last record is incomplete.
    */
   constructor(

@@ -18,19 +18,19 @@ export interface ScanPage {
 }
 
 const COUNT_DEFAULT = 10
-/** As in Redis, a collection with at most this many members is one page, whatever `count` is. */
+/** As in Redis, a collection of at most this many members is returned as a single page. */
 const WHOLE_MAX = 512
 /**
  * A scan has at most this many pages. Each page reads the whole collection, so more pages would
- * make the scan of a big one too slow.
+ * make the scan of a big collection too slow.
  */
 const PAGES_MAX = 128
-/** A member's position in a scan is a 32-bit hash of its bytes, so it is below this. */
+/** The number of positions in a scan. A member's position is a 32-bit hash of its bytes. */
 export const POSITIONS: number = 2 ** 32
 
 /**
- * @param step The number of items for each member: 2 for a hash, because a value follows each
- *   field.
+ * Returns one page of a scan of a set or hash.
+ * @param step Items per member: 2 for a hash, because a value follows each field.
  */
 export function scanItems(items: Items, step: number, request: ScanRequest): ScanPage {
   const { next, indexes } = scanIndexes(

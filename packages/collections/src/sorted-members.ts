@@ -3,7 +3,7 @@ import { type Change, change } from './change'
 import { pickCounted, seededUnit } from './picks'
 import { compareScored, ScoredItems, type ScoredMember, scoredItem } from './scored-items'
 
-/** The new bytes of a small sorted set. Undefined for a large set, which changes in place. */
+/** The result of a change: a small set's new bytes. Undefined if a large set changed in place. */
 export type Next = Change<unknown>['next']
 
 /**
@@ -21,12 +21,12 @@ export interface SortedMembers {
    * @param isEqualBefore Whether to skip the members whose score equals `score`.
    */
   indexAfterScore(score: number, isEqualBefore: boolean): number
-  /** Like `indexAfterScore`, but compares members, as if all scores were equal. */
+  /** Like `indexAfterScore`, but compares the members' bytes, as if all scores were equal. */
   indexAfterMember(bound: Buffer, isEqualBefore: boolean): number
   /** Returns a new array of the members with indexes in [from, to). */
   scored(from: number, to: number): ScoredMember[]
   /**
-   * Picks `count` random members. A negative count asks for `-count`, which may repeat.
+   * Picks `count` random members. A negative count picks `-count` members and allows repeats.
    * @param seed Must stay the same when a command is run again, so that it reads the same elements.
    */
   random(count: number, seed: number): readonly ScoredMember[]
@@ -42,7 +42,7 @@ export interface MemberState {
   score: number | undefined
 }
 
-/** The bytes of a small sorted set, undefined for a missing key, or an already opened set. */
+/** A key's current value: a small sorted set's bytes, an opened set, or undefined for none. */
 export type Present = Buffer | undefined | SortedMembers
 
 /** @throws ReplyError if the value has another type. */
@@ -53,7 +53,7 @@ export function sortedMembersOf(present: Present): SortedMembers {
 }
 
 interface IndexedState extends MemberState {
-  /** Negative for a new member. */
+  /** The member's index before the command; negative if it was not in the set. */
   readonly index: number
 }
 

@@ -16,8 +16,8 @@ import {
 import type { EntryRange, Stream, StreamEdit, StreamEntry, StreamHead } from './stream-port'
 
 /**
- * A small stream is one value. Its items are the head, then the entries sorted by id, then the
- * consumer groups sorted by name.
+ * A small stream is stored as one value, which is a list of items: first a header (the head), then
+ * the entries sorted by id, then the consumer groups sorted by name.
  *
  * If a stream never had a group, its head holds only the highest entry id ever used, so that no id
  * is used twice. With groups, the head also holds counters (`isCounted`), and the value has the
@@ -30,7 +30,7 @@ const DELETED_AT = ADDED_AT + 8
 const HEAD_BYTES = STREAM_GROUPS_AT + 4
 const LENGTH_BYTES = 4
 const EMPTY_HEAD: StreamHead = { lastId: ID_MIN, added: 0n, deletedId: ID_MIN, groups: 0 }
-/** An entry takes at most this many bytes in the value's table of item offsets. */
+/** Each item of the value also takes up to this many bytes in the value's table of offsets. */
 const TABLE_ENTRY_BYTES = 4
 
 export class StoredStream extends Items implements Stream {

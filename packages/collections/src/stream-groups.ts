@@ -46,12 +46,12 @@ export interface AutoClaimed {
 
 /** XAUTOCLAIM examines at most this many pending entries per entry requested. */
 const EXAMINED_PER_ENTRY = 10
-/** If a consumer rereads its pending entries and has none, `seenMs` is saved only this often. */
+/** A reread that finds no pending entries updates the consumer's `seenMs` only this often. */
 const SEEN_EVERY_MS = 1000
 
 /**
+ * Creates a consumer group. The reply is false if the group already exists.
  * @param from The group begins after this entry; undefined: after the last one.
- * @returns false if the group already exists.
  */
 export function createGroup(
   present: StreamValue,
@@ -226,7 +226,7 @@ export class StreamGroup {
     let stored: readonly (StreamEntry | undefined)[] = []
     let i = 0
     for (; i < end && entries.length + deleted.length < count; i += 1) {
-      // Usually the first `count` entries are enough.
+      // Read the entries `count` at a time, because usually the first `count` are enough.
       if (i % count === 0)
         stored = stream.entriesOf(pending.slice(i, i + count).map(({ id }) => id))
       const [found, entry] = [pending[i]!, stored[i % count]]

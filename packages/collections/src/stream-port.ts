@@ -2,13 +2,14 @@ import type { Pending, PendingQuery } from './pending-entries'
 import type { StreamId } from './stream-id'
 
 /**
- * A small or large stream, as the commands in `stream.ts` and `stream-groups.ts` see it. An
- * instance serves one command, which does its reads first and then makes at most one change.
+ * A stream, as the commands in `stream.ts` and `stream-groups.ts` see it. A small stream is one
+ * value, and a large stream is stored in many cells. An instance serves one command, which does its
+ * reads first and then makes at most one change.
  */
 export interface Stream {
   readonly length: number
   readonly head: StreamHead
-  /** Whether the head's `added`, `deletedId` and `groups` are stored, and not only `lastId`. */
+  /** Whether the head's counters (`added`, `deletedId`, `groups`) are stored besides `lastId`. */
   readonly isCounted: boolean
   /** The id of the first entry; the lowest possible id if there is none. */
   readonly firstId: StreamId
@@ -25,7 +26,7 @@ export interface Stream {
   countBelow(id: StreamId): number
   /**
    * Returns how many of the oldest entries to remove so that the value stays within `bytesMax`.
-   * @param trimmed How many are removed in any case. Returned as is if removing more cannot help.
+   * @param trimmed How many are removed in any case. It is the result if removing more cannot help.
    */
   countToFit(bytesMax: number, trimmed: number, added?: StreamEntry): number
   edit(edit: StreamEdit): NextStream
@@ -71,7 +72,7 @@ export interface StreamHead {
    * reports its current number of entries instead.
    */
   readonly added: bigint
-  /** The highest id that XDEL has removed. Without groups, the lowest possible id. */
+  /** The highest id that XDEL has removed. A stream without groups has the lowest possible id. */
   readonly deletedId: StreamId
   readonly groups: number
 }
@@ -92,7 +93,7 @@ export interface Group {
   readonly name: Buffer
   /** The last entry that was delivered to a consumer. */
   lastId: StreamId
-  /** How many entries were ever added up to `lastId`, including deleted ones; -1 if unknown. */
+  /** How many entries, deleted ones included, were added up to the id `lastId`; -1 if unknown. */
   entriesRead: bigint
   readonly consumerCount: number
   readonly pendingCount: number

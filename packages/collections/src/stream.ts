@@ -4,7 +4,10 @@ import { type StreamValue, streamIn } from './stored-stream'
 import { after, compareIds, ID_MAX, ID_MIN, ID_PART_MAX, type StreamId } from './stream-id'
 import type { Stream, StreamEntry } from './stream-port'
 
-/** Redis stores entries in blocks of this many. A rough trim (`~`) removes only whole blocks. */
+/**
+ * Redis stores a stream's entries in blocks of this many. A rough trim, which has `~` before its
+ * MAXLEN or MINID value, removes only whole blocks.
+ */
 export const ROUGH_STEP = 100
 
 /** Commands on the entries of small and large streams. Functions are named as in Redis. */
@@ -14,13 +17,13 @@ export interface Trim {
   readonly maxLength?: number
   /** Keeps the entries from this id on. */
   readonly minId?: StreamId
-  /** Set for a trim with `~`: the most entries to remove. Rounded down to whole blocks. */
+  /** Set only for a rough trim: the most entries to remove. Rounded down to whole blocks. */
   readonly roughMost?: number | undefined
-  /** With `~`, also removes entries that would make the stream larger than this many bytes. */
+  /** A rough trim also removes old entries until the stream has at most this many bytes. */
   readonly roughBytesMax?: number
 }
 
-/** The id that a client wants for a new entry. Missing parts are chosen by the stream. */
+/** The id that a client wants for a new entry. The stream chooses the parts that are omitted. */
 export interface WantedId {
   readonly ms?: bigint
   readonly sequence?: bigint
@@ -94,7 +97,7 @@ export interface Counters {
 }
 
 /**
- * Sets the last id: later entries must have higher ones.
+ * Sets the stream's last id. Entries that are added later must have higher ids.
  * @param canCount Whether all nodes run a release that can store `Counters`.
  */
 export function xsetid(
@@ -148,7 +151,7 @@ function countToRemove(stream: Stream, trim: Trim, added?: StreamEntry): number 
   return roughBytesMax === undefined ? count : stream.countToFit(roughBytesMax, count, added)
 }
 
-/** Returns how many fewer entries remain after `removedCount` removals than MAXLEN would keep. */
+/** Returns how many entries were removed beyond those that MAXLEN asks to remove. */
 function countSqueezed(length: number, removedCount: number, { maxLength }: Trim): number {
   return maxLength === undefined
     ? 0
@@ -156,7 +159,7 @@ function countSqueezed(length: number, removedCount: number, { maxLength }: Trim
 }
 
 /**
- * How many of the oldest entries a trim removes.
+ * How many of the oldest entries MAXLEN or MINID removes.
  * @param more How many entries are about to be added.
  */
 function countBeyond(stream: Stream, trim: Trim, more: number): number {

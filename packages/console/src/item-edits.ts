@@ -4,7 +4,7 @@ import type { KeyName } from './api/key-name'
 
 /**
  * Presents the items of all five collection types as table rows, and builds the Redis commands that
- * edit them. An edit fails if the item is no longer as the user saw it. Pure.
+ * edit them. An edit fails if the item has changed since the user saw it. This file does no I/O.
  */
 
 export type CollectionType = Collection['type']
@@ -12,7 +12,7 @@ export type CollectionType = Collection['type']
 export type Word = KeyName
 
 export interface Item {
-  /** A field, a member, the index of an element, or the id of an entry. */
+  /** A hash's field, a (sorted) set's member, a list element's index, or a stream entry's id. */
   readonly name: Word
   /** A field's value, an element, or a score. Sets and streams have none. */
   readonly value?: Word
@@ -20,7 +20,7 @@ export interface Item {
   readonly fields?: readonly (readonly [name: Word, value: Word])[]
 }
 
-/** What the page calls a collection type, and one of its items. */
+/** The console's labels for a collection type and for its items. */
 export interface TypeWords {
   readonly type: string
   readonly item: string
@@ -50,7 +50,7 @@ export function itemOf(type: CollectionType, given: unknown, index: number): Ite
   return { name, value: typeof value === 'object' && '$number' in value ? value.$number : value }
 }
 
-/** The API wraps an object in `$object` if its only field has a name such as `$bytes`. */
+/** Undoes the `$object` wrapper that the API puts around objects such as `{ $bytes: … }`. */
 function unwrapped(fields: Readonly<Record<string, Word>>): Readonly<Record<string, Word>> {
   const inner: unknown = fields.$object
   return typeof inner === 'object' && Object.keys(fields).length === 1
@@ -58,7 +58,7 @@ function unwrapped(fields: Readonly<Record<string, Word>>): Readonly<Record<stri
     : fields
 }
 
-/** @param item For a list, the name `0` adds at the beginning, and any other at the end. */
+/** @param item A list element goes to the front if its `name` is '0', and else to the end. */
 export function commandsToAdd(type: CollectionType, item: Item): readonly ItemCommand[] {
   const { name, value = '', fields = [] } = item
   switch (type) {
@@ -90,8 +90,9 @@ export function commandsToChange(
 }
 
 /**
- * @param list For a list: its length, and a marker that equals no element. Redis cannot remove by
- * index, so an element in the middle is replaced by the marker, which is then removed.
+ * Returns the commands that remove an item. Redis cannot remove a list element by index. So any
+ * element but the first is replaced by a marker, and then the marker is removed.
+ * @param list Only for lists: the list's length, and a marker that equals no element.
  */
 export function commandsToRemove(
   type: CollectionType,
@@ -104,7 +105,7 @@ export function commandsToRemove(
   const check = checkUnchanged(type, seen)
   if (type !== 'list') return [check, { run: [type === 'hash' ? 'HDEL' : 'ZREM', name] }]
   if (name === '0') return [check, { run: ['LREM', 1, value] }]
-  // LREM searches from the nearer end.
+  // Make LREM search for the marker from the nearer end of the list.
   const direction = Number(name) < list.count / 2 ? 1 : -1
   return [check, { run: ['LSET', name, list.marker] }, { run: ['LREM', direction, list.marker] }]
 }

@@ -1,13 +1,13 @@
 /** Reads may take this share of libuv's thread pool. The rest stays free for the commit log. */
 const READ_SHARE = 3 / 4
-/** A running read takes one slot, plus one per this many bytes. So slots also bound memory. */
-const BYTES_PER_READ = 512 * 1024
+/** A running read takes one *slot*, plus one per this many bytes. Slots thus bound memory. */
+const BYTES_PER_SLOT = 512 * 1024
 /** A read is quick if it ends within this time, including its wait in the pool's queue. */
 const QUICK_MS = 10
 /** After a slow read, the limit on slots stays at `READ_SHARE` of the pool for this long. */
 const CAUTION_MS = 1_000
 /** Quick reads may raise the limit up to this many slots, however small the pool is. */
-const QUICK_READS_MAX = 48
+const SLOTS_MAX = 48
 
 interface Waiter {
   readonly cost: number
@@ -21,9 +21,9 @@ interface Waiter {
  * sync would wait behind every read that came before it. Reads above a limit wait here instead, in
  * a FIFO queue whose length the callers must bound.
  *
- * A waiting read starts only in the event loop's next turn after another read has ended. With a
- * pool of four threads, that would throttle a fast disk. Quick reads delay no write for long, so
- * each quick read raises the limit by one, and a slow read resets it. The class does no I/O.
+ * When a read ends, a waiting read starts only in the event loop's next turn. With a pool of four
+ * threads, that delay would throttle a fast disk. Quick reads hold up no write for long, so each
+ * quick read raises the limit by one. A slow read resets the limit. The class does no I/O.
  */
 export class ThreadShare {
   private running = 0
@@ -32,14 +32,14 @@ export class ThreadShare {
   private share: number | undefined
   private first: Waiter | undefined
   private last: Waiter | undefined
-  /** The oldest waiting read, if urgent work (see `enter`) has overtaken it. That happens once. */
+  /** The oldest waiting read, if urgent work has overtaken it. It is not overtaken again. */
   private passed: Waiter | undefined
 
   /** @param poolSize Called once, when a second read arrives while one runs. */
   constructor(private readonly poolSize: () => number) {}
 
   static costOf(bytes: number): number {
-    return 1 + Math.floor(bytes / BYTES_PER_READ)
+    return 1 + Math.floor(bytes / BYTES_PER_SLOT)
   }
 
   /**
@@ -69,7 +69,7 @@ export class ThreadShare {
       this.extra = 0
       this.cautiousUntilMs = nowMs + CAUTION_MS
     } else if (this.first !== undefined && nowMs >= this.cautiousUntilMs) {
-      if (this.limit < QUICK_READS_MAX) this.extra += 1
+      if (this.limit < SLOTS_MAX) this.extra += 1
     }
     for (let waiter = this.first; waiter && this.fits(waiter.cost); waiter = this.first) {
       this.first = waiter.next

@@ -6,7 +6,7 @@ import { decodeFile, encodeFile, encodeUpload, type FileRecord, type UploadRecor
 import { withRetries } from './retries'
 import { droppedRecord, keepForADay, ownedBy } from './uploads'
 
-/** An upload whose chunks are to be deleted. Its record already says so, with `isDropped`. */
+/** An upload whose chunks are to be deleted. Its record is already marked with `isDropped`. */
 export interface Removal {
   readonly id: Buffer
   readonly record: UploadRecord
@@ -32,8 +32,8 @@ export interface Commit extends Omit<FileRecord, 'storedAtMs'> {
 /**
  * Turns a finished upload into a file, and adds to the file's count of references. One transaction
  * writes the file's record and marks the upload as done, so a repeated call adds no second
- * reference. If the file already exists, the new chunks replace the old ones, which restores any
- * that were lost.
+ * reference. If the file already exists, the new chunks replace the old ones. That repairs a file
+ * that has lost chunks.
  *
  * @throws CassioError as `FileStore.change`; CASSIO_REFUSED when another writer has taken over the
  * upload, or the upload was removed.
@@ -66,7 +66,7 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
           throw new CassioError('CASSIO_REFUSED', 'the file was stored, and deleted since')
         }
         const ended = { ...owned, file: sha256, reserved: 0, activeMs: nowMs }
-        // The upload was resumed, so an earlier writer may have left a partial chunk to delete.
+        // `turn` rises when a new writer takes over. Delete any partial chunk that an old one left.
         if (owned.turn > 0) remove({ id: upload, record: { ...ended, isDropped: true } })
         else changes.push(...keepForADay(uploadAt, ended, store).changes)
       }
@@ -78,20 +78,20 @@ export function commitFile(store: FileStore, given: Commit): Promise<StoredFile>
         storedAtMs: old?.storedAtMs ?? content.storedAtMs ?? Math.floor(nowMs),
       }
       changes.push({ key: fileAt, value: encodeFile(record) })
-      // An alias maps a SHA-1 to a file. Collisions can be constructed, so the first file keeps
-      // it.
+      // An alias maps a SHA-1 to a file. SHA-1 collisions can be constructed, so an existing alias
+      // is never overwritten.
       if (alias === undefined) changes.push({ key: aliasAt, value: sha256 })
-      // An upload id can be reused after its record expires. The old chunks are then the new ones,
-      // and must not be deleted.
+      // This upload may have the same id as the old file's upload, since an id can be reused once
+      // its record expires. Old and new chunks then have the same keys, and must not be deleted.
       const replaced = old?.upload.equals(upload) ? undefined : removalOf(old, nowMs)
-      // Keep the result in the replaced upload's record, for a client that retries its commit.
+      // The replaced upload's client may still retry its commit, so keep the result in its record.
       if (replaced !== undefined) {
         const { id, record: dropped } = replaced
         remove({ id, record: { ...dropped, size: record.size, file: sha256 } })
       }
       return { changes, result: { sha256, record, isNew: old === undefined, removals } }
     })
-  // A file without chunks has no upload record, so a retry could add a second reference.
+  // A file without chunks is not retried: no upload record would prevent a second reference.
   return hasChunks ? withRetries(store, commit) : commit()
 }
 

@@ -23,9 +23,9 @@ function numbered(letter: string, upload: Buffer, number: number): Buffer {
 const CHUNKS_PREFIX = keyOf('c')
 export const FILES_PREFIX: Buffer = keyOf('f')
 export const UPLOADS_PREFIX: Buffer = keyOf('u')
-/** The prefix of the records that track the copies of files in an S3 bucket. */
+/** The prefix of the records that track which files have a copy in an S3 bucket. */
 export const COPIES_PREFIX: Buffer = COPY_KEY_PREFIX
-/** Nodes up to 0.4.0 look for abandoned uploads only while this key exists. */
+/** A marker key. Nodes up to release 0.4.0 look for abandoned uploads only while it exists. */
 export const HAS_UPLOADS_KEY: Buffer = keyOf('m')
 
 /** The range of all chunks. */
@@ -55,12 +55,12 @@ export function chunkKey(upload: Buffer, number: number): Buffer {
   return numbered('c', upload, number)
 }
 
-/** The key of an upload's tail: its partial last chunk. `turn` numbers an upload's tail keys. */
+/** The key of an upload's tail (its partial last chunk). `turn` picks one of several keys. */
 export function tailKey(upload: Buffer, turn: number): Buffer {
   return numbered('t', upload, turn)
 }
 
-/** The key of one list of chunk hashes, for a file whose record cannot hold them all. */
+/** The key of a list of chunk hashes, used if the hashes do not fit into the file's record. */
 export function listKey(upload: Buffer, number: number): Buffer {
   return numbered('l', upload, number)
 }

@@ -11,15 +11,16 @@ import { withRetries } from './retries'
 const READ_AHEAD_CHUNKS = 2
 /** Files in an S3 bucket are read further ahead, as each request takes tens of milliseconds. */
 const BUCKET_READ_AHEAD_CHUNKS = 8
-/** Which replicas to ask, in order. Chunks never change, so one is enough if the hash matches. */
+/** How many replicas to ask, in turn. Chunks never change, so any intact copy will do. */
 const READ_SCOPES: readonly ReadScope[] = ['one', 'most', 'all']
 
 /** No replica has the chunk. The whole file may have been deleted. */
 class ChunkLost extends Error {}
 
 /**
- * A majority of the replicas lacks a chunk or hash list, but a replica that did not answer may
- * still have it. The error copies the code and message of the failed read.
+ * A majority of the replicas lacks a *part* of the file: a chunk, or a list of chunk hashes. A
+ * replica that did not answer may still have it. The error copies the code and message of the
+ * failed read.
  */
 class MajorityLacksPart extends CassioError {
   constructor(failure: CassioError) {
@@ -60,8 +61,8 @@ export class FileReader {
   /**
    * Returns the bytes from `start` up to, but not including, `end`, chunk by chunk.
    *
-   * @throws CassioError as reads do; CASSIO_CORRUPT when a part is damaged or missing on all
-   *   replicas that answer; CASSIO_REFUSED when the file is deleted during the read.
+   * @throws CassioError as the store's reads do; CASSIO_CORRUPT when a part is damaged or missing
+   * on all replicas that answer; CASSIO_REFUSED when the file is deleted during the read.
    */
   async *read(start: number, end: number): AsyncGenerator<Buffer, void> {
     let position = start
@@ -103,7 +104,7 @@ export class FileReader {
     for (let number = next; number < stop; number += 1) {
       for (; next < stop && next < number + aheadMax; next += 1) {
         const chunk = this.readChunk(lists, upload, next)
-        // The error is thrown when this chunk is awaited.
+        // Avoids an unhandled rejection. The error is still thrown when this chunk is awaited.
         chunk.catch(() => {})
         ahead.push(chunk)
       }
@@ -135,8 +136,8 @@ export class FileReader {
       let found: Buffer | undefined
       try {
         const read = () => this.store.read(key, scope)
-        // Only the majority read is retried. A failed read of one replica is followed by the
-        // majority read anyway, and a read of all fails for as long as any node is down.
+        // Only the majority read is retried. If the read of one replica fails, the majority read
+        // follows anyway. Reading all replicas keeps failing while any of them is down.
         found = await (scope === 'most' ? withRetries(this.store, read) : read())
       } catch (error) {
         failure = error
@@ -145,8 +146,8 @@ export class FileReader {
       if (scope === 'most') isMissing = found === undefined
       if (found === undefined) continue
       if (this.isIntact(found, hash)) {
-        // Overwrite the damaged copy. Repair would not replace it, because it has the current
-        // stamp.
+        // Overwrite the damaged copy. Replica repair would not replace it, because the damaged copy
+        // has the same version stamp as the intact ones.
         if (isDamaged) await this.store.write(key, found).catch(() => {})
         return found
       }

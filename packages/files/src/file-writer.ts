@@ -20,7 +20,7 @@ import { WritePipeline } from './write-pipeline'
 const CONCURRENT_WRITES = 4
 /**
  * An upload's record *reserves* chunk numbers before they are used, so that cleanup can find every
- * chunk. This many more are reserved whenever only half as many are left.
+ * chunk. Numbers are reserved in batches of this size, whenever only half a batch is left.
  */
 const RESERVED_CHUNKS = 64
 /**
@@ -37,14 +37,14 @@ interface Failure {
 /**
  * Writes one upload. It takes a file's bytes in order, in pieces of any size, and stores them as
  * chunks. It holds in memory only the chunk being filled and the chunks being written. When an
- * upload is suspended, its partial last chunk (the "tail") is stored under a separate key.
+ * upload is suspended, its partial last chunk (the "tail") is stored under a separate "tail key".
  *
  * A writer is created in one of three ways:
  * - The constructor begins a new upload.
  * - `again` resumes an upload whose caller sends the whole file again. Bytes that are already
  *   stored are only hashed.
- * - `behind` resumes an upload whose caller sends only the rest. The file's hashes cover all its
- *   bytes, so `finish` reads the earlier bytes back.
+ * - `behind` resumes an upload whose caller sends only the rest. The hashes of the whole file need
+ *   the earlier bytes too, so `finish` reads those back.
  */
 export class FileWriter {
   /** The offset in the file of the next byte that `write` expects. */
@@ -64,7 +64,7 @@ export class FileWriter {
   private reserved = 0
   private saved: Checkpoint = { offset: 0, chain: NOTHING, tail: NOTHING, tailTurn: -1 }
   private savedMs = 0
-  /** The number of this writer's first tail key. No two writers of an upload share a tail key. */
+  /** Tail keys are numbered. This writer uses `turn` and `turn + 1`, and no other writer does. */
   private turn = 0
 
   constructor(
@@ -129,8 +129,8 @@ export class FileWriter {
    * Takes the next bytes. This may wait for earlier writes; once it resolves, the caller may reuse
    * `part`.
    *
-   * @throws CassioError as writes do; CASSIO_VALUE_TOO_LARGE; CASSIO_REFUSED when the bytes differ
-   *   from those that were sent before.
+   * @throws CassioError as the store's writes do; CASSIO_VALUE_TOO_LARGE; CASSIO_REFUSED when a
+   * resumed upload gets other bytes than the first time.
    */
   async write(part: Buffer): Promise<void> {
     const { chunkBytes, terms } = this
@@ -142,18 +142,19 @@ export class FileWriter {
         `more bytes were sent than the ${terms.size} announced`,
       )
     }
-    const goal = this.known?.offset ?? 0
+    const storedBytes = this.known?.offset ?? 0
     for (let at = 0; at < part.length; ) {
       this.chunk ??= this.newChunk()
-      const untilGoal = this.position < goal ? goal - this.position : Number.POSITIVE_INFINITY
-      const piece = part.subarray(at, at + Math.min(chunkBytes - this.filled, untilGoal))
+      const untilStoredEnd =
+        this.position < storedBytes ? storedBytes - this.position : Number.POSITIVE_INFINITY
+      const piece = part.subarray(at, at + Math.min(chunkBytes - this.filled, untilStoredEnd))
       this.filled += piece.copy(this.chunk, this.filled)
       this.chain.update(piece)
       this.sum?.update(piece)
       this.position += piece.length
       at += piece.length
       if (this.filled === chunkBytes) await this.endChunk()
-      if (this.position === goal) this.checkSameBytes()
+      if (this.position === storedBytes) this.checkSameBytes()
     }
   }
 
@@ -211,7 +212,7 @@ export class FileWriter {
       // A writer has two tail keys. Use the one that the record does not name, so that the
       // previous tail stays valid until the record changes.
       const tailTurn = this.saved.tailTurn === turn ? turn + 1 : turn
-      // A tail has its own key, because another writer may already have stored the full chunk.
+      // Do not use the chunk's key: another writer may already have stored the full chunk there.
       if (filled > 0) await this.put(tailKey(id, tailTurn), chunk!.subarray(0, filled))
       const checkpoint = { offset: position, ...this.chain.state, tailTurn }
       await this.uploads.mark(id, writer, checkpoint, this.reserved)
@@ -233,8 +234,8 @@ export class FileWriter {
   }
 
   /**
-   * Cleans up after a failure. Waits for this writer's writes, then deletes those that may have
-   * landed after another writer took over the upload, or after the upload was removed.
+   * Cleans up after a failure. Waits for this writer's writes in progress. If the upload was taken
+   * over or removed meanwhile, deletes what those writes may have left behind.
    */
   async leave(): Promise<void> {
     const { store, uploads, id, writer, saved, chunkBytes, position } = this
@@ -257,7 +258,7 @@ export class FileWriter {
   private async endChunk(): Promise<void> {
     const { chunk, filled, chunkBytes } = this
     const number = chunksOf(this.position, chunkBytes) - 1
-    // A partial chunk must still be written: the earlier writer stored it only as a tail.
+    // Skip only full chunks that an earlier writer stored. A partial one exists only as a tail.
     const isStored = this.position <= (this.known?.offset ?? 0) && filled === chunkBytes
     if (!isStored) await this.reserve(number)
     await this.lists.add(this.chain.endChunk())
@@ -331,7 +332,7 @@ export class FileWriter {
     if (this.failure !== undefined) throw this.failure.error
   }
 
-  /** At the resumed upload's stored offset, checks that the caller has sent the same bytes. */
+  /** Checks that the caller of a resumed upload has resent the same bytes as are stored. */
   private checkSameBytes(): void {
     if (this.known === undefined || this.sum === undefined) return
     if (isSameChain(this.known, this.chain.state)) return

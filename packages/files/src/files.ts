@@ -33,15 +33,14 @@ export interface FoundFile {
   readonly record: FileRecord
 }
 
-/** The result of `Files.sweep`. */
 export interface SweepResult {
-  /** Uploads that can still be continued, or that ended less than a day ago. */
+  /** How many uploads can still be continued, or ended less than a day ago. */
   readonly kept: number
   readonly removed: number
 }
 
-/** How long `Files.sweep` leaves a client to finish its own removal or commit of an upload. */
-const REMOVAL_MS = 600_000
+/** `Files.sweep` gives a client this long to finish removing or committing its upload. */
+const CLIENT_GRACE_MS = 600_000
 /** Limits the upload ids that `resumeOrBegin` tries. Each id in use costs three store calls. */
 const DERIVED_IDS_MAX = 1_024
 
@@ -109,18 +108,18 @@ export class Files {
    * Resumes or begins the upload with an id that the caller has chosen. The caller then sends the
    * whole file.
    *
-   * An upload's record expires after a day, but its file keeps the chunks under that id. A new
-   * upload with the same id would overwrite those chunks, and delete them if it is abandoned. So if
-   * a file still uses an id, the hash of that id is tried as the next id. A repeated call derives
-   * the same ids, and finds its upload again.
+   * An upload's record expires after a day, but the resulting file's chunks stay under the upload's
+   * id. A new upload with the same id would overwrite those chunks, and would delete them if the
+   * new upload were abandoned. So if a file still uses an id, the hash of that id is tried as the
+   * next id. A repeated call derives the same ids, and finds its upload again.
    *
    * @returns the file's SHA-256 if the upload has already ended.
    */
   async resumeOrBegin(chosen: Buffer, terms: Partial<UploadTerms>): Promise<FileWriter | Buffer> {
     let id = chosen
     for (let count = 0; count < DERIVED_IDS_MAX; count += 1) {
-      // Look for chunks before the record. Otherwise the chunks of an upload that begins between
-      // the two reads would be mistaken for a file's.
+      // Look for chunks first, and then for the upload's record. In the other order, the chunks of
+      // an upload that begins between the two reads would be mistaken for those of a finished file.
       const isTaken = await withRetries(this.store, () => this.hasContent(id))
       const resumed = await this.resume(id, 'start')
       if (resumed !== undefined) return resumed
@@ -132,8 +131,9 @@ export class Files {
   }
 
   /**
-   * Whether a file's content is stored under this upload id. Checks the record of a bucket copy
-   * first, because reading a chunk may need the bucket, and uploads must work while it is down.
+   * Whether a file's content is stored under this upload id. The content may have been moved to an
+   * S3 bucket, so the record of such a copy is checked first. Reading a chunk may need the bucket,
+   * and uploads must work while the bucket is down.
    */
   private async hasContent(id: Buffer): Promise<boolean> {
     const { store } = this
@@ -143,7 +143,7 @@ export class Files {
     return (await store.read(chunkKey(id, 0), 'most')) !== undefined
   }
 
-  /** Looks up a file. Does not retry, as no transfer is at stake yet. @throws CassioError. */
+  /** Looks up a file. Does not retry, as a failure interrupts no transfer. @throws CassioError. */
   async find({ hash, digest }: FileName): Promise<FoundFile | undefined> {
     const { store } = this
     const sha256 = hash === 'sha256' ? digest : await store.read(aliasKey(digest), 'most')
@@ -163,7 +163,8 @@ export class Files {
   }
 
   /**
-   * Removes one reference to a file; each upload adds one. Removing the last deletes the file.
+   * Removes one reference to a file. Each upload of the same content has added one. Removing the
+   * last reference deletes the file.
    *
    * @returns the number of references left; undefined if there is no such file.
    */
@@ -171,8 +172,8 @@ export class Files {
     const file = await this.find(name)
     if (file === undefined) return undefined
     try {
-      // If the deletion of the chunks is cut off, a sweep must finish it. Old nodes sweep only
-      // after this announcement.
+      // If the deletion of the chunks is interrupted, `sweep` must finish it. Nodes of old releases
+      // sweep only after `announceUploads` was called.
       if (file.record.upload.length > 0) await this.uploads.announceUploads()
       return await this.removeReference(file)
     } catch (error) {
@@ -249,9 +250,10 @@ export class Files {
   }
 
   /**
-   * Removes uploads that made no progress for a day, and commits those that have all their bytes.
-   * Any node may do this at any time. It scans even if `HAS_UPLOADS_KEY` is missing, because SDKs
-   * up to 0.3.0 do not write that key when they delete a file.
+   * Removes uploads that made no progress for a day, and commits uploads that have all their bytes.
+   * Any node may do this at any time. `HAS_UPLOADS_KEY` announces that there is something to sweep.
+   * The sweep runs even without that key, because SDKs up to 0.3.0 do not write it when they delete
+   * a file.
    *
    * @throws the first failure, after all uploads were handled.
    */
@@ -306,12 +308,12 @@ function removeIf(store: FileStore, key: Buffer, value: Buffer): Promise<void> {
 
 function isAbandoned({ activeMs, isDropped, file }: UploadRecord, nowMs: number): boolean {
   if (file.length > 0 && !isDropped) return false
-  return nowMs - activeMs > (isDropped ? REMOVAL_MS : DAY_MS)
+  return nowMs - activeMs > (isDropped ? CLIENT_GRACE_MS : DAY_MS)
 }
 
 /** Whether an upload has all its bytes, but its client has not committed it in time. */
 function isCommitOverdue({ activeMs, offset, size, file }: UploadRecord, nowMs: number): boolean {
-  return file.length === 0 && offset === size && nowMs - activeMs > REMOVAL_MS
+  return file.length === 0 && offset === size && nowMs - activeMs > CLIENT_GRACE_MS
 }
 
 /** @throws CassioError CASSIO_INVALID for a media type or a name that no file can have. */

@@ -9,15 +9,17 @@ import { chunksOf, DIRECT_MAX, HASH_BYTES, hashesPerList } from './layout'
 
 export const VERSION = 1
 
-/** Describes a file; a small one's content is in `pieces`. */
+/** Describes a stored file. Its content is in chunks, or in `pieces` if the file is small. */
 export interface FileRecord {
   readonly size: number
   readonly chunkBytes: number
-  /** The upload that stored the chunks; empty if the content is in `pieces`. */
+  /** The id of the upload that stored the chunks; empty if the content is in `pieces`. */
   readonly upload: Buffer
   /**
-   * The content of a small file. Otherwise the SHA-256 hashes of its chunks, or if there are more
-   * than `DIRECT_MAX`, the hashes of the lists that hold those hashes.
+   * Depending on the file's size, one of:
+   * - a small file's content;
+   * - the SHA-256 hashes of the file's chunks, for up to `DIRECT_MAX` chunks;
+   * - the hashes of separately stored lists, which hold the hashes of the chunks.
    */
   readonly pieces: Buffer
   readonly sha1: Buffer
@@ -28,7 +30,7 @@ export interface FileRecord {
   readonly name: string
   readonly storedAtMs: number
   /**
-   * Whether the content is in a bucket, which makes readers read further ahead. Only a hint, as
+   * Whether the content is in an S3 bucket, so that readers should prefetch more. Only a hint, as
    * older SDKs drop this field. The `CopyRecord` says where the content really is.
    */
   readonly inBucket?: boolean
@@ -42,16 +44,19 @@ export interface UploadRecord {
   readonly size: number
   readonly type: string
   readonly name: string
-  /** Bytes that are stored, and need not be sent again. */
+  /** How many bytes are stored, and need not be sent again. */
   readonly offset: number
-  /** The `HashChain` state at `offset`: `chain` for the full chunks, `tail` for the rest. */
+  /** Hashes of the stored bytes: `chain` covers the full chunks, and `tail` covers the rest. */
   readonly chain: Buffer
   readonly tail: Buffer
   /** An upper bound on the chunk numbers: no chunk has this number or a higher one. */
   readonly reserved: number
   /** The id of the only writer that may continue the upload. */
   readonly writer: Buffer
-  /** The writer stores its partial last chunk under the tail keys `turn` and `turn + 1`. */
+  /**
+   * A partial last chunk is stored under a numbered *tail key*. The current writer uses the numbers
+   * `turn` and `turn + 1`.
+   */
   readonly turn: number
   /** The number of the tail key that holds the current partial last chunk. */
   readonly tailTurn: number
@@ -62,7 +67,7 @@ export interface UploadRecord {
    * has become a file, only leftovers are removed.
    */
   readonly isDropped: boolean
-  /** The caller's opaque text about the file. Empty if none was given, as always in release 0.1. */
+  /** The caller's opaque text about the file. Empty if none was given; release 0.1 stored none. */
   readonly metadata: string
 }
 

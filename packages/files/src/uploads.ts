@@ -9,12 +9,13 @@ import { WritePipeline } from './write-pipeline'
 const NOTHING = Buffer.alloc(0)
 const CONCURRENT_REMOVALS = 16
 export const DAY_MS = 86_400_000
-/** How often `announceUploads` rewrites the key that makes old nodes sweep abandoned uploads. */
+/** How often to rewrite `HAS_UPLOADS_KEY`, a marker that makes old nodes clean up uploads. */
 const ANNOUNCE_EVERY_MS = 3_600_000
 
 /**
- * Each writer has this many keys for the tail: the bytes after the last full chunk. It alternates
- * between them, so that it never overwrites the tail that the upload's record names.
+ * Each writer of an upload has this many keys for the *tail*: the bytes after the last full chunk.
+ * The writer alternates between them, so that it never overwrites the tail that the upload's record
+ * names. The record's `turn` is the number of the writer's first tail key.
  */
 export const TAILS_PER_TURN = 2
 
@@ -33,8 +34,8 @@ export interface UploadTerms {
 }
 
 /**
- * Manages the records of uploads. A record is written before the upload's first chunk, and deleted
- * only after all its chunks are. So chunks that belong to no file can always be found.
+ * Manages the records of uploads. A record is written before the upload's first chunk, and is
+ * deleted only after the chunks were deleted. So chunks that belong to no file can always be found.
  */
 export class Uploads {
   private announcedMs = Number.NEGATIVE_INFINITY
@@ -70,7 +71,7 @@ export class Uploads {
     const key = uploadKey(id)
     await withRetries(this.store, () =>
       this.store.change([key], ([found]) => {
-        // An earlier attempt of this call may have succeeded.
+        // A record with our writer's id is no conflict: an earlier attempt of this call wrote it.
         const isOther = found !== undefined && !decodeUpload(found).writer.equals(writer)
         if (isOther) throw new CassioError('CASSIO_REFUSED', 'an upload with this id exists')
         return { changes: [{ key, value: encodeUpload(record) }], result: undefined }
@@ -96,7 +97,8 @@ export class Uploads {
         if (isGone(record)) return { changes: [], result: undefined }
         if (record.file.length > 0) return { changes: [], result: record }
         const { turn } = record
-        // An earlier attempt of this call may have succeeded.
+        // If `writer` owns the upload already, as after a retry of this call, it keeps its tail
+        // keys.
         const next = record.writer.equals(writer) ? turn : turn + TAILS_PER_TURN
         const taken = { ...record, writer, turn: next, activeMs: this.store.wallMs() }
         return { changes: [{ key, value: encodeUpload(taken) }], result: taken }
@@ -124,8 +126,7 @@ export class Uploads {
   /**
    * Aborts an upload, and removes what it stored.
    *
-   * @param only Drops it only if its record still has this `activeMs` and this `writer`, where
-   * given.
+   * @param only Conditions. Each field that is given must equal that field of the upload's record.
    * @returns whether an upload was dropped.
    */
   async drop(id: Buffer, only: DropTerms = {}): Promise<boolean> {
@@ -149,15 +150,15 @@ export class Uploads {
   }
 
   /**
-   * Drops an upload while the disks are full, perhaps from this very upload. Keys can then be
+   * Drops an upload while the disks are full, perhaps because of this very upload. Keys can then be
    * deleted but not written. The record is deleted last, so that an interrupted removal is
    * completed later. No writer can take over the upload meanwhile, as that would be a write.
    */
   private async dropOnFullDisk(id: Buffer, only: DropTerms): Promise<boolean> {
     const { store } = this
     const key = uploadKey(id)
-    // A majority read fails if it cannot copy the newest version to a full replica, so fall back to
-    // reading one replica.
+    // A majority read copies the newest version to replicas that lack it, and fails if such a
+    // replica's disk is full. So fall back to reading one replica.
     const known = droppable(await store.read(key, 'most').catch(() => store.read(key, 'one')), only)
     if (known !== undefined) await this.removePieces(id, known)
     const removed = await withRetries(store, () =>
@@ -184,7 +185,7 @@ export class Uploads {
     else await withRetries(store, () => store.change([key], () => keepForADay(key, record, store)))
   }
 
-  /** Removes the upload's tails, lists and chunks, but not its record. */
+  /** Removes the upload's tails, hash lists and chunks, but not its record. */
   async removePieces(id: Buffer, { reserved, chunkBytes, turn }: UploadRecord): Promise<void> {
     if (turn >= 0) await this.removeTails(id, 0, turn + TAILS_PER_TURN)
     await this.removeLists(id, reserved, chunkBytes)
@@ -226,8 +227,8 @@ export class Uploads {
   }
 
   /**
-   * Writes `HAS_UPLOADS_KEY`, without which nodes up to 0.4.0 do not sweep uploads. A sweep deletes
-   * the key only when it is a day old and there are no uploads, so one write an hour is enough.
+   * Writes `HAS_UPLOADS_KEY`, without which nodes up to 0.4.0 do not sweep uploads. One write an
+   * hour is enough, because a sweep deletes the key only if it is a day old and no uploads exist.
    */
   async announceUploads(): Promise<void> {
     const nowMs = this.store.wallMs()
@@ -277,7 +278,7 @@ export function keepForADay(
   return { changes: [{ key, value, expiresAtMs }], result: undefined }
 }
 
-/** Returns the record of a dropped upload, which marks a deleted file's chunks for removal. */
+/** Makes up the record of a dropped upload, so that a deleted file's chunks get removed. */
 export function droppedRecord(chunks: number, chunkBytes: number, nowMs: number): UploadRecord {
   return {
     activeMs: nowMs,

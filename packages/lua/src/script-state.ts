@@ -17,8 +17,8 @@ import { readShebang } from './shebang'
 
 const PRELUDE_BYTES = Buffer.from(PRELUDE)
 /**
- * At most this many scripts are kept compiled. Most programs have some dozens. Others insert values
- * into the source, and use each script only once.
+ * At most this many scripts are kept compiled. Most applications have a few dozen. But some insert
+ * values into the source text, so that each script is new and used only once.
  */
 const COMPILED_MAX = 500
 /** Limits the total source size of the cached scripts. Their bytecode is about as large. */
@@ -27,8 +27,10 @@ const COMPILED_BYTES_MAX = 1024 * 1024
 const KEPT_BYTES_MAX = 32 * 1024 * 1024
 
 /**
- * Indexes of the values that stay on the Lua stack between scripts. The first four are the results
- * of `PRELUDE`. The strings of `REPLY_NAMES` follow, from `NAMES` to `BASE`.
+ * Indexes of the values that stay on the Lua stack between scripts. The first four are returned by
+ * `PRELUDE`, the Lua code that builds the sandbox: its error handler, the globals, a read-only
+ * proxy for the globals, and the list of all such proxies. The strings of `REPLY_NAMES` follow,
+ * from index `NAMES` to index `BASE`.
  */
 const HANDLER = 1
 const GLOBALS = 2
@@ -48,8 +50,8 @@ export interface Script {
 
 /**
  * Runs a command that a script calls.
- * @returns ReplyError for errors that the script may catch.
- * @throws errors that end the script. `run` throws them again.
+ * @returns the reply, which is a ReplyError for errors that the script may catch.
+ * @throws errors that end the script. `ScriptState.run` rethrows them.
  */
 export interface ScriptCall {
   (words: readonly Buffer[]): RespReply
@@ -65,8 +67,8 @@ interface Compiled {
 }
 
 /**
- * A Lua state that runs one script after the other. Each script sees the same libraries, which it
- * cannot change, and nothing of other scripts. Compiled scripts are cached.
+ * A Lua state that runs scripts one after another. All scripts share the same read-only libraries,
+ * but a script sees nothing that other scripts did. Compiled scripts are cached.
  */
 export class ScriptState {
   private readonly lua: LuaMachine

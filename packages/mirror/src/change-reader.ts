@@ -5,7 +5,7 @@ export type MirrorChange =
   /** `cell` is a copy, which the caller may keep. */
   | { readonly type: 'set'; readonly name: string; readonly cell: Buffer }
   | ({ readonly type: 'delete'; readonly name: string } & Removal)
-  /** The reader has returned all keys that the mirror had when the reading began. */
+  /** Comes once, after the keys that the mirror had when the reading began. */
   | { readonly type: 'ready' }
 
 interface ReadStore {
@@ -14,11 +14,11 @@ interface ReadStore {
   readonly error: Error | undefined
 }
 
-/** A key that has changed since `take` last returned it. */
+/** A key that has changed since `ChangeReader.take` last returned it. */
 interface Changed {
-  /** Whether the caller of `take` already has a value for the key, or gets one before 'ready'. */
+  /** Whether the consumer already has a value for the key, or will get one before 'ready'. */
   readonly isKnown: boolean
-  /** Up to when the mirror was current before the key's first unreturned change. */
+  /** The mirror's `currentMs` just before this key was queued. */
   readonly currentMs: number
   removal: Removal | undefined
 }
@@ -34,7 +34,7 @@ interface Changed {
  */
 export class ChangeReader {
   isClosed = false
-  /** The initial keys that are still to be returned. Undefined until `take` lists them. */
+  /** The initial keys that are still to be returned. Undefined until `take` fills the list. */
   private present: string[] | undefined
   private isReady = false
   private beganMs = NEVER
@@ -50,8 +50,8 @@ export class ChangeReader {
   ) {}
 
   /**
-   * After 'ready', the changes taken so far include every write acknowledged before this time.
-   * Before 'ready', that is true only of the keys taken so far.
+   * The changes that `take` has returned include every write acknowledged before this time. Until
+   * `take` returns 'ready', this holds only for the keys that it has returned.
    */
   get currentMs(): number {
     const { currentMs } = this.store.state

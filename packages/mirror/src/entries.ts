@@ -24,7 +24,7 @@ export interface Entry {
 /** The last version of a key that has no value now. */
 export interface RemovedKey {
   readonly stamp: string
-  /** Whether `stamp` is a tombstone's. If not, the version with this stamp may come back. */
+  /** Whether a delete removed the key. If not, the version `stamp` may be added again. */
   readonly isDeleted: boolean
   readonly sinceMs: number
 }
@@ -36,16 +36,16 @@ interface Expiry {
 
 /** The estimated memory per key besides its cell and name, here and in `MirrorStore` together. */
 export const OVERHEAD_BYTES = 250
-/** How long removed keys are remembered. A watch may repeat old versions on a new node. */
+/** How long removed keys are remembered. A watch that changes nodes may repeat old versions. */
 const GONE_MS = 60_000
-/** Between scans, at most this many removed keys are remembered. */
+/** While no scan is running, at most this many removed keys are remembered. */
 const GONE_MAX = 100_000
 /**
- * A report of the nodes' clock time is ignored if it may be older than this, unless it is the first
- * report.
+ * The nodes report the time on their clocks. Each report but the first is ignored if it may have
+ * been on its way for longer than this.
  */
 const TIME_ERROR_MS_MAX = 500
-/** The nodes' time may go back by this much, as their clocks differ, without causing a rescan. */
+/** The nodes' clocks differ, so the reported time may step back this far without a rescan. */
 const SKEW_MS = 1_000
 
 export const MISSING: Removal = Object.freeze({ stamp: undefined, isExpired: false })
@@ -61,8 +61,8 @@ export function stampOf(cell: Buffer): string {
 
 /**
  * Tracks the keys of a mirror, and the keys that were removed recently. Passes each change on to
- * the sink. Keys expire by the nodes' time, which is kept as an offset from the monotonic clock,
- * because this host's wall clock may be wrong by hours. Pure.
+ * the sink. Keys expire by the clocks of the cluster's nodes, because this host's wall clock may be
+ * wrong by hours. The nodes' time is kept as an offset from this host's monotonic clock. Pure.
  */
 export class Entries {
   readonly present = new KeyMap<Entry>()
@@ -94,7 +94,7 @@ export class Entries {
     return this.offsetMs === undefined ? NEVER : nowMs + this.offsetMs
   }
 
-  /** Adopts the nodes' time. Returns true if it went back so far that keys expired too early. */
+  /** Adopts the nodes' time. Returns true if it shows that we have expired keys too early. */
   setTime({ wallMs, sinceMs }: NonNullable<SourceEvent['time']>, nowMs: number): boolean {
     if (this.isTimeReported && nowMs - sinceMs > TIME_ERROR_MS_MAX) return false
     this.isTimeReported = true
@@ -140,7 +140,7 @@ export class Entries {
     this.goneBytes += name.length + OVERHEAD_BYTES
   }
 
-  /** Forgets removed keys after `GONE_MS`, and the oldest beyond `GONE_MAX`. */
+  /** Forgets keys removed `GONE_MS` ago, and the oldest ones while there are over `GONE_MAX`. */
   forgetOld(nowMs: number): void {
     for (const [name, { sinceMs }] of this.gone) {
       if (nowMs - sinceMs < GONE_MS && this.gone.size <= GONE_MAX) return

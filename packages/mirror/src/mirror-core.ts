@@ -23,10 +23,10 @@ import {
 /** A key whose value is in doubt, and must be read from the cluster at QUORUM. */
 export interface PendingRead {
   readonly name: string
-  /** Until it has been read, the key is known to be current only up to this time. */
+  /** The mirror has every write of this key that was acknowledged before this time. */
   readonly currentMs: number
   dueMs: number
-  /** The stamp of the newest version that the watch reported but that was not applied, or ''. */
+  /** The stamp of the newest version from the watch that was held back for this read, or ''. */
   stamp: string
   /** By this time, the write of version `stamp` has reached a quorum or has failed. */
   settledMs: number
@@ -37,30 +37,31 @@ export interface PendingRead {
 
 /** A write that has reached one replica is acknowledged within this time, or never. */
 const IN_FLIGHT_MS = 15_000
-/** With more pending reads than this, `advance` keeps the old state, to avoid a long loop. */
+/** `advance` loops over all pending reads. With more than this many, it keeps the old state. */
 const READS_COMPARED_MAX = 1_000
 
 /**
- * Decides what a mirror contains, and up to when it is current. The inputs are a watch (a stream of
- * changes), scans of the prefix, and reads of single keys at QUORUM. Pure.
+ * Decides what a mirror (a local copy of the keys with a prefix) contains, and up to when it is
+ * current. The inputs are a watch (a stream of changes), scans, and reads of single keys at QUORUM.
+ * Pure.
  *
  * 1. The watch starts first, then a scan. Of two versions of a key, the higher stamp wins. The
  *    stamps of deleted keys are remembered, because a page of the scan may be older than a delete.
  * 2. A gap means that the watch may have missed changes, so another scan follows. A gap during a
  *    scan also needs a new scan: the missed change may belong to a page that was already read.
- * 3. If a scan lacks a key, or shows an older stamp, the key is read before it is removed or set
- *    back. The scan may have passed the key's position before the key was written.
+ * 3. If a scan lacks a key of the mirror, or shows an older version, the scan may just have passed
+ *    that key before it was written. So the key is read before it is removed or reverted.
  * 4. A scan shows no tombstones, so an old version from the watch could resurrect a deleted key. So
- *    if the scan has not confirmed a key, and the version may predate the scan, the key is read.
+ *    if the version may predate the scan, and the scan has not returned the key, the key is read.
  * 5. A read may miss a write that is still on its way to a quorum, and the watch will not report
  *    that write again. So a read that contradicts a recent version is repeated after
  *    `IN_FLIGHT_MS`.
  *
  * "Current up to T" means that the mirror has every write acknowledged before T. The mirror is
  * current up to the start of its last finished scan. If there was no gap since that start, it is
- * current as far as the watch is. A key that waits for a read holds this time back.
+ * current as far as the watch is. While a key waits for a read, T does not advance.
  *
- * If the source is another mirror, none of this applies: we adopt its versions and its freshness.
+ * If the source is another mirror, none of this applies: we adopt its versions and its T.
  */
 export class MirrorCore {
   readonly entries: Entries
@@ -70,8 +71,8 @@ export class MirrorCore {
   private basisMs = NEVER
   private watchedMs = NEVER
   /**
-   * `hasNewGap`: the watch had a gap since the last scan began. `hasOpenGap`: it had a gap since
-   * the last finished scan began.
+   * `hasNewGap`: the watch had a gap since the latest scan began, even if that scan is still
+   * running. `hasOpenGap`: the watch had a gap since the start of the last scan that has finished.
    */
   private hasNewGap = true
   private hasOpenGap = true
@@ -129,7 +130,7 @@ export class MirrorCore {
     this.hasOpenGap = true
   }
 
-  /** Makes those reads and scans due sooner that are needed to become current up to `wantedMs`. */
+  /** Brings forward the reads and scans that the mirror needs to be current up to `wantedMs`. */
   hurry(wantedMs: number): void {
     for (const read of this.reads.values()) {
       if (read.currentMs < wantedMs) read.dueMs = Math.min(read.dueMs, wantedMs)
@@ -253,7 +254,7 @@ export class MirrorCore {
       this.scan.isRunning = false
     }
     if (currentMs === undefined) return
-    // Until 'ready', some keys are old and others are from the source, so the older time counts.
+    // Until 'ready', only some keys have been refreshed from the source, so the older time counts.
     this.basisMs = this.scan.isRunning ? Math.min(this.basisMs, currentMs) : currentMs
     const isComplete = this.state.isComplete || signal === 'ready'
     this.state = { isComplete, currentMs: this.basisMs }

@@ -42,10 +42,10 @@ const UNDATED_RESCAN_MS = 30_000
 const RESCAN_PAUSE_FACTOR = 20
 /** Keys that expire within this time of each other are removed together. */
 const TICK_MS = 10
-/** An idle loop checks for work again after `IDLE_MS` to `SLEEP_MS_MAX`. */
+/** The shortest and the longest time that an idle loop sleeps before it looks for work again. */
 const IDLE_MS = 1_000
 const SLEEP_MS_MAX = 30_000
-/** A request to hurry may get lost, so it is repeated after this time. */
+/** A request for an early event of the watch may get lost, so it is repeated after this time. */
 const HURRY_AGAIN_MS = 500
 
 /**
@@ -68,7 +68,7 @@ export class MirrorDriver {
   private expiry: { readonly timer: Timer; readonly dueMs: number } | undefined
   /** The watch, once it has begun. */
   private watching: SourceWatch | undefined
-  /** When `catchUp` was last called, when the watch was last hurried, and its `currentMs`. */
+  /** The times of the last `catchUp` and `watching.hurry` calls, and the watch's `currentMs`. */
   private readonly hurry = { wantedMs: NEVER, askedMs: NEVER, reachedMs: NEVER }
   private isReadIdle = false
 
@@ -85,11 +85,11 @@ export class MirrorDriver {
     this.ready = new Promise((resolve, reject) => {
       this.settleReady = { resolve, reject }
     })
-    // No unhandled rejection: an owner that ignores `ready` learns of a failure by `onEnd`.
+    // Avoids an unhandled rejection. An owner that ignores `ready` gets the error through `onEnd`.
     this.ready.catch(() => {})
   }
 
-  /** The sink has every write that was acknowledged longer ago than this. May be Infinity. */
+  /** The sink has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
     return Math.ceil(this.nowMs() - this.state.currentMs)
   }
@@ -164,7 +164,7 @@ export class MirrorDriver {
     this.options.onEnd?.(error)
   }
 
-  /** Asks the watch for an early event. While a request is open, further ones wait and merge. */
+  /** Asks the watch for an early event, unless a recent request is still unanswered. */
   private requestCatchUp(): void {
     const { core, hurry, sleepers } = this
     if (this.state.currentMs >= hurry.wantedMs || this.error !== undefined) return
@@ -203,7 +203,7 @@ export class MirrorDriver {
     }
   }
 
-  /** Follows one watch. Returns early if the source is a mirror and must resend all values. */
+  /** Follows one watch. Returns early if the source is a mirror whose values must be reloaded. */
   private async watch(signal: AbortSignal, onAlive: () => void): Promise<void> {
     const { core, source } = this
     const watch = source.watch(signal)

@@ -21,14 +21,14 @@ const MARK_BYTES = 24
 const BLOCK_BYTES = 256 * 1024
 /** Limits the head, whose `subject` may hold a key prefix of 65,535 bytes in hexadecimal. */
 const HEAD_BYTES_MAX = 256 * 1024
-/** A file that has this many marks is rewritten. */
+/** A file that has this many marks is written anew, so that it does not grow without bound. */
 export const MARKS_MAX = 10_000
 
 /** How fresh a copy is, by this host's wall clock, the only clock that survives a restart. */
 export interface FreshnessMark {
   /** The copy has every write that was acknowledged before this time. */
   readonly currentWallMs: number
-  /** The nodes' time minus this host's. NaN if it is unknown. */
+  /** The time on the nodes' clocks minus the time on this host's clock. NaN if it is unknown. */
   readonly skewMs: number
 }
 

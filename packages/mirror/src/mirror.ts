@@ -58,12 +58,12 @@ export class Mirror {
     return this.store.state.isComplete
   }
 
-  /** The mirror has every write that was acknowledged longer ago than this. May be Infinity. */
+  /** The mirror has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
     return Math.ceil(this.ports.clock.monotonicMs() - this.store.state.currentMs)
   }
 
-  /** The time by the nodes' clocks. Undefined until it is known. */
+  /** The current time on the clocks of the cluster's nodes. Undefined until it is known. */
   get wallMs(): number | undefined {
     return this.driver.wallMs
   }

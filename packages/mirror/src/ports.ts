@@ -14,8 +14,8 @@ export interface MirrorSource {
   /** Begins to follow changes, until `signal` fires. */
   watch(signal: AbortSignal): SourceWatch
   /**
-   * Absent if the source is another mirror. The watch then sends 'begin', all values and 'ready',
-   * and the receiving mirror trusts those values instead of comparing stamps.
+   * Absent if the source is another mirror. The watch then sends the signal 'begin', all values,
+   * and the signal 'ready'. The receiving mirror trusts those values instead of comparing stamps.
    */
   readonly reads?: SourceReads
   /** Whether CASSIO_UNAUTHORIZED is temporary, and must not end the mirror. Default: false. */
@@ -26,9 +26,9 @@ export interface SourceWatch {
   /**
    * Returns the next event. The first comes as soon as the watch has begun, later ones at least
    * every few seconds.
-   * @throws when the watch has ended. The mirror begins another one, unless the code is
-   *   CASSIO_FORBIDDEN, CASSIO_UNAUTHORIZED, CASSIO_INVALID, CASSIO_REFUSED or
-   *   CASSIO_NO_KEYSPACE several times in a row.
+   * @throws when the watch has ended. The mirror then begins a new watch. It gives up after several
+   *   errors in a row with the code CASSIO_FORBIDDEN, CASSIO_UNAUTHORIZED, CASSIO_INVALID,
+   *   CASSIO_REFUSED or CASSIO_NO_KEYSPACE.
    */
   next(): Promise<SourceEvent>
   /** Asks for the next event early, with a `currentMs` of now or later. It never fails. */
@@ -47,7 +47,7 @@ export interface SourceEvent {
   readonly cells: Buffer
   /** One `ChangeMark` byte for each cell. */
   readonly marks?: Buffer | undefined
-  /** 'gap': changes may be missing here. 'begin' and 'ready' apply after the cells. */
+  /** 'gap': changes may be missing here. 'begin' and 'ready' take effect after `cells`. */
   readonly signal?: 'gap' | 'begin' | 'ready' | undefined
   /** With this event, every write that was acknowledged before this time has been reported. */
   readonly currentMs?: number | undefined

@@ -23,9 +23,9 @@ export interface PresentOptions {
   /** Converts a value for `line`. Default: the lossless notation that exports use. */
   readonly value?: ((kind: ValueKind, bytes: Buffer) => unknown) | undefined
   /**
-   * When the request arrived, by the monotonic clock. The stream's lines give their time as
-   * `elapsedMs` since then. If `askedMs` is too late, the receiver takes every line for staler than
-   * it is. Default: when the stream begins.
+   * When the request arrived, by the monotonic clock. The stream reports times as `elapsedMs` since
+   * then. If `askedMs` is later than the true arrival, the receiver overestimates how stale the
+   * data is. Default: when the stream begins.
    */
   readonly askedMs?: number | undefined
   /** Ends the stream. */
@@ -34,7 +34,7 @@ export interface PresentOptions {
 
 /** A heartbeat is sent at this interval, even while changes flow. */
 const HEARTBEAT_MS = 2_000
-/** The approximate size of each string that the stream yields. */
+/** The stream yields its text in pieces of about this size. */
 const PIECE_CHARACTERS = 64 * 1024
 
 const jsonLine = (event: string, data: object) => `${JSON.stringify({ event, ...data })}\n`
@@ -108,8 +108,8 @@ function dataOf(
   }
   const { cell } = change
   const expiresAtMs = cellExpiryMs(cell, 0)
-  // If the cell is only a placeholder for a collection, the line describes that collection. The
-  // line still has `value`, because a mirror that follows this stream copies it.
+  // The cell may be a placeholder that stands for a collection. The line then describes the
+  // collection, and still has `value`, because a mirror that follows this stream copies `value`.
   const collection = omittedIn(cellKind(cell, 0), cellValue(cell, 0))
   return {
     key: keyNotation(withoutKeyspace(cellKey(cell, 0))),

@@ -25,7 +25,7 @@ export interface StreamSourceOptions {
   readonly tlsFor?: ((target: Address) => DialTls | undefined) | undefined
   /** Sent as a bearer token, and only over TLS. */
   readonly token?: string | undefined
-  /** How stale our mirror is now. A much staler sender is refused: it would roll keys back. */
+  /** Returns the age of our data. Data from a much staler sender would roll our keys back. */
   readonly staleMs: () => number
 }
 
@@ -35,13 +35,13 @@ type StreamPorts = MirrorPorts & { readonly network: Network; readonly random: R
 const SILENCE_MS = 8_000
 /** The timeout for the first line is longer, because a node first scans the prefix. */
 const FIRST_SILENCE_MS = 30_000
-/** A sender is refused if it is staler than the mirror by more than this. */
+/** A sender is refused if its data is older than our mirror's by more than this. */
 const SETBACK_MS_MAX = 10_000
-/** If there are other senders, the mirror switches away from one that is this stale. */
+/** A sender staler than this counts as cut off from the cluster. We try another if there is one. */
 const STALE_MS_MAX = 20_000
 /** The connection is paused while more than this many received bytes await the mirror. */
 const WAITING_BYTES_MAX = 1024 * 1024
-/** Clocks drift, so the estimate of when the request arrived may advance by this, in ms per ms. */
+/** Allows for clock drift: `StreamWatch.originMs` may move forward by this many ms per ms. */
 const DRIFT = 0.001
 
 /** A source that follows another mirror by `GET /v1/watch?values=present`. */
@@ -58,8 +58,8 @@ export function streamSource(ports: StreamPorts, options: StreamSourceOptions): 
 
 /**
  * One streaming request. A line may wait in buffers for a long time, so its arrival time does not
- * show how fresh it is. Instead each line's `elapsedMs` says how long after the request it was
- * sent.
+ * show how fresh it is. Instead, the line's `elapsedMs` gives the time from the request's arrival
+ * at the sender until the line was sent.
  */
 class StreamWatch implements SourceWatch {
   private readonly connection: Connection
@@ -166,8 +166,8 @@ class StreamWatch implements SourceWatch {
 
   /**
    * Returns the earliest time, on our clock, at which the sender may have written a line. Over
-   * days, two clocks drift apart by seconds. So `originMs` creeps forward, but always leaves one
-   * round trip between the result and the line's arrival.
+   * days, two clocks drift apart by seconds. So `originMs` creeps forward, but only as long as the
+   * result stays at least one round trip before the line's arrival.
    */
   private earliestSentMs(elapsedMs: number): number {
     const latestMs = this.ports.clock.monotonicMs() - elapsedMs

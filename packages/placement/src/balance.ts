@@ -6,9 +6,9 @@ import type { PlacementTable } from './placement-table'
 import { layoutOf } from './rack-rule'
 
 export interface Balance {
-  /** The load of the fullest member relative to its fair share: 1 is perfect. */
+  /** The highest ratio of any member's partitions to its fair share: 1 is perfect. */
   readonly fullest: number
-  /** The load of the emptiest member relative to its fair share. */
+  /** The lowest such ratio. */
   readonly emptiest: number
 }
 
@@ -52,22 +52,22 @@ export function movement(before: Holdings | undefined, after: PlacementTable): n
 }
 
 /**
- * A lower bound for `movement`. It holds for every table that follows the rack rule
+ * A lower bound for `movement`. The bound is valid for every table that follows the rack rule
  * (`rack-rule.ts`), gives joining members their fair share (rounded down), and keeps all other
  * members within 3 % of their fair share (or within rounding).
  *
- * Three things force replicas to move, and the bound is the largest of the three:
+ * Three things force replicas to move. Each gives a count, and the bound is the largest count:
  *
  * - Members must receive what they lack: a joining member up to its fair share, any other member up
  *   to 0.97 times its share.
- * - All slots must be filled, but a member keeps at most what it has, and at most 1.03 times its
- *   fair share. So the replicas of leaving members must go elsewhere.
+ * - All replicas need a member, but a member keeps at most what it has, and at most 1.03 times its
+ *   fair share. The remaining replicas, such as those of leaving members, must move.
  * - A partition keeps no more replicas in a rack than the rack rule allows, and must replace the
  *   replicas that it loses.
  *
  * Where racks limit the choice, or in very small clusters, the true minimum may be higher than this
- * bound. `nextPlacement` can move slightly less than the bound when racks keep a joining member up
- * to 3 % below its share.
+ * bound. `nextPlacement` can move slightly less than the bound, because the rack rule may leave a
+ * joining member up to 3 % below its share.
  * @param before `undefined` when the cluster is founded.
  */
 export function minimumMovement(

@@ -12,13 +12,16 @@ export interface Bounds {
 }
 
 /**
- * A placement table under construction. It knows which members held each partition before the
- * change, which replacements the rack rule allows, and each member's load. A member is an index
- * into `layout.members`. A partition's slots hold its replicas first, then holes (empty slots).
+ * A placement table under construction, during a change of members. It knows which members held
+ * each partition before, and how many partitions each member holds now (its load). It also checks
+ * the rack rule, which gives each rack a minimum and a maximum of replicas per partition.
+ *
+ * A member is an index into `layout.members`. A partition's slots hold its replicas first, then
+ * holes (empty slots).
  */
 export class Draft {
   readonly slots: Uint16Array
-  /** The slots per partition during the change. It is wide enough for the old table too. */
+  /** The number of slots per partition. It leaves room for all holders of the old table. */
   readonly width: number
   readonly loads: Uint32Array
   /** Per member: whether it is still joining, and so should get its whole fair share. */
@@ -145,9 +148,9 @@ export class Draft {
   }
 
   /**
-   * Drops the replicas that the rack rule forbids. First go replicas beyond a rack's maximum. Then
-   * go replicas beyond the replication factor, or in a slot that another rack needs for its
-   * minimum. Where there is a choice, the fullest member loses its replica.
+   * Drops the replicas that the rack rule forbids. It first drops replicas beyond a rack's maximum.
+   * Then it drops those beyond the replication factor, and those whose slot another rack needs for
+   * its minimum. Where there is a choice, the fullest member loses its replica.
    */
   dropMisplaced(): void {
     const { partitionCount, rackOf, rackLeast, rackMost, replicas } = this.layout

@@ -5,11 +5,11 @@ import { HOLE } from './placement-table-codec'
 /**
  * Brings members closer to their quotas (their fair shares in whole partitions) by chains of moves.
  * A member above its quota gives a partition to a second member, which gives another partition to a
- * third, and so on up to a member below its quota. A chain can succeed where a single move is
- * impossible, because of the rack rule or because both ends already hold the partition.
+ * third, and so on up to a member below its quota. A chain helps where no direct move is possible:
+ * the rack rule may forbid it, or the last member may hold the first member's partitions already.
  *
- * Passing on a replica that this same change has placed is free: it moves no additional data. So
- * free chains are used as long as they help. Chains that move more data are used only for members
+ * If `draft` has newly assigned a replica, its data must move anyway, so passing it on is free.
+ * Free chains are used as long as they help. Chains that move more data are used only for members
  * that are too far from their fair share (`BALANCE_SLACK`), the cheapest chain first.
  */
 export function evenOut(draft: Draft, quotas: Uint32Array): void {
@@ -34,8 +34,8 @@ function runChains(
   const memberIndexes = draft.layout.members.map((_, member) => member)
   if (!memberIndexes.some(isSource)) return
   const holdings = holdingsOf(draft, costMax)
-  // Each round moves the unused quota along a chain, closer to the member that must give up a
-  // partition. So the loop ends before its limit, which only keeps a bug from looping forever.
+  // Each round applies at least the last step of a chain, which shortens what remains of it. So the
+  // loop ends before its limit, which only keeps a bug from looping forever.
   for (let round = 0; round < draft.slots.length; round++) {
     const sources = memberIndexes.filter(isSource)
     sources.sort((a, b) => (draft.isFuller(a, b) ? -1 : 1))

@@ -11,9 +11,9 @@ const ROUNDING = 1e-6
 /**
  * The fair share of each member in partitions, in the order of `members`.
  *
- * Shares are proportional to weights as far as a placement allows: a member holds each partition at
- * most once, and each rack has a minimum and a maximum of replicas per partition. Members and racks
- * that reach a limit stay at it, and the others divide the rest by weight. For example, with three
+ * Shares are proportional to weights, within two limits: a member holds each partition at most
+ * once, and each rack has a minimum and a maximum of replicas per partition. Members and racks that
+ * reach a limit stay at it, and the others divide the rest by weight. For example, with three
  * replicas in three racks of unequal capacity, each rack holds every partition, so the members of
  * the smallest rack have the largest shares.
  * @throws RangeError for options outside their limits, and for invalid, repeated or no members.
@@ -68,9 +68,9 @@ export function leastFor(share: number): number {
 
 /**
  * Returns each member's quota: its fair share, rounded to whole partitions so that the quotas fill
- * the table. All shares are rounded down first. The leftover partitions go to members that already
- * hold more than their rounded share, so that rounding alone moves no data, and then to the members
- * with the largest fractions.
+ * the table. All shares are rounded down first. The leftover partitions go first to members that
+ * already hold more than their rounded share, so that rounding alone moves no data. Any that remain
+ * go to the members whose shares have the largest fractional parts.
  * @param held How many partitions each member holds before the change.
  */
 export function quotasOf(

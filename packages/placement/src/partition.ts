@@ -15,12 +15,12 @@ import { KEY_LANES, laneOrigin, laneStep, normalise } from './vector'
 
 /** A local alias: in unbundled code, a call through another package's exports is slower. */
 const mix = mix32
-/** Colocated keys and keys in keyspaces begin with this byte, which UTF-8 never uses. */
+/** Keyspace keys and colocated keys (which name a partition) begin with this non-UTF-8 byte. */
 const RESERVED_BYTE = 0xff
 
-/** A key hashes to a vector of ten lanes (coordinates). Each gives at least one partition bit. */
+/** A key hashes to ten coordinates, or lanes. Each lane gives a bit of the partition's number. */
 export const PARTITION_BITS_MIN = KEY_LANES
-/** Each lane gives at most two bits. */
+/** A lane can give a second bit, but no more. */
 export const PARTITION_BITS_MAX = 2 * KEY_LANES
 export const DEFAULT_PARTITION_BITS = 12
 
@@ -39,16 +39,16 @@ export function checkPartitionBits(partitionBits: number): void {
 }
 
 /**
- * Returns the partition of a hashed key. The hash yields a vector of ten coordinates, or lanes
- * (`vector.ts`), and the partition is the grid cell that contains this vector. Use {@link
+ * Returns the partition of a hashed key. The hash yields a point with ten lanes (`vector.ts`). A
+ * grid divides the space of these points, and each cell of the grid is one partition. Use {@link
  * partitionOfKey} if the key may be colocated, or in a keyspace.
  *
  * Bit `i` of the partition (0 to 9) is the sign bit of lane `i`. If there are more than ten bits,
  * bit `10 + i` is the second highest bit of lane `i`. So a finer grid refines a coarser grid: the
  * low bits are the same.
  *
- * This runs for each request. So it mixes only the high word of each lane, allocates nothing, and
- * does not check `partitionBits`, which the cluster map keeps between 10 and 20.
+ * This runs for each request. So it computes only the upper 32 bits of each lane, allocates
+ * nothing, and does not check `partitionBits`, which the cluster map keeps between 10 and 20.
  * @param hash The result of {@link keyHash}.
  */
 export function partitionOf(hash: number, partitionBits: number): number {
@@ -70,8 +70,8 @@ export function partitionOf(hash: number, partitionBits: number): number {
 }
 
 /**
- * Returns the partition of any key: its keyspace's number × 2^`partitionBits`, plus its position in
- * the grid. A colocated key contains its position. Any other key is hashed, without its keyspace
+ * Returns the partition of any key: its keyspace's number × 2^`partitionBits`, plus the number of
+ * its grid cell. A colocated key names its cell. Any other key is hashed, without its keyspace
  * prefix. In a keyspace with hash tags, only the key's `{tag}` is hashed, if it has one.
  */
 export function partitionOfKey(key: Uint8Array, partitionBits: number): number {
@@ -96,7 +96,7 @@ export function partitionOfKeyAt(
   return block + partitionOf(positionHash(bytes, from, to), partitionBits)
 }
 
-/** The hash that gives the key `bytes[from..to)` its position in the grid, unless it is colocated. */
+/** The hash that selects the grid cell of the key `bytes[from..to)`. Not for colocated keys. */
 export function positionHash(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
   const id = keyspaceIdOfKey(bytes, from, to)
   const start = id === 0 ? from : from + KEYSPACE_PREFIX_BYTES
@@ -139,8 +139,8 @@ export function partitionOfVector(vector: Float64Array, partitionBits: number): 
 }
 
 /**
- * The point that represents a partition, as a unit vector. Before normalisation each coordinate is
- * twice the centre of the lane's cell: −1 or +1 with one bit; −1.5, −0.5, +0.5 or +1.5 with two.
+ * The point that represents a partition, as a unit vector. Before normalisation, each coordinate is
+ * twice that of the grid cell's centre: ±1 in a lane with one bit, ±0.5 or ±1.5 with two bits.
  */
 export function partitionVector(partition: number, partitionBits: number): Float64Array {
   const vector = new Float64Array(KEY_LANES)

@@ -16,9 +16,10 @@ export class PlacementTable {
 
   /**
    * @param memberIds In ascending order (by code unit), each id once.
-   * @param assignment Slot `s` of partition `p` at `p × replicationFactor + s`: a member's index or
-   *   {@link HOLE}. The table keeps this array; do not change it afterwards.
-   * @throws RangeError when any of this does not hold.
+   * @param assignment Has slot `s` of partition `p` at index `p × replicationFactor + s`. A slot is
+   * a
+   *   member's index or {@link HOLE}. The table keeps this array; do not change it afterwards.
+   * @throws RangeError if an argument is invalid.
    */
   constructor(
     readonly partitionBits: number,

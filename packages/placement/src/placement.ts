@@ -94,8 +94,8 @@ function allMembersHoldAll(layout: Layout): PlacementTable {
 
 /**
  * Gives each hole to the most similar member that may fill it and is below its quota. There may be
- * no such member, because of the rack rule or because all already hold the partition. Then the
- * emptiest allowed member takes the hole and exceeds its quota, which `evenOut` corrects later.
+ * no such member: the rack rule may exclude those below their quota, or they may hold the partition
+ * already. Then the emptiest allowed member takes the hole, and `evenOut` corrects its load later.
  */
 function fillHoles(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors): void {
   const { members, partitionBits, partitionCount, replicas } = draft.layout
@@ -127,8 +127,8 @@ function fillHoles(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors):
 /**
  * Lets members that lack much of their share take replicas, the emptiest member first. Each takes
  * the partitions most similar to itself, from the fullest holder that is above its quota. A joining
- * member takes its whole quota. An existing member (whose weight was raised, or after racks
- * changed) takes only enough to reach `leastFor` its share, so that nothing moves without need.
+ * member takes its whole quota. An existing member may fall short after weights or racks changed.
+ * It takes only enough to reach `leastFor(share)`, so that nothing moves without need.
  */
 function takeShares(draft: Draft, quotas: Uint32Array, vectors: LazyNodeVectors): void {
   const goal = (member: number) =>

@@ -1,6 +1,7 @@
 /**
- * Computes one table for several replication factors. A keyspace with factor r uses the first r
- * slots of each partition. So a factor's holders must include the holders of all smaller factors:
+ * Computes one placement table for several replication factors. Each partition has a row of slots,
+ * each with one member. A keyspace with factor r uses the first r slots, whose members are that
+ * factor's *holders*. So a factor's holders must include the holders of all smaller factors:
  *
  *   slot   0   1   2   3   4
  *         [1]
@@ -9,13 +10,13 @@
  *
  * 1. The caller may mark a factor as `kept`. Its holders do not change.
  * 2. The other factors are placed from the largest to the smallest, each by the steps of
- *    `nextPlacement`. A factor chooses among the holders of the next larger factor, and must
- *    include the holders of the next smaller kept factor.
+ *    `nextPlacement`. A factor's holders are chosen among those of the next larger factor, and must
+ *    include those of the next smaller kept factor.
  * 3. The holders of each partition are ordered by the smallest factor that uses them.
  *
- * Step 2 can always follow the rack rule. The rule fills all racks to a level that rises with the
- * factor. So a valid set of holders has a valid subset for each smaller factor, and a valid
- * superset for each larger factor.
+ * Step 2 can always spread the holders over the racks as `rack-rule.ts` demands, because a rack's
+ * minimum and maximum never fall as the factor rises. So a valid set of holders has a valid subset
+ * for each smaller factor, and a valid superset for each larger factor.
  *
  * Rejected: a table for each factor, because CQL drivers know only one ring. Also rejected: placing
  * the largest factor anew whenever the factors change, because a new keyspace would then move the
@@ -38,7 +39,7 @@ export type FactorUse =
  * Returns a table in which, for each factor r, the first r slots are balanced and spread over
  * racks. With a single factor that is not kept, the result is the same as from `nextPlacement`.
  *
- * @param uses At least one, each factor once. All `kept` tables must come from the same table.
+ * @param uses At least one, each factor once. All `kept` tables must be cut from one shared table.
  * @throws RangeError as `nextPlacement` does.
  */
 export function nextSharedPlacement(

@@ -8,14 +8,14 @@ export const KEY_LANES = 10
 
 export const HIGH_WORD = 0x1_0000_0000
 const SIGN_WORD = 0x8000_0000
-/** 2^21. Of a lane's two 32-bit words, a double fits the high word and 21 bits of the low word. */
+/** 2^21. A lane is two 32-bit words. A double holds the high word and 21 bits of the low word. */
 const LOW_BITS_WORD = 0x20_0000
 /** Large odd multipliers, which spread a counter over all bits of a word. */
 export const SPREAD_A = 0x9e3779b1
 const SPREAD_B = 0x85ebca77
 
 /**
- * Lane `i` of a key has the high word `mix32(laneOrigin + i · laneStep)`, where the step is odd.
+ * The high word of a key's lane `i` is `mix32(laneOrigin + i · laneStep)`, where the step is odd.
  * Origin and step come from two functions, so that the hot path allocates no object.
  */
 export function laneOrigin(hash: number): number {

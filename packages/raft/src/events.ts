@@ -9,10 +9,10 @@ export type Event<Command, Data> =
   | { readonly type: 'tick' }
   /** A message has arrived. Its content is not checked yet. */
   | { readonly type: 'message'; readonly message: unknown }
-  /** Confirms a 'save' effect: the state numbered `saves`, or a later one, is durable. */
+  /** Confirms a 'save' effect: the state with this `State.saves`, or a later one, is durable. */
   | { readonly type: 'saved'; readonly saves: number }
   | { readonly type: 'propose'; readonly command: Command }
-  /** Changes the voters and listeners. */
+  /** Changes the voters, and the listeners: members that receive the log but do not vote. */
   | {
       readonly type: 'reconfigure'
       readonly voters: readonly NodeId[]
@@ -33,7 +33,7 @@ export type Effect<Command, Data> =
    */
   | { readonly type: 'accepted'; readonly index: number; readonly term: number }
   | { readonly type: 'refused'; readonly reason: Refusal }
-  /** This node's disk was restored from an old copy, or lost writes. The node has dropped out. */
+  /** This node's disk was restored from an old copy, or lost writes. It takes no more part. */
   | { readonly type: 'outdated' }
   /** Replace the saved state by this one, then send `saved`. Always the last effect of a step. */
   | { readonly type: 'save'; readonly state: State<Command, Data> }

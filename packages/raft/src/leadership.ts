@@ -10,9 +10,9 @@ export interface LeadershipOptions {
   /** How many entries a message may contain. Default 64. */
   readonly entriesPerMessage?: number
   /**
-   * Whether a member is far: it answers much later than the majority. Each message repeats all
-   * unconfirmed entries. So a far member gets new entries only after it answers, or with a
-   * heartbeat.
+   * Whether a member is far, which means that it answers much later than the majority. Each message
+   * repeats all unconfirmed entries, so a far member would get the same entries many times.
+   * Instead, it gets new entries only after it answers, or with a heartbeat.
    */
   readonly isFar?: (id: NodeId) => boolean
 }
@@ -50,9 +50,9 @@ export class Leadership<Command, Data> {
     if (this.ticks % this.options.heartbeatTicks === 0) this.broadcast(committed, true)
     if (this.ticks % this.options.electionTicks !== 0) return true
     const hasAnswered = (id: NodeId) => id === this.id || this.members.get(id)?.active === true
-    const holds = isQuorum(this.log.configuration, hasAnswered)
+    const hasQuorum = isQuorum(this.log.configuration, hasAnswered)
     for (const member of this.members.values()) member.active = false
-    return holds
+    return hasQuorum
   }
 
   /** Sends every other member the entries that it lacks, or a heartbeat if it lacks none. */

@@ -17,7 +17,7 @@ export interface RaftOptions extends ElectionOptions, LeadershipOptions {
   readonly id: NodeId
 }
 
-/** This node's own vote and entries, which count once they are saved. */
+/** Internal effects: this node's own vote and log entries. They count only once saved. */
 type Own =
   | { readonly type: 'ownVote'; readonly ballot: Ballot }
   | { readonly type: 'ownEntries'; readonly term: number; readonly index: number }
@@ -43,9 +43,11 @@ export class Raft<Command, Data> {
   private readonly rollbacks = new RollbackDetector()
   /** The effects of the current step. */
   private fresh: (Effect<Command, Data> | Own)[] = []
-  /** `life` identifies this run of the node. `born` is the value of `saves` at its start. */
+  /** A random number that identifies this run of the node. */
   private readonly life: number
+  /** The value of `saves` when this run began. */
   private readonly born: number
+  /** The number of the latest state. It rises with every change that must be saved. */
   private saves: number
   /** Whether anything has changed that must be saved. */
   private changed = false
@@ -227,8 +229,8 @@ export class Raft<Command, Data> {
   }
 
   /**
-   * Asks for votes. The first round is a pre-vote, so that a candidate that cannot win does not
-   * disturb the others (thesis, §9.6).
+   * Asks for votes. The first round is a pre-vote (`trial`), so that a candidate that cannot win
+   * does not disturb the others (thesis, §9.6).
    */
   private campaign(trial: boolean): void {
     invariant(this.leadership === undefined && !this.outdated, 'only a follower stands')
@@ -287,8 +289,8 @@ export class Raft<Command, Data> {
     const { from, trial, wanted, lastIndex, lastTerm } = message
     // While this node hears from a leader it grants no vote, so that no candidate, such as a
     // removed node, can depose that leader (§6). A node that has just started also refuses votes
-    // for an election timeout, because it cannot know whether there is a leader. That delay also
-    // gives other nodes time to report if its disk has lost state.
+    // for an election timeout, because it cannot know whether there is a leader. If the restarted
+    // node's disk has lost state, the delay also gives the other nodes time to tell it so.
     const isFree = this.leadership === undefined && this.election.isQuiet
     if (isFree && !trial && wanted > this.currentTerm) this.becomeFollower(wanted)
     const isOpen = trial

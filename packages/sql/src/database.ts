@@ -8,14 +8,14 @@ export interface Database {
   run(sql: string, values?: readonly SqlValue[]): SqlValue[][]
   /** Replaces the content with a database file, which is given in parts. */
   load(parts: readonly Uint8Array[]): void
-  /** Applies the guard to every statement that the callback prepares or runs. Cannot be nested. */
+  /** Applies the guard to every statement that `run` prepares or runs. Cannot be nested. */
   guarded<Result>(guard: Guard, run: () => Result): Result
   readonly isInTransaction: boolean
   /** How many rows the last INSERT, UPDATE or DELETE changed. */
   readonly changes: number
   /** How many times statements have read the clock. */
   readonly clockReads: number
-  /** All memory that the database has taken. It never shrinks. */
+  /** All memory that the database has allocated. It never shrinks. */
   readonly heapBytes: number
   /** Whether a call was aborted inside SQLite, so that the database must not be used any more. */
   readonly isBroken: boolean

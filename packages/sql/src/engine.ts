@@ -67,7 +67,7 @@ export class SqlEngine {
     return this.manager.view.error
   }
 
-  /** The view has every write that was acknowledged longer ago than this. May be Infinity. */
+  /** The view has every write acknowledged more than this many ms ago. May be Infinity. */
   get staleMs(): number {
     return Math.ceil(this.nowMs() - this.manager.view.state.currentMs)
   }
@@ -89,7 +89,7 @@ export class SqlEngine {
   }
 
   /**
-   * Like `query`, without waiting. It ignores `after`.
+   * Like `query`, but it does not wait, not even for the writes that `params.after` names.
    * @throws CassioError CASSIO_UNAVAILABLE while the view is being filled.
    */
   queryNow(params: SqlQueryParams, access?: SqlAccess): SqlQueryAnswer {
@@ -102,8 +102,8 @@ export class SqlEngine {
   }
 
   /**
-   * Returns the writes in `terms.after` that the view cannot yet prove it has, each as a list of
-   * its keys. A write's list is empty if its token names no key that the caller may read.
+   * `terms.after` names earlier writes by their tokens. Returns the keys of each such write that
+   * the view may lack. A write's list is empty if its token names no key that the caller may read.
    */
   async unproven(terms: SqlTerms, access?: SqlAccess): Promise<string[][]> {
     const { deadline, after } = this.requirementOf(terms, access)
@@ -135,7 +135,7 @@ export class SqlEngine {
     await manager.whenReady(current(), () => {})
   }
 
-  /** Resolves when the view shows the write, or at the deadline if the view is cut off. */
+  /** Commits, then waits until the view shows the write, but not beyond the deadline. */
   async write(params: SqlWriteParams, access?: SqlAccess): Promise<SqlWriteAnswer> {
     const statements = params?.statements
     if (!Array.isArray(statements) || statements.length > STATEMENTS_MAX) {
@@ -164,7 +164,7 @@ export class SqlEngine {
     )
   }
 
-  /** Resumes a subscription. Undefined if the id is unknown, or `from` is too old. */
+  /** Resumes a subscription. Returns undefined if its id is unknown, or `from` is too old. */
   resume(
     params: SqlResumeParams,
     listener: (event: SqlEvent) => void,

@@ -14,16 +14,16 @@ import type { Column, Table } from './schema/schema'
 
 /**
  * Encodes rows. A row is a MessagePack map of its columns, under the key `sql/TABLE/KEY`: see
- * docs/internals/formats/sql.md. These keys are ASCII, so they are handled as strings, called
- * `name` here and in a mirror.
+ * docs/internals/formats/sql.md. These keys are ASCII, so they are handled as strings. A variable
+ * called `name` holds such a key.
  */
 
 export const SQL_PREFIX: string = KEY_KINDS.sql.prefix
 export const SCHEMA_KEY: string = SQL_SCHEMA_KEY.toString()
 export const WRITE_ID_BYTES = 8
-/** The field of a row's map that holds an array: its `WriteMark`, then its `Row.reals`. */
+/** A row's map may hold an array in this field: the three parts of `WriteMark`, then `reals`. */
 const MARK_FIELD = ''
-/** Where that array has `Row.reals`, as a list of column names. */
+/** The index of `reals` in that array. It lists the columns of `Row.reals` by name. */
 const REALS_AT = 3
 
 /** The values of a row, in the order of its table's columns. */
@@ -34,7 +34,7 @@ export type Row = readonly SqlValue[] & {
 /** A row's stored MessagePack map, decoded. */
 export type Fields = Readonly<Record<string, unknown>>
 
-/** Stored in each row of a write that changes several keys, so that views show them together. */
+/** Stored in each row of a multi-key write, so that readers can show all its rows together. */
 export interface WriteMark {
   /** Random bytes in hexadecimal, the same in all rows of the write. */
   readonly writeId: string
@@ -46,14 +46,14 @@ export interface WriteMark {
 
 export type ParsedRow =
   | {
-      /** Generated columns are NULL here, and no affinity has converted the values yet. */
+      /** Generated columns are NULL here, and SQLite's type affinity is not applied yet. */
       readonly row: Row
       /** Whether the stored map has no extra fields, and no value that SQLite converts. */
       readonly isWhole: boolean
       /** The columns that are missing from the stored map, if any. */
       readonly lacked: readonly string[] | undefined
     }
-  /** `reason` says why the value is not a valid row. Without one, the value marks a deleted row. */
+  /** `reason` says why the value is not a valid row. It is undefined for a deleted row's marker. */
   | {
       readonly row?: undefined
       readonly reason: string | undefined
@@ -89,14 +89,14 @@ export function rowKey(table: Table, key: readonly SqlValue[]): string {
   return name
 }
 
-/** Returns the primary key's values, up to collation; undefined if no row can have this key. */
+/** Parses a row's key into the primary key's values, up to collation. Undefined if invalid. */
 export function parseRowKey(table: Table, name: string): SqlValue[] | undefined {
   const parts = name.slice(table.prefix.length).split('/')
   if (parts.length !== table.key.length) return undefined
   try {
     const affinities = table.key.map((at) => table.columns[at]!.affinity)
     const key = parts.map((part, i) => parseKeyPart(part, affinities[i]!))
-    // SQLite would convert such a value, and find the row of another key.
+    // SQLite's type affinity would change such a value, and so find the row of another key.
     if (key.some((value, i) => isConverted(value, affinities[i]!))) return undefined
     return rowKey(table, key) === name ? key : undefined
   } catch {
@@ -128,8 +128,8 @@ export function writeMarkIn(fields: Fields | undefined): WriteMark | undefined {
 
 export function parseRow(table: Table, name: string, fields: Fields | undefined): ParsedRow {
   if (fields === undefined) return { reason: 'the value is not a map of columns' }
-  let left = Object.keys(fields).length - Number(Object.hasOwn(fields, MARK_FIELD))
-  if (left === 0 && writeMarkIn(fields) !== undefined) return { reason: undefined }
+  let extraFields = Object.keys(fields).length - Number(Object.hasOwn(fields, MARK_FIELD))
+  if (extraFields === 0 && writeMarkIn(fields) !== undefined) return { reason: undefined }
   const row: SqlValue[] = []
   let lacked: string[] | undefined
   let reals: number[] | undefined
@@ -150,7 +150,7 @@ export function parseRow(table: Table, name: string, fields: Fields | undefined)
     }
     row.push(value)
     isExact &&= !isChanged
-    if (isGiven) left -= 1
+    if (isGiven) extraFields -= 1
     else lacked = [...(lacked ?? []), column.name]
     if (!keepsReals(column) || !Number.isSafeInteger(value)) continue
     if (isGiven ? realsIn(fields).includes(field) : column.isFillReal)
@@ -160,7 +160,7 @@ export function parseRow(table: Table, name: string, fields: Fields | undefined)
   if (key !== name) return { reason: `the row belongs at ${key}` }
   return {
     row: reals ? Object.assign(row, { reals }) : row,
-    isWhole: isExact && left === 0,
+    isWhole: isExact && extraFields === 0,
     lacked,
   }
 }
@@ -239,7 +239,10 @@ export function memoryOfValues(values: readonly SqlValue[]): number {
   return bytes
 }
 
-/** Decoders would rename `__proto__`. `__PROTO__` cannot clash, as column names ignore case. */
+/**
+ * A column's field name. Decoders would rename `__proto__`. `__PROTO__` cannot clash with another
+ * column, because column names ignore case.
+ */
 function fieldOf(column: string): string {
   return column === '__proto__' ? '__PROTO__' : column
 }

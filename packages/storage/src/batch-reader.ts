@@ -41,7 +41,7 @@ export class BatchReader<Header extends object> {
   bytes: Buffer = NO_BYTES
   offset = 0
 
-  /** @param seed The CRC of the file's header, which ties the batches to their file. */
+  /** @param seed The CRC of the file's header. It seeds each batch's checksum. */
   constructor(
     private readonly framing: BatchFraming<Header>,
     private readonly seed: number,
@@ -75,7 +75,7 @@ export class BatchReader<Header extends object> {
     const at = offset - this.offset
     const header = framing.decode(bytes, at, offset)
     if (typeof header === 'string') return header
-    // The size is not verified yet, so check that it fits the file before asking for that much.
+    // The size is not verified yet, so check it against the file before asking for that many bytes.
     const size = framing.sizeOf(header)
     if (size > left) return framing.shortBatch
     if (!this.holds(offset, size)) return size

@@ -37,9 +37,9 @@ export interface StoreOptions {
    */
   readonly memtableBytes?: number | undefined
   /**
-   * A full memtable is not flushed when at most this percentage of its bytes belongs to cells that
-   * are still the newest of their keys. Those cells move to the next memtable and are logged again.
-   * 0 (always flush) to 80; default 60.
+   * A full memtable is not flushed if at most this percentage of its bytes is in live cells (the
+   * newest of their keys). Those cells move to the next memtable and are logged again. 0 (always
+   * flush) to 80; default 60.
    */
   readonly rewriteLivePercentMax?: number | undefined
   /**
@@ -52,8 +52,8 @@ export interface StoreOptions {
   /** A log file of this size is full, and a new file is begun. 1 KiB to 1 GiB; default 64 MiB. */
   readonly segmentBytes?: number | undefined
   /**
-   * Bytes of writes that are not acknowledged yet; further writes are refused. 1 KiB to 1 GiB;
-   * default 16 MiB. It is capped at a 16th of `memoryBytesMax`, or at 1 MiB if that is more.
+   * The most bytes of unacknowledged writes; further writes are refused. 1 KiB to 1 GiB; default 16
+   * MiB. It is capped at a 16th of `memoryBytesMax`, but that cap is at least 1 MiB.
    */
   readonly pendingBytesMax?: number | undefined
   /**
@@ -94,8 +94,8 @@ export interface StoreOptions {
   /** Bytes that compaction may read and write in a second. 0 (no limit) to 2^40; default 0. */
   readonly compactionBytesPerSecondMax?: number | undefined
   /**
-   * The disk's reserve. While free space is below this, or below what merges need, only deletes are
-   * accepted. 0 (no reserve) to 1 TiB; default 64 MiB.
+   * Bytes to keep free on the disk. While free space is below this, or below what merges need, only
+   * deletes are accepted. 0 (no reserve) to 1 TiB; default 64 MiB.
    */
   readonly diskReserveBytes?: number | undefined
   /**
@@ -104,9 +104,9 @@ export interface StoreOptions {
    */
   readonly openFilesMax?: number | undefined
   /**
-   * Opening raises the store to this feature level, and fails if the store's level is higher.
-   * Releases without that level can never open the store again. 0 to the highest level of this
-   * release. By default a store keeps its level, which is 0 for a new store.
+   * The feature level (format version) to which opening raises the store. Opening fails if the
+   * store's is higher. Releases without that level can never open the store again. 0 to this
+   * release's highest. By default a store keeps its level, which is 0 for a new store.
    */
   readonly featureLevelMax?: number | undefined
   /** Number of partitions. 1 to 2^24; default 1. */
@@ -121,12 +121,12 @@ export interface StoreOptions {
    * `bytes[from..to)`, which is valid during the call only. Default: partition 0 for all keys.
    */
   readonly partitionOf?: PartitionOf | undefined
-  /** Replaces `partitionOf` in log replay below feature level 3. Default: `partitionOf`. */
+  /** Used instead of `partitionOf` to replay the log below feature level 3. Default: the same. */
   readonly earlierPartitionOf?: PartitionOf | undefined
   /**
-   * Chooses which key prefixes ("beginnings") tables record, so that a prefix scan can skip
-   * partitions, from feature level 2 on. Each table stores the rules that it was written with, so
-   * the rules may change at any time. Default: all keys are text; with a single partition, no
+   * Rules for which key prefixes ("beginnings") each table records, so that a prefix scan can skip
+   * partitions. Needs feature level 2. Each table stores the rules that it was written with, so
+   * they may change at any time. Default: all keys are treated as text; with one partition, no
    * rules.
    */
   readonly beginnings?: readonly BeginningRule[] | undefined
@@ -149,11 +149,11 @@ const KIB = 1024
 const MIB = 1024 * KIB
 const GIB = 1024 * MIB
 
-/** The largest memtable, as a share of memory. Three memtables and a flush's copy may exist. */
+/** The largest memtable, as a share of memory. There may be three, and a copy being flushed. */
 const MEMTABLE_SHARE = 1 / 8
 /**
- * The largest `pendingBytesMax`, as a share of the memory. Pending cells are stored in memtables,
- * on top of `memtableBytes`.
+ * The largest `pendingBytesMax`, as a share of the memory. Unacknowledged cells are stored in
+ * memtables, in addition to `memtableBytes`.
  */
 const PENDING_SHARE = 1 / 16
 const PENDING_BYTES_MIN = MIB

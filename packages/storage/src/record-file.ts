@@ -18,7 +18,7 @@ const HEADER_BYTES = 16
 const MAGIC = 0x43524543
 const VERSION = 1
 const CRC_AT = 12
-/** Bounds the memory of a read or write, which handles the whole record at once. */
+/** Bounds the memory of a read or write, because both hold the whole record in memory. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
 /**

@@ -12,10 +12,10 @@ export type Visit = (typeof Visit)[keyof typeof Visit]
 /**
  * One node's durable map of cells, ordered by (partition, key). A cell is one version of a key. For
  * each key the store keeps the cell that wins by `reconcile`, normally the one with the highest
- * stamp. It knows nothing of the cluster.
+ * stamp. The store knows nothing of the cluster.
  *
- * To avoid allocations, frequent calls use no objects or promises. They take a cell as an offset in
- * a buffer, a sink with callbacks, and a token: a number that the store passes back to the sink.
+ * To avoid allocations, frequent calls use no objects or promises. Their arguments are a cell (a
+ * buffer and an offset), a sink with callbacks, and a token: a number passed back to the sink.
  */
 export interface CellStore {
   /**
@@ -38,9 +38,9 @@ export interface CellStore {
   ): void
 
   /**
-   * Saves `write` a copy: reserves `size` bytes at the place to which it would copy a cell. Encode
-   * the cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The store
-   * does not move or change the cell before it calls the sink.
+   * Reserves `size` bytes where `write` would copy a cell to, so that it need not copy. Encode the
+   * cell there, in `reservedBuffer`, and pass it to `write` before any other cell. The store does
+   * not move or change the cell before it calls the sink.
    * @returns the offset in `reservedBuffer`; -1 when the cell must be encoded elsewhere this time.
    */
   reserve(size: number): number
@@ -50,7 +50,7 @@ export interface CellStore {
   /** @deprecated The former name of `reservedBuffer`. */
   readonly roomBuffer: Buffer | undefined
 
-  /** Whether only deletes are accepted, because free space is down to the disk's reserve. */
+  /** Whether only deletes are accepted, because free space is down to the reserved minimum. */
   readonly diskFull: boolean
 
   /**
@@ -102,8 +102,8 @@ export interface CellStore {
   ): boolean
 
   /**
-   * Whether more reads wait for the disk than it can serve soon. `read` still queues more. A server
-   * should use `readNow` meanwhile, and refuse a client's read if `readNow` returns false.
+   * Whether more reads wait for the disk than it can serve soon. `read` queues further reads
+   * anyway, so a server should use `readNow` meanwhile, and refuse a client if that returns false.
    */
   readonly isBehindWithReads?: boolean
 
@@ -117,16 +117,16 @@ export interface CellStore {
   settled(): Promise<void>
 
   /**
-   * Announces reads of the keys with the first `count` of these hashes, at most 64. Loads the
-   * memory for all those lookups together, which is much cheaper than loading it read by read.
+   * Announces reads of the keys with the first `count` of these hashes, at most 64. Pulls the
+   * memory for all those lookups into the CPU cache together, which is cheaper than read by read.
    */
   prefetch(hashes: Float64Array, count: number): void
 
   /**
    * Lets the caller keep a cell without a copy, for instance to send it. May only be called by
    * `onRead`, with the cell that `onRead` was given.
-   * @returns whether the cell's memory stays unchanged for as long as it is referenced. One lent
-   * cell can keep some megabytes around it from being freed, so the caller must bound how many
+   * @returns whether the cell is lent: its memory then stays unchanged while it is referenced. One
+   * lent cell can keep some megabytes around it from being freed, so the caller must bound how many
    * cells it keeps for long.
    */
   lend(cell: Buffer): boolean
@@ -217,14 +217,14 @@ export interface CellStore {
   snapshot(directory: string): Promise<void>
 
   /**
-   * Flushes the full memtables, so that a following call of `hold` has memory for a new one.
+   * Prepares for `hold`, which needs memory for a new memtable, by flushing the full memtables.
    * @throws as `flush` does.
    */
   prepareHold(): Promise<void>
 
   /**
-   * Commits the pending writes, and then pauses commits until the hold is released, as if the disk
-   * were slow. Reads go on, and writes wait in memory. The hold touches no file.
+   * Commits the pending writes, and then pauses commits, as if the disk were slow, until the
+   * returned hold is released. Reads go on, and writes wait in memory. A hold touches no file.
    *
    * @param limitMs The store releases the hold itself after this time.
    * @throws CassioError CASSIO_OVERLOADED if another hold is under way, or there is no memory for a
@@ -262,8 +262,8 @@ export interface CellStore {
   sync(): Promise<void>
 
   /**
-   * Reports that `TombstoneProof.proofs` has advanced, so that the store looks for tombstones to
-   * purge. The store then rewrites the part of the delete log (the tables of tombstones) that has
+   * Reports that `options.proof` allows more tombstones to be purged, so that the store looks for
+   * them. The store then rewrites the part of the delete log (the tables of tombstones) that has
    * been applied to all data, so do not call this for every single partition. The store also
    * flushes if the tombstones in memory have deleted about a memtable's worth of data on disk.
    */
@@ -310,7 +310,7 @@ export interface CellStore {
   close(): Promise<void>
 }
 
-/** The cells that a store had at one moment. Later writes, merges and drops do not change them. */
+/** A pinned snapshot of a store's cells. Later writes, merges and drops do not change it. */
 export interface StorePin {
   /**
    * Like `CellStore.scanRange`.
@@ -377,10 +377,7 @@ export interface ReadSink {
 }
 
 export interface StoreStats {
-  /**
-   * Versions in memory and tables: more than there are keys, until merges drop the overwritten
-   * ones.
-   */
+  /** Versions of keys, in memory and tables. Overwritten ones count until merges drop them. */
   readonly cells: number
   readonly tombstones: number
   /** Bytes of those cells, as encoded. */
@@ -405,7 +402,7 @@ export interface StoreStats {
   readonly logSegments: number
   readonly tables: number
   readonly tableBytes: number
-  /** Sorted runs: a read searches at most this many tables. */
+  /** The number of sorted runs. A read searches at most this many tables. */
   readonly runs: number
   /**
    * The value files, which hold large values outside the tables: their number, their bytes, and the
@@ -456,7 +453,7 @@ export interface StoreStats {
   readonly diskFull: boolean
   /**
    * Free bytes on the disk, the reserve included, as measured some seconds ago or at the previous
-   * call. Undefined when the system does not report it.
+   * call of `stats`. Undefined when the operating system does not report it.
    */
   readonly diskFreeBytes: number | undefined
   /**

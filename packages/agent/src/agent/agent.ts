@@ -54,6 +54,7 @@ export interface RelayOptions extends ListenerCredentials {
   readonly readAgain?: ReadCredentials | undefined
 }
 
+/** Several options concern mirrors. A mirror is a local copy of all keys with one prefix. */
 export interface AgentOptions extends HostIdentity {
   readonly labels?: Readonly<Record<string, string>> | undefined
   readonly services?: readonly Definition[] | undefined
@@ -64,7 +65,7 @@ export interface AgentOptions extends HostIdentity {
   readonly httpToken?: string | undefined
   /** Reads `httpToken` again, so that it can change. Returns it in the field `token`. */
   readonly readHttpToken?: ReadCredentials | undefined
-  /** The hosts and networks that a remote client may health-check, besides its own address. */
+  /** A remote client may register health checks only for itself and these hosts or networks. */
   readonly checkHosts?: readonly string[] | undefined
   /** The loopback address for DNS. Undefined: no DNS. */
   readonly dns?: Address | undefined
@@ -142,7 +143,7 @@ export class Agent {
   /** Resolves if the agent cannot continue, because a prefix is forbidden or too big to mirror. */
   readonly failed: Promise<CassioError>
   readonly copies: Copies
-  /** The addresses that it listens on, with the actual ports. */
+  /** The addresses that the agent listens on, with the actual ports. */
   readonly addresses: { listen?: string; dns?: string; relay?: string } = {}
   private readonly registrar: Registrar
   private readonly services: LocalServices
@@ -219,7 +220,7 @@ export class Agent {
     const hasFailed = (id: string) => hasCheckFailed(this.services, id)
     this.locks = new Locks(client, this.copies, ports, { host, ttlMs, writable, hasFailed })
     const path = directory && `${directory}/registered.json`
-    // Remote callers may check only certain hosts. A redirect must not bypass that limit.
+    // Remote clients may health-check only certain hosts. A redirect must not bypass that limit.
     const redirects = isLoopbackHost(options.listen.host) ? 'all' : 'sameHost'
     const terms = { host, address, redirects } as const
     this.registered = new SavedRegistrations(this.services, this.registrar, ports, path, terms)
@@ -261,7 +262,7 @@ export class Agent {
     }
   }
 
-  /** Replaces the templates of the rendered files. They come in the order of `options.files`. */
+  /** Replaces the templates of the rendered files. `templates[i]` is for `options.files[i]`. */
   reloadFiles(templates: readonly (Template | undefined)[]): void {
     for (const [i, template] of templates.entries())
       if (template) this.renderers[i]?.reload(template)

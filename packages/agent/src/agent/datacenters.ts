@@ -21,7 +21,7 @@ export interface DatacentersOptions {
   readonly directory: string | undefined
 }
 
-/** The mirrors of another keyspace, and the routes that answer from them. */
+/** The mirrors of a keyspace other than the agent's own, and the routes that answer from them. */
 interface Followed {
   readonly id: number
   readonly openedMs: number
@@ -34,7 +34,7 @@ interface Followed {
 
 /** The first queries wait this long for the mirrors to fill. DNS resolvers give up after 5 s. */
 const FIRST_WAIT_MS = 4_000
-/** The delay before a failed mirror is reopened. Each refused attempt adds to the audit log. */
+/** A failed mirror is reopened only after this long, because each refusal adds to the audit log. */
 const REOPEN_MS = 30_000
 
 /**
@@ -45,7 +45,7 @@ const REOPEN_MS = 30_000
 export class Datacenters {
   /** By keyspace name. The map is small: a cluster has at most 64 keyspaces. */
   private readonly followed = new Map<string, Followed>()
-  /** The catalog load that a DNS answer must wait for. `other()` sets it for `patient()`. */
+  /** Set by `other()` if a DNS query needs a catalog that is loading. `patient()` awaits it. */
   private awaited: Promise<unknown> | undefined
   private closed = false
 

@@ -43,7 +43,7 @@ export interface Host {
   readonly labels: Readonly<Record<string, string>>
 }
 
-/** These limits are Consul's for meta data. They keep a record below 80 KB. */
+/** Consul's limits for the entries and texts of metadata. They keep a record below 80 KB. */
 const ITEMS_MAX = 64
 const TEXT_CHARACTERS_MAX = 512
 
@@ -71,7 +71,7 @@ export function serviceKey({ name, host, id }: Pick<Service, 'name' | 'host' | '
   return `${SERVICES_PREFIX}${name}/${host}/${id}`
 }
 
-/** @returns the name in a service's key, in lower case; undefined for another key. */
+/** @returns the service name in a key, in lower case; undefined if it is no service's key. */
 export function serviceNameIn(key: string): string | undefined {
   return key.startsWith(SERVICES_PREFIX) ? key.split('/')[1]!.toLowerCase() : undefined
 }
@@ -136,7 +136,7 @@ export function parseService(key: string, value: unknown): Service | string {
   const problems = serviceProblems(record)
   if (problems.length > 0) return problems.join('; ')
   const { id, name, host, address, port, tags, meta, status, reason } = record as Service
-  // Otherwise a user who may write one service's keys could add instances to any service.
+  // Without this check, a user who may write one service's keys could add instances to any service.
   if (key !== serviceKey({ name, host, id })) return 'name, host and id do not match the key'
   const rest = { ...(reason && { reason }), ...optionalFields(record as Service) }
   return { id, name, host, address, port, tags, meta, status, ...rest }

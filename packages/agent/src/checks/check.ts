@@ -48,11 +48,12 @@ export interface CheckResult {
 export const CHECK_DEFAULTS = Object.freeze({ everyMs: 5_000, timeoutMs: 2_000, failures: 2 })
 /** Shorter intervals would keep the host busy. */
 export const INTERVAL_MS_MIN = 100
-/** Timers take at most 2^31 ms. */
+/** 24 days, because a timer cannot wait longer than 2^31 ms. */
 const DURATION_MS_MAX = 24 * 86_400_000
 
 /** While a new check has never succeeded, it runs this often, to list the service soon. */
 const STARTING_EVERY_MS = 250
+/** A check counts as new for this long. */
 const STARTING_MS = 10_000
 
 /** @throws RangeError that says what was expected. */
@@ -80,7 +81,7 @@ export function statusOfHttp(code: number): CheckStatus {
   return code === 429 ? 'warning' : 'critical'
 }
 
-/** These are the exit codes of Nagios's plugins. */
+/** Interprets an exit code by the convention of Nagios plugins. */
 export function statusOfExit(code: number): CheckStatus {
   return code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical'
 }
@@ -123,7 +124,7 @@ export class CheckCore {
     return this.status !== before
   }
 
-  /** The time between the end of one check and the start of the next. */
+  /** Returns the time between the end of one run of the check and the start of the next run. */
   pauseMs(nowMs: number): number {
     const isStarting = !this.hasBeenHealthy && nowMs - this.startedMs < STARTING_MS
     return isStarting ? Math.min(STARTING_EVERY_MS, this.check.everyMs) : this.check.everyMs

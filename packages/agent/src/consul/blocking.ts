@@ -6,9 +6,10 @@ import { type Answer, HttpError, isSet, type Request } from '../http/exchange'
 import type { Locks } from '../locks/locks'
 
 /**
- * Consul's blocking queries. A client sends the `index` of its last answer, and the query waits
- * until the data has another index. A topic names the data that a query depends on, such as one key
- * or one service. Answers come from the agent's copies (mirrors) or from the cluster.
+ * Consul's blocking queries. Each answer carries an index, which changes with the data. A client
+ * sends the `index` of its last answer, and the query waits until the current index is different. A
+ * topic names the data that a query depends on, such as one key or one service. Answers come from
+ * the agent's copies (mirrors) or from the cluster.
  */
 
 export interface ReadContext {
@@ -28,8 +29,9 @@ const WAIT_MS_DEFAULT = 300_000
 const WAIT_MS_MAX = 600_000
 /**
  * A query that is answered from the cluster starts a read every `POLL_MS`, even if the mirrors show
- * no change. It fails if a read takes `READ_MS`. If one read just misses a change, the next read
- * must end within Consul's default lock delay of 15 s.
+ * no change. The query fails if a read takes `READ_MS`. A lock's holder learns from such a query
+ * that it has lost the lock, and must learn it within Consul's default lock delay of 15 s. The
+ * limits leave time for two reads, because the first read may just miss the change.
  */
 const POLL_MS = 3_000
 const READ_MS = 7_000
@@ -38,7 +40,7 @@ const READ_MS = 7_000
  * Answers a query from a mirror. If the query's `index` is the topic's current index, first waits
  * for a change. With the parameter `consistent`, the mirrors first catch up with the cluster.
  * @param answer Builds the answer. Its headers override the Consul headers that are added here.
- * @throws HttpError 500 while the mirror has never been complete.
+ * @throws HttpError 500 if the mirror has not finished its first load.
  */
 export async function blocking(
   reading: ReadContext,
@@ -63,8 +65,8 @@ export async function blocking(
 }
 
 /**
- * Answers a query from the cluster. As long as `read` returns the query's `index`, `read` is called
- * again at each change of the topic, and at least every `POLL_MS`.
+ * Answers a query from the cluster. As long as the result of `read` has the index that the client
+ * sent, `read` is called again at each change of the topic, and at least every `POLL_MS`.
  * @param read Receives its deadline, on the monotonic clock.
  * @throws HttpError 500 as soon as the agent's sessions may be lost, or if a read takes too long.
  */

@@ -7,9 +7,9 @@ import { blocking, blockingOnCluster, type ReadContext, withoutIndex } from './b
 
 /**
  * Reads of Consul's key-value store. Ordinary keys are read from the agent's copies (mirrors). Keys
- * that serve as locks are read from the cluster. One reason is that a mirror may be stale. The
- * other is that a key's holder is stored in a separate lock record, so the value and the holder
- * reach the mirrors at different times.
+ * that serve as locks are read from the cluster, for two reasons. First, a mirror may be stale.
+ * Second, the session that holds a key is stored in a separate lock record, so the value and the
+ * holder reach the mirrors at different times.
  */
 
 interface Pair {
@@ -19,7 +19,7 @@ interface Pair {
   readonly index: number
 }
 
-/** The key, in a semaphore's folder, whose value lists the semaphore's holders. */
+/** A semaphore is a folder of keys. The key with this name lists the semaphore's holders. */
 const SEMAPHORE_KEY = '.lock'
 const READS_IN_FLIGHT_MAX = 16
 
@@ -102,7 +102,7 @@ function mayBeLock({ copies, locks, ports }: ReadContext, copy: Copy, key: strin
   return ageMs <= copies.locks!.mirror.staleMs
 }
 
-/** Whether a listing may include locks. Lock records may be mirrored later than their values. */
+/** Whether a listing may include locks. A lock record may be mirrored after the key's value. */
 function mayHaveLocks({ copies, locks }: ReadContext, copy: Copy, prefix: string, folder: string) {
   if (locks.sessions.size > 0 || copies.heldKeys(prefix).length > 0) return true
   if (copies.locks!.mirror.error !== undefined) return false
@@ -113,8 +113,8 @@ function mayHaveLocks({ copies, locks }: ReadContext, copy: Copy, prefix: string
 /**
  * Reads the locked keys under a prefix, including those of a semaphore.
  *
- * Each holder of a semaphore locks a key of its own, and then adds itself to the list in `.lock`.
- * Clients drop a holder from that list if a listing lacks the holder's own key. So `.lock` is read
+ * Each holder of a semaphore locks a key of its own, and then adds itself to `.lock`. A client
+ * removes a holder from `.lock` if our answer lacks that holder's own key. So `.lock` is read
  * first, and then the other keys are listed from the cluster, not from the mirror.
  */
 async function readLocks(reading: ReadContext, prefix: string, folder: string, untilMs: number) {

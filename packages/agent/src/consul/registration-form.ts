@@ -26,7 +26,7 @@ import { durationText, type Fields, fieldsOf, isBlank, strayFields, textOf } fro
 
 export interface FormTerms extends HostIdentity {
   readonly redirects: NonNullable<HttpTarget['redirects']>
-  /** The body was saved on disk. It is parsed leniently, as older releases allowed more. */
+  /** True if the body was saved on disk. Parsing is then lenient: older releases allowed more. */
   readonly isSaved?: boolean
   /** Called for each ignored field. Programs written for earlier releases send such fields. */
   readonly onIgnored?: (reason: string) => void
@@ -160,7 +160,7 @@ function parseCheck(fields: Fields, id: string, terms: FormTerms, mistakes: Mist
     everyMs: duration('Interval') ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: duration('Timeout', 1) ?? TIMEOUT_MS,
     failures: count('FailuresBeforeCritical', mistakes) ?? FAILURES,
-    // The thresholds below do not apply to a ttl check: as in Consul, each report counts.
+    // The thresholds below do not apply to a ttl check. As in Consul, each report sets its status.
     ...(fields.ttl !== undefined
       ? { initial: status }
       : {
@@ -210,7 +210,7 @@ function parseCheckTarget(fields: Fields, { redirects }: FormTerms): CheckTarget
   }
 }
 
-/** In Go, an address without a host, such as :8080, means this machine. */
+/** Adds `localhost` to an address without a host, such as :8080. Go reads it the same way. */
 function onThisHost(address: unknown): string {
   return textOf(address).replace(/^:(?=\d)/, 'localhost:')
 }

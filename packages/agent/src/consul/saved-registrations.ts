@@ -14,10 +14,11 @@ import {
   withChecks,
 } from './registration-form'
 
-/** A registration waits this long for the cluster, to report a refusal to its caller. */
+/** A registration waits this long for the cluster, so that the caller learns of a refusal. */
 const REFUSAL_WAIT_MS = 1_000
 
 interface Saved {
+  /** The bodies of the requests that registered services. */
   readonly bodies: readonly unknown[]
   readonly maintenance: readonly (readonly [id: string, reason: string])[]
   /** The bodies of the checks that were registered separately from their service. */
@@ -35,9 +36,9 @@ const REASONS_LOGGED_MAX = 10
 const WARNINGS_MAX = 100
 
 /**
- * The services and checks that programs have registered by HTTP. A program may register only once,
- * at its start, so the list is kept in a file for the agent's next start. The file has the bodies
- * of the requests, which are validated again when the file is loaded.
+ * The services and checks that programs have registered by HTTP. Some programs register only once,
+ * when they start, so the list is kept in a file for the agent's next start. The file has the
+ * bodies of the requests, which are validated again when the file is loaded.
  */
 export class SavedRegistrations {
   private readonly bodies = new Map<string, { body: unknown; definition: Definition }>()

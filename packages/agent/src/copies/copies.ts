@@ -32,7 +32,7 @@ export interface CopiesOptions extends Pick<MirrorOptions, 'from' | 'token' | 't
   readonly onFailure: (error: CassioError) => void
 }
 
-/** A disconnected mirror reports each failed attempt. One report per this interval is logged. */
+/** A disconnected mirror reports each failed attempt. At most one report per interval is logged. */
 const PROBLEM_EVERY_MS = 60_000
 
 /**
@@ -45,11 +45,12 @@ export class Copies {
   readonly all: Copy[] = []
   readonly services: Copy
   readonly hosts: Copy
-  /** A failure of this copy is not reported: an agent works without it. */
+  /** The services that are in maintenance. The agent keeps working if this mirror fails. */
   readonly maintenance: Copy
   /**
-   * The records of sessions and locks. Opened only if `options.prefixes` is not empty. It is not in
-   * `all`, because it names keys that local programs may not read. An agent works without it.
+   * The records of sessions and locks. This mirror is opened only if `options.prefixes` is not
+   * empty, and the agent keeps working if it fails. It is not in `all`, because its records name
+   * keys that local programs may not read.
    */
   readonly locks: Copy | undefined
   /** Maps each locked key to the session that holds it, according to `locks`. */
@@ -128,13 +129,13 @@ export class Copies {
     return this.onRead(copy, key, read, copied)
   }
 
-  /** Notes which sessions the cluster lists for a semaphore. The mirrors may miss a change. */
+  /** Records a semaphore's sessions as read from the cluster, in case the mirrors miss a change. */
   onContenders(folder: string, sessions: readonly string[]): void {
     const read = { stamp: sessions.join() || undefined }
     this.onRead(this.covering(folder), contendersKey(folder), read, { stamp: undefined })
   }
 
-  /** Returns the stamp that `index` stands for; undefined unless it is the key's latest index. */
+  /** Returns the stamp of the key's version with this `index`; undefined for an outdated index. */
   versionOfIndex(key: string, index: number): string | undefined {
     const read = this.versions.stampOf(key, index)
     if (read !== undefined) return read
@@ -143,7 +144,7 @@ export class Copies {
     return index === this.indexes.of(Topic.key(key)) ? copy.stored(key)?.stamp : undefined
   }
 
-  /** Waits for `copy` and its partner to catch up: `hosts` for `services`, `locks` for others. */
+  /** Waits for `copy` and a second mirror to catch up: `hosts` for `services`, else `locks`. */
   async catchUp(copy: Copy): Promise<void> {
     const other = copy === this.services ? this.hosts : this.locks
     // If the agent lacks the grant for `other`, the refusal may arrive only now. Ignore it.
@@ -159,7 +160,7 @@ export class Copies {
     await Promise.all([...this.all, this.locks].map((copy) => copy?.mirror.close()))
   }
 
-  /** Returns the index of the version `read`. If it reveals a change, wakes the list queries. */
+  /** Returns the index of the version `read`. A changed version wakes queries that list keys. */
   private onRead(copy: Copy, key: string, read: Version, copied: Version): number {
     const { index, isChange } = this.versions.onRead(key, read, copied, this.ports.clock.wallMs())
     if (isChange) this.raise(Topic.mirror(copy.prefix))

@@ -1,20 +1,21 @@
 /**
  * The indexes of Consul's blocking queries. Pure.
  *
- * A query sends the index of its last answer, and waits until its topic has another index. A topic
- * is the data that a query depends on, such as one service. Each topic has its own index, so that a
- * change wakes only the queries on that topic. An index is the wall clock in microseconds at the
- * topic's last change, or the previous index plus one if that is more. So indexes rise while the
- * agent runs, whatever the clock does. They also rise across restarts, unless the clock is set
- * back. Even then the index differs from the client's, which is enough to end the wait.
+ * A topic is the data that a query depends on, such as one service. A query sends the index of its
+ * last answer, and waits until the index of its topic is different. Each topic has its own index,
+ * so that a change wakes only the queries on that topic. An index is the wall clock in microseconds
+ * at the topic's last change, or the previous index plus one, whichever is greater. So indexes rise
+ * while the agent runs, whatever the clock does. They also rise across restarts, unless the clock
+ * is set back. Even then the new index differs from the one that a client sends, which is enough to
+ * end the wait.
  */
 export class Indexes {
   private readonly byTopic = new Map<string, number>()
-  /** The index that a topic had when it appeared. Only topics that changed since are listed. */
+  /** The index that a topic had when it appeared. A topic is entered at its next change. */
   private readonly firsts = new Map<string, number>()
   private readonly waiting = new Map<string, Set<() => void>>()
   private last = 0
-  /** The index of all topics that do not exist, so that deleted topics take no memory. */
+  /** The index that all nonexistent topics share, so that deleted topics take no memory. */
   private absent: number
 
   constructor(wallMs: number) {

@@ -30,10 +30,10 @@ const NAME_BYTES_MAX = 255
 const CLASS_INTERNET = 1
 const OPT_BYTES = 11
 const PLAIN_DATAGRAM_BYTES = 512
-/** Large datagrams are safe, as loopback does not fragment them. This is HAProxy's limit. */
+/** The largest datagram that HAProxy accepts. It is safe, as loopback does not fragment it. */
 const DATAGRAM_BYTES_MAX = 8_192
 const STREAM_BYTES_MAX = 65_535
-/** A pointer to the name of the question, which follows the header. */
+/** A compression pointer to the question's name, which begins right after the header. */
 const QUESTION_NAME = Buffer.from([0xc0, HEADER_BYTES])
 /**
  * The SOA record's times, in seconds. Refresh, retry and expiry have Consul's values. The last is
@@ -53,7 +53,7 @@ export interface Query {
   readonly question: Buffer
   /** The largest datagram that the client accepts, if it has said so (EDNS). */
   readonly datagramBytes?: number | undefined
-  /** The result code of a query that cannot be answered. */
+  /** Set if the query cannot be answered: the result code to reply with. */
   readonly fault?: number | undefined
 }
 
@@ -78,7 +78,7 @@ export interface Reply {
   readonly authority?: ResourceRecord
 }
 
-/** @returns undefined for bytes that must get no answer: too short, or an answer themselves. */
+/** @returns undefined if the message gets no answer: it is too short, or is itself an answer. */
 export function parseQuery(bytes: Buffer): Query | undefined {
   if (bytes.length < HEADER_BYTES || bytes[2]! & 0x80) return undefined
   const flags = bytes.readUInt16BE(2)
@@ -144,7 +144,7 @@ export function writeAnswer(
   return Buffer.concat([header, question, ...answers, ...soa, ...additionals])
 }
 
-/** Encodes each answer that fits with all its additional records. The first may lack some. */
+/** Encodes answers while they fit. Only the first answer may lose additional records. */
 function writeFitting(records: Iterable<AnswerRecord>, bytesMax: number) {
   const answers: Buffer[] = []
   const additionals: Buffer[] = []
@@ -165,7 +165,7 @@ function writeFitting(records: Iterable<AnswerRecord>, bytesMax: number) {
   return { answers, last: additionals }
 }
 
-/** All instances have the same priority. */
+/** Encodes the data of an SRV record. The priority is 1 for all instances of a service. */
 export function srvData(weight: number, port: number, target: string): Buffer {
   return Buffer.concat([uint16s(1, weight, port), writeName(target)])
 }
@@ -187,7 +187,7 @@ export function uint16s(...values: number[]): Buffer {
   return Buffer.from(values.flatMap((value) => [value >> 8, value & 255]))
 }
 
-/** The time to live is 0, so that no cache keeps a server that has failed. */
+/** Encodes a record with a time to live of 0, so that no cache keeps a failed server's address. */
 function writeRecord({ name = QUESTION_NAME, type, data }: ResourceRecord): Buffer {
   const owner = typeof name === 'string' ? writeName(name) : name
   return Buffer.concat([owner, uint16s(type, CLASS_INTERNET, 0, 0, data.length), data])

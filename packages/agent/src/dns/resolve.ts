@@ -24,7 +24,7 @@ import { datacenterLabelOf, type Meaning, meaningOf, type Names } from './names'
  * The address of a service's instance may be a host name. Such an address becomes a CNAME record,
  * followed by the records of that host name. A name can have only one CNAME, and no other records
  * beside it. So, as in Consul, a CNAME is sent only if no instance has an IP address of the wanted
- * type. It then points to one random instance.
+ * type. The CNAME then points to the host name of one random instance.
  */
 
 export interface Zone extends Names {
@@ -34,7 +34,7 @@ export interface Zone extends Names {
   readonly catalog: Catalog | undefined
   readonly serial: number
   readonly random: Pick<Random, 'unit'>
-  /** Finds the other datacenter that a label names. Its catalog may not be complete yet. */
+  /** Finds the datacenter that a label names, unless it is our own. Its catalog may be loading. */
   other?(label: string): Pick<Zone, 'datacenter' | 'catalog'> | undefined
   /** Returns the known IP addresses of a host name in another domain. */
   outside(name: string): readonly string[]
@@ -152,7 +152,7 @@ function* recordsOf(
   return hostName
 }
 
-/** The A and AAAA records of a target, under its own name even if that is an alias (RFC 2782). */
+/** A target's A and AAAA records. They bear `name` even if `name` is an alias (RFC 2782). */
 function addressesOf(name: string, zone: Zone): ResourceRecord[] {
   const labels = withinZone(name.toLowerCase().split('.'), zone)
   if (labels === undefined) return outsideRecords(name, zone)

@@ -27,7 +27,7 @@ export interface Answer {
 
 export type Handler = (request: Request) => Answer | Promise<Answer>
 
-/** Handlers by method and path. A final `*` matches any suffix, passed decoded as `rest`. */
+/** Handlers by method and path. A final `*` matches any suffix; `rest` is that suffix, decoded. */
 export type Routes = Readonly<
   Record<
     `${'GET' | 'PUT' | 'DELETE'} /${string}`,
@@ -44,7 +44,7 @@ export class HttpError extends Error {
   }
 }
 
-/** The error for an unsupported Consul feature. Not 404, which clients read as an empty result. */
+/** The error for an unsupported Consul feature. Clients would read a 404 as an empty result. */
 export function notOffered(what: string): HttpError {
   return new HttpError(501, `this agent does not offer ${what}`)
 }
@@ -102,10 +102,11 @@ function unescaped(text: string): string {
 
 /**
  * Refuses requests that a web page may have sent. The agent holds a credential that a page could
- * misuse, and it has no pages of its own. Browsers mark such requests with `Origin` or
+ * misuse, and the agent serves no pages itself. Browsers mark a page's requests with `Origin` or
  * `Sec-Fetch-Site`. A site can also point its own name at this machine (DNS rebinding), so `Host`
  * must be a loopback name.
- * @param hasToken Whether a token is required. A page cannot know it, so any `Host` is allowed.
+ * @param hasToken Whether a token is required. If so, any `Host` is allowed, because a page cannot
+ * know the token.
  * @throws HttpError 403 or 421.
  */
 export function refuseWebPages(headers: Request['headers'], hasToken = false): void {
@@ -128,7 +129,7 @@ export function isSameSecret(given: string, secret: string): boolean {
   return difference === 0
 }
 
-/** Whether a switch such as `?recurse` is given, and not as 0 or false. */
+/** Whether a query parameter such as `?recurse` is present, with a value other than 0 or false. */
 export function isSet({ query }: RequestHead, name: string): boolean {
   return !/^(0|f|false)$/i.test(query.get(name) ?? 'false')
 }

@@ -4,31 +4,34 @@ import type { Holder, KeyRecord } from './records'
  * Decides which Consul session holds the lock on a key. Pure.
  *
  * **Two sessions never hold one key.** A session holds a key while the key's `KeyRecord` names that
- * session, and a record names only one. Each change of a record is one transaction. It reads the
- * `KeyState` from the cluster, never from a mirror, and commits only if none of that state has
- * changed. Transactions are strictly serializable, so the changes of a key have one order,
- * whichever agents make them and whichever nodes fail. In that order, a holder loses the key only
- * through
+ * session, and a record names only one session. Each change of a record is one transaction. The
+ * transaction reads the `KeyState` from the cluster, never from a mirror, and commits only if none
+ * of that state has changed. Transactions are strictly serializable, so the changes of a key have
+ * one order, whichever agents make them and whichever nodes fail. In that order, a holder loses the
+ * key only through
  *
  * 1. its own release;
- * 2. a change that has read that the holder's session is gone. Session ids are random and never
- *    reused, so the session had already ended; or
+ * 2. a transaction that finds the holder's session gone. Session ids are random and never reused,
+ *    so the session has ended for good; or
  * 3. a delete of the key (which any writer may do, as in Consul) or of its record.
  *
- * No step compares times. A clock decides only when a session ends and how long a lock delay is.
+ * No step compares times. A clock decides only when a session ends and how long a *lock delay* is.
+ * That delay, 15 s by default, begins whenever a key loses its holder other than by a release.
+ * Unlike in Consul, this includes a delete. During the delay, only the former holder may acquire
+ * the key.
  *
  * **A holder learns that it has lost the key** through a blocking query on the key, at an agent
- * that may write the key. That agent reads the cluster, and answers without the session or with an
- * error:
+ * that may write the key. The agent reads the cluster, and answers with an error, or with a key
+ * that no longer names the session:
  *
- * - If the session's agent is cut off, it gives up its lease by its own clock before any node may
- *   end the lease. It fails all such queries at that moment (`Sessions.onLoss`).
- * - Otherwise the query keeps reading, and each read ends within 7 s. So the holder knows within 14
- *   s (`blockingOnCluster`). The lock delay, 15 s by default, begins whenever a key loses its
- *   holder other than by a release. It keeps out all sessions except that holder, which may acquire
- *   a deleted key again. Unlike in Consul, a delete has a delay too.
+ * - A session lives under a lease of its agent. If that agent is cut off, it gives up the lease by
+ *   its own clock before any node may end the lease. At that moment the agent fails all such
+ *   queries (`Sessions.onLoss`).
+ * - Otherwise the query keeps reading, and each read ends within 7 s. One read may just miss the
+ *   loss, so the holder knows within 14 s (`blockingOnCluster`), before the default delay ends.
  *
- * A paused program learns nothing, so a resource that it uses should check the `LockIndex`.
+ * A paused program learns nothing. So a resource that the lock protects should check Consul's
+ * `LockIndex`, which counts how often the key has been acquired.
  *
  * Rejected: a lease for each session, with the held keys under it. The end of a lease can only
  * delete keys, whereas Consul keeps the value and the `LockIndex`.
@@ -40,15 +43,15 @@ export interface KeyState {
   readonly stamp: string | undefined
   readonly record: KeyRecord | undefined
   readonly isHolderAlive: boolean
-  /** Whether the delay after the last holder's loss of the key still keeps out this session. */
+  /** Whether a lock delay still keeps the requesting session from acquiring the key. */
   readonly isDelayed: boolean
 }
 
 export type Change =
-  /** `ifStamp` is null if the key must have no value. */
+  /** `ifStamp` is the stamp that the value must have, or null if the key must have no value. */
   | { readonly do: 'put'; readonly flags: string; readonly ifStamp?: string | null | undefined }
   | { readonly do: 'delete'; readonly ifStamp?: string | null | undefined }
-  /** The transaction must have read that the session is alive. */
+  /** Before an 'acquire', the transaction must have read that the acquiring session is alive. */
   | { readonly do: 'acquire'; readonly flags: string; readonly holder: Holder }
   | { readonly do: 'release'; readonly flags: string; readonly session: string }
   /** Cleans up: frees the key if its session has ended, or removes the record of a deleted key. */

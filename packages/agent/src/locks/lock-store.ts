@@ -15,11 +15,12 @@ import {
 } from './records'
 import { CALL_MS, CHANGE_MS, type LockPorts, retrying } from './retry'
 
+/** A requested change. For an 'acquire', `changeOf` adds the terms of the session. */
 export type Wanted =
   | Exclude<Change, { do: 'acquire' }>
   | { readonly do: 'acquire'; readonly flags: string; readonly session: string }
 
-/** A value and its record, as they were at one moment. */
+/** A key's value and its lock record, as they were at one moment. */
 export interface Found {
   readonly entry: Entry<StoredValue>
   readonly record: KeyRecord | undefined
@@ -28,7 +29,7 @@ export interface Found {
 const READ = { consistency: 'QUORUM', timeoutMs: CALL_MS } as const
 /** The most changes of one key that may be queued in an agent. */
 const WAITING_MAX = 1_000
-/** The most sessions that may contend for one semaphore. Each listing reads all their keys. */
+/** The most sessions that may contend for one semaphore. Listing it reads one key per session. */
 const CONTENDERS_MAX = 1_000
 
 /** Reads and changes keys and their lock records. `lock-rule.ts` explains why this is safe. */
@@ -74,8 +75,8 @@ export class LockStore {
    */
   async change(key: string, wanted: Wanted, value?: string | Buffer): Promise<boolean> {
     const untilMs = this.ports.clock.monotonicMs() + CHANGE_MS
-    // Concurrent transactions of one client see each other's changes before they are committed,
-    // whereas `entryOf` does not. So the changes of a key run one after the other.
+    // Concurrent transactions of one client see each other's uncommitted changes, but `entryOf`
+    // does not. `commit` mixes both kinds of read, so the changes of a key must run one at a time.
     const queue = this.queues.get(key) ?? { limit: new ConcurrencyLimit(1), length: 0 }
     if (queue.length >= WAITING_MAX) {
       throw new CassioError('CASSIO_REFUSED', `${WAITING_MAX} changes of this key are waiting`)
@@ -107,7 +108,8 @@ export class LockStore {
       if (record?.change === changeId) return true
       if (inDoubt !== undefined && inDoubt.stamp !== stamp) {
         if (wanted.do === 'delete' && stamp === undefined) return true
-        // Acquire and release are safe to repeat. A put or delete could undo another's change.
+        // Acquire and release are safe to repeat. A repeated put or delete could undo a later
+        // write.
         if (wanted.do === 'put' || wanted.do === 'delete') {
           throw new HttpError(500, 'the cluster did not answer, and the write may have been made')
         }

@@ -15,12 +15,13 @@ export interface SessionsOptions {
   readonly onEnd: (id: string) => void
 }
 
+/** A session that this agent has created, and therefore owns. */
 interface Own {
   readonly id: string
   readonly ttlMs: number
   readonly checks: readonly string[]
   readonly lease: Lease
-  /** How many renewals other agents had made when the timer was last started. */
+  /** The count of renewals through other agents, as of the last start of `timer`. */
   renewals: number
   timer?: Timer | undefined
   /** alive → expiring → ending; or back to alive, if another agent has renewed the session. */
@@ -36,9 +37,10 @@ const RETRY_MS = 1_000
 const CALL = { timeoutMs: CALL_MS } as const
 
 /**
- * Consul's sessions. The agent that creates a session owns it: it keeps the session's key under its
- * lease, and deletes the key when the TTL has passed or a check has failed. If the agent dies or is
- * cut off, the cluster deletes the key with the lease. Any agent can renew or destroy a session.
+ * Consul's sessions. The agent that creates a session owns it. That agent keeps the session's key
+ * under the agent's lease, and deletes the key when the session's TTL has passed or a health check
+ * has failed. If the agent dies or is cut off, the cluster deletes the key with the lease. Any
+ * agent can renew or destroy a session.
  */
 export class Sessions {
   private readonly own = new Map<string, Own>()
@@ -151,7 +153,7 @@ export class Sessions {
 
   private takeLease(): Promise<Lease> {
     if (this.isClosed) throw new CassioError('CASSIO_CLOSED', 'the agent is stopping')
-    // Each lease gets a new name: reusing one would end sessions before their clients know.
+    // Each lease gets a new name. Reuse would end the old lease's sessions before clients know.
     const { host, ttlMs } = this.options
     const name = `${LOCKS_PREFIX}${host}/${this.ports.random.bytes(8).toString('hex')}`
     const onLost = ({ message: reason }: Error) => {
@@ -192,7 +194,7 @@ export class Sessions {
     this.startTimer(own)
   }
 
-  /** Deletes the session's key through the lease. Even a key that is gone must leave the lease. */
+  /** Deletes the session's key through the lease, which must forget even a key that is gone. */
   private async end(own: Own): Promise<void> {
     if (own.state === 'ending') return
     own.state = 'ending'

@@ -2,12 +2,13 @@ import { isUtf8 } from 'node:buffer'
 import { type Service, serviceKey } from '../catalog/records'
 
 /**
- * The data that a template has read, and how it differs from the data of the last *good* file, the
- * last one that was installed successfully. Pure.
+ * The data that a template has read, and how it differs from the data of the last *good* file. A
+ * good file is one that was installed successfully. Pure.
  *
  * In a *health change*, an instance enters or leaves a service's list. Anything else is a *value
- * change*. Only value changes are delayed, and only they can be blocked by a *verdict*: one host's
- * report that the change broke its program. `traits.ts` describes an exception.
+ * change*. Only value changes are delayed, so that they reach the hosts one by one. Only they can
+ * be blocked by a *verdict*: one host's report that the change broke its program. The exception is
+ * a new instance with unfamiliar tags or meta data: see `traits.ts`.
  */
 
 /** Something that a template can read. 'names' is the list of all services. */
@@ -15,10 +16,11 @@ export type Source = `${'service' | 'key' | 'prefix' | 'host' | 'sql'}:${string}
 
 export type TraitField = 'tags' | 'meta'
 
+/** What a template has read from one `Source`. */
 export interface Reading {
   /** Plain JSON data; undefined if there is none. */
   readonly value?: unknown
-  /** The keys that the value was made of, each with a text that changes when the key does. */
+  /** The keys that `value` was built from. A key's version is a text that changes with the key. */
   readonly versions: readonly (readonly [key: string, version: string])[]
   /** The fields of a service's instances that the template has read. See `traits.ts`. */
   readonly traitsRead?: readonly TraitField[]
@@ -34,9 +36,9 @@ export function partsOf(source: Source): [kind: string, name: string] {
 }
 
 /**
- * Returns the reading `good`, updated only with the health changes in `read()`. Health changes are
- * never delayed. If they brought value changes along, the failure of one instance would carry a
- * possibly bad value to all hosts at the same time.
+ * Returns `good`, the reading of the last good file, updated with only the health changes in
+ * `read()`. Health changes are never delayed. If they brought value changes along, the failure of
+ * one instance would carry a possibly bad value to all hosts at the same time.
  */
 export function withHealthOnly(source: Source, read: () => Reading, good?: Reading): Reading {
   if (good === undefined || source === 'names:') return read()

@@ -21,14 +21,14 @@ export interface RenderFailure extends RenderBlocker {
 export interface HealthBasis {
   /** The data of the last good file: the last one that was installed successfully. */
   readonly good: Data
-  /** Whether this source may lose more than half of its entries. If not, it keeps the old ones. */
+  /** Whether the source may lose over half of its entries. If not, its entries in `good` stay. */
   mayShrink(source: Source): boolean
 }
 
-/** The most times that `makeHealthDraft` renders again. */
+/** The most times that `makeHealthDraft` repeats the rendering. */
 const TRIALS_MAX = 3
 
-/** Renders the current data. */
+/** Renders the current data to a draft: a candidate for the text of the file. */
 export function makeDraft(
   template: Template,
   host: string,
@@ -39,10 +39,11 @@ export function makeDraft(
 
 /**
  * Renders the data of the last good file, changed only by the instances that have entered or left a
- * service. An instance must be omitted if the template reads a trait of it (its tags or meta data)
- * that is unproven: no good file has had that trait. Only rendering shows what a template reads. So
- * if the template has read unproven traits, it is rendered again without those instances. The last
- * trial omits every instance that has an unproven trait.
+ * service. A *trait* is the tags or the meta data of an instance. It is *unproven* if no good file
+ * has had it. An instance must be omitted if the template reads one of its unproven traits. Only
+ * rendering shows what a template reads. So if the template has read unproven traits, it is
+ * rendered again without those instances. The last rendering omits every instance that has an
+ * unproven trait, whether the template reads that trait or not.
  */
 export function makeHealthDraft(
   template: Template,

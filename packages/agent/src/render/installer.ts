@@ -16,18 +16,19 @@ import { VERDICT_KEYS_MAX, type Verdict, valueChanges } from './verdict'
  *
  * Each step is saved before it begins and may be repeated, so `finish` continues after a crash.
  *
- * - prepare: the new text and a copy of the old one are written beside the file. A check that takes
- *   $FILE runs now.
+ * - prepare: the new text and a copy of the old one are written beside the file. If the check's
+ *   command takes a path as $FILE, the check runs now.
  * - checking: only for a check such as `nginx -t`, which reads the real path. The new text is put
- *   there for as long as the check runs. This is the only time at which the file is unchecked, so a
- *   second process stands by to undo it if this one dies. A private mount would hide the text from
- *   other programs, but needs Linux and root.
- * - reloading: the new text is put in place, the program reloads, and the probe watches it.
+ *   there while the check runs. Only in this step does the file contain unchecked text, so a second
+ *   process stands by to restore the old text if this process dies. Rejected: a private mount,
+ *   which would hide the new text from other programs, but needs Linux and root.
+ * - reloading: the new text is put in place, the program reloads, and the probe watches the
+ *   program.
  * - restoring: the old text is put back, and the program reloads again.
  *
- * If the probe fails, the host may publish a *verdict*, which blocks the change on all hosts. It
- * does so only if the data is to blame: the file's template is unchanged, and the probe passed with
- * the old file, either before the change or after the restore.
+ * If the probe fails, the host may publish a *verdict*, which blocks the change on all hosts. The
+ * host does so only if the data is to blame: the file's template is unchanged, and the probe passed
+ * with the old file, either before the change or after the restore.
  */
 export class Installer {
   /** @param onVerdict Called when a new verdict has been saved. */
@@ -39,7 +40,7 @@ export class Installer {
     private readonly onVerdict: () => void,
   ) {}
 
-  /** @returns what has failed. @throws the system's error; then call `finish` before going on. */
+  /** @returns the failure, if any. @throws an I/O error; the caller must then call `finish`. */
   async install(text: string, origin: Origin): Promise<RenderBlocker | undefined> {
     const { target, program } = this
     const [hadFile, probeFailure] = await Promise.all([target.prepare(text), program.probe()])
@@ -97,9 +98,9 @@ export class Installer {
     try {
       await target.advance()
     } catch (error) {
-      // The write may fail for good, and must not block the next change. If the text is still at
-      // `newPath`, the program has not reloaded, so the change is undone as if its check had
-      // failed.
+      // The write may fail permanently, and must not block the next change. If the text is still at
+      // `newPath`, the program has not reloaded. The step is then set back to 'checking', which
+      // makes `finish` undo the change.
       const isPending = (await target.read(target.newPath)) !== undefined
       if (isPending) await target.save({ change: { ...change, step: 'checking' } })
       throw error

@@ -1,9 +1,9 @@
 /**
- * Whole numbers from 2^53 on, which a `number` would round. Pure.
+ * Wide integers: whole numbers from 2^53 on, which a `number` would round. Pure.
  *
- * A stored `bigint` reaches a template as text. A number that the template writes, parses or
- * computes is a `WideInteger`, because the template engine does not support `bigint`: it would
- * refuse one in JSON, and never find it equal to the same digits in quotes.
+ * A stored `bigint` reaches a template as text. A wide integer that a template contains, parses or
+ * computes is a `WideInteger`. It cannot be a `bigint`: the template engine would refuse to write a
+ * `bigint` as JSON, and would never find it equal to a string of the same digits.
  */
 
 /** The field name that `markInteger` uses. No ordinary field has a zero byte in its name. */
@@ -13,7 +13,7 @@ const DIGITS_MAX = 1_000
 const INTEGER = new RegExp(`^\\s*[-+]?\\d{1,${DIGITS_MAX}}\\s*$`)
 const LIMIT = 10n ** BigInt(DIGITS_MAX)
 
-/** Has the comparison methods that the template engine calls. A template cannot call them. */
+/** The template engine calls these comparison methods. A template itself cannot call them. */
 export class WideInteger {
   readonly #value: bigint
 
@@ -87,7 +87,7 @@ export function unmarkInteger(value: unknown): unknown {
   return typeof digits === 'string' && /^-?\d+$/.test(digits) ? BigInt(digits) : value
 }
 
-/** Copies parsed JSON for a template. Equal integers share one object, so grouping works. */
+/** Copies parsed JSON for a template. Equal bigints share one `WideInteger`, so grouping works. */
 export function withWideIntegers(data: unknown): unknown {
   const made = new Map<bigint, WideInteger>()
   return mapValues(data, (value) => {
@@ -97,7 +97,7 @@ export function withWideIntegers(data: unknown): unknown {
   })
 }
 
-/** Calls a function like `JSON.stringify`, and writes wide integers as numbers. */
+/** Serializes `data` with `stringify`, but writes wide integers as numbers, without quotes. */
 export function exactJson(data: unknown, stringify: (data: unknown) => string): string {
   const text = stringify(data)
   if (!/"-?\d{16,}"/.test(text)) return text
@@ -109,7 +109,7 @@ export function exactJson(data: unknown, stringify: (data: unknown) => string): 
   )
 }
 
-/** Deep-copies arrays and objects, replacing each value for which `change` returns another. */
+/** Deep-copies arrays and objects, replacing each value with the result of `change`. */
 function mapValues(data: unknown, change: (value: unknown) => unknown): unknown {
   const changed = change(data)
   if (changed !== data || typeof data !== 'object' || data === null) return changed

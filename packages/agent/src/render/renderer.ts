@@ -16,11 +16,11 @@ import { RENDERS_PREFIX } from './verdict'
 import { VerdictBoard } from './verdict-board'
 
 /**
- * Renders a template to a configuration file, again whenever its data changes. The parts:
+ * Renders a template to a configuration file, and again whenever its data changes. The parts:
  * - `template`, `quote`: turn data into text
  * - `sources`, `query`: read the data from mirrors and SQL; `drafts` renders candidate texts
  * - `data`, `traits`, `verdict`, `rollout`: decide which text becomes the file, and when
- * - `installer`: replaces the file (`target`), then reloads and probes its `program`
+ * - `installer`: replaces the file (`target`), then reloads and probes the `program` that reads it
  * - `file-guard`: decides when to restore a file that another program has changed
  * - `verdict-board`: shares verdicts (reports that a change broke the program) between hosts
  */
@@ -40,7 +40,7 @@ export interface RendererOptions {
   readonly onEvent?: ((event: RenderEvent) => void) | undefined
 }
 
-/** 'kept' means that an obstacle holds a change back. Only 'written' is reported repeatedly. */
+/** 'kept': an obstacle keeps the old file in place. Only 'written' can come twice in a row. */
 export type RenderEvent =
   | { readonly type: 'written'; readonly bytes: number }
   | { readonly type: 'current' }
@@ -54,7 +54,7 @@ export interface FileStatus {
   /** How many replacements of the file have succeeded and failed since the start. */
   readonly written: number
   readonly failed: number
-  /** By the wall clock. */
+  /** When the file was last replaced, by the wall clock. */
   readonly writtenAtMs?: number
 }
 
@@ -68,7 +68,7 @@ export class Renderer {
   private readonly guard = new FileGuard()
   private template: Template
   private nextTemplate: Template | undefined
-  /** The text that the last rendering left in the file, and the file's version when last read. */
+  /** The text that the last rendering left in the file, and the file's last seen version. */
   private left: { readonly text: string | undefined; version?: string | undefined } | undefined
   private obstacle: RenderFailure | undefined = {
     kind: 'incomplete',
@@ -198,7 +198,7 @@ export class Renderer {
       let lookAtMs = 0
       while (!this.isClosed) {
         if (clock.monotonicMs() >= lookAtMs) {
-          // Errors are ignored here: the next change reports them.
+          // Errors are ignored here: the next attempt to update the file reports them.
           await this.lookAtFile().catch(() => {})
           lookAtMs = clock.monotonicMs() + LOOK_MS
           continue

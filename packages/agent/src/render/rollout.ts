@@ -6,29 +6,30 @@ import { findVerdict, type Verdict } from './verdict'
 /**
  * Decides which text becomes a rendered configuration file, and when. Pure.
  *
- * The *good* file is the last one that was installed successfully. There are two drafts of the
- * next. `full` has all current data. `health` has the values of the good file, with the current
- * list of healthy servers. `full` must pass these gates, in this order:
+ * The *good* file is the last one that was installed successfully. There are two drafts of the next
+ * file. The draft `full` has all current data. The draft `health` has the values of the good file,
+ * with the current list of healthy servers. `full` must pass these gates, in this order:
  *
  * 1. The template renders.
  * 2. No host has reported that this change broke its program (a `Verdict`).
- * 3. No list has lost more than half of its entries (a shrinkage), unless the loss has lasted.
+ * 3. No list has lost over half of its entries (a shrinkage), unless `SHRINK_DELAY_MS` has passed.
  * 4. The same text has not failed to install recently.
  * 5. A random delay of up to `spreadMs` has passed, so that hosts change one after the other.
  *
  * While a gate blocks `full`, `health` is installed instead, so that a failing server is still
- * removed. In `health`, a shrunken service keeps its old servers, so that it blocks no other
- * service.
+ * removed. In `health`, a shrunken service keeps its old servers. Otherwise gate 3 would block
+ * `health` too, and with it the updates of all other services.
  *
- * The delay is the last gate, and is drawn again whenever an earlier gate has closed. Otherwise all
- * hosts' delays would run out at the closed gate, and the next value would reach them together.
+ * The delay is the last gate, and is drawn again whenever an earlier gate has blocked. Otherwise
+ * the delays of all hosts would run out while that gate blocks, and the next value that passes it
+ * would reach all hosts together.
  */
 
 /** Data staler than this changes no file. With older nodes, a mirror can be 30 s stale. */
 export const STALE_MS_MAX = 60_000
 /** How long a list must stay below half of its former size before that is believed. */
 export const SHRINK_DELAY_MS = 300_000
-/** How often the gates are tried while one is closed. Far below `STALE_MS_MAX`. */
+/** How often the gates are tried while one of them blocks. Far below `STALE_MS_MAX`. */
 export const RECHECK_MS = 5_000
 /** The pause after a failed change doubles from `RECHECK_MS` up to this. */
 const RETRY_MS_MAX = 300_000
@@ -104,8 +105,8 @@ export function isDraft(each: Draft | RenderBlocker | undefined): each is Draft 
 export class Rollout {
   /**
    * When the random delay ends. The caller must call `decide` at this time, even while it is
-   * debouncing changes. Debouncing ends at the same time on all hosts, so hosts that waited for it
-   * would all install together.
+   * debouncing changes. Debouncing ends at the same time on all hosts, so all hosts would install
+   * together if they waited for its end.
    */
   dueMs: number | undefined
   private isAccepting: boolean
@@ -146,7 +147,7 @@ export class Rollout {
     return { draft }
   }
 
-  /** Whether a shrinkage of this source is accepted, or has lasted long enough to be believed. */
+  /** Whether this source may shrink: `accept` applies, or the shrinkage has lasted long enough. */
   mayShrink(source: Source, nowMs: number): boolean {
     const sinceMs = this.shrunkSinceMs.get(source) ?? nowMs
     return this.isAccepting || nowMs - sinceMs >= SHRINK_DELAY_MS
@@ -214,7 +215,7 @@ function verdictOn({ data }: Draft, { verdicts, good }: RolloutInput): RenderBlo
   return { kind: 'verdict', message }
 }
 
-/** Gathers changes until none has come for `minMs`, but for `maxMs` at most. */
+/** Gathers changes until there is a pause of `minMs`, or until the first is `maxMs` old. */
 export class Debouncer {
   /** When the gathered changes are due; undefined if there are none. */
   dueMs: number | undefined

@@ -13,7 +13,7 @@ import { fingerprint, partsOf, plainValue, type Reading, type Source } from './d
 import { unmarkInteger } from './integers'
 import { Query, type QueryPorts } from './query'
 
-/** The most prefixes that a template may mirror. A node accepts only 4,096 different watches. */
+/** The most prefixes that a template may mirror. Each is a watch, and a node accepts only 4,096. */
 export const PREFIXES_MAX = 16
 /** The most SQL queries of one template. Each query is a subscription at a node. */
 const QUERIES_MAX = 32
@@ -22,10 +22,10 @@ export type SourceMirror = Pick<Mirror, 'changes' | 'getEntry' | 'keys' | 'stale
 
 export interface SourcesOptions {
   readonly mirror: (prefix: string) => SourceMirror
-  /** Prefixes to mirror. Other keys get a mirror of their part up to the first / or :. */
+  /** Prefixes to mirror. For any other key, the prefix ends at the key's first `/` or `:`. */
   readonly follow: readonly string[]
   readonly ports: QueryPorts
-  /** Called when a key or query changes, if it was read since `Sources.begin`. */
+  /** Called for each change of a key or query that has been read since `Sources.begin`. */
   readonly onChange: (key: string) => void
   /** Called when a mirror has become complete, or has failed. */
   readonly onSettled: () => void
@@ -35,7 +35,7 @@ export interface SourcesOptions {
 export class Incomplete extends Error {
   constructor(
     what: string,
-    /** Why the mirror has failed. Without it, the mirror is still loading. */
+    /** Why the mirror has failed. Undefined if the mirror is still loading. */
     readonly failure?: Error,
   ) {
     const why =
@@ -53,7 +53,7 @@ interface Followed {
   failure?: Error
 }
 
-/** Reads a template's data from mirrors and queries, opens them on demand, and reports changes. */
+/** Reads a template's data from mirrors and queries, which it opens on demand. Reports changes. */
 export class Sources {
   private readonly followed = new Map<string, Followed>()
   private readonly queries = new Map<string, Query>()
@@ -108,7 +108,7 @@ export class Sources {
     const { catalog } = this.ready(SERVICES_PREFIX)
     if (kind === 'names') return { value: catalog.names(), versions: [] }
     const value = catalog.healthy(name)
-    // A version must ignore the instance's status, so the key's stamp cannot serve as one.
+    // A change of status must not change the version, so the key's stamp cannot be the version.
     const versionOf = (each: object) => fingerprint(JSON.stringify({ ...each, status: 0 }))
     return { value, versions: value.map((each) => [serviceKey(each), versionOf(each)]) }
   }
@@ -153,7 +153,7 @@ export class Sources {
     throw new Incomplete(`the rows of ${quoted(text)}`, query.failure)
   }
 
-  /** Returns the mirror that covers a key or prefix. @throws Incomplete until it has loaded. */
+  /** Opens or finds the mirror for a key or prefix. @throws Incomplete until it has loaded. */
   private ready(name: string): Followed {
     if (name === '') throw new Error('a key or prefix cannot be empty')
     const chosen = this.options.follow.find((each) => name.startsWith(each))

@@ -4,7 +4,7 @@ import type { Reading, Source } from './data'
 import type { FileSettings } from './settings'
 import type { Verdict } from './verdict'
 
-/** The template and the data from which a file was rendered. */
+/** What a file was rendered from: the fingerprint of the template, and the data. */
 export interface Origin {
   readonly template: string
   readonly data: readonly (readonly [Source, Reading])[]
@@ -33,14 +33,17 @@ const STATE_FORMAT = 1
 const DENIED: ReadonlySet<unknown> = new Set(['EROFS', 'EACCES', 'EPERM'])
 
 /**
- * A rendered file on disk, with its new and old version and its saved state. Each operation is
- * atomic and durable. The extra files begin with a dot, so that `include conf.d/*` skips them.
+ * A rendered file on disk, with its saved state. During a change, two extra files hold the new and
+ * the old version. Their names begin with a dot, so that `include conf.d/*` skips them. Each
+ * operation is atomic and durable, with one exception.
  *
- * A mounted file cannot be replaced by a rename, so the new version is copied over it, which is not
- * atomic. But the new version is deleted only afterwards, so the copy is repeated after a crash.
+ * A file that is a mount point cannot be replaced by a rename. The new version is copied over it
+ * instead, which is not atomic. The new version is deleted only after the copy, so the copy can be
+ * repeated after a crash.
  */
 export class Target {
   readonly stateDirectory: string
+  /** Whether the file is overwritten, instead of being replaced by a rename. */
   isInPlace: boolean
   state: State = {}
   /** The path of the new and the old version, without `.new` and `.old`. */
@@ -97,9 +100,9 @@ export class Target {
   }
 
   /**
-   * Writes an empty file beside the file, so that a lack of rights shows at the start. Other
-   * errors, such as a full disk, may be temporary, and are left to the first change.
-   * @throws the system's error.
+   * Writes an empty file beside the rendered file, so that missing permissions show at startup.
+   * Other errors, such as a full disk, may be temporary, and are ignored here.
+   * @throws the operating system's error.
    */
   async tryWriting(): Promise<void> {
     this.isInPlace ||= await this.files.isMounted(this.path)
@@ -123,8 +126,8 @@ export class Target {
     const write = () => this.write(`${path}.new`, Buffer.from(JSON.stringify(state)), false)
     await write().catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT') throw error
-      // The state directory was deleted. `resolve` throws if the file's directory is gone too. We
-      // must not recreate that one, because it would get private permissions.
+      // The state directory was deleted. `resolve` throws if the file's own directory is gone too.
+      // `makeDirectory` must not recreate the file's directory: it would get private permissions.
       await this.files.resolve(this.path)
       await this.disk.makeDirectory(this.stateDirectory)
       await write()
@@ -134,7 +137,7 @@ export class Target {
     this.state = state
   }
 
-  /** Writes the new text and a copy of the file beside it. @returns whether there is a file. */
+  /** Writes `text` to `newPath`; copies the file to `oldPath`. @returns whether the file exists. */
   async prepare(text: string): Promise<boolean> {
     const old = await this.read()
     const isRenamed = !this.isInPlace || old === undefined
@@ -144,7 +147,7 @@ export class Target {
     return old !== undefined
   }
 
-  /** Makes the new text the file, unless this has happened already. */
+  /** Replaces the file with the new version, unless this has happened already. */
   async advance(): Promise<void> {
     await unlessMissing(this.replaceBy(this.newPath))
     await this.syncDirectory()

@@ -7,12 +7,12 @@ import { QUOTE_FILTERS } from './quote'
 import type { Draft } from './rollout'
 
 const TEMPLATE_CHARACTERS_MAX = 1024 * 1024
-/** Limits the file's length, and the characters and list items that a rendering may allocate. */
+/** Limits the output's length, and the characters and list items that a rendering may allocate. */
 const TEXT_CHARACTERS_MAX = 16 * 1024 * 1024
 /** Rendering blocks the process, and an agent must not miss its heartbeats. */
 const RENDER_MS_MAX = 3_000
 
-/** Likely causes, which are added to a template's errors. */
+/** Likely causes of errors. If a template matches a pattern, the hint is added to its errors. */
 const HINTS: readonly (readonly [RegExp, string])[] = [
   [
     /\{\{-?\s*(range |with |key |end\s*-?\}\}|\.[A-Z])/,
@@ -24,8 +24,8 @@ const HINTS: readonly (readonly [RegExp, string])[] = [
 const FILE_TAGS = ['include', 'render', 'layout', 'block']
 
 /**
- * A Liquid template that can do nothing but turn data into text: it reaches no prototype, function
- * or file, and its time and memory are limited. The same data always gives the same text.
+ * A Liquid template that can only turn data into text. It has no access to prototypes, functions or
+ * files, and its time and memory are limited. The same data always gives the same text.
  */
 export class Template {
   readonly fingerprint: string
@@ -65,7 +65,7 @@ export class Template {
 
   /**
    * @param read Called once for each source that the template uses.
-   * @throws CassioError CASSIO_INVALID, also for what `read` throws.
+   * @throws CassioError CASSIO_INVALID, which also wraps any error that `read` throws.
    */
   render(host: string, read: (source: Source) => Reading): Draft {
     const data = new Map<Source, Reading>()
@@ -161,9 +161,9 @@ function makeLiquid(): Liquid {
 }
 
 /**
- * A map whose entries are read only when a template names them. An entry is loaded when LiquidJS
- * checks that it exists, as it does with `ownPropertyOnly`. LiquidJS's internal reads, such as that
- * of `then`, skip the check, and so load nothing.
+ * A map whose entries are loaded only when a template names them. With `ownPropertyOnly`, LiquidJS
+ * checks that an entry exists before a template reads it. That check loads the entry. LiquidJS also
+ * reads properties such as `then` for itself, but without the check, so those load nothing.
  */
 function onDemand(read: (name: string) => unknown, list: () => string[]): object {
   return new Proxy(Object.create(null), {

@@ -3,32 +3,34 @@ import { type Data, fingerprint, partsOf, type Reading, type TraitField } from '
 
 /**
  * A *trait* is the tags, or the meta data, of a service's instance. A trait is *proven* if an
- * instance of the same service has had it in a file that was installed successfully. Pure.
+ * instance of the same service has had it in a rendered file that was installed successfully. Pure.
  *
  * A new instance is normally added to the file immediately. But if the template reads an unproven
- * trait of it, the change is delayed like any new value, and a `Verdict` can block it. The verdict
- * names the trait, not the instance, so it also blocks the next instance of the same release.
+ * trait of the instance, the change is delayed like any new value. It can also be blocked by a
+ * `Verdict`: a host's report that the change broke its program. The verdict names the trait, not
+ * the instance, so it also blocks later instances with that trait, such as those of the same
+ * release.
  */
 
 export const TRAIT_FIELDS: readonly TraitField[] = ['tags', 'meta']
-/** How many traits of departed instances a service remembers, so they can return without delay. */
+/** Traits of departed instances stay proven, up to this many, so a return is not delayed. */
 const FORMER_TRAITS_MAX = 1_024
 /** The name of a trait (see `traitOf`) shows this many characters of its tags or meta data. */
 const SHOWN_CHARACTERS = 40
 
-/** Names each trait in this reading that the template has read. */
+/** Returns the names of the instances' traits in `fields`, by default those the template read. */
 export function traitsOf({ value, traitsRead = [] }: Reading, fields = traitsRead): string[] {
   return fields.flatMap((field) => (value as Service[]).map((each) => traitOf(each, field)))
 }
 
-/** The traits that the template has read and that are not proven. */
+/** The traits that the template has read, and that `good` (the installed data) does not prove. */
 export function newTraits(reading: Reading, good: Reading | undefined): string[] {
   if (reading.traitsRead === undefined) return []
   const proven = provenBy(good, reading.traitsRead)
   return traitsOf(reading).filter((trait) => !proven.has(trait))
 }
 
-/** Leaves out the instances that have a trait in these fields that is not proven. */
+/** Leaves out the instances that have an unproven trait in one of `fields`. */
 export function withoutNewTraits(
   reading: Reading,
   good: Reading | undefined,
@@ -56,7 +58,7 @@ export function withFormerTraits(data: Data, good: Data): Data {
   return remembering
 }
 
-/** Returns copies of the instances that report when a template reads their traits. */
+/** Copies the instances. Each copy calls `onRead` when a template reads one of its traits. */
 export function reportingTraits(
   instances: readonly Service[],
   onRead: (field: TraitField) => void,

@@ -17,7 +17,7 @@ export interface LocalService {
   record: Service | undefined
   /** The reason, if this one instance is in maintenance. */
   maintenance: string | undefined
-  /** Whether it has been critical for `removeAfterMs`, and so is not listed. */
+  /** Whether the service has been critical for `removeAfterMs`, and so is not listed. */
   isOverdue: boolean
 }
 
@@ -28,11 +28,11 @@ interface Entry extends LocalService {
 
 /** Runs the checks of this process's services, and passes their records to the `Registrar`. */
 export class LocalServices {
-  /** The checks of the host as a whole, by id. They count for each of its services. */
+  /** The checks of the whole host, by id. They affect the status of each of its services. */
   readonly hostMonitors = new Map<string, CheckRunner>()
   /** The reason, if the whole host is in maintenance. */
   hostMaintenance: string | undefined
-  /** Called after each report to a ttl check, with whether it changed the status. */
+  /** Called after a program has reported to a ttl check. `isChange`: the status has changed. */
   onReport: ((isChange: boolean) => void) | undefined
   private readonly entries = new Map<string, Entry>()
   /** Maintenance reasons, by lower-case service name, then by the exact spelling of the name. */
@@ -148,7 +148,7 @@ export class LocalServices {
     this.publishAll()
   }
 
-  /** Starts registering. Call it after loading the maintenance keys, which override health. */
+  /** Starts registering. Call it once maintenance is known, which overrides the checks' status. */
   open(): void {
     this.isOpen = true
     this.publishAll()
@@ -159,7 +159,7 @@ export class LocalServices {
     this.publishAll()
   }
 
-  /** Stops the checks. The keys stay until the lease ends. */
+  /** Stops the checks. The services stay registered until the registrar's lease ends. */
   close(): void {
     for (const entry of this.entries.values()) stop(entry)
     this.entries.clear()

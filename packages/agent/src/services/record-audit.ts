@@ -4,15 +4,17 @@ import { type CassioError, writeJson } from '@cassiopeia/protocol'
 
 /**
  * Detects that another client has deleted or overwritten a key that this process registered under
- * its lease. The lease cannot detect that: its heartbeats go on without its keys.
+ * its lease. The lease cannot detect that, because its heartbeats succeed even if its keys are
+ * gone.
  *
- * Only a read at QUORUM proves the damage, because a mirror may lag behind our own writes. The
- * first read after a write learns the write's stamp. From then on, the key is not read while a
- * current mirror shows that stamp. Equal values are not enough: a plain write of the same value, as
- * by an import, takes the key out of the lease, and the key would outlive this process.
+ * Only a read at QUORUM proves such damage, because a mirror may lag behind our own writes. The
+ * first read after a write learns the write's stamp. From then on, no read is needed while an
+ * up-to-date mirror shows that stamp. Comparing values would not be enough: a plain write of the
+ * same value, as by an import, takes the key out of the lease, and the key would outlive this
+ * process.
  *
  * The audit runs in rounds. A process without mirrors reads all its keys in every round. Watching
- * each key would be quicker, but nodes limit the number of different watches, and a watch of all
+ * each key would be quicker, but nodes limit the number of different watches. One watch of all
  * services would grow with the cluster.
  */
 
@@ -20,7 +22,7 @@ import { type CassioError, writeJson } from '@cassiopeia/protocol'
 export interface StoredRecord {
   readonly value: object
   stamp?: string
-  /** Whether a mirror has shown another value, and no read has cleared that up yet. */
+  /** Whether a mirror has shown a different value, and no read has confirmed our write since. */
   isDoubted?: boolean
   /** Set if we lack the grant to read the key: the time at which to rewrite it just in case. */
   rewriteAtMs?: number
@@ -29,7 +31,7 @@ export interface StoredRecord {
 export type KeyCopy = Pick<Mirror, 'getEntry' | 'staleMs'>
 
 export interface AuditOptions {
-  /** The audit changes the records, but not the map. */
+  /** The keys to audit. The audit updates their records, but never adds or removes a key. */
   readonly stored: ReadonlyMap<string, StoredRecord>
   readonly copyOf: ((key: string) => KeyCopy | undefined) | undefined
   /** @param what Undefined if the key cannot be read, and may well be intact. */
@@ -37,11 +39,11 @@ export interface AuditOptions {
 }
 
 const ROUND_MS = 5_000
-/** The least time between two rounds. It bounds a fight with a program that keeps writing a key. */
+/** The least time between rounds. It slows our rewrites if another program keeps writing a key. */
 const PAUSE_MS = 250
 /** A mirror that is staler than this is cut off from its source, so it proves nothing. */
 const STALE_MS_MAX = 20_000
-/** How often a key that we may not read is rewritten. Each refused read adds to the audit log. */
+/** We rewrite a key this often if we may not read it. Each refused read adds to the audit log. */
 const UNREADABLE_MS = 60_000
 const READS_IN_FLIGHT_MAX = 16
 

@@ -6,7 +6,7 @@ import { type KeyCopy, RecordAudit, type StoredRecord } from './record-audit'
 export interface RegistrarOptions {
   readonly leaseName: string
   readonly ttlMs?: number | undefined
-  /** Returns the mirror that covers a key, if any. Report its changes to `onCopyChanged`. */
+  /** Returns the mirror that covers a key, if any. Pass its changes to `onCopyChanged`. */
   readonly copyOf?: ((key: string) => KeyCopy | undefined) | undefined
   /** Called for each key that the cluster has refused because of the login or its grants. */
   readonly onRefused?: ((error: CassioError) => void) | undefined
@@ -16,7 +16,7 @@ const BACKOFF_MS_MIN = 250
 const BACKOFF_MS_MAX = 3_000
 /** The pause after a refusal. Grants rarely change, and each refusal is in the audit log. */
 const REFUSED_PAUSE_MS = 30_000
-/** High enough that a retaken lease rewrites its keys within 5 s. Else they vanish briefly. */
+/** Enough to rewrite all keys within 5 s of retaking the lease, or they would briefly vanish. */
 const WRITES_IN_FLIGHT_MAX = 32
 
 export function isRefusal(error: unknown): boolean {
@@ -29,22 +29,22 @@ function isForbidden(error: unknown): boolean {
 
 /**
  * Keeps the keys of one lease equal to the values given to `put`. It writes a key when its value
- * changes, or when `RecordAudit` finds it deleted or overwritten, and retries after failures. A
- * failing key does not delay the others. A lost lease is retaken automatically.
+ * changes, or when `RecordAudit` finds the key deleted or overwritten, and retries after failures.
+ * A failing key does not delay the others. A lost lease is retaken automatically.
  *
- * A key that a newer lease has written refuses our writes, because our lease's fencing token (its
- * fence) is lower. Retaking our lease gives it a higher fence. The registrar does that for a key
- * that it has never written. For any other key it waits until the key has no value: if two
- * processes kept taking a key back, all hosts would see it flap.
+ * Once a newer lease has written a key, the key refuses our writes, because our lease's fencing
+ * token (its fence) is lower. Retaking our lease gives it a higher fence. The registrar retakes the
+ * lease immediately if it has never written that key. If it has, it waits until the key has no
+ * value: if two processes kept taking a key back from each other, all hosts would see the key flap.
  */
 export class Registrar {
   readonly failures = new Map<string, CassioError>()
   hasWritten = false
   private readonly wanted = new Map<string, object>()
   private readonly unwritten = new Set<string>()
-  /** The wanted keys that have been written since the lease was last taken. */
+  /** The keys of `wanted` that have been written since the lease was last taken. */
   private readonly stored = new Map<string, StoredRecord>()
-  /** The wanted keys that have never been written. */
+  /** The keys of `wanted` that we have never written, and so may take from a newer lease. */
   private readonly claimed = new Set<string>()
   private readonly audit: RecordAudit
   private readonly sleeper: Sleeper
@@ -96,7 +96,7 @@ export class Registrar {
     else if (!this.wanted.has(key)) this.claimed.add(key)
     if (value === undefined) this.wanted.delete(key)
     else this.wanted.set(key, value)
-    // Even a delete that will be refused goes to the lease, or the lease would rewrite the key.
+    // The lease must see even a delete that the cluster refuses, or it would rewrite the key.
     if (value === undefined && this.lease === undefined) this.markDone(key)
     else this.markUnwritten(key)
     this.wake()
@@ -118,7 +118,7 @@ export class Registrar {
     })
   }
 
-  /** From now on a lost lease is not taken again: a successor may have taken it over. */
+  /** Stops retaking the lease when it is lost, because a successor may have taken it over. */
   leave(): void {
     this.isLeaving = true
     if (this.loss !== undefined) void this.lease?.release().catch(() => {})
@@ -151,7 +151,7 @@ export class Registrar {
       if (this.hasChanged || this.unwritten.size === 0 || this.isClosed) continue
       const isRefused = [...this.unwritten].every((key) => isForbidden(this.failures.get(key)))
       const usualMs = backoffMs(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX)
-      // The random part spreads the hosts whose writes have failed in the same outage.
+      // The jitter spreads out the retries of hosts whose writes failed in the same outage.
       const pauseMs = (isRefused ? REFUSED_PAUSE_MS : usualMs) * (0.5 + this.ports.random.unit())
       await this.sleeper.sleep(pauseMs)
       failures += 1
@@ -220,7 +220,7 @@ export class Registrar {
     this.loss = undefined
     this.needsHigherFence = false
     for (const key of this.wanted.keys()) this.markUnwritten(key)
-    // The new lease has taken over the keys. Releasing the old one only stops its retakes.
+    // The new lease has taken over the keys. Releasing the old one only stops it from retaking.
     if (before === undefined) void this.audit.run()
     else void before.release().catch(() => {})
   }

@@ -1,13 +1,13 @@
 import type { Keyspace } from '@cassiopeia/protocol'
 
 /**
- * The cells of a cluster at one moment, or those that changed since an earlier moment. Both a *cut*
- * (a snapshot of the live nodes) and a *point* (one saved backup) implement this.
+ * The cells of a cluster at one moment, or the cells that changed since an earlier moment. Both a
+ * *cut* (a snapshot of the live nodes) and a *point* (one saved backup) implement this.
  *
  * Cells are as the replicas store them: with tombstones, expired values, transaction locks and
- * hidden keys. A locked key gets its value from the transaction's record. That is done only after a
- * full backup and its increments are merged, because the record and the key may be in different
- * points.
+ * hidden keys. The reader *resolves* a lock: it looks up the key's value in the record of the
+ * transaction. It must first merge a full backup with its increments, because the record and the
+ * key may be in different points.
  *
  * Keys include their 18-byte keyspace prefix, and each keyspace has its own block of partitions.
  *
@@ -38,8 +38,8 @@ export interface CellsOptions {
 }
 
 /**
- * Cells in ascending order of partition and key, also from one page to the next. A page has about 1
- * MiB, unless one cell is larger. The reader may keep the page's buffer.
+ * Cells in ascending order of partition and key. The order continues across pages. A page has about
+ * 1 MiB, unless one cell is larger. The reader may keep the page's buffer.
  */
 export interface CellPage {
   /** One cell after the other, as `CellPacker` writes them. Never empty. */
@@ -56,7 +56,7 @@ export interface Moment {
   readonly featureLevel: number
   /** The users, their grants and limits, as the cluster map encodes them. Absent without users. */
   readonly access?: Buffer | undefined
-  /** The keyspaces besides keyspace 0 that were not dropped, ordered by number. */
+  /** The keyspaces, ordered by number. Keyspace 0 and dropped keyspaces are not listed. */
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
   /** The keyspaces that were not read, because too many of their replicas were down. */
   readonly lacking?: readonly Keyspace[] | undefined
@@ -66,11 +66,11 @@ export interface Moment {
 
 /** A keyspace with its settings at the moment of a cut. */
 export interface SavedKeyspace extends Keyspace {
-  /** Whether the cut has all the keyspace's cells. Its cells in earlier points are then ignored. */
+  /** Whether the cut has all cells of this keyspace. If so, earlier points are ignored for it. */
   readonly isWhole: boolean
 }
 
-/** The nodes of a cut. They tell apart the backups of clones that share a cluster id. */
+/** The nodes of a cut. Clones of a cluster share its id, so the nodes tell their backups apart. */
 export interface Lineage {
   /** The id and the address of each node that took part in the cut. */
   readonly nodes: readonly (readonly [id: string, address: string])[]

@@ -25,22 +25,23 @@ interface Outcome {
 /**
  * Resolves the keys that transactions had locked at the moment of a backup. Each key gets the value
  * that crash recovery (`KeyLocks` in the server) would give it. A lock names its transaction and a
- * transaction record. Records are reused, and each names the last transaction that committed in it:
+ * transaction record. A transaction commits by storing its id and its writes in that record.
+ * Records are reused, so a record names only the last transaction that committed in it:
  *
  * | the key's newest cell | the lock's record | the key gets |
  * | --- | --- | --- |
- * | is locked | has committed this transaction, and writes the key | the record's value |
- * | is locked | has committed it, and does not write the key | its old value |
- * | is locked | has another transaction, or is missing | its old value |
- * | is a plain write above a lock | anything | that write, so it needs no resolving |
+ * | is locked | names the lock's transaction, and writes the key | the record's value |
+ * | is locked | names the lock's transaction, and does not write the key | its old value |
+ * | is locked | names another transaction, or is missing | its old value |
+ * | is a plain write, newer than a lock | anything | that write, so it needs no resolving |
  *
- * Row 3 is safe, because a committed transaction keeps its record until a quorum has unlocked each
- * of its keys. So if the record has moved on while a quorum's newest cell is still locked, that
- * transaction did not commit. Row 4 is `HeldLock.isOverwritten`: the write is ordered after the
- * transaction.
+ * Row 3 is safe, because a record is not reused until a quorum has unlocked each key of its
+ * committed transaction. So if the record names another transaction while a quorum's newest cell is
+ * still locked, the lock's transaction did not commit. In row 4, the write is ordered after the
+ * transaction (see `HeldLock.isOverwritten`).
  *
- * The records are loaded when the first lock is found, and stay in memory. A node has at most 1,024
- * of them, and empties those above 4 KiB after use.
+ * The records are loaded when the first lock is found, and stay in memory. They are small: a node
+ * has at most 1,024 records, and empties any record above 4 KiB after use.
  */
 export class LockResolver {
   private records: Map<string, Buffer> | undefined
@@ -75,7 +76,7 @@ export class LockResolver {
     const value = written === undefined ? old : written
     const stampAt = at + CELL_STAMP_AT
     const change = written !== undefined && {
-      // Recovery would use a new stamp. The lock's stamp will do: it is also above the old value's.
+      // Recovery would use a new stamp, but the lock's stamp also sorts after the old value's.
       changed: stampText(cells, stampAt),
       owner: ownerAfter(key, { ...state, value: old ?? undefined }, written),
       precedence: undefined,

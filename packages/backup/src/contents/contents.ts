@@ -5,7 +5,7 @@ import type { FileRecord } from '@cassiopeia/files'
 export type ContentPart = KeysPart | CollectionPart | FilesPart
 
 interface Part {
-  /** Pass it as `ContentsOptions.after` to resume after this part, with the same source only. */
+  /** Pass this as `ContentsOptions.after` to resume after this part. Valid only for this source. */
   readonly position: string
   /** Roughly the fraction of the source that has been read, from 0 to 1. */
   readonly share: number
@@ -30,7 +30,7 @@ export interface KeyFacts {
   readonly stamp: string
 }
 
-/** A key and its value. Both are views of a page of about 1 MiB: copy them to keep them long. */
+/** A key and its value. Both are views into a page of about 1 MiB, so copy them for long use. */
 export interface SavedKey extends KeyFacts {
   readonly value: StoredValue
 }
@@ -38,15 +38,15 @@ export interface SavedKey extends KeyFacts {
 /** A key with a large collection: one that the cluster stores as a header and elements. */
 export interface CollectionPart extends Part, KeyFacts {
   readonly type: 'collection'
-  /** The number of its items, and their size. */
+  /** The number of items in the collection, and their total size. */
   readonly count: number
   readonly bytes: number
   /**
-   * Returns the collection as one value; undefined if that would exceed `DATA_TYPE_BYTES_MAX`. Like
-   * `pages`, it may be called only until the next part is requested.
+   * Returns the collection as one value; undefined if that would exceed `DATA_TYPE_BYTES_MAX`. Both
+   * `whole` and `pages` may be called only until the next `ContentPart` is requested.
    */
   whole(): Promise<StoredValue | undefined>
-  /** Returns at least one page, each as `client.stage(key).append` takes it. */
+  /** Returns at least one page. Each page is a valid argument for `client.stage(key).append`. */
   pages(): AsyncIterable<StoredValue>
 }
 
@@ -73,10 +73,10 @@ export interface ContentsOptions {
   readonly withoutFiles?: boolean | undefined
   /** Selects the kinds of keys that belong in an export, instead of those for a restore. */
   readonly isExport?: boolean | undefined
-  /** Only keys with this prefix. Files have no keys, so any prefix but an empty one omits them. */
+  /** Only keys with this prefix. A non-empty prefix omits all files, because files have no keys. */
   readonly prefix?: Buffer | undefined
   /** The `position` of the last part that an earlier run has processed. */
   readonly after?: string | undefined
-  /** Counts what was left out, among the keys with the prefix. A resumed run counts some again. */
+  /** Counts the omitted keys that have `prefix`. A resumed run counts some of them again. */
   readonly leftOut?: { expired: number; leased: number } | undefined
 }

@@ -15,7 +15,7 @@ import { controlOf } from '../common/control'
 /** The most that the clocks of a cluster's nodes can differ: see `clockAheadMaxMs`. */
 const CLOCKS_APART_MS_MAX = 3_600_000
 const POLL_MS = 200
-/** How many times we ask whether the nodes have moved their stamps ahead. It takes seconds. */
+/** The most polls while the nodes advance their stamps (see below), which takes some seconds. */
 const POLLS_MAX = 150
 /** How many times a write is tried while another client keeps creating and deleting the key. */
 const ATTEMPTS_MAX = 16
@@ -26,15 +26,15 @@ export interface SavedFence {
 }
 
 /**
- * Restores or imports keys with their fences. A key's fence is the highest fencing token that has
- * written it; the key refuses lower tokens. After a write:
+ * Restores or imports keys with their fences. A key's fence is the highest fencing token that any
+ * write to the key has carried. The key refuses lower tokens. Two rules hold after a write:
  *
  * 1. The key refuses every token that it refused when it was saved, or before this write.
  * 2. The cluster's locks and leases issue tokens above the saved fence, whatever its clocks show.
  *
- * A token begins with the time at which it was issued. So rule 2 may require moving the cluster's
- * stamps ahead of that time. If a fence is far ahead of its key's stamp, it is no token but a
- * number that the user chose, and the stamps are not moved.
+ * A token begins with the time at which it was issued. So rule 2 may require advancing the
+ * cluster's stamps past that time. A fence that is far ahead of its key's stamp cannot be such a
+ * token. It is a number that the user chose, so the stamps are not advanced for it.
  *
  * Every method may be repeated after an error.
  */
@@ -52,9 +52,9 @@ export class FenceWriter {
 
   /**
    * Resolves when the cluster's stamps are later than `ms`. If they are more than a few seconds
-   * behind, they are moved ahead.
-   * @throws CassioError CASSIO_FORBIDDEN if that is needed and the user is not root; CASSIO_REFUSED
-   * if they would have to move by more than the nodes allow.
+   * behind, they are advanced.
+   * @throws CassioError CASSIO_FORBIDDEN if they must be advanced and the user is not root;
+   * CASSIO_REFUSED if they would have to advance by more than the nodes allow.
    */
   async passTime(ms: number): Promise<void> {
     while (ms >= this.passedMs && !this.isEarlier) {
@@ -75,8 +75,8 @@ export class FenceWriter {
     const { client } = this
     const tokenMs = timeOfToken(saved)
     if (options.timestamp !== undefined) {
-      // Only a plain write can set the stamp, but it drops the fence. So the fence is raised
-      // afterwards.
+      // Only a plain write can set the stamp, but a plain write drops the key's fence. So the fence
+      // is raised afterwards.
       this.checkMayRaise()
       await this.passTime(tokenMs)
       const receipt = await client.set(key, value, options)
@@ -95,8 +95,8 @@ export class FenceWriter {
   }
 
   /**
-   * Raises a key's fence, and changes neither its value nor its stamp. This also serves a large
-   * collection that is staged in pages, because its commit keeps the key's fence.
+   * Raises a key's fence, and changes neither its value nor its stamp. This also works for a large
+   * collection that is staged in pages, because committing the pages keeps the key's fence.
    */
   async raise(
     key: string | Buffer,
@@ -122,7 +122,7 @@ export class FenceWriter {
     throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
-  /** Writes a key whose fence is higher than ours. Only a conditional write keeps that fence. */
+  /** Writes a key whose fence exceeds the saved one. Only a conditional write keeps the fence. */
   private async setBelowFence(key: string | Buffer, value: unknown, options: WriteOptions) {
     if (options.ifAbsent === true) return this.client.set(key, value, options)
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {

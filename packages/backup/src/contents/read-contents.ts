@@ -33,20 +33,21 @@ import { CellKey, collectionPart } from './saved-key'
 import { addSessions, LEASE_RECORDS, type Sessions } from './sessions'
 
 /**
- * Turns raw cells into what users have stored: keys, large collections and files. Two passes:
+ * Turns raw cells into what users have stored: keys, large collections and files. A large
+ * collection is stored as a header cell and many element cells. There are two passes:
  *
  * 1. All cells are read, and their locks are resolved. Plain keys are returned immediately. A cell
- *    that can only be interpreted with cells in other partitions is **deferred**: it is wrapped in
- *    a cell whose key sorts it next to the related cells, and goes to a `CellSorter`.
- * 2. The deferred cells are read in that order.
+ *    is **deferred** if interpreting it requires cells of other partitions. A deferred cell is
+ *    wrapped in a cell whose key sorts it next to the related cells, and goes to a `CellSorter`.
+ * 2. The deferred cells are read in sorted order.
  *
  * | cell | pass 1 | pass 2 |
  * | --- | --- | --- |
- * | a collection's header | deferred by its elements' prefix | another scan finds the elements |
+ * | a collection's header | deferred, sorted by its elements' prefix | a scan finds the elements |
  * | a key that is marked as owned by a lease | left out | |
- * | another key with a fence | deferred by its key | left out if a lease lists it |
+ * | any other key with a fencing token | deferred, sorted by key | left out if a lease lists it |
  * | a lease's record | its lists of keys are remembered | |
- * | a file's record, hash lists and bucket copy | deferred by upload | left out if no record |
+ * | a file's record, hash lists and bucket copy | deferred, sorted by upload | left out if no record |
  * | any other internal key | left out | |
  *
  * A resumed run repeats pass 1 to collect the deferred cells, but returns nothing twice.
@@ -68,7 +69,7 @@ class ContentsReader {
   private readonly after: Position | undefined
   private readonly deferred: CellSorter
   private readonly sessions: Sessions = new Map()
-  /** The size of all cells read, and of the collection elements among them, for the progress. */
+  /** For the progress: the size of all cells read, and of the collection elements among them. */
   private bytes = 0
   private elementBytes = 0
   private share = 0
@@ -118,7 +119,7 @@ class ContentsReader {
     return this.share
   }
 
-  /** Defers a cell or leaves it out. @returns true for a plain key, which needs neither. */
+  /** Defers or drops a cell. @returns true if it is a plain key instead, which pass 1 returns. */
   private sortOut(cells: Buffer, at: number): boolean {
     const { prefix, nowMs, leftOut, withoutFiles, isExport } = this.options
     const { restores, isExported } = kindOfCell(cells, at)
@@ -206,7 +207,7 @@ class ContentsReader {
   }
 }
 
-/** Whether this marks a deleted SQL row. It is no user data, so it is not counted as expired. */
+/** Whether the cell marks a deleted SQL row. An expired mark does not count as an expired key. */
 function isSqlMark(cells: Buffer, at: number): boolean {
   return isDeletedRow(cellKey(cells, at), liveValueOf(cells, at)!)
 }
@@ -215,7 +216,7 @@ function hasFence(cells: Buffer, at: number): boolean {
   return isSerial(cells, at) && serialStateOf(cells, at).fence !== NEVER
 }
 
-/** A header's sort key. Its hash separates headers that share elements, as after data loss. */
+/** A header's sort key. After data loss, two headers may share elements; a hash separates them. */
 function orderOfHeader(cells: Buffer, at: number): Buffer {
   const key = cellKey(cells, at)
   const hash = Buffer.from(keyHash(key, 0, key.length).toString(16))

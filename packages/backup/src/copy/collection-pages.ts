@@ -9,7 +9,7 @@ import type { RetryPolicy } from '@cassiopeia/env'
 import { type CassioError, type ConsistencyLevel, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 import { CollectionDigest } from './collection-digest'
 
-/** The items in a page of a collection. A node adds that many in some tens of milliseconds. */
+/** The most items in one page of a collection. A node appends them in tens of milliseconds. */
 export const PAGE_ITEMS = 2_000
 /** A page is closed as soon as it reaches this size. */
 export const PAGE_BYTES: number = 1024 * 1024
@@ -38,7 +38,7 @@ export interface KeyReader {
   itemPages(key: string | Buffer, options: TransferPages): AsyncIterable<ItemsPage>
 }
 
-/** Splits items into groups of up to two pages. An item that does not fit starts a new one. */
+/** Splits items into groups of up to twice a page's size. A larger item gets its own group. */
 export function* groupsOf<Item>(
   items: readonly Item[],
   bytesOf: (item: Item) => number,
@@ -85,7 +85,7 @@ export async function* readPages(
   const nextPage = async (pageSize = PAGE_ITEMS): Promise<ItemsPage | undefined> => {
     const options = { ...request, pageSize, ...(from !== undefined && { from }) }
     for await (const page of client.itemPages(key, options)) {
-      // A huge last item may make a page larger than an import could send.
+      // A huge last item may make a page too large for an import. Then ask for fewer items.
       const isTooLarge = (page.stored?.bytes.length ?? 0) > DATA_TYPE_BYTES_MAX
       return isTooLarge && pageSize > 1 ? nextPage(pageSize >>> 1) : page
     }

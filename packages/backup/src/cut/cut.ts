@@ -2,7 +2,7 @@ import type { CellSource, Lineage, Moment, SavedKeyspace } from '../cells/cell-s
 
 /**
  * A snapshot of a cluster at one moment, read from a quorum of each partition's replicas. Each node
- * pins its store's state until `close`, or until this process ends.
+ * pins its store's state until `close` is called, or the process that took the cut ends.
  */
 export interface Cut extends CellSource, Moment {
   readonly keyspaces?: readonly SavedKeyspace[] | undefined
@@ -12,11 +12,11 @@ export interface Cut extends CellSource, Moment {
   readonly fullBecause?: string | undefined
   /** All cells at the cut's moment, including those that an increment leaves out. */
   readonly whole: CellSource
-  /** The `since` of the next increment. It is opaque, and is saved with the backup. */
+  /** Pass this as `CutOptions.since` for the next increment. Opaque; saved with the backup. */
   readonly next: Buffer
   /**
-   * The longest time for which one of the cut's nodes paused its writes, including any stall of its
-   * process. Failed attempts, and nodes whose pause timed out, are not included.
+   * Each node pauses its writes for the cut. This is the longest pause, including any stall of the
+   * node's process. Failed attempts, and nodes whose pause timed out, are not included.
    */
   readonly heldMs: number
   readonly lineage: Lineage
@@ -31,13 +31,13 @@ export interface CutOptions {
   readonly since?: Buffer | undefined
   /** The keyspaces that the previous backup has. Any other keyspace is read in full. */
   readonly continued?: readonly Pick<SavedKeyspace, 'id'>[] | undefined
-  /** Reads only the keyspace with this name, and no users. */
+  /** Reads only the keyspace with this name, and omits the user accounts. */
   readonly only?: string | undefined
-  /** Allows omitting keyspaces without a quorum, except the default keyspace and `only`. */
+  /** Allows omitting a keyspace that has no quorum, unless it is the default or `only` names it. */
   readonly mayLackKeyspaces?: boolean | undefined
   /**
-   * Makes the cluster keep its tombstones until the next increment for the repository at this
-   * address. An export does not need that.
+   * The address of a backup repository. The cluster keeps its tombstones until that repository's
+   * next increment, which needs them. An export leaves this unset.
    */
   readonly keepsTombstonesFor?: string | undefined
   /** Aborts both the taking and the reading of the cut. */

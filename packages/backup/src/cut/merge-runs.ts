@@ -21,7 +21,7 @@ export function mergeRuns(runs: readonly CellRun[], pages: PageCollector): void 
   const isAsFirst = (run: CellRun) =>
     run === first ||
     compareRanges(first.cells, first.at, first.at + bytes, run.cells, run.at, run.at + bytes) === 0
-  // Fast path: replicas usually have the same bytes, which then also end at a cell boundary.
+  // Fast path: the runs usually have the same bytes up to the end of the shortest run.
   if (runs.every(isAsFirst)) {
     pages.add(first.cells, first.at, first.at + bytes, partition)
     for (const run of runs) run.at += bytes
@@ -44,7 +44,7 @@ function advance(run: CellRun): boolean {
   return run.at < run.end
 }
 
-/** The run with the newest cell of the lowest key. The first one wins a tie. */
+/** Finds the lowest key, and returns the run with its newest cell. The first run wins a tie. */
 function lowestOf(runs: readonly CellRun[]): CellRun {
   let best = runs[0]!
   for (let i = 1; i < runs.length; i += 1) {
@@ -55,7 +55,7 @@ function lowestOf(runs: readonly CellRun[]): CellRun {
   return best
 }
 
-/** A page, and the key after which the next one begins. */
+/** A page, and its last key. The next page begins after that key. */
 export interface MergedPage {
   readonly page: CellPage
   readonly lastKey: Buffer
@@ -69,7 +69,7 @@ export class PageCollector {
   private bytes = 0
   private firstPartition = 0
   private lastPartition = 0
-  /** The piece that may still grow: `source[from..to)`. */
+  /** The cells added last: `source[from..to)`. Adjacent cells extend this range. */
   private source: Buffer | undefined
   private from = 0
   private to = 0

@@ -30,11 +30,11 @@ export const CUT_ATTEMPTS_MAX = 12
 const COMPLETE_ATTEMPTS = 4
 const PAUSE_MS_MIN = 50
 const PAUSE_MS_MAX = 2_000
-/** Generous: a node may wait for a flush first, and for the Raft voters before and after. */
+/** Generous: a node may wait for a flush, and for the Raft voters before and after the cut. */
 const CUT_TIMEOUT_MS = 30_000
 const PAGE_TIMEOUT_MS = 15_000
 const KEEP_TIMEOUT_MS = 5_000
-/** Nodes drop an idle snapshot (a pin). At this interval it survives five lost keepalives. */
+/** Nodes drop an idle snapshot (a pin). With this interval, five keepalives may be lost. */
 const KEEP_EVERY_MS = PIN_IDLE_MS / 6
 
 export type CutPorts = Pick<Ports, 'timers' | 'random'>
@@ -236,7 +236,7 @@ class PinnedCut implements Cut {
     }
   }
 
-  /** Keeps the pins alive. Reads are not enough: the reader may pause, and skips some nodes. */
+  /** Keeps the pins alive. Reads would not suffice: they may pause, or skip some nodes. */
   private keepLater(): void {
     const { calls, id } = this
     if (calls.ended.aborted) return

@@ -17,18 +17,18 @@ export interface Manifest extends Moment {
   /** The size of the cells before compression. */
   readonly cellBytes: number
   readonly valueBytesMax: number
-  /** The large files that this point saves and its parents do not have, and their size. */
+  /** The number and size of the large files that this point saves and its ancestors lack. */
   readonly fileCount: number
   readonly fileBytes: number
   /** The number of files that `--files-in-place` has left in the cluster's own bucket. */
   readonly inPlaceCount: number
-  /** The files that the point lacks, because they were damaged in the cluster. Absent if none. */
+  /** How many files the point lacks, because they were damaged in the cluster. Absent if none. */
   readonly damagedFileCount?: number | undefined
-  /** Set if the cluster has a record of this point in its own data: see `runner/lineage.ts`. */
+  /** The cluster's nodes. Set only if the cluster noted this point: see `runner/lineage.ts`. */
   readonly lineage?: Lineage | undefined
-  /** Without a `lineage`: the full name of the last earlier point that was recorded, if any. */
+  /** If the cluster has not noted this point: the full name of the last point that it did note. */
   readonly lastNoted?: string | undefined
-  /** How far the cluster's clock was ahead of the backup process's. Absent if they agreed. */
+  /** How far the cluster's clock was ahead of the backup process's clock. Absent if they agreed. */
   readonly clockAheadMs?: number | undefined
   readonly packs: Readonly<Record<Stream, readonly PackEntry[]>>
 }
@@ -122,7 +122,7 @@ export function unpackOrUndefined(bytes: Buffer): unknown {
   }
 }
 
-/** Whether `rows` is an array of arrays that begin with these columns. */
+/** Whether `rows` is an array of arrays whose first items pass the checks in `columns`. */
 export function isTable<Row>(rows: unknown, columns: readonly Check[]): rows is Row[] {
   const isRow = (row: unknown) => Array.isArray(row) && columns.every((check, i) => check(row[i]))
   return Array.isArray(rows) && rows.every(isRow)

@@ -8,12 +8,13 @@ import type { Random } from '@cassiopeia/env'
  *     LINE/CHAIN/reading-LABEL
  *     LINE/uploads/UPLOAD/000000-COPY
  *
- * A point is one backup, and a chain is a full backup with its increments. A line has the chains of
- * one history of a cluster. LINE is the cluster's id; a clone with the same id gets a further line,
- * which ends with .2, .3 and so on. See `runner/lineage.ts`.
+ * A *point* is one backup. A *chain* is a full backup with its increments. A *line* holds all
+ * chains of one cluster, and LINE is the cluster's id. A clone of the cluster has the same id, so
+ * its LINE ends with .2, .3 and so on. See `runner/lineage.ts`.
  *
- * CHAIN and POINT are labels such as 000012-20261218T163000.250Z-5f3a9c01. The number orders them,
- * even if the cluster's clock was set back. The random suffix keeps concurrent runs apart.
+ * CHAIN and POINT are labels such as 000012-20261218T163000.250Z-5f3a9c01. The leading number
+ * orders them, even if the cluster's clock was set back. The random suffix keeps concurrent runs
+ * apart.
  *
  * @see docs/internals/formats/backup.md
  */
@@ -29,7 +30,7 @@ export interface ChainName extends Label {
   readonly line: string
 }
 
-/** Its `number` is 0 for the full backup, and one more than its parent's for an increment. */
+/** A point's `number` is 0 for the full backup, and rises by one with each increment. */
 export interface PointName extends Label {
   readonly line: string
   /** LINE/CHAIN. */
@@ -102,7 +103,7 @@ export function uploadsFolder(line: string): string {
   return `${line}/uploads/`
 }
 
-/** Names a part of a large file. `upload` and `copy` are ids, in hexadecimal. */
+/** Names a segment: a part of a large file. `upload` and `copy` are ids, in hexadecimal. */
 export interface SegmentName {
   readonly upload: string
   readonly number: number
@@ -118,7 +119,7 @@ export function parseSegmentName(name: string): SegmentName | undefined {
   return upload === undefined ? undefined : { upload, number: Number(number), copy: copy! }
 }
 
-/** An empty object that protects a chain from deletion by `--keep`: see `reader-mark.ts`. */
+/** A mark is an empty object that keeps `--keep` from deleting a chain: see `reader-mark.ts`. */
 export interface MarkName {
   readonly name: string
   readonly writtenAtMs: number

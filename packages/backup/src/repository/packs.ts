@@ -5,18 +5,18 @@ import type { Repository } from './repository'
 import { expand, SALT_BYTES, type Seal } from './seal'
 
 /**
- * A backup stores each stream of data as a sequence of objects, called packs. A pack has blocks
- * that are each sealed: compressed, and protected against changes (see `Seal`). The last block is
- * an index of the others, so a ranged request can fetch only the wanted partitions.
+ * A backup stores each stream of data as a sequence of objects, called packs. A pack consists of
+ * blocks. Each block is sealed: compressed, and protected against changes (see `Seal`). The last
+ * block is an index of the others, so a ranged request can fetch only the wanted partitions.
  *
  * @see docs/internals/formats/backup.md
  */
 
 /** A pack is closed as soon as it reaches this size. */
 export const PACK_BYTES = 16 * 1024 * 1024
-/** One request reads blocks up to this total size. The next request is made ahead of time. */
+/** One request reads blocks up to this total size. The next range of blocks is prefetched. */
 const RANGE_BYTES = 1024 * 1024
-/** Four numbers: the sizes of a block after and before sealing, its first and last partition. */
+/** An index entry has four numbers: a block's sealed and plain size, first and last partition. */
 const INDEX_ENTRY_BYTES = 16
 
 export interface Block {
@@ -42,7 +42,7 @@ interface OpenPack {
   lastPartition: number
 }
 
-/** Writes one stream. It has at most two packs in memory: one is stored while the next fills. */
+/** Writes one stream. At most two packs are in memory: one uploads while the next one fills. */
 export class PackWriter {
   private readonly packs: PackEntry[] = []
   private open: OpenPack | undefined
@@ -102,7 +102,7 @@ export class PackWriter {
   }
 }
 
-/** Reads one pack. Its methods throw CASSIO_CORRUPT unless they get the bytes that were written. */
+/** Reads one pack. Its methods throw CASSIO_CORRUPT if the bytes differ from those written. */
 export class PackReader {
   private readonly seal: Seal
 

@@ -68,13 +68,13 @@ export class Repository {
     return new Repository(this.bucket, this.random, { ...this.options, signal })
   }
 
-  /** Returns the repository with another key; itself if the key is the same. */
+  /** Returns the repository with a different key; `this` if the key is the same. */
   withKey(key: Buffer): Repository {
     if (this.options.key?.equals(key)) return this
     return new Repository(this.bucket, this.random, { ...this.options, key })
   }
 
-  /** The lines that have a point. */
+  /** Lists the lines that have at least one point. */
   async lines(): Promise<string[]> {
     const lines: string[] = []
     for (const folder of await this.folders('')) {
@@ -139,7 +139,7 @@ export class Repository {
     return (await this.latestPoints(line)).at(-1)
   }
 
-  /** The points of the last chain that has any. */
+  /** The points of the line's newest chain. Chains without a point are skipped. */
   async latestPoints(line: string): Promise<readonly PointName[]> {
     for (const chain of (await this.chains(line)).reverse()) {
       const { points } = await this.listChain(chain.name)
@@ -165,7 +165,8 @@ export class Repository {
 
   /**
    * Reads an object or a range of it, and returns the result of `check` on its bytes.
-   * @throws CassioError CASSIO_CORRUPT if the object is missing, or if `check` keeps throwing that.
+   * @throws CassioError CASSIO_CORRUPT if the object is missing, or if `check` finds damage each
+   * time.
    */
   async read<Result>(
     name: string,
@@ -192,7 +193,7 @@ export class Repository {
 
   /**
    * Stores an object under a name that was never used, and reads it back.
-   * @throws CassioError CASSIO_CORRUPT if the bucket returns other bytes. The object is deleted.
+   * @throws CassioError CASSIO_CORRUPT if the bytes read back differ. The object is then deleted.
    */
   async write(name: string, bytes: Buffer): Promise<void> {
     await this.bucket.put(name, bytes, this.call)
@@ -210,7 +211,7 @@ export class Repository {
     }
   }
 
-  /** Stores an object whose name is its only content. */
+  /** Stores an empty object, which carries information only in its name. */
   writeEmpty(name: string, timeoutMs: number): Promise<void> {
     return this.bucket.put(name, Buffer.alloc(0), { ...this.call, timeoutMs })
   }

@@ -7,29 +7,30 @@ import { type ChainListing, REQUESTS_MAX, type Repository, type Sizes } from './
 import { readSavedFiles, segmentsOf } from './saved-files'
 
 /**
- * Deletes expired backups. A *point* is one backup, a *chain* is a full backup with its increments,
- * and *segments* are the copies of large files, which chains share. Only one cluster's backups (one
- * *line*) are considered. The backup process is the *runner*; a lock lets only one run at a time.
+ * Deletes expired backups. A *point* is one backup, and a *chain* is a full backup with its
+ * increments. Large files are saved as *segments*, which chains share. Only one cluster's backups
+ * (one *line*) are considered. The backup process is the *runner*. A lock admits one runner at a
+ * time. A point is *unfinished* until its manifest is written.
  *
- * Age counts from the newest full backup, not from today. That backup has a time by the cluster's
- * clock and one by the runner's, and the earlier one is used.
+ * Age is measured back from the newest full backup, not from today. The cluster's clock and the
+ * runner's clock each give a time for that backup, and the earlier time is used.
  *
- * 1. A chain expires when the next one began at least `keepMs` ago. So a point remains for each
- *    time within `keepMs`, even after weeks without backups. Manifests are deleted first, newest
- *    first, so the listed points are complete wherever the deletion stops. A chain stays while a
+ * 1. A chain expires when the next chain is at least `keepMs` old. So a point remains for each time
+ *    within `keepMs`, even after weeks without backups. Manifests are deleted first, newest first,
+ *    so the remaining points are complete wherever the deletion stops. A chain stays while a
  *    restore has marked it (`reader-mark`), or while it has the last copy of a keyspace.
  * 2. An unfinished point is deleted once its runner has been without the lock for an hour.
  * 3. Segments are deleted if no remaining point names them.
  *
- * The runner may lose its lock at any step, and must not delete what its successor needs. The
- * successor continues the newest chain, and writes points after ours; neither is touched. Step 3
- * deletes only segments that were listed before this run's snapshot of the cluster. Their files
- * were stored before the snapshot, so a file that the snapshot lacks was deleted, and no later
- * point has it.
+ * The runner may lose its lock at any step, and must not delete what the next runner needs. The
+ * next runner continues the newest chain, and writes points after ours. We delete neither that
+ * chain nor those points. Step 3 considers only segments that existed before this run's snapshot of
+ * the cluster. If the snapshot lacks the file of such a segment, the file has been deleted from the
+ * cluster, so no later point needs the segment.
  *
- * Retention runs after a full backup, and after a run that could not write, since the repository
- * may be full. In that case step 3 deletes only segments that the expired chains name. Any other
- * segment may be the copy of a new file, which the next attempt needs.
+ * Retention runs after a full backup. It also runs after a failed write, since the repository may
+ * be full. In that case step 3 deletes only segments that the expired chains name. Any other
+ * segment may belong to a new file, which the next attempt needs.
  */
 
 /**
@@ -41,9 +42,9 @@ export const LEFTOVER_MS = 3_600_000
 export interface RetentionPlan {
   readonly expired: readonly ChainListing[]
   readonly kept: readonly ChainListing[]
-  /** The objects of unfinished points that no runner will finish, and marks that have lapsed. */
+  /** The objects of abandoned points, and the restores' marks that have lapsed. */
   readonly leftovers: readonly string[]
-  /** Whether a runner may still finish a point, which would name segments. */
+  /** Whether a runner may still finish a point. Such a point may need any segment. */
   readonly mayBeWriting: boolean
 }
 
@@ -69,10 +70,10 @@ export function planRetention(
     const next = complete[i + 1]?.points[0]
     return next?.number === 0 && [...chain.points, next].every((point) => isOld(point, horizonMs))
   })
-  // `settled` is the last point that is an hour old. The runners of all earlier points had lost the
-  // lock when it was taken.
+  // `settled` is the last point that is at least an hour old. When it was taken, the runners of all
+  // earlier points had already lost the lock.
   const settled = points.filter((point) => isOld(point, newestMs - LEFTOVER_MS)).at(-1)
-  // A repository that is out of space gets no new point, so count the hour from the failed run.
+  // A full repository gets no new point to measure age from, so measure from the failed run.
   const isGivenUp = ({ name, takenAtMs }: PointName) =>
     failed !== undefined &&
     (name === failed.name || takenAtMs <= Math.min(failed.takenAtMs, cutAtMs) - LEFTOVER_MS)
@@ -111,15 +112,15 @@ export interface RetentionOptions {
   readonly keepMs: number
   /** The runner's own clock when it took its snapshot. */
   readonly cutAtMs: number
-  /** The runner's clock now. A backup may take days, in which a restore renews its mark. */
+  /** The runner's clock now, to judge marks. They may have been renewed long after `cutAtMs`. */
   readonly nowMs: number
-  /** The line's segments before the snapshot of `newest`. Only set if this run saved `newest`. */
+  /** The segments that existed before the snapshot of `newest`. Set only if this run saved it. */
   readonly segmentsBefore?: Sizes | undefined
   /** The point that this run could not write, and for which it will write no manifest. */
   readonly failed?: PointName | undefined
 }
 
-/** Stops at the first failure, such as a delete that the bucket refuses, and returns it. */
+/** Deletes what has expired. Stops at the first failure, and returns it as `problem`. */
 export async function applyRetention(
   repository: Repository,
   options: RetentionOptions,
@@ -140,7 +141,7 @@ export async function applyRetention(
     for (const { name } of await repository.chains(newest.line)) {
       chains.push(await repository.listChain(name))
     }
-    // Some buckets list new objects late. The new point's segments would then look unused.
+    // Some buckets list new objects late. If the new point is missing, its segments look unused.
     if (!chains.some(({ points }) => points.some(({ name }) => name === newest.name))) {
       const message = `${repository.address} does not list the new point yet`
       throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', message)
@@ -150,8 +151,8 @@ export async function applyRetention(
     const segments = failed
       ? await namedBy(repository, plan.expired)
       : (segmentsBefore ?? new Map())
-    // After a failed run, segments are found through the expired chains. So while the segments must
-    // stay, keep those chains too. Otherwise only a full backup could free the segments.
+    // After a failed run, only the expired chains tell which segments to delete. If those must stay
+    // for now, keep the chains too. Otherwise only a full backup could free the segments.
     const waits = failed !== undefined && plan.mayBeWriting && segments.size > 0
     for (const { points, sizes } of waits ? [] : plan.expired) {
       const manifests = new Set(points.map(({ name }) => manifestName(name)).reverse())
@@ -173,8 +174,8 @@ export async function applyRetention(
 }
 
 /**
- * Finds the expired chains that hold the last copy of a keyspace: the full backup that replaces
- * them lacks that keyspace, and so does every later expired chain.
+ * Finds the expired chains that hold the last copy of a keyspace. That is the case if the oldest
+ * full backup that stays could not save the keyspace, and no later expired chain has it.
  */
 async function withLastCopies(
   repository: Repository,
@@ -198,7 +199,7 @@ async function withLastCopies(
   return spared
 }
 
-/** The segments that these chains name, as far as their points can be read. */
+/** The segments that the points of these chains name. Unreadable points are skipped. */
 async function namedBy(repository: Repository, chains: readonly ChainListing[]): Promise<Sizes> {
   const sizes = new Map<string, number>()
   const addSegments = async ({ name, line, manifest }: Point) => {
@@ -225,7 +226,7 @@ async function unnamed(
   segments: Sizes,
 ): Promise<Set<string>> {
   const names = new Set(segments.keys())
-  // Newest first: that chain usually names all segments, so the others need not be read.
+  // Start with the newest chain. It usually names all segments, so the others need not be read.
   for (const { points } of [...chains].reverse()) {
     if (names.size === 0) break
     const chain = await Chain.load(repository, points[0]!.chain)

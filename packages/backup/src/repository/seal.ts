@@ -6,10 +6,11 @@ import { damaged, WrongKey } from './errors'
 /**
  * Seals the blocks of backup objects: compresses, encrypts and authenticates them. Pure.
  *
- * Each object has its own key: HKDF of the user's key, a random salt and the object's name. A
- * block's nonce is its offset in the object. So no nonce is used twice with one key, and a block
- * can be opened only where it was written. Without a user's key, the authentication tag is a hash
- * of the same inputs, which detects accidental damage, but not forgery.
+ * Each object has its own key, which HKDF derives from the user's key, a random salt and the
+ * object's name. A block's nonce is its offset in the object. So no nonce is used twice with one
+ * key, and a block can be opened only where it was written. If the user gives no key, nothing is
+ * encrypted. The authentication tag is then a hash of the object's key, the nonce and the block.
+ * Such a tag detects accidental damage, but not forgery.
  *
  * @see docs/internals/formats/backup.md
  */
@@ -23,7 +24,7 @@ const CIPHER = 'aes-256-gcm'
 const Method = Object.freeze({ stored: 0, brotli: 1 })
 /** One byte for the compression method, and four for the size before compression. */
 const BLOCK_HEAD_BYTES = 5
-/** The limit on a decompressed block. The largest blocks are a manifest and a 16 MiB cell. */
+/** The limit on a decompressed block. The largest blocks hold a manifest, or a cell of 16 MiB. */
 const BLOCK_BYTES_MAX = 256 * 1024 * 1024
 /** Higher levels would take most of the processor time of a backup. */
 const BROTLI_QUALITY = 1
@@ -43,7 +44,7 @@ export class Seal {
   private readonly objectKey: Buffer
   private readonly isEncrypted: boolean
 
-  /** @param subject The object's name, and anything else that it is bound to. */
+  /** @param subject The object's name, plus any other text to mix into the object's key. */
   constructor(key: Buffer | undefined, salt: Buffer, subject: string) {
     this.isEncrypted = key !== undefined
     this.objectKey = derive(key, salt, `object\n${subject}`, KEY_BYTES)
@@ -59,7 +60,7 @@ export class Seal {
     return Buffer.concat([...encrypted, cipher.final(), cipher.getAuthTag()])
   }
 
-  /** Verifies and decrypts a block, for `expand`. Undefined unless it was sealed at `offset`. */
+  /** Verifies and decrypts a block. @returns undefined if it was changed or moved. */
   open(block: Buffer, offset: number): Buffer | undefined {
     if (block.length < BLOCK_HEAD_BYTES + TAG_BYTES) return undefined
     const body = block.subarray(0, -TAG_BYTES)
@@ -151,7 +152,7 @@ export function openObject(
   return expand(opened, name)
 }
 
-/** The error for a key mismatch. Given a key, an unencrypted object counts: it may be forged. */
+/** The error for a key mismatch. With a key, unencrypted objects fail too: they may be forged. */
 function wrongKey(hasKey: boolean, isEncrypted: boolean): WrongKey {
   if (!isEncrypted) {
     const advice = 'If it was made with --unencrypted, give that option in place of the key.'

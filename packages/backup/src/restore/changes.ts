@@ -12,7 +12,7 @@ export interface Changes {
   readonly keyspaces: Counts
   /** The size of the keys, values and files that are written. */
   bytes: number
-  /** Files whose content is in a bucket that has not answered. The content may be gone. */
+  /** Files whose content is in a bucket that did not answer, so the content may be lost. */
   uncheckedFiles: number
   /** The parts of the backup that a restore does not write. */
   readonly leftOut: {
@@ -25,11 +25,11 @@ export interface Changes {
     files: number
     /** Collections that had lost elements when they were saved. Their keys stay as they are. */
     readonly collections: { readonly keyspace: string; readonly key: string }[]
-    /** Keyspaces whose keys the backup lacks. If the cluster has them, their keys are kept. */
+    /** Keyspaces that the backup could not save. Their keys in the cluster, if any, are kept. */
     readonly keyspaces: string[]
     /** Users that the target cluster has already. They keep their passwords and grants. */
     readonly users: string[]
-    /** Keyspaces that keep an SQL schema other than the backup's. */
+    /** Keyspaces whose SQL schema differs from the backup's, and was not replaced. */
     readonly sqlSchemas: string[]
     /** How many files and collections earlier runs of this restore left out: see `gapCount`. */
     earlier: number
@@ -69,9 +69,9 @@ export function replacesAnything({ keys, files, users }: Changes): boolean {
 export interface Mode {
   /** Compares and counts, and writes nothing. */
   readonly isDry: boolean
-  /** The cluster had no data when the restore began, so nothing is read before it is written. */
+  /** Whether the cluster was empty when the restore began. If so, writes need no read first. */
   readonly isBlind: boolean
-  /** Whatever the cluster has stays as it is. */
+  /** Restores only what the cluster lacks, and changes nothing that it has. */
   readonly onlyMissing: boolean
   /** Set if this restore only tests a backup. */
   readonly trial?: TestRestore | undefined
@@ -79,6 +79,6 @@ export interface Mode {
 
 /** A test restores into a node that has neither the secret nor the bucket of the saved cluster. */
 export interface TestRestore {
-  /** Replaces the restore of a file that was left in that bucket. `copy` locates its objects. */
+  /** Called instead of restoring a file left in that bucket. `copy` locates the file's objects. */
   onFileInPlace(copy: Buffer | undefined): void
 }

@@ -9,18 +9,18 @@ import { KeyRestorer } from './key-restorer'
 import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { Target } from './target'
 
-/** The most concurrent calls if they read or use Paxos, which costs more than a plain write. */
+/** The most concurrent calls when calls read or use Paxos. Both cost more than a plain write. */
 const COMPARING_CALLS_MAX = 256
 /** A backup is read in parts. At most this many have calls in progress, to bound memory. */
 const OPEN_PARTS_MAX = 32
-/** The least weight of a file in the byte budget of `InFlightCalls`: it needs a transaction. */
+/** A file needs a transaction, so it counts at least this much in the budget of bytes in flight. */
 const FILE_WEIGHT_MIN = 128 * 1024
-/** The greatest weight of a file: an upload has only a few chunks in progress. */
+/** A file counts at most this much, because an upload has only a few chunks in flight. */
 const FILE_WEIGHT_MAX = 4 * 1024 * 1024
 
-/** A position in a backup's contents. Everything up to it is in the cluster. */
+/** A position in a backup's contents. Everything up to that position has been restored. */
 export interface Checkpoint {
-  /** The position of a part; undefined before the first. */
+  /** The `position` of the last restored part; undefined if there is none yet. */
   readonly after: string | undefined
   /** The total size of the chunked files up to that position. */
   readonly fileBytes: number
@@ -39,11 +39,11 @@ export class ContentsWriter {
   /** By the keyspace's id in the backup. */
   private readonly keys = new Map<number, KeyRestorer>()
   private readonly inFlight: InFlightCalls
-  /** The parts after the checkpoint, each with the number of its last call. */
+  /** The parts after the checkpoint. Calls are numbered; `number` is the part's last call. */
   private readonly open: { readonly number: number; readonly checkpoint: Checkpoint }[] = []
   private number = 0
   private share = 0
-  /** The bytes of files in all parts given to `take`, and the bytes processed so far. */
+  /** The bytes of files in all parts given to `take`, and how many of them have been processed. */
   private takenFileBytes: number
   private passedFileBytes: number
 
@@ -116,7 +116,7 @@ export class ContentsWriter {
     this.share = 1
   }
 
-  /** Restores a collection. A damaged one is skipped, since all later backups have it too. */
+  /** Restores a collection. A damaged one is skipped, as a later backup would be no better. */
   private async takeCollection(part: CollectionPart): Promise<void> {
     try {
       const whole = await part.whole()
@@ -155,13 +155,13 @@ export class ContentsWriter {
     })
   }
 
-  /** Each key occurs once in a backup, so calls need not wait for others of the same key. */
+  /** Each call gets a unique name, so none waits for another: a backup has each key only once. */
   private start(bytes: number, call: () => Promise<void>): void {
     this.number += 1
     this.inFlight.start(String(this.number), this.number, bytes, call)
   }
 
-  /** Counts a key. If it has expired while a backup test compares, it is rightly missing. */
+  /** Counts a key. A test of a backup counts a key that has since expired as 'unchanged'. */
   private countKey(
     { expiresAtMs = Infinity }: KeyFacts,
     change: Change | 'held',

@@ -30,11 +30,12 @@ export type FileOutcome = Change | 'gone' | 'unchecked'
 const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
 
 /**
- * Restores single files. Each method makes one attempt, which may be repeated.
+ * Restores individual files. Each method makes one attempt, which may be repeated.
  *
- * A file with chunks is uploaded like any other. So it gets this cluster's chunk size, and the
- * nodes' sweep of abandoned uploads cleans up after a killed restore. It never reuses the id of its
- * former upload, whose chunks the cluster may still be deleting.
+ * A large file is uploaded in chunks, just as a client would upload it. So it gets this cluster's
+ * chunk size, and if the restore is killed, the nodes remove the abandoned upload. The upload never
+ * reuses the id that the file had before, because the cluster may still be deleting the chunks with
+ * that id.
  */
 export class FileRestorer {
   private readonly store: FileStore
@@ -65,7 +66,7 @@ export class FileRestorer {
     const found = await this.files.find({ hash: 'sha256', digest: sha256 })
     const isSaved = isInline || point.hasFile(record.upload)
     if (found !== undefined && !isSaved) {
-      // The backup lacks the content, so check that the cluster has more than the record.
+      // The backup lacks the content, so check that the cluster has it, not just the file's record.
       const isInPlace = point.isInPlace(found.record.upload)
       const state = isInPlace ? await this.probe(found.record) : await this.isIntact(found)
       if (state !== true) return state === false ? 'gone' : 'unchecked'
@@ -81,7 +82,7 @@ export class FileRestorer {
     return found === undefined ? 'added' : 'changed'
   }
 
-  /** Removes `uploads` references to a file; by default all, which deletes the file. */
+  /** Removes as many references to a file as `uploads` says. The default, all, deletes the file. */
   async remove(sha256: Buffer, uploads = Number.POSITIVE_INFINITY): Promise<void> {
     const key = fileKey(sha256)
     await this.store.change([key], ([found]) => {
@@ -94,7 +95,7 @@ export class FileRestorer {
     await this.files.remove({ hash: 'sha256', digest: sha256 })
   }
 
-  /** Reads the whole file: after a loss of replicas, it may have its record but lack chunks. */
+  /** Reads the whole file. After a loss of replicas, a file may have a record but lack chunks. */
   private async isIntact(file: Parameters<Files['read']>[0]): Promise<boolean> {
     try {
       for await (const _ of this.files.read(file)) {
@@ -135,7 +136,7 @@ export class FileRestorer {
     const digits = sha256Hex(`${this.restoreId} ${sha256.toString('hex')}`)
     const id = Buffer.from(digits, 'hex').subarray(0, ID_BYTES)
     const resumed = await files.resumeOrBegin(id, { name, type, size })
-    // A Buffer means the upload has ended. Its file was since deleted or damaged: start anew.
+    // A Buffer means that the upload had finished, but its file is now gone or damaged. Start anew.
     const writer = Buffer.isBuffer(resumed) ? files.writer({ name, type, size }) : resumed
     try {
       for await (const chunk of this.point.chunksOf(record.upload)) {
@@ -154,7 +155,7 @@ export class FileRestorer {
     if (isDamaged && !mode.onlyMissing) await this.writeRecord(saved)
   }
 
-  /** Points a file to the content that the backup has left in a bucket. */
+  /** Restores a file whose content the backup left in a bucket, by linking to that content. */
   private async link({ sha256, record, lists, copy }: SavedFile): Promise<FileOutcome> {
     if (copy === undefined) return 'gone'
     if (this.mode.isDry) return 'added'
@@ -162,7 +163,7 @@ export class FileRestorer {
     for (const [number, list] of lists.entries()) {
       const key = listKey(record.upload, number)
       const found = await store.read(key, 'most')
-      // Clients may choose the id of an upload, so another file may have it by now.
+      // Clients may choose upload ids, so another file may be using this id by now.
       if (found?.equals(list) === false) return 'gone'
       await store.write(key, list)
     }
@@ -178,8 +179,8 @@ export class FileRestorer {
 
   /**
    * Tests whether a file's content is still in the bucket. Reading the first chunk is enough,
-   * because the saved cluster deletes that one first. A bucket that does not answer proves nothing,
-   * and must not hold up the restore.
+   * because the cluster that was backed up deletes that chunk first. A bucket that does not answer
+   * proves nothing, and must not hold up the restore.
    * @returns whether the content is there; undefined if that is unknown.
    */
   private async probe({ upload }: FileRecord): Promise<boolean | undefined> {

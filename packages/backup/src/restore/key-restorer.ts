@@ -20,20 +20,20 @@ import type { Target } from './target'
 /** The result of restoring a key. 'held': a lease holds the key, so it stays as it is. */
 export type KeyOutcome = Change | 'held'
 
-/** The most uploads of a large collection. One is repeated if its key changes meanwhile. */
+/** How many times a large collection is uploaded at most, if its key keeps changing meanwhile. */
 const STAGINGS_MAX = 3
 
 interface Comparison {
   readonly change: Change
-  /** Set if the key counts as missing, because its value only marks a deleted SQL row. */
+  /** The value's stamp, if the value only marks a deleted SQL row. Such a key counts as missing. */
   readonly ifStamp?: string
 }
 
 /**
- * Restores single keys of one keyspace. A key that equals the backup is not written again, so it
- * keeps its stamp and wakes no watch. With `onlyMissing`, the write is conditional on the key being
- * absent; the read before it only saves a round of Paxos. All other changes go through the
- * `LeaseGuard`, which skips the keys that a lease holds.
+ * Restores individual keys of one keyspace. A key that equals the backup is not written again, so
+ * it keeps its stamp and wakes no watch. With `onlyMissing`, the write is conditional on the key
+ * being absent. The key is read first anyway, which saves a round of Paxos if it exists. All other
+ * changes go through the `LeaseGuard`, which skips the keys that a lease holds.
  */
 export class KeyRestorer {
   /** The options of a write without expiry. They override the keyspace's time to live. */
@@ -80,7 +80,7 @@ export class KeyRestorer {
     throw new CassioError('CASSIO_REFUSED', message, { advice })
   }
 
-  /** Uploads and commits the pages. 'superseded': the key changed after its check for a lease. */
+  /** Uploads and commits the pages. 'superseded': another client has written the key meanwhile. */
   private async stage(saved: CollectionPart): Promise<'committed' | 'superseded' | 'held'> {
     const { target } = this
     const { client, guard } = this.destination
@@ -125,7 +125,7 @@ export class KeyRestorer {
       : fences.set(key, value, { fence, stamp: saved.stamp }, options)
   }
 
-  /** Like `set`, under a condition. A key whose fencing token is above the saved one keeps it. */
+  /** Like `set`, but conditional. If the key has a higher fencing token, that token stays. */
   private async setAtomically(saved: KeyFacts, stored: StoredValue, when: SerialCondition) {
     const { fences, guard } = this.destination
     const { key, fence, expiresAtMs = 0 } = saved
@@ -198,7 +198,7 @@ export class KeyRestorer {
     return 'unchanged'
   }
 
-  /** Raises the key's fence, unless a lease holds it: the lease would lose the key. */
+  /** Raises the key's fencing token. Skips a key that a lease holds, as the lease would lose it. */
   private async raiseFence({ key, fence, stamp }: KeyFacts): Promise<void> {
     const { fences, guard } = this.destination
     if (fence === undefined || fences === undefined) return

@@ -15,24 +15,25 @@ import { addSessions, LEASE_RECORDS, type Sessions } from '../contents/sessions'
 import type { Target } from './target'
 
 /**
- * Keeps a restore from overwriting the keys that leases hold in one keyspace, including keys that
- * they take during the restore. Each lease keeps a *list* of its keys, which only root can read. A
- * change is made in the first of these ways that succeeds:
+ * Keeps a restore from overwriting keys that leases hold, including keys that a lease takes during
+ * the restore. A guard serves one keyspace. Each lease keeps a *list* of its keys, which only root
+ * can read. The guard tries these ways to change a key, in order:
  *
- * 1. As a plain write with an *early stamp*: a time that all nodes had passed before the guard read
- *    the lists. A lease lists a key before it stamps its first write. So if the key is not listed,
- *    any write of a lease has a later stamp, and wins. This way fails if the key has changed since
- *    that time, or if the nodes refuse so old a stamp.
- * 2. As an atomic operation with the condition `unlessLeased`. It costs a round of Paxos.
- * 3. Below `FeatureLevel.leaseOwners`, as a plain write after reading the lists again. A lease can
- *    still take the key between the read and the write.
+ * 1. A plain write with an *early stamp*: a time that all nodes had passed before the guard read
+ *    the lists. A lease lists a key before it stamps its first write to the key. So if the key was
+ *    not listed, any write by a lease has a later stamp, and wins over ours. This way fails if the
+ *    key has changed since the early stamp, or if the nodes refuse the stamp as too old.
+ * 2. An atomic operation with the condition `unlessLeased`. It costs a round of Paxos, and needs
+ *    the feature level `leaseOwners`.
+ * 3. Below that feature level: a plain write after reading the lists again. A lease can still take
+ *    the key between the read and the write.
  *
  * Every method makes one attempt, which may be repeated.
  */
 
 /** The early stamp is set back by this much, in case an unreachable node has a slow clock. */
 const EARLY_MS = 5_000
-/** The lists are read again after this time. That takes a scan of all partitions. */
+/** How often the lists are read again. Each read scans all partitions. */
 const LISTS_MS = 30_000
 /** Replaces `LISTS_MS` after an early stamp was refused as too old. */
 const LISTS_MS_MIN = 2_000
@@ -41,7 +42,7 @@ const NO_SESSIONS: readonly Moment[] = Object.freeze([])
 interface Lists {
   /** When the reading began, by the monotonic clock. */
   readonly beganMs: number
-  /** The early stamp. If a lease writes a key that is not listed here, its stamp is later. */
+  /** The early stamp. If a lease writes a key that is not listed here, that write is newer. */
   readonly timestamp: number
   /** Maps each key (as latin1) to the fencing tokens of the leases that list it. */
   readonly sessions: ReadonlyMap<string, readonly Moment[]>
@@ -59,7 +60,7 @@ export interface KeyOwnership {
   readonly isLeased: boolean
   /** The key is known to have no value. */
   readonly isMissing: boolean
-  /** The stamp of the key's last change. Undefined if leased, or below `leaseOwners`. */
+  /** The stamp of the key's last change. Undefined if leased, or below level `leaseOwners`. */
   readonly stamp?: string | undefined
 }
 
@@ -103,13 +104,13 @@ export class LeaseGuard {
     })
   }
 
-  /** For dry runs. It checks only the listed keys, so it misses keys that were just leased. */
+  /** For dry runs. It inspects only keys in the cached lists, so it misses newly leased keys. */
   async isLeased(key: Buffer): Promise<boolean> {
     const isListed = sessionsOf(await this.recentLists(), key).length > 0
     return isListed && (await this.inspect(key)).isLeased
   }
 
-  /** Below `FeatureLevel.leaseOwners`, every listed key that has a value counts as leased. */
+  /** Below the feature level `leaseOwners`, every listed key with a value counts as leased. */
   async inspect(key: Buffer): Promise<KeyOwnership> {
     const unlessLeased = sessionsOf(await this.recentLists(), key)
     if (!this.hasOwners) {
@@ -129,8 +130,8 @@ export class LeaseGuard {
   }
 
   /**
-   * Atomic operations involve only the keyspace's *home* datacenters. A read at EACH_QUORUM repairs
-   * the replicas, so it copies writes in both directions between those and the other datacenters.
+   * Copies a key's writes between the keyspace's home datacenters and the others, because atomic
+   * operations involve only the home datacenters. A read at EACH_QUORUM does so by read repair.
    */
   private async syncDatacenters(key: Buffer): Promise<void> {
     if (this.target.request.consistency === 'EACH_QUORUM') await this.hasValue(key)

@@ -1,11 +1,12 @@
 import type { Lineage } from '../cells/cell-source'
 
 /**
- * Guesses which *line* a restore means if the repository has several. A line is one cluster's
- * series of *points* (backups). *Twins*, such as clones, share a cluster id but not a line. Pure.
+ * Guesses which *line* the user wants to restore, if the repository has several. A line is one
+ * cluster's series of *points* (backups). *Twins*, such as clones, share a cluster id but not a
+ * line. A twin is *given up* if another twin has removed its nodes from the members. Pure.
  */
 
-/** A twin that another has removed is ignored, unless its backups go on this much longer. */
+/** A given-up twin is ignored, unless its backups outlast the other twin's by more than this. */
 const REMOVED_TWIN_LEAD_MS_MAX = 86_400_000
 
 export interface LineFacts {
@@ -16,7 +17,7 @@ export interface LineFacts {
   /** The times of the line's oldest full backup and of its latest point. */
   readonly fromMs: number
   readonly untilMs: number
-  /** The nodes that took part in the line's latest point, and all members at that time. */
+  /** The nodes that were read for the line's latest point, and all members, whether read or not. */
   readonly lineage?: Lineage | undefined
   /** Whether the line has a point at the requested time. The fields below describe that point. */
   readonly hasPoint: boolean
@@ -34,7 +35,7 @@ export interface TargetFacts {
 
 /**
  * Whether another twin has removed all nodes of this line from its members, as after the loss of a
- * datacenter. The removal must be one-sided: this line still lists the other twin's nodes.
+ * datacenter. The removal must be one-sided: it does not count if each twin has removed the other.
  */
 export function isGivenUp(facts: LineFacts, lines: readonly LineFacts[]): boolean {
   const hasRemoved = ({ lineage: a }: LineFacts, { lineage: b }: LineFacts) =>
@@ -49,18 +50,18 @@ export function isGivenUp(facts: LineFacts, lines: readonly LineFacts[]): boolea
  * Returns the line to propose, or undefined in case of doubt: an unattended job that accepts a
  * wrong proposal restores the wrong data. There is doubt if
  *
- * - clusters ran side by side;
- * - neither of two twins has removed the other;
- * - the target cluster has its own data without having been restored; or
- * - a removed twin's backups go on much longer than the other's. The removal may then have been a
- *   failover drill in a clone, which looks like the real loss of a datacenter.
+ * - the backups of two clusters overlap in time;
+ * - there are two twins, and neither is given up;
+ * - the target cluster has backups of its own data, but was never restored; or
+ * - a given-up twin's backups go on much longer than the other twin's. The other twin may then be a
+ *   clone that ran a failover drill, which looks like the real loss of a datacenter.
  */
 export function proposeLine(
   lines: readonly LineFacts[],
   target: TargetFacts | undefined,
 ): LineFacts | undefined {
   const isOwn = ({ clusterId }: LineFacts) => clusterId === target?.clusterId
-  // A restored cluster has replaced the others, so the user means that cluster's own backups.
+  // If the target was restored before, it has replaced the other clusters. Use only its lines.
   const meant = target?.wasRestored && lines.some(isOwn) ? lines.filter(isOwn) : lines
   const [last, ...earlier] = meant
     .filter((each) => each.hasPoint && !each.isEmpty && !isGivenUp(each, lines))

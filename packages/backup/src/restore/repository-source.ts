@@ -19,7 +19,7 @@ import { type LineFacts, proposeLine, type TargetFacts } from './propose-line'
 import type { RestoreSource } from './restore'
 import type { LabeledPoint, Proposal } from './restore-plan'
 
-/** A point (backup) above this size is assumed to have user data, without being read. */
+/** A point (backup) above this size is assumed not to be empty, which saves reading it. */
 const EMPTY_BYTES_MAX = 4 * 1024 * 1024
 
 export interface SourceOptions {
@@ -28,13 +28,13 @@ export interface SourceOptions {
   /** The user's `--cluster` and `--at`: see `PointChoice`. */
   readonly cluster?: string | undefined
   readonly atMs?: number | undefined
-  /** How the user has specified the point: see `RestoreSource`. */
+  /** The text by which the user has specified the point: see `RestoreSource.choice`. */
   readonly choice: string
   /** Ignores the target cluster's own backups, unless `cluster` names them. */
   readonly skipsOwn?: boolean | undefined
   /** Does not mark the point in the repository, so retention may delete it meanwhile. */
   readonly isReadOnly?: boolean | undefined
-  /** Asked to choose if there are several lines (clusters' backups), and none is obvious. */
+  /** Asks the user to choose among several lines (one per cluster) if no line is obvious. */
   chooseLine(lines: readonly LineFacts[]): Promise<LineFacts>
 }
 
@@ -56,7 +56,7 @@ export class RepositorySource implements RestoreSource {
     this.choice = options.choice
   }
 
-  /** Why the point could not be protected, so that retention may delete it while it is read. */
+  /** Why the point could not be marked as in use. Without a mark, retention may delete it. */
   get markProblem(): CassioError | undefined {
     return this.mark?.problem
   }
@@ -98,20 +98,20 @@ export class RepositorySource implements RestoreSource {
   }
 
   /**
-   * It may be called twice, and never rejects.
-   * @param isNeededAgain Whether a later run will continue with the point.
+   * Removes the mark that protects the point. It may be called twice, and never rejects.
+   * @param isNeededAgain Leaves the mark, because a later run will continue with the point.
    */
   async close(isNeededAgain = false): Promise<void> {
     if (isNeededAgain) this.mark?.leave()
     else await this.mark?.remove()
   }
 
-  /** Adds the point's `--cluster` value, which is needed once the target has backups here too. */
+  /** Adds the point's `--cluster` value. It is needed once the target saves backups here too. */
   private async labeled(point: PointName | undefined): Promise<LabeledPoint | undefined> {
     return point && { ...point, label: labelOf(point.line, await this.repository.lines(), 8) }
   }
 
-  /** Writes the `ReaderMark` first, so that retention cannot delete a point that has opened. */
+  /** Marks the point before opening it, so that retention cannot delete an open point. */
   private async openMarked(name: PointName): Promise<SavedPoint> {
     const { repository } = this
     const { ports, scratch, isReadOnly } = this.options
@@ -127,7 +127,7 @@ export class RepositorySource implements RestoreSource {
     const { repository } = this
     const { atMs } = this.options
     const found = await pointIn(repository, line, atMs)
-    // The exact time of a point chooses it, whatever the clocks said.
+    // If `--at` is the exact time of a point, take that point even if the clocks disagreed.
     if (atMs === undefined || atMs === found.takenAtMs) return found
     const runnerTimeMs = await runnerTimeOf(repository, found)
     if (runnerTimeMs <= atMs) return found
@@ -177,7 +177,7 @@ export class RepositorySource implements RestoreSource {
   }
 }
 
-/** Looks for user data, since even a new cluster has cells, such as the backup's own lock. */
+/** Whether the point has no user data. Even a new cluster has cells, such as the backup's lock. */
 async function isPointEmpty(point: SavedPoint, scratch: Scratch): Promise<boolean> {
   if (point.bytes > EMPTY_BYTES_MAX || point.lacking !== undefined) return false
   for await (const part of readContents(point, scratch, { nowMs: point.takenAtMs })) {

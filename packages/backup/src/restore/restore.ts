@@ -48,14 +48,15 @@ import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './t
 
 /**
  * Restores a point (one backup) with ordinary writes and new stamps, so the target cluster may have
- * any size. The cluster map keeps a *record* of the restore, from which a later run can continue.
+ * any size. The cluster map keeps a *record* of the restore. If one *run* of the command is
+ * interrupted, a later run continues from that record.
  *
- * 1. `choose-start` decides from that record whether to continue an earlier run.
- * 2. `repository-source` finds the point, and `checks` refuses what would fail halfway.
- * 3. Unless the cluster is empty, a dry `restore-pass` counts the changes. The user confirms them,
- *    together with the proposals of the `restore-plan`.
- * 4. `restored-keyspaces` creates the missing keyspaces. The run takes the record over, and from
- *    then on `restore-record` saves the run's position in it.
+ * 1. `choose-start` decides from the record whether to continue an earlier run.
+ * 2. `repository-source` finds the point, and `checks` refuses a restore that would fail halfway.
+ * 3. Unless the cluster is empty, a first pass (`restore-pass`) only counts the changes. The user
+ *    confirms them, along with any choices that the restore proposes (`restore-plan`).
+ * 4. `restored-keyspaces` creates the missing keyspaces. The run becomes the record's owner, and
+ *    from then on `restore-record` saves the run's position in the record.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
  * 6. The keyspaces get their quotas, and `saved-users` restores the users. Users come last, so that
  *    their programs never see half the data.
@@ -70,7 +71,7 @@ import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './t
 export interface RestoreSource {
   /** The repository's address. */
   readonly address: string
-  /** How the user has specified the point. The same text continues an unfinished restore. */
+  /** The text that specifies the point. Giving the same text resumes an unfinished restore. */
   readonly choice: string
   /** Opens the point with this name, or else the one that the user has chosen. */
   open(name: string | undefined, target?: TargetFacts): Promise<SavedPoint>
@@ -87,14 +88,14 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly prefix?: Buffer | undefined
   /** Only adds what is missing; changes and deletes nothing. */
   readonly onlyMissing?: boolean | undefined
-  /** Restores only into a new cluster, and does nothing if that was done before. */
+  /** Restores only into a new cluster, and does nothing if the cluster was restored before. */
   readonly isOnce?: boolean | undefined
   readonly isDryRun?: boolean | undefined
   readonly skipsUsers?: boolean | undefined
   readonly skipsFences?: boolean | undefined
   readonly ignoresSpace?: boolean | undefined
   readonly trial?: TestRestore | undefined
-  /** Decides whether to go on. It is called only if there is something to decide. */
+  /** Asks whether to go on. Called only if the plan has changes or proposals to confirm. */
   confirm(plan: RestorePlan): Promise<boolean>
   /** Called when the point is open. @param done The fraction that an earlier run has restored. */
   onPoint?(point: SavedPoint, done: number | undefined, proposals: readonly Proposal[]): void
@@ -117,15 +118,15 @@ export type RestoreResult =
   | {
       readonly outcome: 'restored' | 'planned' | 'declined'
       readonly point: SavedPoint
-      /** What this run has changed or, unless the outcome is 'restored', would change. */
+      /** What this run has changed. For 'planned' and 'declined': what it would change. */
       readonly changes: Changes
-      /** Whether the cluster that was backed up required TLS. A restore does not set that. */
+      /** Whether the cluster that was backed up required TLS. That setting is not restored. */
       readonly requiredTls: boolean
     }
 
 /** The timeout for saving the last position after a failure. */
 const LAST_REPORT_MS = 2_000
-/** How many keys are checked at a time in the search for a key that no lease holds. */
+/** How many keys are inspected at a time, to see if the cluster has any key without a lease. */
 const INSPECTED_KEYS_MAX = 128
 const NO_PREFIX = Buffer.alloc(0)
 
@@ -189,7 +190,7 @@ class RestoreRun {
     const caller = await this.askCaller()
     const { permissions } = caller
     if (withFiles || only?.as === DEFAULT_KEYSPACE) checkGrants(caller, prefix)
-    // A user limited to a prefix may not use the record, so that restore always starts over.
+    // A user limited to a prefix may not use the record, so such a user's restore cannot resume.
     const known =
       permissions.write.isAll && permissions.read.isAll
         ? await sendReport(target, { action: 'read' })
@@ -221,7 +222,7 @@ class RestoreRun {
       keepsSettings: prefix.length > 0 || onlyMissing,
       created: earlier?.keyspaces?.created ?? [],
     })
-    // The earlier run's writes are lost if the cluster was emptied, or has other keyspaces now.
+    // Do not resume if the cluster was emptied or its keyspaces changed: earlier writes are lost.
     const continues = start.do === 'continue' && earlier?.keyspaces?.ids === keyspaces.mark?.ids
     const resumed = continues && hasKeys ? earlier : undefined
     const fits = keyspaces.fits.filter(({ isAsSaved }) => !isAsSaved)
@@ -257,7 +258,7 @@ class RestoreRun {
       start: position,
     }
     // A new cluster keeps the users that were added to it, such as the user for its backups. The
-    // point's own cluster does not count as new, even if it has lost all its data.
+    // cluster that the point was taken from does not count as new, even if it has lost all data.
     const isNew = isOnce || point.clusterId !== map.clusterId
     const keepsUsers = onlyMissing || (isNew && (isBlind || earlier?.isBlind === true))
     const userCounts = withUsers ? await countUsers(target, point, keepsUsers) : undefined
@@ -275,7 +276,8 @@ class RestoreRun {
     if ((changes || proposals.length > 0) && !(await options.confirm({ proposals, changes }))) {
       return { outcome: 'declined', changes: plan ?? noChanges(), ...facts }
     }
-    // Move the stamps past the backup's time: fencing tokens issued by then may be in no key.
+    // Advance the stamps past the backup's time, so that new fencing tokens exceed all old ones.
+    // The restored keys alone would not ensure that: a token may never have been written to a key.
     const [{ fences }] = [...keyspaces.all.values()] as [Destination]
     await target.retried(async () => fences?.passTime(point.takenAtMs))
     await keyspaces.create()
@@ -362,7 +364,7 @@ class RestoreRun {
 
   /**
    * Counts the changes, and checks the size of each value and the free space.
-   * @returns undefined for an empty cluster that has space for the whole point, to save the pass.
+   * @returns undefined if this pass is not needed: the cluster is empty, and the whole point fits.
    */
   private async plan(
     parts: PassParts,
@@ -374,7 +376,7 @@ class RestoreRun {
     const { isBlind } = start
     const checksSpace = options.ignoresSpace !== true && permissions.has('metrics')
     const status = checksSpace ? await target.retried(() => target.client.status()) : undefined
-    // These are upper bounds: they include versions that later increments have replaced.
+    // The point's sizes are upper bounds: they include versions that later increments replaced.
     const fits =
       point.valueBytesMax <= target.control.valueBytesMax &&
       (status === undefined || lackOfSpace(status, point.bytes) === undefined)
@@ -421,7 +423,7 @@ class RestoreRun {
       throw error
     }
     reporter.close()
-    // Record what was left out, so that a repeated job does not report a complete restore.
+    // Record what was left out, so that a repeat of the command does not report it as restored.
     const { restoreId, isBlind, gaps: count = 0 } = pass.progress.position
     const gaps = count + pass.changes.leftOut.keyspaces.length
     const last = { restoreId, isBlind, fileBytes: 0, after: undefined, gaps }

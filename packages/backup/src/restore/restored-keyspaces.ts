@@ -19,12 +19,12 @@ import type { Target } from './target'
 
 /** The keyspace of the cluster into which a keyspace of the backup is restored. */
 export interface Destination extends Route {
-  /** Bound to the keyspace's id: it fails if the keyspace is dropped and created again. */
+  /** Bound to the keyspace's id, so calls fail if the keyspace is dropped and created again. */
   readonly client: CassioClient
   /** Restores the keys' fencing tokens. Undefined if the user skips them. */
   readonly fences: FenceWriter | undefined
   readonly guard: LeaseGuard
-  /** The keyspace as the run has found it; undefined if the run creates it. */
+  /** The keyspace as it was when this run of the restore began; undefined if it did not exist. */
   readonly found: Pick<KeyspaceInfo, 'id' | 'level' | 'ttlMs' | 'quotaBytes'> | undefined
   /** Undefined until the keyspace exists. */
   readonly id: number | undefined
@@ -33,7 +33,7 @@ export interface Destination extends Route {
 export interface KeyspaceTerms extends Pick<KeyspaceChoice, 'replicas' | 'datacenterNames'> {
   readonly skipsFences: boolean
   readonly isRoot: boolean
-  /** Whether keyspaces that exist keep their settings, as in a restore of some keys. */
+  /** Whether existing keyspaces keep their settings, as they do if only some keys are restored. */
   readonly keepsSettings: boolean
   /** The keyspaces that an earlier run has created, by number. They still lack their quotas. */
   readonly created: readonly number[]
@@ -46,15 +46,16 @@ const DEFAULT_INFO = Object.freeze({ id: 0, level: null, ttlMs: null, quotaBytes
  * Prepares the cluster's keyspaces for a restore. They are matched to the backup's by name.
  *
  * 1. `create` adds the missing keyspaces, without their quotas.
- * 2. `liftQuotas` removes the quotas of the others, since a quota would refuse restored keys.
+ * 2. `liftQuotas` removes the quotas of existing keyspaces, since a quota could refuse restored
+ *    keys.
  * 3. After the keys are written, `finish` restores consistency level, time to live and quota.
  *
  * The replicas and hash tags of an existing keyspace never change. Each step may be repeated.
  */
 export class RestoredKeyspaces {
-  /** By the keyspace's id in the backup. */
+  /** The destination of each keyspace, by the keyspace's id in the backup. */
   readonly all: Map<number, Destination> = new Map()
-  /** The replication chosen for each missing keyspace. Empty if the user has given one. */
+  /** The replication chosen for each missing keyspace. Empty if the user has set `replicas`. */
   readonly fits: readonly ReplicaFit[]
 
   /** @param serving The cluster's keyspaces. */
@@ -95,6 +96,7 @@ export class RestoredKeyspaces {
     return [...this.all.values()].filter(({ found }) => found === undefined)
   }
 
+  /** Identifies these keyspaces, so that a later run can tell if one was recreated meanwhile. */
   get mark(): KeyspacesMark | undefined {
     const { others } = this
     if (others.length === 0) return undefined
@@ -121,7 +123,7 @@ export class RestoredKeyspaces {
     for (const each of this.missing) {
       const options = { ...this.creationOf(each), signal }
       const id = await target.retried(async () => {
-        // An attempt whose answer was lost may have created it.
+        // An earlier attempt may have created the keyspace, even though its answer was lost.
         const known = (await servingKeyspaces(target)).find(({ name }) => name === each.name)
         return (known ?? (await target.client.keyspaces.create(each.name, options)).keyspace!).id
       })
@@ -161,7 +163,7 @@ export class RestoredKeyspaces {
     return [...this.all.values()].flatMap(({ saved }) => saved ?? [])
   }
 
-  /** All but the cluster's default keyspace, which has no settings. */
+  /** All destinations except the cluster's default keyspace, which has no settings. */
   private get others(): Destination[] {
     return [...this.all.values()].filter(({ id }) => id !== 0)
   }
@@ -174,7 +176,7 @@ export class RestoredKeyspaces {
     return destination.found === undefined || this.terms.created.includes(savedNumber(destination))
   }
 
-  /** The settings that a keyspace is to have afterwards; undefined if it keeps its own. */
+  /** The settings that the restore gives a keyspace; undefined if the keyspace keeps its own. */
   private settingsOf(destination: Destination) {
     const { saved } = destination
     const isKept = this.terms.keepsSettings && !this.isCreated(destination)

@@ -13,27 +13,27 @@ import type { Repository } from '../repository/repository'
 import type { LiveCluster } from './live-cluster'
 
 /**
- * Keeps the backups of *twins* apart. Twins are clusters with the same id: a datacenter that was
- * given up and runs again, a clone from disk snapshots, or a cluster before and after all its disks
- * were put back. Each twin gets its own *line* (a folder) of *points* (backups).
+ * Keeps the backups of *twins* apart. Twins are clusters with the same id. A twin arises when a
+ * datacenter that was given up runs again, when a cluster is cloned from disk snapshots, or when
+ * all disks are rolled back. Each twin gets its own *line* (a folder) of *points* (backups).
  *
- * Before the backup process (the runner) writes a manifest, it *notes* the point in the cluster's
- * history, which is ordinary data written at QUORUM. Twins share only the data from before they
- * parted. So a cluster has noted exactly the points in its own past, even if a runner dies or the
- * Raft voters are unreachable.
+ * The backup process (the *runner*) completes a point by writing its manifest. Before that, it
+ * *notes* the point in the cluster's *history*, which is ordinary data written at QUORUM. Twins
+ * share only the data from before they parted. So a cluster has noted exactly the points in its own
+ * past, even if a runner dies or the Raft voters are unreachable.
  *
- * A run uses a line only if the line's last point is in that past, and otherwise begins a new line.
- * A run continues, waits for and deletes points only in its line, so it never touches a twin's.
+ * A run uses a line only if the line's last point is in the cluster's past, and otherwise begins a
+ * new line. A run deals only with the points of its own line, so it never touches those of a twin.
  *
- * If the cluster's disks fill during a run, the point cannot be noted. Its manifest then names the
- * last noted point, and only a cluster that knows that point treats the new one as its own.
+ * If the cluster's disks fill during a run, the new point cannot be noted. Its manifest then names
+ * the last noted point. Only a cluster that has noted that point treats the new point as its own.
  *
- * Two twins may both claim a line at the same time. So each looks for the other's points before and
- * after it writes its manifest, and backs off if it finds one. At least one twin sees the other,
- * and both points stay only if a runner dies just after writing its manifest.
+ * Two twins may claim a line at the same time. So each twin looks for the other's points before and
+ * after it writes its manifest, and backs off if it finds one. At least one twin sees the other.
+ * Both points remain only if a runner dies between writing its manifest and looking again.
  *
- * Rejected: keeping the history in the cluster map. The map cannot change without the voters, and a
- * lost report would look like a twin.
+ * Rejected: keeping the history in the cluster map. The map cannot change without the Raft voters,
+ * so a point could go unrecorded, and would then look like a twin's.
  */
 
 /** What is known about a point that the cluster has not noted. */
@@ -42,14 +42,14 @@ export interface PointFacts {
   readonly manifest: Pick<Manifest, 'lineage'> | undefined
   /** Whether the history lacks the point that the manifest names as `lastNoted`. */
   readonly followsUnknown?: boolean
-  /** Whether the point has the time of the last backup reported to the cluster for this address. */
+  /** Whether the point has the time that the cluster has on record for its last backup here. */
   readonly isReported: boolean
 }
 
 /**
- * Whether a point that is not noted is still the cluster's own. Pure. A manifest has no `lineage`
- * if its point could not be noted: the runner was version 0.4.0, the cluster's feature level was
- * too low, or the cluster's disks were full.
+ * Whether a point that is not noted is nevertheless the cluster's own. Pure. A manifest has no
+ * `lineage` if its point could not be noted: the runner was version 0.4.0, the cluster's feature
+ * level was too low, or the cluster's disks were full.
  */
 export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts): boolean {
   return manifest === undefined ? isReported : manifest.lineage === undefined && !followsUnknown
@@ -57,7 +57,7 @@ export function isInOwnPast({ manifest, followsUnknown, isReported }: PointFacts
 
 export interface OwnLine {
   readonly name: string
-  /** The points of the line's last chain. Empty if the line is new. */
+  /** The points of the line's last chain (a full backup and its increments). Empty if new. */
   readonly latest: readonly PointName[]
   /** The line's last point that the cluster has noted, if that is known. */
   readonly lastNoted?: PointName | undefined
@@ -69,7 +69,7 @@ export interface OwnLine {
 export class LineTaken extends CassioError {}
 
 export class LineFinder {
-  /** @param reportedAtMs The time of the last point that the cluster knows at this address. */
+  /** @param reportedAtMs The time that the cluster has on record for its last backup here. */
   constructor(
     private readonly repository: Repository,
     private readonly cluster: Pick<LiveCluster, 'hasNoted'>,
@@ -78,7 +78,7 @@ export class LineFinder {
 
   /**
    * Returns the line in which the cluster's next point belongs.
-   * @throws WrongKey rather than begin a new line, unless `acceptsOtherKey` is set.
+   * @throws WrongKey if a manifest has a different encryption key, unless `acceptsOtherKey` is set.
    */
   async find(clusterId: string, acceptsOtherKey: boolean): Promise<OwnLine> {
     const { repository, cluster } = this
@@ -106,13 +106,14 @@ export class LineFinder {
   }
 
   /**
-   * Returns the time of the cluster's last reported point if its line lacks that point. The backup
-   * volume was then replaced, or put back from a copy. Undefined if a twin may have the point.
+   * Returns the time of the last point that was reported to the cluster, if the line lacks that
+   * point. This means that the backup volume was replaced or rolled back. Undefined if a twin's
+   * line may have the point.
    */
   async vanishedAtMs({ name, latest, twin }: OwnLine): Promise<number | undefined> {
     const { reportedAtMs = -1 } = this
     if (twin !== undefined || reportedAtMs <= (latest.at(-1)?.takenAtMs ?? -1)) return undefined
-    // Check all points: after a clock was ahead, an earlier point may have the later time.
+    // Check all points: if a clock was once ahead, the last point need not have the latest time.
     const points = await this.repository.points(name)
     return points.some(({ takenAtMs }) => takenAtMs === reportedAtMs) ? undefined : reportedAtMs
   }

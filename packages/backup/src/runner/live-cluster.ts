@@ -21,19 +21,19 @@ export interface LiveCluster {
    */
   readFile(sha256: string, start: number, end: number): Promise<AsyncIterable<Buffer> | undefined>
   report(backup: ReportedBackup): Promise<void>
-  /** The time of the last point that was reported for an address, if any. */
+  /** The time of the last point that `report` has recorded for a repository's address, if any. */
   reportedAtMs(address: string): Promise<number | undefined>
   /** Whether the point is in the cluster's history of its own backups: see `lineage.ts`. */
   hasNoted(point: PointName): Promise<boolean>
   /** Adds a point to the history. @returns false if disks are full or the feature level too low. */
   note(point: PointName): Promise<boolean>
-  /** Lets a chain's notes expire, once a point of a later chain is noted. Never rejects. */
+  /** Lets an old chain expire from the history, once a newer chain is in it. Never rejects. */
   letExpire(chain: string): Promise<void>
 }
 
 /**
- * The lock only prevents duplicate work. The repository stays correct without it, as it must,
- * because a runner may lose the lock unnoticed at any time: see `retention.ts`.
+ * A runner's lock on a repository. It only prevents duplicate work. The repository must stay
+ * correct without the lock, because a runner may lose it unnoticed at any time: see `retention.ts`.
  */
 export interface RunLock {
   /** Fires when the lock is lost. */

@@ -17,7 +17,7 @@ import { FileCopier } from './file-copier'
 import type { LiveCluster } from './live-cluster'
 import { PinnedFiles } from './pinned-files'
 
-/** Smaller pages are joined into one block, which compresses better. */
+/** Pages of cells are joined into blocks of at least this size, which compress better. */
 const BLOCK_BYTES_MIN = 256 * 1024
 const FILES_PER_BLOCK = 4_096
 
@@ -40,14 +40,14 @@ export interface PointWriterOptions {
 
 /** The files whose content a point (one backup) lacks, each by its SHA-256. */
 export interface LeftOut {
-  /** Files deleted after the snapshot that only the nodes' bucket had. They count as in place. */
+  /** Deleted since the snapshot, with content only in the nodes' bucket. They count as in place. */
   readonly inBucket: string[]
   readonly damaged: string[]
 }
 
 /** The copies of files that the repository already has. */
 export interface EarlierFiles {
-  /** The files that the earlier points of the chain name. */
+  /** The files that this point's ancestors list: its full backup and the earlier increments. */
   inChain(): Promise<ReadonlyMap<string, SavedFile>>
   readonly segmentsOf: (upload: string) => Promise<Sizes>
 }
@@ -142,7 +142,7 @@ export class PointWriter {
     return manifest
   }
 
-  /** Returns the files to copy: new files, and files left in place that are no longer there. */
+  /** Returns the files to copy: new files, and uncopied ones that are no longer in the bucket. */
   private async newFiles(earlier: EarlierFiles): Promise<FileContent[]> {
     const { survey } = this
     const inChain = await earlier.inChain()

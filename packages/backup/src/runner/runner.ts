@@ -26,20 +26,20 @@ import { type LeftOut, PointWriter, type PointWriterOptions } from './point-writ
 import { withAny } from './with-any'
 
 /**
- * The runner is the process that takes backups. Each backup, or *point*, is full or an increment; a
- * full one and its increments form a *chain*. The steps of one backup:
+ * The runner is the process that takes backups. Each backup, or *point*, is either full or an
+ * increment. A full backup and its increments form a *chain*. The steps of one backup:
  *
  * 1. Take the repository's lock in the cluster.
- * 2. Find the cluster's folder (`lineage`) and the chain to continue (`latest-chain`). Take a
- *    *cut*: a snapshot of all nodes' stores, which the nodes keep pinned.
+ * 2. Find the cluster's folder, or *line* (`lineage`), and the chain to continue (`latest-chain`).
+ *    Take a *cut*: a snapshot of all nodes' stores, which the nodes keep pinned.
  * 3. Write the cut's cells, copy the large files that the chain lacks (`point-writer`), and release
- *    the pins. Every object is read back. If too many nodes lose their pins, or if a write fails
- *    and retention frees some space, go back to step 2.
- * 4. Note the point in the cluster's history, confirm the lock, and write the manifest. Only now
- *    does the point exist.
- * 5. Report the point to the cluster. After a full backup, delete what has expired.
+ *    the pins. Every object is read back. Go back to step 2 if too many nodes lose their pins, or
+ *    if a write fails and deleting expired backups (*retention*) frees some space.
+ * 4. Note the point in the cluster's history of its backups, confirm the lock, and write the
+ *    point's manifest. Only now does the point exist.
+ * 5. Report the point to the cluster. After a full backup, run retention.
  *
- * The process may die at any step. It then leaves objects that no manifest names: the next run
+ * The process may die at any step, and then leaves objects that no manifest names. The next run
  * reuses the copies of files, and retention deletes the rest. `schedule` repeats the backups.
  */
 
@@ -47,8 +47,8 @@ const LOCK_POLL_MS = 2_000
 /** Limits the wait for the lock, so that runs from cron do not pile up behind a run that hangs. */
 const LOCK_WAIT_MS_MAX = 3_600_000
 /**
- * A run takes at most this many cuts. A single restart can make a cut unreadable, if another
- * replica was too busy to take part in it.
+ * A run takes at most this many cuts. One may not be enough: if a replica was too busy to take part
+ * in the cut, the restart of a single other replica can make the cut unreadable.
  */
 const CUTS_MAX = 3
 /** How long a failed run tries to delete the packs (objects with cells) that it has written. */
@@ -61,7 +61,7 @@ export type RunnerPorts = Pick<Ports, 'clock' | 'timers'>
 export interface RunnerOptions extends PointWriterOptions {
   /** Saves only the keyspace with this name, and no users. */
   readonly only?: string | undefined
-  /** Keeps the points within this time before the newest point. By default all points are kept. */
+  /** How far back from the newest point to keep older points. By default all points are kept. */
   readonly keepMs?: number | undefined
   /** The interval of the schedule, if there is one. */
   readonly everyMs?: number | undefined
@@ -73,7 +73,7 @@ export interface RunOptions {
   readonly isFull?: boolean | undefined
   /** Saves a point even if the repository has lost all points that the cluster knows of. */
   readonly startsOver?: boolean | undefined
-  /** Saves nothing if another runner has taken a point within this time. */
+  /** Skips the run if another runner has saved a point less than this long ago. */
   readonly unlessWithinMs?: number | undefined
   readonly signal?: AbortSignal | undefined
 }
@@ -81,7 +81,7 @@ export interface RunOptions {
 export interface SavedBackup {
   readonly point: PointName
   readonly manifest: Manifest
-  /** Why it is a full backup, as a clause. An increment has none. */
+  /** Why this is a full backup, worded to follow "because". Absent for an increment. */
   readonly fullBecause?: string | undefined
   /** The size of the new packs, and of the content that was copied from large files. */
   readonly packBytes: number
@@ -96,7 +96,7 @@ export interface SavedBackup {
   readonly elapsedMs: number
   /** Absent unless retention has run. */
   readonly deleted?: Deleted | undefined
-  /** If the point begins a new folder: the last point of another cluster with the same id. */
+  /** If the point begins a new line: the last point of a twin (a cluster with the same id). */
   readonly twin?: PointName | undefined
   /** The time of a point that the cluster knows of, but that has vanished from the repository. */
   readonly vanishedAtMs?: number | undefined
@@ -104,7 +104,7 @@ export interface SavedBackup {
   readonly reportProblem?: CassioError | undefined
 }
 
-/** The result of a skipped run: the repository already has a point from this time. */
+/** The result of a run that was skipped because of a recent point, with that point's time. */
 export interface RecentPoint {
   readonly recentAtMs: number
 }
@@ -131,6 +131,7 @@ class SpaceFreed extends CassioError {
 
 export class Runner {
   private readonly latest = new LatestChain()
+  /** The time of the last point that this runner has saved. */
   private ownAtMs: number | undefined
   private isAnnounced = false
 
@@ -142,11 +143,11 @@ export class Runner {
   ) {}
 
   /**
-   * Saves one point. One call may run at a time.
+   * Saves one point. Only one call may run at a time.
    * @throws CassioError CASSIO_REFUSED during a full restore, if another runner has taken over, or
-   *   if the address has lost its points;
-   *   CASSIO_LOCKED; CASSIO_CONFIG for a wrong key, or an address with other keyspaces;
-   *   CASSIO_ABORTED; as the cluster and the bucket do.
+   * if the repository has lost its points; CASSIO_LOCKED; CASSIO_CONFIG for a wrong key, or a
+   * repository with a different choice of keyspaces; CASSIO_ABORTED; the errors of the cluster and
+   * the bucket.
    */
   backUp(options?: Omit<RunOptions, 'unlessWithinMs'>): Promise<SavedBackup>
   backUp(options: RunOptions): Promise<SavedBackup | RecentPoint>
@@ -188,8 +189,8 @@ export class Runner {
   }
 
   /**
-   * Tells the cluster about the schedule, so that it notices if no backup ever succeeds. Call it
-   * only after trying the repository, or the cluster would expect backups at a mistyped address.
+   * Tells the cluster about the schedule, so that the cluster notices if no backup ever succeeds.
+   * Try the repository first. Otherwise the cluster might expect backups at a mistyped address.
    */
   async announce(): Promise<void> {
     if (this.isAnnounced || this.options.everyMs === undefined) return
@@ -227,8 +228,8 @@ export class Runner {
     const { repository, line, base, signal } = run
     const startMs = this.ports.clock.monotonicMs()
     const [reason, path] = typeof base.path === 'string' ? [base.path, []] : [undefined, base.path]
-    // Retention deletes only copies of files (segments) that were listed before the cut. They are
-    // listed only if a full backup is planned, not if an increment turns out to be full.
+    // Retention may delete only those copies of files (segments) that existed before the cut. So
+    // list them now, if a full backup is planned. An unplanned full backup deletes no segments.
     const segmentsBefore =
       reason === undefined ? undefined : await repository.listSegments(line.name)
     await this.refuseWhileRestoring()
@@ -243,7 +244,7 @@ export class Runner {
     })
     const cutAtMs = this.ports.clock.wallMs()
     if (cut.clusterId !== clusterId) {
-      // After a disaster the client follows a new cluster at the same addresses.
+      // After a disaster, the client may have connected to a new cluster at the same addresses.
       await cut.close()
       const message = `cluster ${cut.clusterId} has taken the place of cluster ${clusterId}`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Try again.' })
@@ -328,8 +329,8 @@ export class Runner {
   }
 
   /**
-   * Applies retention after the bucket has refused a write, since it may be full. Servers have no
-   * common error for a full bucket.
+   * Applies retention after the bucket has refused a write, since the bucket may be full. We cannot
+   * tell, because storage servers have no common error for a full bucket.
    * @returns the error with which the attempt ends.
    */
   private async afterFailedWrite(run: Run, failed: PointName, cutAtMs: number, error: unknown) {
@@ -362,9 +363,10 @@ export class Runner {
   }
 
   /**
-   * Deletes the manifest if another runner has deleted the point's data as leftovers. That can
-   * happen if this process was paused just before it wrote the manifest, or if the other runner
-   * uses another address for the repository, and so has another lock.
+   * Deletes the manifest if another runner has taken the point for abandoned, and deleted its data.
+   * That can happen if this process was paused just before it wrote the manifest. It can also
+   * happen if the other runner uses a different address for the repository, and so a different
+   * lock.
    */
   private async withdrawIfIncomplete(point: PointName): Promise<void> {
     const chain = await Chain.load(this.repository, point.chain)

@@ -18,7 +18,7 @@ import { type Failure, judgeError, judgeResponse } from './failures'
 import { S3Route } from './s3-route'
 import { readSettings, type S3Settings, type Variables } from './settings'
 
-/** A call fails once it has spent this long in stalls (no bytes move) and in backoff pauses. */
+/** `send` fails once it has spent this long in stalls (no bytes move) and in backoff pauses. */
 const IDLE_MS_MAX = 300_000
 /** With the backoff below, a server that fails immediately is retried for about a minute. */
 const ATTEMPTS_MAX = 11
@@ -26,18 +26,19 @@ const ATTEMPTS_MAX = 11
 const FIRST_ATTEMPTS_MAX = 4
 const PAUSE_MIN_MS = 200
 const PAUSE_MAX_MS = 20_000
-/** An attempt has stalled, and ends, if no byte moves for this long. Each stall doubles it. */
+/** An attempt ends as stalled if no byte moves for this long. Each stall doubles the limit. */
 const STALL_MS = 20_000
 /**
- * We see no progress while the end of an upload drains from the socket's send buffer. So an upload
- * may also stall for the time that Linux's largest buffer needs to drain at 32 KiB a second.
+ * We see no progress while the end of an upload drains from the socket's send buffer. So an
+ * upload's stall limit is extended by the time that its buffered bytes need at 32 KiB a second.
+ * Linux's largest send buffer holds `BUFFERED_BYTES_MAX`.
  */
 const BUFFERED_BYTES_MAX = 4 * 1024 * 1024
 const BUFFERED_BYTES_PER_MS = 33
 /** Bodies this large use `Expect: 100-continue`: a round trip costs less than a wasted upload. */
 const EXPECT_BYTES_MIN = 1024 * 1024
 const REDIRECTS_MAX = 3
-/** The bytes that a response may have beyond `bytesMax`, so that an XML error document fits. */
+/** A response may exceed its request's `bytesMax` by this much, so that an XML error fits. */
 const ERROR_BYTES_MAX = 64 * 1024
 const USER_AGENT = `cassiopeia/${(require('../../package.json') as { version: string }).version}`
 
@@ -57,13 +58,13 @@ export interface S3Request<Result> {
   readonly bytesMax: number
   /** The request's purpose, for messages: "read s3://…". */
   readonly action: string
-  /** Extracts the result. Returns undefined for an error response or an implausible success. */
+  /** Extracts the result. Returns undefined if the response is an error or is not as expected. */
   accept(response: HttpClientResponse): { readonly result: Result } | undefined
 }
 
 type Outcome<Result> = { readonly result: Result } | Failure
 
-/** The state that all attempts of one call share. */
+/** The state that is shared by all attempts within one call of `send`. */
 interface Call<Result> {
   readonly request: S3Request<Result>
   readonly route: S3Route
@@ -77,9 +78,9 @@ interface Call<Result> {
 /**
  * Signs, sends and retries the requests to one bucket. All requests are idempotent.
  *
- * An attempt may take any time as long as bytes move. Some refusals have a remedy, which `mend`
- * applies at most once per call and kind: expired credentials, clock skew, a wrong region, a server
- * that wants the bucket in the host name, and a server that refuses the `Expect` header.
+ * An attempt may take any time as long as bytes move. Some refusals have a remedy: expired
+ * credentials, clock skew, a wrong region, a server that wants the bucket in the host name, and a
+ * server that refuses the `Expect` header. `send` tries each remedy at most once.
  */
 export class S3Requests {
   private readonly settings: S3Settings
@@ -87,7 +88,7 @@ export class S3Requests {
   private hasAnswered = false
   private hasSucceeded = false
 
-  /** @throws CassioError CASSIO_CONFIG if a variable is malformed. */
+  /** @throws CassioError CASSIO_CONFIG if one of the environment `variables` is malformed. */
   constructor(
     private readonly bucket: string,
     private readonly variables: Variables,
@@ -184,7 +185,7 @@ export class S3Requests {
     }
   }
 
-  /** Sends the request and follows redirects. They are temporary, so they are not remembered. */
+  /** Sends the request and follows redirects. Redirects are temporary, so none is remembered. */
   private async attempt<Result>(call: Call<Result>): Promise<Outcome<Result>> {
     const credentials = await this.credentials(call)
     if ('next' in credentials) return credentials
@@ -256,8 +257,8 @@ export class S3Requests {
       return found ?? { next: 'retry', reason: 'the search for credentials takes too long' }
     } catch (error) {
       const reason = `no credentials (${messageOf(error).split('\n')[0]})`
-      // If the server has answered before, credentials were found then, so retry: their service may
-      // be down for a moment, or their file half written.
+      // If the server has answered before, credentials were found then. So retry: the service that
+      // issues credentials may be down for a moment, or the credentials file may be half written.
       return this.hasAnswered ? { next: 'retry', reason } : { next: 'refuse', reason, advice }
     }
   }
@@ -286,7 +287,7 @@ export class S3Requests {
   }
 }
 
-/** Names the proxy in a failure's advice: the user may have set it only for other programs. */
+/** Names the proxy in an error's advice: the user may have meant the proxy for other programs. */
 function adviceOnProxy(route: S3Route): string {
   const { url } = route
   const proxy = route.proxyFor(url)

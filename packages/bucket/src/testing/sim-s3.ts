@@ -13,7 +13,7 @@ export interface S3Faults {
   isDown?: boolean
   /** Each request waits for up to this long, before or after its effect. */
   delayMsMax?: number
-  /** Answers 503 SlowDown or 500 InternalError. A write may have its effect all the same. */
+  /** The share of requests that get 503 or 500. A write may take effect all the same. */
   errors?: number
   /** The share of requests that take effect, but whose connection breaks before the answer. */
   lostAnswers?: number
@@ -32,19 +32,19 @@ export interface SimS3Request {
   readonly method: string
   /** Empty for a listing. */
   readonly key: string
-  /** The name of the process that sent it. */
+  /** The name of the process that sent the request. */
   readonly from: string
 }
 
 const ORIGIN = 'http://s3.test:9000'
 /** S3 refuses a request whose timestamp is further than this from the server's clock. */
 const SKEW_MAX_MS = 15 * 60_000
-/** A slow transfer makes progress this often. */
+/** A transfer that `bytesPerSecond` slows down advances in steps of at most this duration. */
 const TRANSFER_STEP_MS = 5_000
 
 /** An S3 server with one bucket in a simulated world. It does not check signatures. */
 export class SimS3 {
-  /** The objects by their whole keys. Tests may change them. */
+  /** The objects, by their full keys. Tests may change this map. */
   readonly objects: Map<string, Buffer> = new Map()
   /** The keys of the objects that a lifecycle rule has archived. */
   readonly archived: Set<string> = new Set()

@@ -5,13 +5,13 @@ import type { NearbyCluster } from '../local-cluster/nearby'
 import { configError, readNodeSecrets, readSecret, readSecretFile } from './secret'
 
 /**
- * Decides how a command logs in. The first of these that is given counts:
+ * Decides how a command logs in. It uses the first of these sources that is present:
  *
  * 1. the flags `--token-file`, `--user`, `--secret-file` and `--tls-cert`;
  * 2. environment variables with a token or a user;
  * 3. environment variables with the cluster's secret, which logs in as root;
  * 4. the environment variable with a client certificate;
- * 5. the secret of a local cluster near the current directory, or of the settings file.
+ * 5. the secret of a local cluster near the current directory, or of a node's settings file.
  *
  * So a command that names a user never runs as root. The secret comes before the certificate,
  * because in a node's container the certificate variables hold the node's own certificate.
@@ -27,7 +27,7 @@ export interface LoginFlags {
   readonly tlsCert?: string | undefined
   readonly tlsKey?: string | undefined
   readonly tlsServername?: string | undefined
-  /** The user whose tokens `cassio token` manages. Without another login, this user logs in. */
+  /** The user whose tokens `cassio token` manages. By default the command logs in as this user. */
   readonly subject?: string | undefined
 }
 
@@ -35,11 +35,11 @@ export interface Credentials extends Pick<ClientOptions, 'secret' | 'user'> {
   readonly password?: string | undefined
   readonly token?: string | undefined
   readonly tls?: boolean | ClientTlsOptions | undefined
-  /** Functions that reread the fields above from their files. The client gets these functions. */
+  /** Functions that reread password, token and TLS files. The client uses them, not the values. */
   readonly fromFiles?: Pick<ClientOptions, 'password' | 'token' | 'tls'> | undefined
 }
 
-/** Resolves to what the user types, without showing it. */
+/** Asks for a password, and resolves to what the user types. The input is not echoed. */
 export type AskPassword = (question: string) => Promise<string>
 
 type Environment = Readonly<Record<string, string | undefined>>
@@ -60,8 +60,8 @@ export async function readCredentials(
   }
   const hasSecret = isSecretGiven || nearby?.secretFile !== undefined
   const hasCertificate = (flags.tlsCert ?? environment.CASSIO_TLS_CERT) !== undefined
-  const isOtherTyped = !isUserTyped && (isSecretTyped || flags.tlsCert !== undefined)
-  const login = isOtherTyped
+  const isSecretOrCertificateTyped = !isUserTyped && (isSecretTyped || flags.tlsCert !== undefined)
+  const login = isSecretOrCertificateTyped
     ? undefined
     : await readLogin(flags, environment, hasSecret || hasCertificate, ask)
   const byCertificate =
@@ -76,9 +76,9 @@ export async function readCredentials(
   if (tls === false || (login === undefined && tls === undefined)) return { ...login, tls }
   const given = typeof tls === 'object' ? tls : {}
   const ca = given.ca ?? (await findAuthorities(flags, environment, nearby))
-  const whole = { ...given, ca }
-  const fromFiles = { ...login?.fromFiles, ...tlsFromFiles(flags, environment, whole) }
-  return { ...login, tls: whole, fromFiles }
+  const tlsWithCa = { ...given, ca }
+  const fromFiles = { ...login?.fromFiles, ...tlsFromFiles(flags, environment, tlsWithCa) }
+  return { ...login, tls: tlsWithCa, fromFiles }
 }
 
 function tlsFromFiles(
@@ -95,8 +95,8 @@ function tlsFromFiles(
 }
 
 /**
- * Returns a function that gives `first` at its first call, and calls `read` at each later one. The
- * files are opened anew each time, so a file may be replaced by a rename or a new symbolic link.
+ * Returns a function that returns `first` at its first call, and calls `read` at every later call.
+ * `read` opens the files at `paths` anew, so they may be replaced by a rename or a new symlink.
  * @returns undefined unless the paths can be read again: see `areFiles`.
  */
 export function readingAgain<Value>(
@@ -109,7 +109,7 @@ export function readingAgain<Value>(
   return () => (calls++ === 0 ? first : read())
 }
 
-/** Whether any path is given, and none is a pipe or a terminal, which can be read only once. */
+/** Whether a path is given, and all can be reread. A pipe or terminal can be read only once. */
 export function areFiles(paths: readonly (string | undefined)[]): boolean {
   const given = paths.filter((path) => path !== undefined)
   const isFile = (path: string) => statSync(path, { throwIfNoEntry: false })?.isFile() !== false
@@ -174,7 +174,7 @@ function tlsPaths(flags: LoginFlags, environment: Environment): (string | undefi
   return [tlsCa, tlsCert, tlsKey]
 }
 
-/** Maps each value of CASSIO_TLS to the client's `tls` option. A node's `--tls` has these too. */
+/** Maps each value of CASSIO_TLS to the client's `tls`. A node's `--tls` has the same values. */
 const MODES: ReadonlyMap<string, boolean | undefined> = new Map([
   ['auto', undefined],
   ['optional', undefined],
@@ -215,8 +215,8 @@ export async function readTlsFile(
 }
 
 /**
- * Finds the cluster's CAs if `--tls-ca` is not given: reads its CA file, or derives them from its
- * secret.
+ * Finds the cluster's CAs if `--tls-ca` is not given. It reads the cluster's CA file, or derives
+ * the CAs from the cluster's secret.
  * @returns undefined if neither is available. The public CAs then apply.
  */
 async function findAuthorities(

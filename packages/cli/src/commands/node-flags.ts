@@ -6,20 +6,20 @@ export type NodeOptionTable = typeof NODE_OPTION_TABLE
 
 /**
  * A flag of `cassio node`. The flags are derived from the server's table of options, so that every
- * new option is also a flag and an environment variable. Pure.
+ * new option is also a flag and an environment variable.
  */
 export interface NodeFlag {
   /** The flag's name, without the leading dashes. */
   readonly name: string
   /** The placeholder for the value in help texts. */
   readonly value: string
-  /** The field of `NodeOptions`. */
+  /** The field of `NodeOptions` that the flag sets. */
   readonly option: string
   readonly summary: string
   readonly row: OptionRow
 }
 
-/** Options whose flags have a shorter name. */
+/** The flag names of options whose flag is shorter than the option's name. */
 const SHORT_NAMES: Readonly<Record<string, string>> = Object.freeze({
   dataDirectory: 'data',
   replicationFactor: 'rf',
@@ -63,26 +63,26 @@ export const COMMAND_FLAGS: readonly NodeFlag[] = Object.freeze([
 ])
 
 /** The secret has no flag, as every user of the machine can read the arguments of a process. */
-const NO_FLAGS: readonly string[] = Object.freeze(['secret', 'secretsAlso'])
+const OPTIONS_WITHOUT_FLAG: readonly string[] = Object.freeze(['secret', 'secretsAlso'])
 
 const ADDRESSES: readonly string[] = Object.freeze(['listen', 'members', 'join', 'advertise'])
 
 /** Options that name files. In a settings file these are relative to its directory. */
 const PATHS: readonly string[] = Object.freeze(['auditLog', 'tlsCert', 'tlsKey', 'tlsCa'])
 
-/** The flags that say how a node finds its cluster. One is required; `found` must stand alone. */
+/** The ways for a node to get its cluster. One is required; `--found` excludes the other two. */
 const WAYS = Object.freeze(['members', 'join', 'found'] as const)
 
 export function nodeFlags(table: NodeOptionTable): NodeFlag[] {
   return Object.entries(table).flatMap(([option, row]) => {
     const isCode = row.type === 'function' || row.type === 'object'
-    if (isCode || NO_FLAGS.includes(option)) return []
+    if (isCode || OPTIONS_WITHOUT_FLAG.includes(option)) return []
     const name = SHORT_NAMES[option] ?? kebabCase(option)
     return [{ name, value: placeholder(option, row), option, summary: summaryOf(row, option), row }]
   })
 }
 
-/** The flag's name in earlier releases. It still works as a flag, a variable and a setting. */
+/** Returns the flag's name in earlier releases, if any. That name is still accepted. */
 export function formerNameOf({ row }: Pick<NodeFlag, 'row'>): string | undefined {
   return row.formerName && kebabCase(row.formerName)
 }
@@ -96,7 +96,7 @@ export function environmentName(flag: string): string {
   return `CASSIO_${flag.toUpperCase().replaceAll('-', '_')}`
 }
 
-/** `--sync-interval-ms` becomes `syncIntervalMs`, its name in the parser library commander. */
+/** `--sync-interval-ms` becomes `syncIntervalMs`, as in commander, the library that parses it. */
 export function attributeName(flag: string): string {
   return flag.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
 }
@@ -104,7 +104,7 @@ export function attributeName(flag: string): string {
 /**
  * Parses the values of flags into the server's options. All mistakes are reported together.
  *
- * @param texts Values from flags and environment variables, by attribute name.
+ * @param texts Values from flags and environment variables, keyed by `attributeName(flag)`.
  * @throws CassioError CASSIO_CONFIG
  */
 export function parseNodeFlags(
@@ -154,8 +154,9 @@ function waysIn(texts: Readonly<Record<string, unknown>>): string[] {
 }
 
 /**
- * Treats `members`, `join` and `found` as one setting: if the higher-priority source `upper` sets
- * any of them, all three are dropped from `lower`. Pure.
+ * Returns the settings `lower` without those that the higher-priority settings `upper` overrule.
+ * `members`, `join` and `found` count as one setting: if `upper` sets any of the three, all three
+ * are dropped from `lower`. Pure.
  */
 export function withoutOverruled<Texts extends Readonly<Record<string, unknown>>>(
   lower: Texts,

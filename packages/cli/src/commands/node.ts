@@ -113,16 +113,17 @@ async function start(
 ): Promise<Node | undefined> {
   const starting = startNode(options)
   starting.catch(() => {})
-  // A start with much to recover may take long. Interrupting it loses nothing.
+  // Recovery can make a start slow, so a stop request interrupts the start. That loses no data.
   const ends = [stopping.then(() => undefined), ...(options.rejoin ? [] : [removal.asFailure])]
   return logWhileRunning('still starting', logger, Promise.race([starting, ...ends]))
 }
 
-/** Reports that the cluster has removed the node, which has then stopped by itself. */
+/** Reports that the cluster has removed this node. A removed node stops by itself. */
 class RemovalNotice {
   readonly reason: Promise<CassioError>
-  /** Rejects when the node leaves, so that a start that the removal interrupts fails. */
+  /** Like `reason`, but rejects. It makes a start fail if the node is removed meanwhile. */
   readonly asFailure: Promise<never>
+  /** Call this when the node has been removed. It resolves `reason`. */
   leave: (reason: CassioError) => void = () => {}
 
   constructor() {
@@ -163,11 +164,11 @@ function readTraces({ environment }: Io, logger: Logger): NodeOptions['traces'] 
 function reportFailedStart(error: unknown, io: Io, log: NodeLog | undefined): void {
   const isLogged = log !== undefined && !log.isWatched
   if (isLogged) log.logger.error('the node did not start', fieldsOf(error))
-  // A user who started the node by hand sees the error without opening the log file.
+  // If the log is a file, print the error too, for a user who started the node by hand.
   if (!isLogged || log.isElsewhere) say(io, renderError(error, io.errorStyle))
 }
 
-/** The fields to log for an error. Errors with a code are clear without their stack. */
+/** Returns the fields to log for an error. Only unexpected errors are logged with their stack. */
 function fieldsOf(error: unknown): LogFields {
   if (!(error instanceof CassioError) || error.code === 'CASSIO_INTERNAL') return { error }
   const { code, message, advice, causes } = error
@@ -222,7 +223,7 @@ function stopRequested(logger: Logger): Promise<void> {
   })
 }
 
-/** Writes one line to standard output, as JSON for programs, and sends a message to the parent. */
+/** Reports an event on standard output (as JSON or as a sentence) and to the parent process. */
 function announce(io: Io, { announcements }: NodeLog, message: NodeMessage): Promise<void> {
   if (announcements === 'json') io.output.write(`${JSON.stringify(message)}\n`)
   if (announcements === 'sentences') io.output.write(`${sentenceOf(message)}\n`)
@@ -261,7 +262,7 @@ function warnOfWriters(directory: string, logger: Logger): void {
   })
 }
 
-/** Whether others may write. This process's own groups do not count: container volumes use them. */
+/** Whether other users may write. Our own groups are trusted, as container volumes need them. */
 function othersMayWrite({ mode, gid }: Stats): boolean {
   // Windows has other permissions, which `mode` does not show.
   if (process.getgroups === undefined) return false

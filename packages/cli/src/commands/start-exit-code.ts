@@ -3,18 +3,18 @@ import { ExitCode } from '../process/exit-codes'
 
 /**
  * Errors after which another start would fail in the same way, until a user changes a setting or
- * the data. In doubt a supervisor should try again: a useless start costs little, but a node that
- * stays down costs a replica.
+ * the data. A doubtful error is not listed, so that a supervisor starts the node again: a useless
+ * start costs little, but a node that stays down costs a replica.
  */
 const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   // A wrong option, or settings that contradict each other.
   'CASSIO_CONFIG',
-  // The data belongs to a node with other members, another address or another number of replicas.
+  // The data was written with a different member list, address or replication factor.
   'CASSIO_FOUNDING_MISMATCH',
   // The data does not belong to a member of this cluster.
   'CASSIO_IDENTITY',
-  // The node was removed, or has no data although the cluster expects some. The message says what
-  // to type.
+  // The node was removed, or has no data although the cluster expects some. The error's message
+  // says which command to run.
   'CASSIO_REFUSED',
   // No crash explains this damage, so the data must be checked or replaced.
   'CASSIO_CORRUPT',
@@ -25,10 +25,11 @@ const PERMANENT: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * operating system's code decides, as it is more specific.
  */
 const PERMANENT_SYSTEM_CODES: ReadonlySet<string> = new Set([
-  // The user may not read the data, or not listen on a port below 1024.
+  // The user lacks permission to read the data, or to listen on a port below 1024.
   'EACCES',
   'EPERM',
-  // The path is probably mistyped: part of it is a file, it is a directory, or it does not exist.
+  // A path is probably mistyped: it has a file in place of a directory or the reverse, or does not
+  // exist.
   'ENOTDIR',
   'EISDIR',
   'EEXIST',
@@ -38,7 +39,7 @@ const PERMANENT_SYSTEM_CODES: ReadonlySet<string> = new Set([
   'EINVAL',
   // There is no writable file system, as in a container without a volume.
   'EROFS',
-  // An IPv6 address, but IPv6 is disabled.
+  // The node was given an IPv6 address, but IPv6 is disabled.
   'EAFNOSUPPORT',
 ])
 // All other errors may be transient. EADDRINUSE and ELOCKED: an earlier node is still ending.
@@ -47,8 +48,8 @@ const PERMANENT_SYSTEM_CODES: ReadonlySet<string> = new Set([
 // ESTALE: a disk or a network file system may come back.
 
 /**
- * `ExitCode.error` if a user must act before the next start, `ExitCode.fatal` if the node should be
- * started again.
+ * Returns the exit code for a failed start: `ExitCode.error` if a user must act before the next
+ * start, or `ExitCode.fatal` if a supervisor should start the node again.
  */
 export function startExitCode(error: unknown): number {
   const system = systemCodeIn(error)

@@ -7,33 +7,33 @@ import { nodeDirectory } from './state-file'
 
 /** A cluster that was created in a local directory, as reconstructed from its nodes' data. */
 export interface Founding {
-  /** The members' ports, in ascending order. Members with data elsewhere are left out. */
+  /** The members' ports, ascending. Members that belong to another directory are left out. */
   readonly ports: readonly number[]
   readonly replicationFactor: number
-  /** Whether the nodes ever formed a cluster. Before that they accept no data. */
+  /** Whether the nodes ever formed a cluster. Until they do, they accept no data. */
   readonly hasFormed: boolean
   /**
    * Ports of nodes whose data is gone. They must not start empty: such a node would vote on writes
    * that it has never seen.
    */
   readonly lostPorts: readonly number[]
-  /** By port: the settings that each node with data of this cluster was first started with. */
+  /** By port: the settings of each node's first start. Only nodes that have their data appear. */
   readonly known: ReadonlyMap<number, FoundedWith>
   /** By port: the datacenter of each member. Absent while the cluster has only one datacenter. */
   readonly sites?: ReadonlyMap<number, string>
 }
 
-/** The settings of a node's first start that it needs again at every later start. */
+/** The settings that a node was first started with. Every later start must repeat them. */
 export type FoundedWith = Pick<FoundedNode, 'members' | 'replicationFactor'>
 
 /** The nodes in a cluster's directory, by port. A node is null if its data cannot be read. */
 export type FoundAt = ReadonlyMap<number, FoundedNode | null>
 
 /**
- * Finds all clusters that were founded in `directory`. There are several if its nodes were started
- * on other ports.
+ * Finds all clusters that were founded in `directory`. There can be several, if clusters were
+ * started there with different ports.
  *
- * @param listed Ports that the state file lists.
+ * @param listed The ports in the directory's state file, `cluster.json`.
  */
 export async function findFoundings(
   directory: string,
@@ -43,14 +43,14 @@ export async function findFoundings(
   const { disk } = nodePorts()
   const found = new Map<number, FoundedNode | null>()
   for (const port of portsIn(directory)) {
-    // A node with damaged data is started anyway, and reports the damage itself.
+    // A node with damaged data is kept as null, so that it is started and reports the damage.
     const node = await readFoundedNode(nodeDirectory(directory, port), disk).catch(() => null)
     if (node !== undefined) found.set(port, node)
   }
   return foundingsOf(found, listed)
 }
 
-/** Finds the formed cluster with any of the `listed` ports. One suffices, as members change. */
+/** Finds the formed cluster that has any `listed` port. Members change, so not all must match. */
 export function foundingOf(
   foundings: readonly Founding[],
   listed: readonly number[] | undefined,
@@ -75,8 +75,10 @@ export function foundingsOf(found: FoundAt, listed: readonly number[] = []): Fou
     // A node that was still joining belongs to no cluster yet.
     if (node.map !== undefined || node.members.length === 0) continue
     const members = node.members.join()
-    const own = clusters.find((each) => each.some((other) => other.members.join() === members))
-    if (own !== undefined) own.push(node)
+    const itsCluster = clusters.find((each) =>
+      each.some((other) => other.members.join() === members),
+    )
+    if (itsCluster !== undefined) itsCluster.push(node)
     else unformed.set(members, [...(unformed.get(members) ?? []), node])
   }
   return [

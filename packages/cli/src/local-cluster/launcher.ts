@@ -22,7 +22,7 @@ export interface LaunchOptions {
   readonly hasFormed: boolean
   readonly environment: Readonly<Record<string, string | undefined>>
   readonly startTimeoutMs: number
-  /** Aborts the start, and ends the nodes that it has started. */
+  /** Aborts the start. The nodes that were already started are then stopped. */
   readonly signal: AbortSignal
   /** Called once all processes are started, before the cluster has formed. */
   readonly onStarted: (processes: readonly NodeProcess[]) => void
@@ -38,11 +38,11 @@ export interface Launched {
 }
 
 /**
- * Starts the nodes of `plan` that have one of `ports`, and waits until all report the same cluster.
+ * Starts the nodes of `plan` whose port is in `ports`, and waits until all report the same cluster.
  * If that fails, or no node becomes ready, the started nodes are stopped again.
  *
  * @throws CassioError the error of the first node that exited, with the others' errors as causes;
- * CASSIO_UNAVAILABLE naming the nodes that did not join in time; CASSIO_ABORTED after `signal`.
+ * CASSIO_UNAVAILABLE naming the nodes that did not join in time; CASSIO_ABORTED if `signal` aborts.
  */
 export async function launch(
   plan: ClusterPlan,
@@ -51,12 +51,12 @@ export async function launch(
 ): Promise<Launched> {
   const processes: NodeProcess[] = []
   try {
-    // The nodes share the machine's memory. Tell them how many they are, unless the user has.
+    // The nodes share the machine's memory. Tell them the node count, unless the user has set it.
     const environment = nodeEnvironment(options.environment)
     environment.CASSIO_NODES_ON_MACHINE ||= String(plan.ports.length)
-    // Without these malloc settings, a node with little memory would restart itself to get them, as
-    // a child process that our signals do not reach.
-    if (needsMmapThreshold(totalOf(plan, environment), environment)) {
+    // A node with little memory needs these malloc settings. If they were missing, the node would
+    // restart itself with them in a child process, which our signals do not reach.
+    if (needsMmapThreshold(memoryLimitOf(plan, environment), environment)) {
       Object.assign(environment, MMAP_THRESHOLD)
     }
     for (const port of ports) {
@@ -152,8 +152,8 @@ function joinTimeoutError(
 }
 
 /**
- * Returns the report with the highest epoch (version of the cluster map), as a node that was down
- * may have an older map.
+ * Returns the nodes' report with the highest epoch (version of the cluster map). Epochs can differ,
+ * as a node that was down may have an older map.
  * @throws CassioError if the nodes report different clusters.
  */
 function requireSameCluster(formed: ReadonlyMap<NodeProcess, Formed>): Formed {
@@ -200,7 +200,7 @@ export function renderDeath(directory: string, process: NodeProcess, exit: NodeE
 }
 
 /** Returns the memory limit of each node. A limit in a settings file is not considered. */
-function totalOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): Total {
+function memoryLimitOf({ nodeFlags }: ClusterPlan, environment: NodeJS.ProcessEnv): Total {
   const flag = [...nodeFlags.join(' ').matchAll(/--total-memory-bytes[ =](\S+)/g)].at(-1)
   const given = flag?.[1] ?? environment.CASSIO_TOTAL_MEMORY_BYTES
   try {

@@ -23,14 +23,14 @@ const BLOCK_BYTES = 512
 export interface ClusterState {
   readonly version: 1
   /**
-   * The `directoryId()` of the directory in which this file was written. A mismatch means that the
-   * directory is a copy, so the listed processes belong to the original. Old files lack it.
+   * The device and inode of the directory in which this file was written. If the file now lies in
+   * another directory, it is a copy, and its processes belong to the original. Absent in old files.
    */
   readonly directoryId?: string
   readonly replicationFactor: number
   /** The absolute path of the secret file. The secret itself is not stored here. */
   readonly secretFile: string | null
-  /** Whether `secretFile` is the file `secret` in this directory, and so moves with it. */
+  /** Whether `secretFile` is the file `secret` in the cluster's directory, which may be moved. */
   readonly hasOwnSecret?: boolean
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
@@ -66,7 +66,7 @@ export function nodeLogPath(directory: string, port: number): string {
   return join(nodeDirectory(directory, port), 'node.log')
 }
 
-/** Identifies a directory: a copy gets another id, but renaming it changes nothing. */
+/** Identifies a directory. A copy gets another id; a renamed directory keeps its id. */
 function directoryId(directory: string): string {
   const { dev, ino } = statSync(directory, { bigint: true })
   return `${dev}:${ino}`
@@ -101,8 +101,8 @@ export function readState(directory: string): ClusterState | undefined {
 }
 
 /**
- * Replaces the state file atomically. On a full disk a cluster must still start and stop, so the
- * file is then overwritten in place, provided that the new text fits into the file's blocks.
+ * Replaces the state file atomically. On a full disk that fails, but a cluster must still start and
+ * stop. So the file is then overwritten in place, if the new text fits into its blocks.
  */
 export function writeState(directory: string, state: ClusterState): void {
   makePrivateDirectory(directory)

@@ -7,13 +7,13 @@ import { CassioError } from '@cassiopeia/protocol'
 import { asTyped, typedAs } from '../output/as-typed'
 import { type Style, styleFor } from '../output/style'
 
-/** The standard streams and the environment: those of the process in `main`, others in tests. */
+/** The standard streams and the environment. `main` passes the real ones; tests pass fakes. */
 export interface Io {
   readonly input: Readable & { readonly isTTY?: boolean }
   readonly output: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly errors: Writable & { readonly isTTY?: boolean; readonly columns?: number }
   readonly environment: Readonly<Record<string, string | undefined>>
-  /** How the user invoked us, such as `npx cassio`. `say` uses it in suggested commands. */
+  /** How the user invoked the CLI, such as `npx cassio`. Suggested commands begin with it. */
   readonly typed: string
   /**
    * Aborts when a write to standard output fails, with the system's error as the reason. Either the
@@ -95,9 +95,9 @@ export function say(io: Io, line: string): void {
 }
 
 /**
- * Replaces `process.stdout` when it is a file, because `process.stdout` reports success if the disk
- * fills up in the middle of a write. Writes are synchronous, like those of `process.stdout`, so
- * that answers and errors that go to one file stay in order.
+ * Replaces `process.stdout` when standard output is a file, because `process.stdout` reports
+ * success if the disk fills up in the middle of a write. Writes are synchronous, like those of
+ * `process.stdout`, so output and errors stay in order if both go to the same file.
  */
 class FileOutput extends Writable {
   constructor(private readonly descriptor: number) {

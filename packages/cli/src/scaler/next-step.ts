@@ -6,13 +6,13 @@ export interface Site {
   readonly domain?: string | undefined
   /** The datacenter that the pods' nodes should be in. */
   readonly datacenter?: string | undefined
-  /** Set if the pods join as a new datacenter: that datacenter's replication factor. */
+  /** The replication factor of `datacenter`. Set only if the pods join as a new datacenter. */
   readonly factor?: number | undefined
   /** Whether to drain the datacenter and then stop all its pods. Requires `factor`. */
   readonly leave?: boolean | undefined
 }
 
-/** What the scaler observes before it decides on a step. It adjusts pods and cluster members. */
+/** The input of the scaler, which adjusts the pods and the cluster's members step by step. */
 export interface Observation extends Site {
   /** The name of the StatefulSet. Its pods are NAME-0, NAME-1 and so on. */
   readonly name: string
@@ -20,7 +20,7 @@ export interface Observation extends Site {
   readonly replicas: number
   /** The StatefulSet's current `spec.replicas`. */
   readonly pods: number
-  /** Undefined if no contact point answers. In the Helm chart these are the cluster's founders. */
+  /** Undefined if no contact point answers. The Helm chart uses the founders as contact points. */
   readonly cluster: ObservedCluster | undefined
   /** The time since the number of pods, the members or their liveness last changed. */
   readonly unchangedMs: number
@@ -28,6 +28,7 @@ export interface Observation extends Site {
 
 export interface ObservedCluster {
   readonly replicationFactor: number
+  /** The replication factor of each datacenter. Absent while there is only one datacenter. */
   readonly scheme?: Scheme | undefined
   readonly members: readonly ObservedMember[]
   readonly isMoving: boolean
@@ -46,13 +47,13 @@ export interface ObservedMember {
 export type Step = { readonly text: string } & (
   | { readonly kind: 'scale'; readonly pods: number }
   | { readonly kind: 'change'; readonly change: Omit<MembersRequest, 'acceptLoss'> }
-  /** 'wait' resolves by itself. 'blocked' probably needs a human operator. */
+  /** 'wait': the obstacle should pass by itself. 'blocked': an operator probably has to act. */
   | { readonly kind: 'wait' | 'blocked' | 'done' }
 )
 
 /**
- * How long a pod may take to start before the scaler warns. The other new pods are then added
- * without it, so that a pod that cannot be scheduled does not hold back those that run.
+ * How long the scaler waits for a pod to start. It then warns, and adds the other new pods without
+ * the late one, so that a pod that cannot be scheduled does not hold back those that run.
  */
 export const PATIENCE_MS = 120_000
 
@@ -69,16 +70,16 @@ const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
  * 2. A new node answers at the address of a member with data, so that member's volume is lost:
  *    replace the member.
  * 3. A member without data has lost its pod or its volume: remove the member.
- * 4. Pods below N hold no data, or are being drained: add them, all in one change. For a new
- *    datacenter, the same change sets its replication factor.
- * 5. Pods from N on hold data: drain them, unless N is below the replication factor. If the
- *    datacenter is leaving, N is 0, and the same change sets its replication factor to 0.
- * 6. Pods from N on hold no data: scale down, but keep a majority of the Raft voters running.
+ * 4. Pods numbered below N hold no data, or are being drained: add them, all in one change. For a
+ *    new datacenter, the same change sets the datacenter's replication factor.
+ * 5. Pods numbered N or higher hold data: drain them, unless N is below the replication factor. If
+ *    the datacenter is leaving, N is 0, and the same change sets its replication factor to 0.
+ * 6. Pods numbered N or higher hold no data: scale down, but keep a majority of the Raft voters up.
  * 7. The members' datacenter is not the configured one: rename it, if that is still possible.
  *
  * No step depends on an earlier one, so the scaler may be killed, and N may change, at any moment.
  * No step accepts data loss, and volumes are never deleted. So at worst an outdated observation
- * stops a pod too early, and rule 1 starts it again.
+ * stops a pod too early, and rule 1 starts the pod again.
  *
  * Rejected: Helm hooks, which time out and then block the upgrade that would fix the cluster; and
  * draining in `preStop`, which cannot tell a restart from a removal.
@@ -86,25 +87,28 @@ const LINK_ADVICE = 'If the link to another datacenter is cut, wait for it'
 export function nextStep(observation: Observation): Step {
   const { name, pods, cluster, unchangedMs, datacenter, factor, leave } = observation
   const replicas = leave ? 0 : observation.replicas
-  const members = placeMembers(observation, cluster?.members ?? [])
+  const members = withPodNumbers(observation, cluster?.members ?? [])
   const needed = Math.max(replicas, podsNeeded(members))
   if (pods < needed) return { kind: 'scale', pods: needed, text: `scaling up to ${count(needed)}` }
-  const patience = unchangedMs < PATIENCE_MS ? 'wait' : 'blocked'
+  const waitOrBlocked = unchangedMs < PATIENCE_MS ? 'wait' : 'blocked'
   if (cluster === undefined && factor !== undefined) {
     const text = 'no node of the cluster answers'
     const advice = 'Check the addresses in join, the link to them, and the secret'
-    return { kind: patience, text: patience === 'wait' ? text : `${text}. ${advice}` }
+    return { kind: waitOrBlocked, text: waitOrBlocked === 'wait' ? text : `${text}. ${advice}` }
   }
   if (cluster === undefined) {
     const text = 'the founders of the cluster do not answer'
-    return { kind: patience, text: patience === 'wait' ? text : `${text}. ${RECOVER_ADVICE}` }
+    return {
+      kind: waitOrBlocked,
+      text: waitOrBlocked === 'wait' ? text : `${text}. ${RECOVER_ADVICE}`,
+    }
   }
 
   const own = members.filter(({ pod }) => pod !== FOREIGN)
   if (!hasMajority(members, Number.POSITIVE_INFINITY)) {
     const advice = cluster.scheme ? `${LINK_ADVICE}. ${RECOVER_ADVICE}` : RECOVER_ADVICE
     const text = `most voters do not answer, so the members cannot change. ${advice}`
-    return { kind: patience, text }
+    return { kind: waitOrBlocked, text }
   }
   const mending = replaceLost(own, name) ?? removeGone(own, pods)
   if (mending !== undefined) return mending
@@ -114,8 +118,11 @@ export function nextStep(observation: Observation): Step {
   const absent = Array.from({ length: replicas }, (_, pod) => ({ pod })).filter(({ pod }) =>
     wanted.every((each) => each.pod !== pod || (each.role === 'joined' && !each.isAlive)),
   )
-  const waiting: Step = { kind: patience, text: `waiting for ${podNames(name, absent)} to join` }
-  const isWaiting = absent.length > 0 && patience === 'wait'
+  const waiting: Step = {
+    kind: waitOrBlocked,
+    text: `waiting for ${podNames(name, absent)} to join`,
+  }
+  const isWaiting = absent.length > 0 && waitOrBlocked === 'wait'
   // A wanted pod that is being drained is added back without waiting, to cancel its drain.
   const added = wanted.filter(
     ({ role, isAlive }) => role === 'draining' || (role === 'joined' && isAlive && !isWaiting),
@@ -153,13 +160,13 @@ export function nextStep(observation: Observation): Step {
   if (absent.length > 0) return waiting
   const silent = current.filter(({ isAlive }) => !isAlive)
   if (silent.length > 0)
-    return { kind: patience, text: `waiting for ${podNames(name, silent)} to answer` }
+    return { kind: waitOrBlocked, text: `waiting for ${podNames(name, silent)} to answer` }
   const renaming = rename(current, observation)
   if (renaming !== undefined) return renaming
   if (cluster.isMoving) return { kind: 'wait', text: 'waiting for data to move' }
-  if (pods > replicas) return { kind: patience, text: 'waiting for the voters to change' }
-  // Not 'done' yet: Helm may then uninstall the scaler, and these members would stay for ever.
-  if (leave && own.length > 0) return { kind: patience, text: 'waiting for the pods to stop' }
+  if (pods > replicas) return { kind: waitOrBlocked, text: 'waiting for the voters to change' }
+  // After 'done', Helm may uninstall the scaler, and nothing would remove the remaining members.
+  if (leave && own.length > 0) return { kind: waitOrBlocked, text: 'waiting for the pods to stop' }
   const subject = cluster.scheme && datacenter ? datacenter : 'the cluster'
   return { kind: 'done', text: `${subject} has ${count(replicas, 'node')}, as wanted` }
 }
@@ -191,7 +198,7 @@ function rename(own: readonly Member[], observation: Observation): Step | undefi
   return change({ place }, `placing ${podNames(name, others)} in ${datacenter}`)
 }
 
-/** The `pod` of a member outside the StatefulSet. The scaler never changes such a member. */
+/** The pod number given to members outside the StatefulSet. The scaler never changes them. */
 const FOREIGN = -1
 
 interface Member extends ObservedMember {
@@ -201,13 +208,17 @@ interface Member extends ObservedMember {
   readonly isSucceeded: boolean
 }
 
-function placeMembers({ name, domain }: Observation, members: readonly ObservedMember[]): Member[] {
+function withPodNumbers(
+  { name, domain }: Observation,
+  members: readonly ObservedMember[],
+): Member[] {
   const answering = new Set(members.filter(({ isAlive }) => isAlive).map(({ address }) => address))
   return members.map((member) => {
     const [, set, number] = /^([^.:]+)-(0|[1-9]\d{0,3})[.:]/.exec(member.address) ?? []
     const isSucceeded = !member.isAlive && answering.has(member.address)
-    const isNear = domain === undefined || member.address.startsWith(`${name}-${number}.${domain}:`)
-    return { ...member, isSucceeded, pod: set === name && isNear ? Number(number) : FOREIGN }
+    const isInDomain =
+      domain === undefined || member.address.startsWith(`${name}-${number}.${domain}:`)
+    return { ...member, isSucceeded, pod: set === name && isInDomain ? Number(number) : FOREIGN }
   })
 }
 
@@ -261,7 +272,7 @@ function removeGone(members: readonly Member[], pods: number): Step | undefined 
   return change({ remove: ids(gone) }, `removing ${count(gone.length, 'member')} without data`)
 }
 
-/** Stops as many surplus pods as a live majority of voters allows. Undefined if all must stay. */
+/** Stops as many surplus pods as it can while a majority of voters stays up. Undefined if none. */
 function scaleDown(
   members: readonly Member[],
   needed: number,
@@ -271,7 +282,7 @@ function scaleDown(
     if (hasMajority(members, pods))
       return { kind: 'scale', pods, text: `scaling down to ${count(pods)}` }
   }
-  // A cluster of two members has one voter, which hands over its vote only when it is drained.
+  // A two-member cluster has one voter. Only draining it moves the vote to the other member.
   const [voter, ...others] = members.filter(({ isVoter }) => isVoter)
   if (others.length > 0 || voter?.pod !== present - 1 || !voter.isAlive) return undefined
   return change({ drain: [voter.id] }, `draining ${podNames(name, [voter])}, the only voter`)

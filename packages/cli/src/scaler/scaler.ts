@@ -5,7 +5,7 @@ import { nextStep, type ObservedCluster, type Site, type Step } from './next-ste
 import type { Scale, StatefulSet, StatefulSetEvent } from './stateful-set'
 
 const ROUND_MS = 2_000
-/** Failures cause a warning once they have lasted this long. Elections and restarts are shorter. */
+/** Failures cause a warning after this long. An election or a restart takes less time. */
 const FAILING_MS = 30_000
 /** The interval at which a lasting warning is repeated: Kubernetes drops events after an hour. */
 const REPEAT_MS = 600_000
@@ -27,7 +27,7 @@ export interface ScalerOptions {
   readonly newClient: () => ScalerClient
 }
 
-/** What one round has seen of the cluster, and the client through which it was seen. */
+/** The cluster as one round of the scaler has observed it, and the client that was used. */
 interface Sighting {
   readonly client: ScalerClient
   readonly status: NodeStatus
@@ -40,8 +40,8 @@ interface Sighting {
  * - `stateful-set.ts` sends the requests to Kubernetes.
  *
  * Each round reads the number of pods and the cluster's members, and takes one step. A failed step
- * is not retried: the next round decides afresh. State is kept between rounds only to time waits
- * and to avoid repeated reports.
+ * is not retried: the next round decides afresh. State is kept between rounds only to measure how
+ * long the scaler has waited, and to avoid repeated reports.
  */
 export class Scaler {
   private client: ScalerClient | undefined
@@ -143,7 +143,7 @@ export class Scaler {
     return nowMs - this.seen.sinceMs
   }
 
-  /** Carries out a step. Returns the cluster's notes on it, or undefined if the input was stale. */
+  /** Carries out a step. Returns the cluster's notes, or undefined if the observation was stale. */
   private async take(
     step: Step,
     scale: Scale,
@@ -152,7 +152,7 @@ export class Scaler {
     if (step.kind === 'scale') {
       if (step.pods < scale.pods) {
         // Before stopping pods, ask the Raft leader whether the cluster map is still the same. The
-        // node that we observed may be cut off, and not know that a pod now has data.
+        // node that we observed may be cut off, and so unaware that one of these pods now has data.
         const { epoch } = await sighting!.client.members()
         if (epoch !== sighting!.status.epoch) return undefined
       }
@@ -179,12 +179,12 @@ export class Scaler {
       this.ports.logger.debug('a step has failed', { code, reason: message })
       return
     }
-    // Ignore numbers such as the free space, or each round would count as a new warning.
+    // Drop numbers, such as the free disk space, or each round's message would count as new.
     const subject = message.replaceAll(/\d/g, '')
     await this.report(scale, { type: 'Warning', reason: REASONS.blocked, message }, subject)
   }
 
-  /** Logs an event and sends it to Kubernetes, unless the last one had this type and subject. */
+  /** Logs an event and sends it to Kubernetes, unless it repeats the last type and `subject`. */
   private async report(
     scale: Scale | undefined,
     event: StatefulSetEvent,
@@ -193,7 +193,7 @@ export class Scaler {
     const { clock, logger } = this.ports
     const isWarning = event.type === 'Warning'
     const [text, atMs] = [`${event.type} ${subject}`, clock.monotonicMs()]
-    // Actions are reported even if they repeat, as they do after each manual `kubectl scale`.
+    // Report actions even if they repeat. The scaler undoes each manual `kubectl scale` anew.
     const isAction = event.reason === REASONS.scale || event.reason === REASONS.change
     const isDue = isAction || (isWarning && atMs >= this.reported.atMs + REPEAT_MS)
     if (text === this.reported.text && !isDue) return

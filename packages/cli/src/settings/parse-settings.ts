@@ -32,12 +32,12 @@ export interface ParsedSettings {
   readonly mistakes: readonly Mistake[]
 }
 
-/** Thrown if the text has no settings at all, so that listing its errors would not help. */
+/** Thrown if a file has no settings at all. Listing each mistake in it would not help. */
 export class NoSettings extends Error {}
 
 const EXAMPLE = '`listen: 127.0.0.1:9000`'
 
-/** Only this many unknown names get a "did you mean", because finding one is slow. */
+/** Only this many unknown names get a "did you mean" hint, as the search for a hint is slow. */
 const SUGGESTIONS_MAX = 100
 
 /** Limits the depth of the YAML parser's stack. A valid settings file needs a depth of about 5. */
@@ -45,8 +45,8 @@ const OPEN_TOKENS_MAX = 100
 
 /**
  * Parses settings in YAML. Each key is the name of a flag, and each value is what the flag would
- * take, or a list. All values are read as text, since YAML's types would turn the rack 007 into a
- * number, and the datacenter `no` into `false`. Pure.
+ * take, or a list. All values are read as text, since YAML's types would turn a rack named `007`
+ * into a number, and a datacenter named `no` into `false`. Pure.
  *
  * @param given Text whose lines end in \n.
  * @throws NoSettings
@@ -107,7 +107,7 @@ class SettingsReader {
   hasSyntaxError = false
   hasPairs = false
   isEmpty = true
-  /** Whether any key is a setting or resembles one. If not, the text is no settings file. */
+  /** Whether any key is or resembles a setting's name. If not, the text is not a settings file. */
   knowsAnything = false
   private lines = new LineCounter()
   private text = ''
@@ -247,7 +247,7 @@ class SettingsReader {
       this.add(line, `${name}: expected ${expected}, not ${kindOf(item)}`)
       return undefined
     }
-    // The line end of a YAML block is not part of its value.
+    // A YAML block scalar ends with a line break, which is not part of the setting.
     const text = String(item?.value ?? '').replace(/\n+$/, '')
     if (text.trim() === '') {
       this.add(line, `${name} has no value; give one, or remove the line`)
@@ -295,7 +295,7 @@ function clip(text: string, length: number): string {
   return text.length <= length ? text : `${text.slice(0, length)}…`
 }
 
-/** Returns where an error begins. The parser places an unclosed quote's error at the text's end. */
+/** Returns an error's offset. For an unclosed quote, that is where its value begins. */
 function startOf(
   { code, pos: [at] }: YAMLError,
   pairs: readonly Pair<Node | null, Node | null>[],

@@ -8,9 +8,9 @@
  * - Outside quotes a backslash has no special meaning.
  * - A line that begins with # is a comment.
  *
- * A closing quote must end its word, as in redis-cli. Otherwise the quotes in {"name":"Ada"} would
- * be lost. Quotes of the other kind may follow directly, since programs that quote for a Unix shell
- * write 'it'"'"'s'.
+ * Text directly after a closing quote is an error, as in redis-cli. Otherwise {"name":"Ada"} would
+ * silently become {name:Ada}. As an exception, a double quote may follow a closing single quote and
+ * vice versa, since programs that quote for a Unix shell write 'it'"'"'s'.
  */
 
 /** A user's input: text, or bytes that are not valid UTF-8. */
@@ -32,7 +32,7 @@ export class ShellSyntaxError extends Error {
   constructor(
     message: string,
     readonly at: number,
-    /** What the user should do, unless the message already says so. */
+    /** What the user should do. Absent if the message already says it. */
     readonly advice?: string,
     /** The quote character that was left open. A following line may close it. */
     readonly openQuote?: string,
@@ -57,7 +57,7 @@ export function splitWords(line: string): Word[] {
   return words
 }
 
-/** The quote that `line` leaves open, if the line has no other error. */
+/** Returns the quote character that `line` leaves open, if the line has no other error. */
 export function openQuote(line: string): string | undefined {
   try {
     splitWords(line)
@@ -235,7 +235,7 @@ class WordBytes {
 /** Decodes `bytes` as UTF-8. Returns the bytes themselves if they are not valid UTF-8. */
 export function textOrBytes(bytes: Buffer): TextOrBytes {
   const text = bytes.toString('utf8')
-  // Invalid bytes were replaced by U+FFFD, but the text may also contain that character itself.
+  // Decoding turns invalid bytes into U+FFFD. Valid text may contain it too, so encode to check.
   if (!text.includes('\ufffd') || Buffer.from(text, 'utf8').equals(bytes)) return text
   return bytes
 }

@@ -13,7 +13,7 @@ import type { VerbCall, VerbInput, VerbOutcome } from './verb'
 /** Asks the user a question, unless `signal` aborts. End of input counts as an empty answer. */
 export type Ask = (question: string, signal: AbortSignal) => Promise<string>
 
-/** What a verb (such as `get`) runs in: either the shell, or a one-off `cassio` command. */
+/** The host runs a verb (a request such as `get`). It is the shell or a `cassio` command. */
 export interface VerbHost {
   readonly client: VerbClient
   readonly connected: Promise<void>
@@ -43,8 +43,8 @@ export const TIMEOUT_MS_MAX = 600_000
  * Runs one verb. When `stop` aborts, this rejects immediately even if the verb ignores the signal.
  * Only a verb with `endsInOrder` is waited for, so that it can clean up.
  *
- * @param end Aborts with `stop`, and also when standard output fails. It stops verbs that only
- * read, whose remaining answers could not be printed.
+ * @param end Aborts when `stop` does, and also when standard output fails. Read-only verbs use it
+ * in place of `stop`, since their remaining answers could not be printed.
  * @throws CassioError
  */
 export async function runVerb(
@@ -80,7 +80,7 @@ export async function runVerb(
         await host.write(`${asJson ? renderJson(json) : text}\n`)
       },
       showProgress: (text) => {
-        // With --json, standard error is parsed by a program too, so it gets no progress.
+        // With --json, a program parses standard error too, so no progress is written there.
         if (!signal.aborted && !asJson) host.progress.show(text)
       },
       isWatched: host.isWatched === true,
@@ -114,7 +114,7 @@ export async function runVerb(
 function keyspaceOf(input: VerbInput, host: VerbHost): string | undefined {
   if (!input.verb.takesKeyspace) return undefined
   const name = input.text('keyspace') ?? host.keyspace
-  // An empty name, as from an unset variable in a script, must not select the default keyspace.
+  // A script's unset variable yields an empty name. That must not select the default keyspace.
   if (name === '') throw invalid(`--keyspace needs a name; ${DEFAULT_KEYSPACE} is the usual one`)
   return name === DEFAULT_KEYSPACE ? undefined : name
 }

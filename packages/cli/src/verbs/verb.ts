@@ -13,14 +13,14 @@ import type { RequestOptions, VerbClient } from './client'
 
 /**
  * A verb is a request to the cluster, such as `get`, `set` or `scan`. Each is defined once, and
- * works both as a line of the shell (`shell/`) and as a command (`commands/verb.ts`). Both pass it
- * a `VerbInput`, and print its answers through `VerbCall`.
+ * works both as a line of the shell (`shell/`) and as a command (`commands/verb.ts`). In both cases
+ * the verb gets a `VerbInput`, and prints its answers through a `VerbCall`.
  */
 export interface Verb {
   readonly name: string
   /** A name that users know from other tools. */
   readonly alias?: string
-  /** One line for lists of verbs. */
+  /** A one-line description, shown where verbs are listed. */
   readonly summary: string
   readonly operands: readonly Operand[]
   /** Options besides those that all verbs have. */
@@ -41,7 +41,7 @@ export interface Verb {
   readonly endsInOrder?: boolean
   /** Whether an interruption is the verb's normal end, so that its answer is still printed. */
   readonly endsByInterrupt?: boolean
-  /** Whether the verb needs no node for this input. If so, no cluster is looked for. */
+  /** Whether the verb can handle this input without a cluster. If so, none is looked for. */
   isOffline?(input: VerbInput): boolean
   run(call: VerbCall): Promise<VerbOutcome>
 }
@@ -49,7 +49,7 @@ export interface Verb {
 export interface Operand {
   readonly name: string
   readonly optional?: boolean
-  /** Whether the operand may be repeated. Only the last operand may be. */
+  /** Whether the operand may be repeated. Only the last operand can have this set. */
   readonly many?: boolean
   /** The allowed words, for completion. For a first operand, these are the verb's subcommands. */
   readonly choices?: readonly string[]
@@ -72,7 +72,7 @@ export interface VerbOption {
   readonly choices?: readonly string[]
 }
 
-/** 'missing' means that the answer is no; a command then exits with 1. */
+/** 'missing' is a negative answer, such as an absent key. A command then exits with code 1. */
 export type VerbOutcome = 'found' | 'missing'
 
 export interface VerbCall {
@@ -80,7 +80,7 @@ export interface VerbCall {
   connect(): Promise<VerbClient>
   /** The client, which may not be connected yet. */
   readonly client: VerbClient
-  /** The keyspace that `client` uses for keys. Undefined for the default keyspace. */
+  /** The keyspace that `client` reads and writes. Undefined for the default keyspace. */
   readonly keyspace?: string | undefined
   /** The keyspace selected in the shell or by CASSIO_KEYSPACE, even if the verb ignores it. */
   readonly hostKeyspace?: string | undefined
@@ -94,7 +94,7 @@ export interface VerbCall {
    * Resolves when the output can take more.
    */
   print(text: string, json: unknown): Promise<void>
-  /** Writes a line to standard error. With `--json` it writes `json` instead, if there is any. */
+  /** Writes a line to standard error. With `--json` it writes `json` if given, or else nothing. */
   note(text: string, json?: unknown): void
   /** Asks the user a question. This field is undefined if there is no user to ask. */
   readonly ask: ((question: string) => Promise<string>) | undefined
@@ -104,7 +104,7 @@ export interface VerbCall {
   readonly isWatched: boolean
   /** Writes bytes unchanged, for `get --raw`. */
   printRaw(bytes: Buffer): Promise<void>
-  /** Reads a file, or standard input for '-', unless the shell reads its commands from there. */
+  /** Reads a file. '-' means standard input, and is refused if the shell reads commands there. */
   readFile(path: string): Promise<Buffer>
   /** Runs a command line with the system's shell. @returns its exit code. */
   runProgram(commandLine: string, options: ProgramOptions): Promise<number>
@@ -134,7 +134,7 @@ export const KEYSPACE_OPTION: VerbOption = Object.freeze({
   summary: 'the keyspace of the keys',
 })
 
-/** All options of a verb, its own first. */
+/** Returns all options of a verb: first its own, then those that it shares with other verbs. */
 export function optionsOf(verb: Verb): VerbOption[] {
   return [
     ...verb.options,
@@ -162,7 +162,7 @@ export function optionUsage({ name, value, many }: VerbOption): string {
 /** The value of an option: `true` for a switch, several values where these are allowed. */
 export type OptionValue = TextOrBytes | true | readonly TextOrBytes[]
 
-/** Maps a switch to its occurrences, each given as the number of operands before it. */
+/** Maps each switch to its positions. A position is the number of operands before the switch. */
 export type SwitchPositions = ReadonlyMap<string, readonly number[]>
 
 /**
@@ -256,7 +256,7 @@ export class VerbInput {
     return this.parsed('consistency', parseConsistencyLevel)
   }
 
-  /** @throws CassioError CASSIO_INVALID with the message of what `parse` throws. */
+  /** Reads an option with `parse`. @throws CassioError CASSIO_INVALID with `parse`'s message. */
   parsed<Value>(name: string, parse: (text: string) => Value): Value | undefined {
     const text = this.text(name)
     if (text === undefined) return undefined

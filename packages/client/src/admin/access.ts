@@ -34,7 +34,7 @@ import { encodeBound, type Key } from '../keys/keys'
 export interface GrantRequest {
   /** The kind of access that the grant permits. */
   readonly kind: GrantKind
-  /** Required for 'read', 'write', 'write-only' and 'channels'. '' covers everything. */
+  /** The prefix of keys or channels, or '' for all. Grants on keys and channels require it. */
   readonly prefix?: Key | undefined
   /** The keyspace of a 'read', 'write' or 'write-only' grant. Default: 'default'. */
   readonly keyspace?: string | undefined
@@ -43,8 +43,8 @@ export interface GrantRequest {
 /** The options that `addUser` and `setPassword` share. */
 export interface PasswordOptions extends CallOptions {
   /**
-   * The new password, or `null` for none. Default: 32 random bytes as base64url, which the answer
-   * contains.
+   * The new password, or `null` for none. By default one is generated (32 random bytes as
+   * base64url) and returned in the answer.
    */
   readonly password?: string | null | undefined
 }
@@ -73,7 +73,7 @@ export interface PasswordAnswer extends AccessAnswer {
 
 /** Options of `issueToken`. */
 export interface TokenOptions extends CallOptions {
-  /** The user that the token logs in. Default: the user of this client. */
+  /** The user for whom the token is issued. Default: the user of this client. */
   readonly user?: string | undefined
   /** How many milliseconds the token is valid, by the node's clock; at most ten years. */
   readonly ttlMs: number
@@ -81,9 +81,9 @@ export interface TokenOptions extends CallOptions {
 
 /** The claims and limits that a token contains. */
 export interface TokenInfo {
-  /** Narrowed tokens share the id of the token that they were made from. */
+  /** The token's id. A token made by `narrowToken` has the same id as the original. */
   readonly id: string
-  /** The user that the token logs in. */
+  /** The user for whom the token was issued. */
   readonly user: string
   /** When it was issued, in milliseconds since the Unix epoch. */
   readonly issuedMs: number
@@ -109,11 +109,11 @@ const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix', 'keyspace'])
  * Users, their permissions and their tokens: `client.access`.
  *
  * A change needs a majority of the Raft voters, and then waits for all members. In the answer,
- * `pending` names the members that have not confirmed it. If the answer is lost, the change is sent
- * again. It takes effect once, but the new answer may say `changed: 0`.
+ * `pending` names the members that have not confirmed the change. If the answer is lost, the change
+ * is resent. It takes effect only once, but the new answer may say `changed: 0`.
  *
- * Calls fail with CASSIO_FORBIDDEN without the permission, which is 'users' unless a method names
- * another; with CASSIO_REFUSED for a missing user; and with CASSIO_INVALID on an older node.
+ * Calls need the permission 'users', unless a method names another. They fail with CASSIO_FORBIDDEN
+ * without it, CASSIO_REFUSED for an unknown user, and CASSIO_INVALID on an older node.
  *
  * The cluster must have a secret.
  */
@@ -154,7 +154,7 @@ export class ClientAccess {
     return this.withPassword('add-user', name, rules, rest)
   }
 
-  /** Removes a user, and ends its connections and tokens. `changed` is 0 if there was none. */
+  /** Removes a user, and ends its connections and tokens. For an unknown user, `changed` is 0. */
   removeUser(name: string, options?: CallOptions): Promise<AccessAnswer> {
     return this.edit({ do: 'remove-users', names: [name] }, options)
   }
@@ -215,7 +215,7 @@ export class ClientAccess {
     return this.change(name, grantRule('grant', parseGrant(grant)), options)
   }
 
-  /** Removes the grant with exactly this kind, prefix and keyspace. Others may cover the same keys. */
+  /** Removes only the grant with this kind, prefix and keyspace. Overlapping grants remain. */
   async revoke(name: string, grant: GrantRequest, options?: CallOptions): Promise<AccessAnswer> {
     return this.change(name, grantRule('revoke', parseGrant(grant)), options)
   }
@@ -239,8 +239,9 @@ export class ClientAccess {
   }
 
   /**
-   * Revokes a token (its text or id) and all tokens with that id. Users may revoke their own. A
-   * client that logged in with a token may revoke only that token, and only if it is not narrowed.
+   * Revokes a token, given as text or id, and all tokens with that id. Users may revoke their own.
+   * A client that logged in with a token may revoke only that token, and only if it is not
+   * narrowed.
    */
   async revokeToken(tokenOrId: string, options?: CallOptions): Promise<AccessAnswer> {
     const id = isTokenId(tokenOrId) ? tokenOrId : inspectToken(tokenOrId).id
@@ -258,8 +259,8 @@ export class ClientAccess {
   }
 
   /**
-   * Sets whether nodes accept plain-text connections; 'required' also ends those that are open. It
-   * needs the permission 'members'.
+   * Sets whether nodes accept plain-text connections. The mode 'required' also closes the open
+   * ones. This call needs the permission 'members'.
    */
   setTlsMode(mode: TlsRequirement, options?: CallOptions): Promise<AccessAnswer> {
     return this.edit({ do: 'tls', mode }, options)
@@ -269,13 +270,13 @@ export class ClientAccess {
   private async withPassword(
     action: 'add-user' | 'change-user',
     name: string,
-    before: readonly UserRule[],
+    otherRules: readonly UserRule[],
     { password: given, ...options }: PasswordOptions,
   ): Promise<PasswordAnswer> {
     const { random } = this.caller.session.ports
     const made = given === undefined ? newPassword(() => random.bytes(PASSWORD_BYTES)) : undefined
     const password = given ?? made
-    const rules = [...before]
+    const rules = [...otherRules]
     if (password !== undefined) rules.push({ do: 'add-password', password })
     const answer = await this.edit({ do: action, name, rules }, options)
     return made === undefined ? answer : { ...answer, password: made }
@@ -288,7 +289,7 @@ export class ClientAccess {
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
     const editId = this.caller.session.ports.random.bytes(EDIT_ID_BYTES)
     return this.call<AccessAnswer>('access', { ...edit, editId }, options).catch((error) => {
-      // Older nodes give this answer to the rules 'limit', 'grant-in' and 'revoke-in'.
+      // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error
       const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
       const needs = isInKeyspace
@@ -309,8 +310,8 @@ export class ClientAccess {
 }
 
 /**
- * Reads a token without asking a node. It does not tell whether the token is genuine or revoked.
- * @throws CassioError CASSIO_INVALID when the text is no user's token.
+ * Decodes a token locally, without checking whether it is genuine or has been revoked.
+ * @throws CassioError CASSIO_INVALID when the text is not a user's token.
  */
 export function inspectToken(text: string): TokenInfo {
   if (typeof text !== 'string') throw new TypeError('a token must be a string')
@@ -326,7 +327,7 @@ export function inspectToken(text: string): TokenInfo {
   return { id, user, issuedMs, expiresAtMs: endOfToken(token), limits }
 }
 
-/** Makes a password that does not begin with a hyphen, which commands would take for an option. */
+/** Makes a password without a leading hyphen, which a command line would parse as an option. */
 function newPassword(draw: () => Buffer): string {
   for (;;) {
     const password = draw().toString('base64url')

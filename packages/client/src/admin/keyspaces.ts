@@ -16,8 +16,8 @@ export interface ChangeKeyspaceOptions extends KeyspaceSettings, CallOptions {}
 /** Options of `keyspaces.create`. */
 export interface CreateKeyspaceOptions extends ChangeKeyspaceOptions {
   /**
-   * Whether the text between a key's first braces chooses its partition. A scan of `{cart/42}` then
-   * asks only that partition's replicas. It cannot be changed later. Default false.
+   * Whether only the text in a key's first braces chooses the key's partition. A scan of the prefix
+   * `{cart/42}` then asks only one partition's replicas. Fixed at creation. Default false.
    */
   readonly hashTags?: boolean | undefined
 }
@@ -36,7 +36,7 @@ export interface UndropKeyspaceOptions extends CallOptions {
 
 /** Options of `keyspaces.list`. */
 export interface ListKeyspacesOptions extends CallOptions {
-  /** Whether all nodes measure the keyspaces, for `bytes`. Default false. */
+  /** Whether to report each keyspace's size in `bytes`, which asks all nodes. Default false. */
   readonly sizes?: boolean | undefined
 }
 
@@ -55,9 +55,9 @@ const NAMES = {
  * Creates and removes keyspaces: `client.keyspaces`. To use one, call `client.keyspace(name)`.
  *
  * A change needs the permission 'members' and a majority of the Raft voters. It resolves once the
- * live members have it; the answer's `pending` names the others. After an error with `applied:
- * 'unknown'` the change may have been made. A mistyped name fails with CASSIO_NO_KEYSPACE, and an
- * impossible change with CASSIO_REFUSED.
+ * live members know of it; the answer's `pending` names the other members. After an error with
+ * `applied: 'unknown'` the change may have been made. An unknown name fails with
+ * CASSIO_NO_KEYSPACE, and an impossible change with CASSIO_REFUSED.
  */
 export class ClientKeyspaces {
   /** @internal */
@@ -85,8 +85,8 @@ export class ClientKeyspaces {
   }
 
   /**
-   * Changes the settings that are given, while the keyspace serves; `null` removes one. Stored
-   * values keep their expiry. After a change of replicas, `client.members()` reports the move.
+   * Changes the given settings without downtime; `null` removes a setting. Stored values keep their
+   * expiry. If the replicas change, data moves, and `client.members()` reports the progress.
    */
   change(name: string, options: ChangeKeyspaceOptions): Promise<KeyspaceAnswer> {
     return this.edit({ action: 'change', name }, options)

@@ -30,12 +30,12 @@ import {
   unreportedFailures,
 } from './repair-summary'
 
-/** The pause between two polls of a node's progress doubles from this minimum to the maximum. */
+/** The pause between two polls of a node's progress starts here, and doubles up to the maximum. */
 const POLL_MS_MIN = 50
 const POLL_MS_MAX = 1_000
 /** A node counts as lost after this many polls in a row without an answer. */
 const POLL_ATTEMPTS_MAX = 3
-/** How long a node has to confirm that it stops. */
+/** How long to wait for a node to confirm that it has stopped repairing. */
 const STOP_TIMEOUT_MS = 2_000
 
 export interface RepairRunPorts {
@@ -55,7 +55,7 @@ export interface RepairRunPorts {
 export interface RepairRunOptions {
   /** HOST:PORT of each member. */
   readonly addresses: readonly string[]
-  /** Undefined for all partitions. */
+  /** The partitions to repair; undefined for all. */
   readonly partitions: readonly number[] | undefined
   /** The numbers of all keyspaces; undefined if the cluster has only keyspace 0. */
   readonly keyspaces?: readonly number[] | undefined
@@ -120,7 +120,7 @@ export class RepairRun {
     return summaryOf(this.nodes, wanted)
   }
 
-  /** Ends the repair, and tells the nodes to stop, even if the caller no longer waits. */
+  /** Ends the repair, and tells the nodes to stop. These requests ignore the caller's signal. */
   private stop(error: unknown): void {
     if (this.failure !== undefined) return
     this.failure = { error }
@@ -135,8 +135,8 @@ export class RepairRun {
   }
 
   /**
-   * @throws what ends the whole repair. An error that concerns only this node is recorded in
-   *   `node`.
+   * Starts one node's run and polls it to its end. An error of only this node is recorded in
+   * `node`. Any other error is thrown, and ends the whole repair.
    */
   private async follow(node: NodeRun): Promise<void> {
     try {
@@ -155,8 +155,8 @@ export class RepairRun {
   }
 
   /**
-   * Starts the node's run. A node has only one run at a time, so this first waits for any earlier
-   * run to end, whichever client began it.
+   * Starts the node's run, which is its share of the repair. A node has only one run at a time, so
+   * this first waits for any earlier run to end, whichever client began it.
    */
   private async start(node: NodeRun): Promise<RepairProgress> {
     const { partitions, keyspaces, wanted, full } = this.options
@@ -178,7 +178,8 @@ export class RepairRun {
       node.isOurs = true
       const begun = await this.ask(node, params)
       // Another client's run may have started first. Accept the run that the node reports only if
-      // it could be ours: it has just begun, is not too large, and is full if we asked for that.
+      // it could be ours: it has just begun, has at most `wanted` partitions, and is a full repair
+      // if we asked for one.
       const isEnough = !full || begun.full !== false
       if (begun.done === 0 && begun.total <= wanted && isEnough) return begun
       node.isOurs = false
@@ -257,7 +258,7 @@ export class RepairRun {
 
 /**
  * Carries out `CassioClient.repair`.
- * @param defaultMs The time limit of each request when the options name none.
+ * @param defaultMs The timeout of each request if `options` has no `timeoutMs`.
  */
 export async function repairCluster(
   caller: Caller,

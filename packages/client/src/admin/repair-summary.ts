@@ -10,42 +10,41 @@ export interface RepairFailure {
   /** The cause, as a sentence. */
   readonly reason: string
   /**
-   * How many partitions are affected; 0 when unknown. A partition with several causes counts in
-   * each.
+   * How many partitions are affected; 0 when unknown. A partition can count in several failures.
    */
   readonly partitions: number
 }
 
 /** The result of a repair over all nodes. All replicas are equal when `verified` equals `total`. */
 export interface RepairSummary {
-  /** How many partitions were requested. One that two nodes both claimed to lead counts twice. */
+  /** How many partitions were requested. A partition that two nodes took on counts twice. */
   readonly total: number
-  /** How many of them are now equal on all their replicas. */
+  /** How many partitions are now equal on all their replicas. */
   readonly verified: number
-  /** How many of them had replicas that differed. */
+  /** How many partitions had replicas that differed. */
   readonly differed: number
   /** How many versions of keys were copied between replicas. */
   readonly cells: number
-  /** The size of these versions. */
+  /** The total size of the copied versions. */
   readonly bytes: number
-  /** Why the other partitions were not verified. */
+  /** Why the remaining partitions were not verified. */
   readonly failures: readonly RepairFailure[]
 }
 
 /** The progress of a repair. */
 export interface RepairReport extends RepairSummary {
-  /** How many partitions are verified or given up. */
+  /** How many partitions are finished, whether they were verified or have failed. */
   readonly done: number
   /**
-   * How many versions of keys all replicas have examined so far; absent while that is 0. Unlike
-   * `done`, it rises while a large partition is still being compared.
+   * How many versions of keys the replicas have examined so far; absent if none. Unlike `done`,
+   * this number rises while a large partition is still being compared.
    */
   readonly examined?: number
-  /** Addresses of the nodes that are still finishing an earlier run. */
+  /** Addresses of the nodes that must finish an earlier repair before they begin this one. */
   readonly waiting: readonly string[]
 }
 
-/** One node's share of a repair, as far as it is known. */
+/** What is known of one node's run. A run repairs the partitions that the node leads. */
 export interface RepairShare {
   readonly address: string
   /** All zero until the node's run has begun. */

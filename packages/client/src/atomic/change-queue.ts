@@ -26,8 +26,9 @@ export interface ChangeCalls {
 type Found = Pick<SerialAnswer, 'found' | 'stamp'>
 
 /**
- * A change is a call such as `update`, whose function computes a key's new value. It is slow if
- * that function is async and exceeds `FUNCTION_WAIT_MS`. It then leaves the queue and runs alone.
+ * A change is a call such as `update`, whose function computes a key's new value. A change is slow
+ * if its function is async and takes longer than `FUNCTION_WAIT_MS`. A slow change leaves the key's
+ * queue and runs alone.
  */
 interface Slow {
   readonly change: PendingChange
@@ -39,11 +40,11 @@ interface Decided {
   readonly decision: Decision
 }
 
-/** The result of applying several changes to a value, one after the other. */
+/** A round applies several changes to one value, one after the other. This is its result. */
 interface Round {
   /** The changes whose functions were called, with what they returned or threw. */
   readonly asked: Decided[]
-  /** The value to write; undefined when no change has changed it. */
+  /** The value to write; undefined if no function has returned a new value. */
   next: GivenValue | undefined
   slow: Slow | undefined
 }
@@ -55,9 +56,9 @@ const BATCH_CHANGES_MAX = 1_024
  * event loop.
  */
 const FUNCTION_WAIT_MS = 10
-/** How long one round's functions may take together. A failed write calls them all again. */
+/** The time limit for all functions of one round. It bounds the work that a conflict repeats. */
 const ROUND_MS = 100
-/** A change fails after other clients have changed its key first this many times in a row. */
+/** A change fails after this many conflicts in a row with other clients' writes to its key. */
 const CONFLICTS_MAX = 64
 
 /**
@@ -65,15 +66,15 @@ const CONFLICTS_MAX = 64
  * only one would succeed. Instead each change runs on the result of the previous change, and a
  * single write stores the last result:
  *
- * 1. Read the key. Changes that arrive from now on wait for the next round. So every change in this
- *    round was requested before the value that it sees was read.
+ * 1. Read the key. Changes that arrive from now on wait for the next round, so no change sees a
+ *    value that was read before the change was requested.
  * 2. Call the function of each change in turn. A change whose function is slow leaves the queue,
  *    and the changes behind it move to the next round.
  * 3. Write the last result, on condition that the key has not changed since step 1. If another
- *    client was first, the answer contains the new value: continue at 2.
+ *    client has written first, the node's answer contains the new value: continue at 2.
  *
- * If a function throws, its caller gets the exception only after the write has succeeded: the
- * function may have seen the result of another change, which does not count until it is written.
+ * If a function throws, its caller gets the exception only after the write has succeeded. The
+ * reason is that the function may have seen another change's result, which may never be written.
  */
 class ChangeQueue {
   private readonly waiting: PendingChange[] = []
@@ -111,8 +112,9 @@ class ChangeQueue {
       try {
         found ??= await this.read(left)
       } catch (error) {
-        // Reject the changes with too little time left for an attempt, and retry the others. If all
-        // have time left, the read did not fail for lack of time, so reject all.
+        // The read had the shortest timeout of all changes. So reject the changes with too little
+        // time left for an attempt, and retry the others. If all changes have time left, the read
+        // did not fail for lack of time, so reject all.
         const late = left.filter(({ time }) => time.ms <= ATTEMPT_MIN_MS)
         for (const change of late.length > 0 ? late : left) change.reject(error)
         continue
@@ -121,7 +123,7 @@ class ChangeQueue {
       left = asked.map(({ change }) => change)
       if (left.some(({ isOver }) => isOver)) {
         // A change timed out or was aborted meanwhile, and its caller was told that nothing
-        // changed. Later results may build on that change, so decide again.
+        // changed. Later results may build on that change, so call the functions again without it.
         if (slow !== undefined) void this.runAlone(slow.change, undefined, slow.decision)
         continue
       }
@@ -138,8 +140,8 @@ class ChangeQueue {
         continue
       }
       const { applied, stamp } = written
-      // The slow change can build on the written value only if that has no time to live. Otherwise
-      // only the node knows when the value expires.
+      // The slow change can build on the written value only if the value has no TTL. With a TTL,
+      // only the node knows when the value expires, so the slow change must read the key again.
       const isKnown = applied && next.ttlMs === undefined
       const basis = isKnown && stamp !== undefined ? { found: next, stamp } : undefined
       if (slow !== undefined) void this.runAlone(slow.change, basis, slow.decision)
@@ -268,7 +270,10 @@ class ChangeQueue {
     }
   }
 
-  /** Returns the value to retry with. Every second time it backs off instead, to read again. */
+  /**
+   * Returns the other client's value for the retry. After every second conflict it backs off
+   * instead and returns undefined, so that the key is read again.
+   */
   private async afterConflict(attempt: number, answer: SerialAnswer): Promise<Found | undefined> {
     if (attempt % 2 === 0) return answer
     await this.calls.backOff(attempt)
@@ -300,7 +305,7 @@ function noteConflict(change: PendingChange): void {
   change.reject(new CassioError('CASSIO_OVERLOADED', message, { advice }))
 }
 
-/** Runs read-modify-write changes, with one `ChangeQueue` for each key that has any. */
+/** Runs read-modify-write changes. Each key with pending changes has its own `ChangeQueue`. */
 export class ChangeQueues {
   /** By the key's bytes as latin1. */
   private readonly queues = new KeyMap<ChangeQueue>()

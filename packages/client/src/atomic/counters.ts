@@ -18,8 +18,8 @@ import type { Step } from './pending-change'
 /** Options of `increment`. */
 export interface IncrementOptions extends CallOptions {
   /**
-   * The consistency level at which you read and write this key, if not the client's. The addition
-   * is atomic at any level; at LOCAL_QUORUM it is also ordered with those reads and writes.
+   * The consistency level of your other reads and writes of this key. Default: the client's. The
+   * addition is atomic at any level; at LOCAL_QUORUM it is also ordered with those calls.
    */
   readonly consistency?: ConsistencyLevel | undefined
   /** Add only if the sum is at least this whole number; otherwise nothing is changed. */
@@ -35,7 +35,7 @@ export interface IncrementOptions extends CallOptions {
   readonly expiresAtMs?: number | undefined
 }
 
-/** Options without bounds, with which `increment` always returns a sum. */
+/** Options without `min` and `max`. With such options, `increment` always returns a sum. */
 export interface UnboundedIncrementOptions extends IncrementOptions {
   /** Not allowed here. */
   readonly min?: undefined
@@ -79,10 +79,11 @@ export async function increment(
     const request = { ...time.request(), consistency: options.consistency }
     return numberOf(await calls.run(key, command, request))
   } catch (error) {
-    // Fall back if 'count' reached an older node, which connected after `knowsCount` was checked.
+    // An older node may have connected after `knowsCount` was checked, and refused 'count'. Then
+    // fall back to a conditional write.
     if (command.do !== 'count' || !isUnknownToNode(error)) throw error
     const { applied, operation } = error
-    // A newer node may have carried out an earlier attempt.
+    // A newer node may have applied an earlier attempt. Check that, so as not to add twice.
     if (applied === 'unknown' && operation !== undefined) {
       const { state, number } = await calls.outcome(operation, time.request())
       if (state === 'done') return number
@@ -92,7 +93,7 @@ export async function increment(
   }
 }
 
-/** Counts by a conditional write, for nodes that do not know the command 'count'. */
+/** Increments by a read and a conditional write, for nodes that do not know 'count'. */
 function countByCondition(
   calls: CounterCalls,
   key: Buffer,

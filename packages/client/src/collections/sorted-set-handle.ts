@@ -22,25 +22,24 @@ export interface ScoreRangeOptions extends RankOptions {
 }
 
 /**
- * The sorted set in one key, made by `client.sortedSetAt`. Redis clients see the same one. Members
- * are ordered by their scores, and those with equal scores by their bytes. A score is any number
- * but NaN.
+ * The sorted set in one key, made by `client.sortedSetAt`. Redis clients see the same set. Members
+ * are ordered by score, then by their bytes. A score is any number but NaN.
  */
 export class SortedSetHandle<Item extends string | Buffer = string> {
   /** @internal */
   constructor(private readonly calls: CollectionCalls<Item>) {}
 
-  /** A handle for the same sorted set, whose members are Buffers. */
+  /** Returns a handle for the same sorted set that takes and returns members as Buffers. */
   asBytes(): SortedSetHandle<Buffer> {
     return new SortedSetHandle(this.calls.asBytes())
   }
 
-  /** A member's score; undefined if it is no member. */
+  /** Returns the score of `member`, or undefined if it is not in the set. */
   async score(member: Item, options?: ReadOptions): Promise<number | undefined> {
     return optionalNumberOf(await this.calls.read('zscore', [bytesOf(member)], options))
   }
 
-  /** How many members come before this one; undefined if it is no member. */
+  /** Returns how many members come before `member`, or undefined if it is not in the set. */
   async rank(member: Item, options: RankOptions = {}): Promise<number | undefined> {
     const { reverse, ...read } = options
     const name = reverse ? 'zrevrank' : 'zrank'
@@ -48,7 +47,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
   }
 
   /**
-   * The members with the ranks from `first` to `last`, both included, and their scores. Negative
+   * Returns the members from rank `first` to rank `last` inclusive, with their scores. Negative
    * ranks count from the end. The answer is limited to 4 MiB.
    */
   async range(first = 0, last = -1, options: RankOptions = {}): Promise<[Item, number][]> {
@@ -85,7 +84,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
     }
   }
 
-  /** Adds a member or changes its score, and returns whether it is new. */
+  /** Adds a member or changes its score. Returns whether the member is new. */
   async add(member: Item, score: number, options?: CallOptions): Promise<boolean> {
     return (await this.addMany([[member, score]], options)) === 1
   }
@@ -113,7 +112,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
     return this.calls.count('zrem', allBytesOf(members), options)
   }
 
-  /** Removes the members with scores from `min` to `max`, both included, and returns their number. */
+  /** Removes the members with scores from `min` to `max` inclusive. Returns how many there were. */
   async delByScore(min: number, max: number, options?: CallOptions): Promise<number> {
     const args = [scoreBytes('min', min), scoreBytes('max', max)]
     return this.calls.count('zremrangebyscore', args, options)

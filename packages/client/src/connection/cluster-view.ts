@@ -11,7 +11,7 @@ import {
 
 /** Where a key is stored, according to the cluster map. */
 export interface KeyLocation {
-  /** The key's 52-bit hash, or that of its hash tag. */
+  /** The 52-bit hash of the key, or of its hash tag (the text in braces) if that applies. */
   readonly hash: number
   /** The point in ten-dimensional space that the hash stands for. */
   readonly vector: readonly number[]
@@ -23,11 +23,11 @@ export interface KeyLocation {
   readonly replicas: readonly ClusterMember[]
   /** The name of the key's keyspace. Absent for the default one. */
   readonly keyspace?: string
-  /** The datacenters that decide on QUORUM. Absent unless replicas are set per datacenter. */
+  /** The datacenters that count for QUORUM. Absent unless replicas are set per datacenter. */
   readonly home?: readonly string[]
 }
 
-/** How many replicas a keyspace has, and where. The cluster map has these for the default one. */
+/** How many replicas a keyspace has, and where. For the default keyspace, pass the cluster map. */
 export type Replication = Pick<Keyspace, 'replicationFactor' | 'scheme'>
 
 interface Table {
@@ -40,7 +40,7 @@ interface Table {
 export class ClusterView {
   /** The names of the members' datacenters, sorted. */
   readonly datacenters: readonly string[]
-  /** Whether there is a scheme: replica counts per datacenter. If not, datacenters are ignored. */
+  /** Whether datacenters matter: the map has a `scheme`, a replica count per datacenter. */
   readonly hasDatacenters: boolean
   /** The placement table of each datacenter. Without a scheme there is one, with the key ''. */
   private readonly tables = new Map<string, Table>()
@@ -106,7 +106,7 @@ export class ClusterView {
     throw new CassioError('CASSIO_CONFIG', message, { advice: 'Name one of these.' })
   }
 
-  /** The partition of a hash, counted from the first partition of its keyspace. */
+  /** Returns the position of a hash's partition: its number within its keyspace, from 0. */
   positionOf(hash: number): number {
     return partitionOf(hash, this.map.partitionBits)
   }
@@ -128,7 +128,7 @@ export class ClusterView {
     return replicas
   }
 
-  /** @param key Includes its keyspace prefix. */
+  /** Returns where a key is stored. `key` must include its keyspace prefix. */
   locate(key: Buffer, hash = keyHash(key, 0, key.length), keyspace?: Keyspace): KeyLocation {
     const { partitionBits } = this.map
     const partition = partitionOfKey(key, partitionBits)

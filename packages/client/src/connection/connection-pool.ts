@@ -39,11 +39,11 @@ export interface PoolOwner
   onNodeReady(welcome: Welcome): void
   /** A connection was lost. `lost` are the requests without an answer. */
   onNodeLost(error: CassioError, lost: Attempt[], wasReady: boolean): void
-  /** The client has new credentials, or knows that none are coming. */
+  /** The client has new credentials, or has learned that it will get none. */
   onCredentials(): void
 }
 
-/** Tells the pool which datacenter the client uses, and to which nodes it should connect. */
+/** Tells the pool which datacenter the client uses, and which nodes the pool should dial. */
 export interface Locality {
   /** The datacenter that gets the client's requests. */
   readonly current: string
@@ -72,7 +72,7 @@ export class ConnectionPool implements ConnectionOwner {
   /** The connected nodes in the current datacenter; all connected nodes without a `locality`. */
   near: readonly PoolNode[] = []
   locality: Locality | undefined
-  /** Gets the events for `client.on`. */
+  /** Receives the events that the application can listen to with `client.on`. */
   onEvent: Listeners['emit'] | undefined
   readonly login: LoginState
   private readonly nodes = new Map<string, PoolNode>()
@@ -84,11 +84,12 @@ export class ConnectionPool implements ConnectionOwner {
   private pingTimer: Timer | undefined
   private isOpen = false
   private readonly wake: WakeDetector
-  /** Set when this process has slept; cleared once every node has reported its clock again. */
+  /** Set when this process wakes from a suspension, until all nodes have reported their clocks. */
   private isWaking = false
+  /** Two reasons for which the pool closes a connection itself. They are compared by identity. */
   private readonly duplicate = closedError('another address leads to the same node')
   private readonly unneeded = closedError('the node is in another datacenter')
-  /** Credentials are either fixed or come from functions. Exactly one of these two is set. */
+  /** Credentials are either `fixed`, or come from the application's functions through `source`. */
   private readonly fixed: Security | undefined
   private readonly source: CredentialSource | undefined
   private onEmpty: (() => void) | undefined
@@ -113,8 +114,8 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   /**
-   * Whether nodes are connected, but none is known to belong to the map's cluster. Such nodes had
-   * no cluster at their handshake, and may have founded a new cluster since.
+   * Whether nodes are connected, but none is known to belong to the cluster in our map. Such nodes
+   * had no cluster at their handshake, and may have founded a different cluster since.
    */
   get hasOnlyStrangers(): boolean {
     const isKnown = ({ connection }: PoolNode) => connection?.clusterId === this.clusterId
@@ -197,7 +198,7 @@ export class ConnectionPool implements ConnectionOwner {
     return member === undefined ? node : this.nodeOfMember(member)
   }
 
-  /** Returns `node`, or, if it is not connected, a node that reaches the same member. */
+  /** Returns `node` if it is connected, or else a connected node for the same member, if any. */
   reachedAs(node: PoolNode): PoolNode {
     if (node.isReady || node.memberId === undefined) return node
     return this.ready.find((each) => each.connection?.nodeId === node.memberId) ?? node
@@ -305,7 +306,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
 
-  /** An upper bound of the time in any stamp assigned so far, and so a floor for a new stamp. */
+  /** Returns a time for a new stamp to exceed: an upper bound of all stamps assigned so far. */
   stampFloor(nowMs: number): number {
     const readings = [...this.nodes.values()].map(({ hybrid }) => hybrid)
     return stampFloor(
@@ -315,9 +316,9 @@ export class ConnectionPool implements ConnectionOwner {
   }
 
   /**
-   * Whether a write to `target` must wait because this process has slept. A sleep outdates the
-   * readings of the nodes' clocks that `stampFloor` uses, so the write waits until `target` and all
-   * responsive nodes have reported their clocks again.
+   * Whether a write to `target` must wait because this process was suspended. That outdates the
+   * readings of the nodes' clocks, which `stampFloor` uses. So the write waits until `target` and
+   * all responsive nodes have reported their clocks again.
    */
   awaitsReadings(target: PoolNode, nowMs: number): boolean {
     this.noticeSleep(nowMs)
@@ -393,13 +394,13 @@ export class ConnectionPool implements ConnectionOwner {
     node.connection = undefined
     node.successor?.close(this.duplicate)
     if (error === this.unneeded) {
-      // Drop the reading of the node's clock: without a connection it gets ever less exact.
+      // Drop the reading of the node's clock, which cannot be refreshed without a connection.
       node.hybrid = undefined
       this.removeReady(node)
       this.owner.onNodeLost(error, lost, false)
       return
     }
-    // This counts as a failure whatever the reason, so that nothing dials in a tight loop.
+    // Any other close counts as a failure, so that the backoff prevents dialling in a tight loop.
     node.failures += 1
     node.lastError = error === this.duplicate ? undefined : error
     // A node ends a login when its user is removed, or its token has expired or was revoked.
@@ -408,7 +409,7 @@ export class ConnectionPool implements ConnectionOwner {
     const isIncurable = refusesConnection(error.code) || error.code === 'CASSIO_PROTOCOL'
     node.isRefusing = isLoggedOut || (connection.nodeId === '' && isIncurable)
     const wasReady = this.ready.includes(node)
-    // The user has too many connections: calls fail instead of waiting for the next dial.
+    // If the user has too many connections, let calls fail instead of waiting for the next dial.
     if (error.userLimit === 'connections') node.isRefusing = true
     if (wasReady) this.removeReady(node)
     if (isLoggedOut && this.source?.isOutdated(connection.security)) this.forgetRefusal(node)
@@ -450,6 +451,7 @@ export class ConnectionPool implements ConnectionOwner {
     }
   }
 
+  /** Called when the credential functions have finished. `isNew`: they gave new credentials. */
   private onAsked(isNew: boolean): void {
     if (isNew) {
       for (const node of this.nodes.values()) if (node.isRefusing) this.forgetRefusal(node)
@@ -534,7 +536,7 @@ export class ConnectionPool implements ConnectionOwner {
     this.dialWanted()
   }
 
-  /** Whether the connection leads to another cluster than the map's. */
+  /** Whether the connection leads to a different cluster than the one in our map. */
   private isOfOtherCluster({ clusterId }: NodeConnection): boolean {
     return clusterId !== '' && this.clusterId !== '' && clusterId !== this.clusterId
   }
@@ -552,7 +554,7 @@ export class ConnectionPool implements ConnectionOwner {
     return this.ready.some((node) => node.connection?.nodeId === nodeId)
   }
 
-  /** Returns undefined while there are no credentials. `onAsked` dials again when they come. */
+  /** Returns undefined while there are no credentials. When they arrive, `onAsked` dials again. */
   private dial(node: PoolNode): NodeConnection | undefined {
     const security = this.fixed ?? this.source!.current
     if (security === undefined) return undefined

@@ -23,7 +23,7 @@ export interface Credentials {
   readonly endMs: number
 }
 
-/** A credential function that takes longer has failed, and is retried. A late result is used. */
+/** The timeout of a credential function. It is then retried, but a late result is still used. */
 export const ANSWER_MS_MAX = 10_000
 /** Credentials are renewed when this share of their remaining lifetime has passed. */
 const RENEW_SHARE = 2 / 3
@@ -31,7 +31,10 @@ const RENEW_SHARE = 2 / 3
 const TICK_MS = 1_000
 /** After a failed renewal of expiring credentials, the next try comes within this time. */
 const RETRY_MS = 30_000
-/** Backoff after refused logins: from `min` up to `max`, or to `loggedOut` if all nodes refuse. */
+/**
+ * The pause between retries of a refused login grows from `min` to `max`. While no connection is
+ * logged in, it grows only to `loggedOut`.
+ */
 const PAUSE_MS = { min: 250, loggedOut: 5_000, max: 60_000 }
 
 /**
@@ -40,11 +43,11 @@ const PAUSE_MS = { min: 250, loggedOut: 5_000, max: 60_000 }
  *
  * - before the first connection;
  * - after two thirds of the time that the token or certificate has left, by the nodes' clocks. If
- *   the functions return the same values, the rule applies again, so the calls get more frequent;
+ *   they return the same values, they are called again after two thirds of the rest, and so on;
  * - immediately when a login ends, and with growing pauses while nodes refuse the login.
  *
- * New credentials are on trial until a node accepts them. If a node refuses them first, for example
- * because their file was read half written, the client returns to the credentials that still work.
+ * New credentials are on trial until a node accepts them. If a node refuses them during the trial,
+ * say because their file was half written, the client returns to the credentials that still work.
  *
  * The functions are not called for each connection, or at a fixed interval, because a function may
  * issue a new token each time.
@@ -53,7 +56,10 @@ export class CredentialSource {
   private credentials: Credentials | undefined
   /** The latest credentials that a node has accepted. */
   private accepted: Credentials | undefined
-  /** While there is no login: 'asking' the functions, then 'trying' their result on a node. */
+  /**
+   * A login begins with 'asking' the functions, and then 'trying' their result on a node. It is
+   * 'settled' once it has succeeded or failed.
+   */
   private phase: 'asking' | 'trying' | 'settled' = 'asking'
   /** Why the last call of the functions brought no new credentials. */
   private failure: CassioError | undefined
@@ -63,7 +69,7 @@ export class CredentialSource {
   private renewAtMs: number | undefined
   private pausedAtMs = Number.NEGATIVE_INFINITY
   private pauses = 0
-  /** Calls of the functions are numbered: the latest that began, and the latest that succeeded. */
+  /** The numbers of the last call of the functions that began, and of the last that succeeded. */
   private asked = 0
   private answered = 0
 
@@ -78,7 +84,7 @@ export class CredentialSource {
     return this.phase === 'asking' ? undefined : this.credentials?.security
   }
 
-  /** Whether calls should wait for a login instead of failing. */
+  /** Whether requests should wait for a login instead of failing. */
   get isRenewing(): boolean {
     return this.phase !== 'settled'
   }
@@ -92,7 +98,7 @@ export class CredentialSource {
     return this.credentials !== undefined
   }
 
-  /** The error for a call that times out while credentials are awaited; otherwise undefined. */
+  /** The error for a request that times out while credentials are awaited; otherwise undefined. */
   get lateError(): CassioError | undefined {
     if (this.phase !== 'asking') return undefined
     const late = failureOf(this.options, 'no result yet')
@@ -108,7 +114,7 @@ export class CredentialSource {
     return this.failure === undefined ? refusal : joined(refusal, this.failure)
   }
 
-  /** Calls the functions, unless a call is under way. */
+  /** Calls the credential functions, unless they are already running. */
   ask(): void {
     if (this.answerTimer !== undefined) return
     this.asked += 1
@@ -125,7 +131,10 @@ export class CredentialSource {
     )
   }
 
-  /** Call it every second while a node is connected. @param nodeTimeMs The nodes' time of day. */
+  /**
+   * Renews the credentials when that is due. Call it every second while a node is connected.
+   * @param nodeTimeMs The nodes' time of day.
+   */
   tick(nodeTimeMs: number): void {
     const leftMs = (this.credentials?.endMs ?? Number.POSITIVE_INFINITY) - nodeTimeMs
     if (!Number.isFinite(leftMs) || this.answerTimer !== undefined) return
@@ -226,7 +235,7 @@ export async function resolveCredentials(
     try {
       const result: unknown = await given()
       const isTls = name === 'tls'
-      // A token that was read from a file ends with a line feed.
+      // A token that was read from a file may end with a line feed.
       const value = name === 'token' && typeof result === 'string' ? result.trim() : result
       if (value && typeof value === (isTls ? 'object' : 'string')) return value
       throw new TypeError(

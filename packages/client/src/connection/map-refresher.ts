@@ -16,7 +16,7 @@ import { ClusterView } from './cluster-view'
 const REFRESH_TIMEOUT_MS = 5_000
 /** A client that is in use polls for a newer map this often. */
 const POLL_EVERY_MS = 10_000
-/** The backoff skips its first rounds, so the first pause before a retry is about 100 ms. */
+/** The backoff begins at this round, so that the first pause before a retry is about 100 ms. */
 const FIRST_ROUND = 4
 
 /**
@@ -26,8 +26,8 @@ const FIRST_ROUND = 4
  */
 export class MapRefresher {
   /**
-   * How many fetches `askLatest` has begun, and the number of the last that succeeded. Such a fetch
-   * finds every map change that was complete when it began, if the Raft voters can be reached.
+   * `askLatest` numbers its fetches. These are the last one begun and the last one that succeeded.
+   * Such a fetch sees all map changes that were complete when it began, if the Raft voters answer.
    */
   latestBegun = 0
   latestDone = 0
@@ -59,11 +59,12 @@ export class MapRefresher {
         return
       } catch (error) {
         if (!(error instanceof CassioError)) throw error
-        // The last attempt may have run out of time itself. The error before it says more.
+        // If the last attempt timed out, report the error before it, which is more informative.
         if (error.code === 'CASSIO_TIMEOUT' && transient !== undefined) {
           throw notFormed(transient, timeoutMs)
         }
-        // Do not retry after silence: the dispatcher has already tried the other nodes.
+        // Do not retry if the node gave no answer: the dispatcher has already tried the other
+        // nodes.
         const isForming = mayPass(error.code) && !isOfKind(error.code, 'silent')
         if (!isForming || error.userLimit !== undefined) throw error
         transient = error
@@ -82,14 +83,14 @@ export class MapRefresher {
     this.retry?.cancel()
     const done = (): void => {
       this.isRefreshing = false
-      // With an old map, requests continue, and the next CASSIO_STALE_MAP triggers a refresh. With
-      // no map they wait, and nothing else would trigger a refresh.
+      // Retry only if there is no map: requests then wait, and nothing else would trigger a
+      // refresh. With an old map requests continue, and the next CASSIO_STALE_MAP triggers one.
       if (this.knownView === undefined) this.refreshLater()
     }
     this.fetch(REFRESH_TIMEOUT_MS, undefined).then(done, done)
   }
 
-  /** Starts `fetchLatest`, unless it is running. Its success resumes calls that await the map. */
+  /** Starts `fetchLatest` unless it is running. On success, calls that await the map resume. */
   askLatest(): void {
     // This runs even after `close`, because the client lets its calls in flight finish.
     if (this.isAskingLatest) return
@@ -178,7 +179,7 @@ function parseView(answer: unknown): ClusterView {
   }
 }
 
-/** Whether `fetchFirst` failed only because its time was up. */
+/** Whether `error` from `fetchFirst` is transient, so that waiting longer might have helped. */
 export function isStillForming(error: unknown): boolean {
   return error instanceof CassioError && mayPass(error.code)
 }

@@ -47,27 +47,27 @@ const HANDSHAKE_TIMEOUT_MS = 5_000
 const SILENCE_MAX_MS = 10_000
 /** A frame must be complete within this time. */
 const FRAME_ASSEMBLY_MAX_MS = 10_000
-/** A PONG that takes longer is doubted: it may have lain unread while this process was busy. */
+/** A slower PONG's clock reading is doubted: it may have lain unread while we were busy. */
 const PONG_DOUBT_MS = 100
 const ANSWER_ID_BYTES = 4
-/** This much output is sent before the event-loop turn ends, so the node can start early. */
+/** Once this much output is queued, it is sent without waiting for the event-loop turn to end. */
 const EARLY_BYTES = 16 * 1024
 
 export interface ConnectionOwner {
   onReady(connection: NodeConnection, welcome: Welcome): void
-  /** The node has answered a PING, so it is more than an open port. */
+  /** The node has answered a PING, so it is working, and not just accepting connections. */
   onAlive(connection: NodeConnection): void
-  /** The node has reported its clocks again after this process slept. */
+  /** The node has reported its clocks again after this process was suspended ("slept"). */
   onReadingRenewed(): void
-  /** There is output to send with `flush`. It is not called again until after that flush. */
+  /** There is output to send with `flush`. This is called only once between two flushes. */
   onOutput(connection: NodeConnection): void
   /** There is so much output that it should be sent before the turn ends. */
   onMuchOutput(connection: NodeConnection): void
-  /** Sets the attempt's `deadlineMs`, right before it is sent. */
+  /** Must set the `deadlineMs` of an attempt (one try of a request). Called just before sending. */
   onSend(attempt: OutgoingRequest, nowMs: number): void
   /** Called for each message that ends a request. An exception closes the connection. */
   onAnswer(attempt: OutgoingRequest, type: number, buffer: Buffer, from: number, to: number): void
-  /** The node reports that it still awaits replicas. The attempt stays in flight. */
+  /** The node reports that it is still waiting for replicas. The attempt stays in flight. */
   onOverdue(attempt: OutgoingRequest, error: CassioError): void
   /** Called once. `lost` are the requests without an answer, sent or not. */
   onClosed(connection: NodeConnection, error: CassioError, lost: OutgoingRequest[]): void
@@ -100,13 +100,13 @@ export class NodeConnection implements NodeHealth {
   knowsCount = false
   /** Whether the node knows LOCAL_ONE, LOCAL_QUORUM and EACH_QUORUM. */
   knowsDatacenters = false
-  /** Whether the node knows the TRACE message. An older node would close the connection on it. */
+  /** Whether the node knows the message type TRACE. An older node would close the connection. */
   takesTraces = false
-  /** Whether the node reads a `tracestate` in TRACE. */
+  /** Whether the node reads the W3C `tracestate` in a TRACE message. */
   takesTraceStates = false
   /** How many requests are enqueued or sent, and not answered. */
   inFlight = 0
-  /** The size of these requests. */
+  /** The total size of the requests that `inFlight` counts. */
   inFlightBytes = 0
   /** When the last bytes arrived. Latency measurements end at this time. */
   receivedMs = 0
@@ -141,15 +141,15 @@ export class NodeConnection implements NodeHealth {
   private openedMs = 0
   private outputAnnounced = false
   /**
-   * Since when the node owes an answer: the time of its last bytes, or of the first message sent
-   * after them. Infinity if it owes none.
+   * Since when the node has been silent although it owes an answer. This is when its last bytes
+   * came, or when we next sent a message. Infinity if the node owes no answer.
    */
   private owedSinceMs = Number.POSITIVE_INFINITY
   /** How many requests in flight are long polls. The node may stay silent while they wait. */
   private longPolls = 0
   /** The number of the latest PING, which the node's PONG repeats. */
   private pingToken = 0
-  /** The token of the last PING that was sent before this process slept. */
+  /** The `pingToken` of the last PING that was sent before this process slept. */
   private sleepToken = -1
   private pingPending = false
   private pingSentMs = 0
@@ -158,7 +158,7 @@ export class NodeConnection implements NodeHealth {
   /** PINGs are sent back to back until `caughtUpMs` has reached this time. */
   private awaitedMs = Number.NEGATIVE_INFINITY
   private pongDoubted = false
-  /** The round trip of the last PING. `roundTripMs` is the shorter of the last two. */
+  /** The round trip of the last PING. `roundTripMs` is the shorter of the last two round trips. */
   private lastPingMs = Number.POSITIVE_INFINITY
   private roundTripMs = 0
   /** Since when a frame has been incomplete, and how many frames had been read before it. */
@@ -237,7 +237,7 @@ export class NodeConnection implements NodeHealth {
     this.announceOutput()
   }
 
-  /** After a sleep, asks for the node's clocks again. A PONG to an earlier PING is ignored. */
+  /** Asks for the node's clocks again after this process slept. An earlier PING does not count. */
   onWake(): void {
     this.awaitsReading = true
     this.sleepToken = this.pingToken
@@ -247,7 +247,7 @@ export class NodeConnection implements NodeHealth {
     this.ping()
   }
 
-  /** Pings until the node has shown that it read everything sent before `timeMs`, a past time. */
+  /** Pings until the node has shown that it has read everything that we sent before `timeMs`. */
   catchUp(timeMs: number): void {
     this.awaitedMs = Math.max(this.awaitedMs, timeMs)
     this.ping()
@@ -259,7 +259,7 @@ export class NodeConnection implements NodeHealth {
     this.push(nowMs, epoch)
   }
 
-  /** Sends what was enqueued so far; the turn may bring more. */
+  /** Sends what was enqueued so far. Unlike `flush`, this is called before the turn ends. */
   push(nowMs: number, epoch: number): void {
     if (this.state === 'closed') return
     const { queue } = this
@@ -292,7 +292,7 @@ export class NodeConnection implements NodeHealth {
     }
   }
 
-  /** Records the latency of an answer. Silence is not measured, as the node may have stopped. */
+  /** Records an answer's latency. Unanswered requests do not count: the node may have stopped. */
   observeLatency(attempt: OutgoingRequest, nowMs: number): void {
     const measuredMs = nowMs - attempt.sentMs
     this.capacity.onAnswered(measuredMs)
@@ -398,7 +398,8 @@ export class NodeConnection implements NodeHealth {
     if (this.state === 'closed') return
     this.receivedMs = this.ports.clock.monotonicMs()
     if (!this.isResponsive(this.receivedMs)) this.recoveredMs = this.receivedMs
-    // The node is no longer silent. Note that first: the answers in this chunk may cause retries.
+    // Record the end of the silence first, as answers in this chunk may cause retries that check
+    // it.
     this.owedSinceMs = this.receivedMs
     try {
       this.reader.push(chunk)
@@ -408,7 +409,7 @@ export class NodeConnection implements NodeHealth {
     }
     const { fault, frames } = this.reader
     if (fault !== undefined) {
-      // An invalid first frame means another kind of server, not a damaged frame.
+      // If the very first frame is invalid, the other side is not a Cassiopeia node.
       const foreign = `${this.address} does not speak Cassiopeia's protocol`
       this.close(protocolError(frames === 0 ? foreign : `${this.address}: ${fault}`))
     }
@@ -431,7 +432,8 @@ export class NodeConnection implements NodeHealth {
     if (type === MessageType.CHALLENGE) {
       const proof = this.handshake.onChallenge(parsePacked(body), this.connection.channel?.binding)
       if (!this.isEncrypted && this.security.triesTls && this.handshake.hasMissedTls) {
-        // The node was upgraded since it refused TLS. The next connection will be encrypted.
+        // The node refused TLS, but now says that it has TLS, so it was upgraded in between. Give
+        // up this connection; the next one will be encrypted.
         throw this.connectionError('it has TLS, but has just answered in plain text')
       }
       this.writer.write(MessageType.PROOF, pack(proof))
@@ -464,15 +466,15 @@ export class NodeConnection implements NodeHealth {
     this.knowsDatacenters = announcedLevel(welcome) >= FeatureLevel.datacenters
     this.takesTraces = announcedLevel(welcome) >= FeatureLevel.traces
     this.takesTraceStates = announcedLevel(welcome) >= FeatureLevel.traceStates
-    // Cluster maps and scan pages may be larger than the node's largest value, so the format's own
-    // limit applies.
+    // Cluster maps and scan pages may be larger than the node's `maxValueBytes`. So allow the
+    // largest frame that the protocol permits.
     this.reader.maxPayloadBytes = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES
     this.remoteClock.observe(monotonicMs, this.receivedMs)
     this.observeHybrid(hybridMs, this.openedMs)
     // This process slept during the handshake, so the WELCOME's clock readings may be old.
     if (this.awaitsReading) this.onWake()
-    // The handshake took at least one round trip. Count it as a PING, so that it limits
-    // `roundTripMs` if the first real PING is delayed.
+    // The handshake took at least one round trip. Count it as a PING, so that a delay of the first
+    // real PING cannot inflate `roundTripMs`.
     this.lastPingMs = this.receivedMs - this.openedMs
     this.owner.onReady(this, welcome)
     this.ping()
@@ -546,9 +548,10 @@ export class NodeConnection implements NodeHealth {
   }
 
   /**
-   * A delayed PONG makes the remote clock seem behind. All deadlines would then be too early, and
-   * the node would drop the requests. So a slow PONG is ignored, unless the next PONG is slow too:
-   * then the network is slow.
+   * Records the node's monotonic clock, which is needed to express deadlines in the node's time. A
+   * delayed PONG makes that clock seem behind. All deadlines would then be too early, and the node
+   * would drop the requests. So a slow PONG is ignored, unless the next PONG is slow too, which
+   * shows that the network itself is slow.
    */
   private observeRemote(remoteMs: number): void {
     const isSlow = this.receivedMs - this.pingSentMs > PONG_DOUBT_MS

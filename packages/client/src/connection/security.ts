@@ -18,13 +18,13 @@ import {
  * The client's option `tls`. Certificates and keys are PEM: the contents of a file, not its path.
  */
 export interface ClientTlsOptions {
-  /** The CAs that may have signed the nodes' certificates. `cassio cert ca` prints a cluster's. */
+  /** The CAs that may sign the nodes' certificates. `cassio cert ca` prints the cluster's CA. */
   readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
-  /** The client's certificate. If it is the only credential, it logs in the user that it names. */
+  /** The client's certificate. Without other credentials, the user that it names is logged in. */
   readonly cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined
-  /** The name that the certificates of all nodes must have. Default: each node's own host. */
+  /** The name that every node's certificate must have. Default: the host name of that node. */
   readonly servername?: string | undefined
 }
 
@@ -61,18 +61,20 @@ export function isFixed(options: CredentialOptions): options is SecurityOptions 
 export interface Destination {
   readonly address: string
   readonly target: Address
+  /** Whether the node has used TLS before. If so, plain text is refused as a downgrade attack. */
   readonly hasHadTls: boolean
 }
 
 const TLS_FIELDS: readonly string[] = ['ca', 'cert', 'key', 'servername']
 
 /**
- * Decides how a client's connections are encrypted, and how each side proves who it is.
+ * Decides how a client's connections are encrypted, and how each side proves who it is. A node's
+ * proof of the secret is bound to the TLS channel, so it can stand in for a certificate check.
  *
  * | the client has | TLS | the node is recognised by |
  * | --- | --- | --- |
- * | `secret` | if the node has it | its proof of the secret, which covers the channel |
- * | `secret`, and `tls` | required | the same |
+ * | `secret` | if the node offers it | its proof of the secret |
+ * | `secret`, and `tls` | required | its proof of the secret |
  * | `secret`, and `ca` or `servername` | required | its certificate and name, and its proof |
  * | `password`, `token`, or only `tls` | required | its certificate and name |
  */
@@ -143,7 +145,7 @@ export class Security {
     return new CassioError('CASSIO_TLS_REQUIRED', `${address} has no TLS, ${reason}`, { advice })
   }
 
-  /** The error for a TLS handshake that would only fail again; undefined for other failures. */
+  /** Returns an error if retrying the failed TLS handshake is pointless; otherwise undefined. */
   refusalOf(node: Destination, cause: Error | undefined): CassioError | undefined {
     if (isNoTls(cause)) return this.plainRefusal(node)
     if (!isNodeUntrusted(cause)) return undefined

@@ -9,7 +9,7 @@ import type { ClusterView } from './cluster-view'
 import { isStillForming, MapRefresher } from './map-refresher'
 import type { PoolNode } from './pool-node'
 
-/** The parts that `connect` builds. If it fails, the next `connect` builds a new link. */
+/** A link is the set of parts that `connect` builds. After a failed `connect`, it is discarded. */
 interface Link {
   readonly dispatcher: Dispatcher
   readonly maps: MapRefresher
@@ -18,13 +18,13 @@ interface Link {
 
 /** A client's connection to its cluster, from `connect` to `disconnect`. */
 export class Session {
-  /** The latest `connect`, unless it failed. */
+  /** The promise of the latest `connect`; undefined if that call failed. */
   connecting: Promise<void> | undefined
   readonly listeners: Listeners
   private link: Link | undefined
   private madePorts: ClientPorts | undefined
   private closing: Promise<void> | undefined
-  /** The pending closes of links whose `connect` failed. */
+  /** One promise for each link that is still closing after its `connect` failed. */
   private readonly abandoned = new Set<Promise<void>>()
   private hasFailed = false
   /** Whether the last `connect` failed only because a credential function gave no result. */
@@ -32,7 +32,7 @@ export class Session {
   private readonly aborter = new AbortController()
   /** Watches the abort signals of waits that last longer than a single call. */
   readonly aborts = new AbortListeners<() => void>((end) => end())
-  /** The open mirrors, which end with the session. */
+  /** The open mirrors (see `client.mirror`). They are closed with the session. */
   readonly mirrors = new Set<{ close(): Promise<void> }>()
 
   constructor(private readonly settings: ClientSettings) {
@@ -63,17 +63,17 @@ export class Session {
     return this.link?.dispatcher.isFull ?? false
   }
 
-  /** Why the client is not logged in, if nodes have ended its login. */
+  /** If nodes have ended the client's login, the error that says why. */
   get loginError(): CassioError | undefined {
     return this.link?.dispatcher.pool.login.error
   }
 
-  /** Like `loginError`, but also while new credentials are awaited. */
+  /** Like `loginError`, but also set while credentials are awaited. For calls that time out. */
   get lateLoginError(): CassioError | undefined {
     return this.link?.dispatcher.pool.login.lateError
   }
 
-  /** Whether a client that is refused now may be accepted later. */
+  /** Whether a login that is refused now may succeed later, for example with new credentials. */
   get expectsLogin(): boolean {
     return this.link?.dispatcher.pool.login.isExpected ?? this.lackedCredentials
   }
@@ -116,7 +116,7 @@ export class Session {
     if (this.isClosed) throw closedError()
     if (this.link !== undefined) return this.link.dispatcher
     if (this.hasFailed) {
-      // If it fails again, the calls that wait for the connection are rejected.
+      // If this `connect` fails too, the calls that wait for it are rejected with its error.
       this.connect().catch(() => {})
       return this.link!.dispatcher
     }
@@ -154,8 +154,8 @@ export class Session {
 
   private async fetchMap(link: Link): Promise<void> {
     const { dispatcher, maps } = link
-    // If the first `connect` fails, the calls that wait for it fail too. After that, calls
-    // themselves trigger a `connect`, and it keeps trying in the background while any of them wait.
+    // If the first `connect` fails, the calls that wait for it fail too. Any later `connect` still
+    // rejects when its time is up, but keeps trying in the background while calls are waiting.
     const hasFailedBefore = this.hasFailed
     try {
       await maps.fetchFirst(this.settings.connectTimeoutMs, this.aborter.signal)
@@ -211,7 +211,7 @@ async function closeLink({ dispatcher, maps, stopWatching }: Link): Promise<void
   await dispatcher.close()
 }
 
-/** Waits for `work`, or until a simulation's time stops, as `work` could then never finish. */
+/** Waits for `work`. Gives up if a simulation's time stops, as `work` could then never finish. */
 async function settledOrStill(
   work: Promise<unknown>,
   onStandstill: NonNullable<ClientPorts['onStandstill']>,

@@ -19,7 +19,7 @@ export interface HybridReading {
   readonly atMs: number
   /** The travel time included in `ceilingMs`. Absent if it is at most `TRAVEL_MS.near`. */
   readonly travelMs?: number
-  /** Whether this process has slept since: see `WakeDetector`. */
+  /** Whether this process was suspended ("slept") since the report: see `WakeDetector`. */
   readonly isOutdated?: true
 }
 
@@ -33,13 +33,14 @@ export const NO_READING: HybridReading = Object.freeze({ ceilingMs: 0, atMs: 0 }
  */
 const TRAVEL_MS = Object.freeze({ near: 100, far: 1_000 })
 const ROUND_TRIP_FACTOR = 1.25
-/** Readings this far above the lowest are ignored: a node with such a clock assigns no stamps. */
+/** A reading this far above the lowest is ignored: a node so far ahead assigns no stamps. */
 const SPREAD_MAX_MS = 5_000
-/** How much faster than ours a node's clock may run. */
+/** A node's clock is assumed to run at most this many times as fast as ours. */
 const CLOCK_RATE_MAX = 1.01
 
 /**
- * The new reading after a node has reported `hybridMs`, in answer to a message sent `tookMs` ago.
+ * Returns the new reading after a node has reported its hybrid time `hybridMs`, in answer to a
+ * message that was sent `tookMs` ago.
  * @param usualMs The node's usual round trip; 0 if it is not known.
  */
 export function nextReading(
@@ -82,7 +83,7 @@ function ceilingAt({ ceilingMs, atMs }: HybridReading, nowMs: number): number {
 export function stampFloor(readings: readonly HybridReading[], nowMs: number): number {
   const known = readings.filter(({ ceilingMs }) => ceilingMs > 0)
   const ceilings = known.map((reading) => ceilingAt(reading, nowMs))
-  // A reading from before a sleep may be too low, and would make the others seem far ahead.
+  // A reading from before a sleep may be too low. As `lowest`, it would disqualify the others.
   const current = ceilings.filter((_, index) => known[index]!.isOutdated !== true)
   const lowest = Math.min(...(current.length > 0 ? current : ceilings))
   const sane = ceilings.filter((ceiling) => ceiling - lowest <= SPREAD_MAX_MS)
@@ -91,7 +92,7 @@ export function stampFloor(readings: readonly HybridReading[], nowMs: number): n
 
 /**
  * Prepares a write to be sent again. If an earlier attempt may have taken effect, the write also
- * gets an id, so that nodes can recognise the repeat (see `nameRepeat`).
+ * gets an id (see `nameRepeat`), so that nodes can recognise it as a retry.
  */
 export function markRepeat(
   { body, mayBeApplied, sinceMs }: { body: Body; mayBeApplied: boolean; sinceMs: number },
@@ -103,7 +104,7 @@ export function markRepeat(
   if (mayBeApplied) nameRepeat(bytes, sinceMs, random.unit())
 }
 
-/** Asks the coordinator for a stamp above `floorMs`, unless the caller has chosen the stamp. */
+/** Marks `cell` as needing a stamp above `floorMs`, unless the application chose its stamp. */
 export function raiseStamp(cell: Buffer, floorMs: number): void {
   if ((cellFlags(cell, 0) & CellFlag.clientStamp) !== 0) return
   cell.writeUIntBE(floorMs, CELL_STAMP_AT, 6)

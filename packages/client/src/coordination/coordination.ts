@@ -24,8 +24,8 @@ export interface OnceOptions extends Omit<HoldOptions, 'ttlMs'> {
    */
   readonly ttlMs?: number | undefined
   /**
-   * The caller that does the work is replaced by the next one if it sends no heartbeat for this
-   * many milliseconds. 1,000 to 3,600,000. Default: 30,000, or `ttlMs` if that is shorter.
+   * If the caller that does the work sends no heartbeat for this many milliseconds, the next caller
+   * takes over. 1,000 to 3,600,000. Default: 30,000, or `ttlMs` if that is shorter.
    */
   readonly leaseMs?: number | undefined
 }
@@ -140,7 +140,7 @@ export class Coordination {
       await this.client.set(key, { result }, { ifAbsent: true, fence: held.fence, ttlMs })
       return result
     } finally {
-      // The result is stored, so a failed release only delays the next holder.
+      // A failed release only delays the next holder, so it does not fail the call.
       await held.release().catch(() => {})
     }
   }

@@ -54,7 +54,7 @@ export interface Held {
 
 export interface LinePorts extends WaitPorts {
   readonly atomic: Pick<AtomicCalls, 'run' | 'update'>
-  /** Why the client is not logged in, if nodes have ended its login. */
+  /** The error with which nodes have ended the client's login, if they have. */
   loginError(): CassioError | undefined
 }
 
@@ -70,8 +70,9 @@ const BEATS_PER_TTL = 3
 const POLL_MS = { min: 20, max: 500 }
 
 /**
- * This program's entry in a line: the queue of holders and waiters (its members) that a lock,
- * semaphore or barrier stores under its key. The entry stays as long as heartbeats are written.
+ * This program's entry in a line. A line is the queue that a lock, semaphore or barrier stores
+ * under its key; the holders and waiters in it are its members. The entry stays as long as
+ * heartbeats are written.
  */
 export class LineMembership implements Held {
   fence = 0n
@@ -124,7 +125,7 @@ export class LineMembership implements Held {
    */
   async enter(
     own: Own,
-    isIn: (line: LockLine, id: string) => boolean,
+    isAdmitted: (line: LockLine, id: string) => boolean,
     step: (line: SharedLine) => Promise<unknown> = async () => {},
   ): Promise<void> {
     const { waitMs = Number.POSITIVE_INFINITY, signal } = this.options
@@ -136,12 +137,12 @@ export class LineMembership implements Held {
       await join()
       for (;;) {
         await poll(() => step(this.line))
-        if (isIn(this.line.latest ?? EMPTY, this.id)) break
+        if (isAdmitted(this.line.latest ?? EMPTY, this.id)) break
         if (this.nowMs >= untilMs) throw notFree(waitMs)
         await this.sleep(Math.min(this.pollMs, untilMs - this.nowMs))
         signal?.throwIfAborted()
         const isRefused = await poll(() => this.refresh())
-        if (isIn(this.line.latest ?? EMPTY, this.id)) break
+        if (isAdmitted(this.line.latest ?? EMPTY, this.id)) break
         // The entry is gone if other members removed it while this process was paused. Join again.
         if (this.own === undefined) await join()
         else if (this.nowMs >= this.beatAtMs) {

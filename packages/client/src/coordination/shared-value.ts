@@ -3,7 +3,7 @@ import type { Entry, WriteReceipt } from '../dispatch/answers'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
 
-/** A change fails after this many attempts in which another client was first. */
+/** A change fails after losing the race against other clients this many times in a row. */
 const CHANGES_MAX = 200
 
 /** The result of a conditional write. */
@@ -29,7 +29,7 @@ export class SharedValue<Value> {
     protected readonly key: Key,
     /** Milliseconds until the value expires if it is not changed; undefined for never. */
     private readonly ttlMsOf: (value: Value) => number | undefined,
-    /** Whether a value has the expected form, and was not written by something else. */
+    /** Whether a stored value has the expected form. If not, the key is used for something else. */
     private readonly isOwn: (value: Partial<Value>) => boolean,
   ) {}
 
@@ -45,9 +45,9 @@ export class SharedValue<Value> {
   }
 
   /**
-   * @param change Called for each attempt. Returns its argument to change nothing, or undefined to
-   *   delete the value.
-   * @throws CassioError. If an answer is lost, the outcome is looked up first.
+   * Replaces the value by what `change` returns, and tries again if another client wrote first.
+   * @param change Returns its argument to change nothing, or undefined to delete the value.
+   * @throws CassioError. If a write's answer is lost, its outcome is looked up before failing.
    */
   async change(change: (value: Value | undefined) => Value | undefined): Promise<Changed<Value>> {
     if (this.isUnsure) await this.read()

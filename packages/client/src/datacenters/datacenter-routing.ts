@@ -9,8 +9,8 @@ import { FailoverPolicy } from './failover-policy'
 import { type GivenLevels, noDatacenterError, settleLevel } from './request-level'
 
 /** Connections to other datacenters stay for this many ticks (seconds) after their last use. */
-const FAR_TICKS = 60
-/** How many ticks `stampFloor` stays on after a change of datacenter: twice the max clock skew. */
+const KEEP_REMOTE_TICKS = 60
+/** For how many ticks after a failover new stamps get a lower bound: twice the max clock skew. */
 const FLOOR_TICKS = 10
 
 export type DatacenterSettings = GivenLevels & Pick<ClientSettings, 'datacenter' | 'failover'>
@@ -31,9 +31,9 @@ export class DatacenterRouting implements Locality {
   private tickedMs = Number.NEGATIVE_INFINITY
   /** The client wants connections to all datacenters until this tick. */
   private farUntil = 0
-  /** Nodes of other datacenters that calls have targeted, and the tick until which each is kept. */
+  /** Maps each targeted node of another datacenter to the tick at which it is no longer wanted. */
   private readonly targets = new Map<PoolNode, number>()
-  /** The last tick in which a call was dispatched that any datacenter could serve. */
+  /** The tick of the last call that was free to go to any datacenter. */
   private movableAt = Number.NEGATIVE_INFINITY
   private floorUntil = 0
   private floorMs = 0
@@ -54,7 +54,7 @@ export class DatacenterRouting implements Locality {
     return this.policy.current
   }
 
-  /** Whether the map has no member in the current datacenter. A newer map may have some again. */
+  /** Whether the cluster map has no member in the current datacenter. A newer map may have some. */
   get isDeserted(): boolean {
     return !this.view.datacenters.includes(this.current)
   }
@@ -76,7 +76,7 @@ export class DatacenterRouting implements Locality {
 
   reachOut(): void {
     const wasFar = this.ticks < this.farUntil
-    this.farUntil = this.ticks + FAR_TICKS
+    this.farUntil = this.ticks + KEEP_REMOTE_TICKS
     if (!wasFar) this.pool.dialWanted()
   }
 
@@ -97,7 +97,7 @@ export class DatacenterRouting implements Locality {
 
   /**
    * Sets `operation.isLocal`: whether the request must stay in the current datacenter.
-   * @returns an error if it must, but the client has not named its datacenter.
+   * @returns an error if a LOCAL request needs the option `datacenter` and the client lacks it.
    */
   admit(operation: Operation): CassioError | undefined {
     const { view, settings } = this
@@ -129,21 +129,21 @@ export class DatacenterRouting implements Locality {
   }
 
   /**
-   * Returns a time that new stamps must exceed, or 0 if none is needed. After a switch, the new
-   * datacenter's clocks may be behind, and its replicas may lack the client's last writes. The time
-   * is above the stamps of those writes.
+   * Returns the floor: a time that new stamps must exceed, or 0 if none is needed. After a switch,
+   * the new datacenter's clocks may be behind, and its replicas may lack the client's last writes.
+   * The floor is above the stamps of those writes.
    */
   stampFloor(nowMs: number): number {
     if (this.ticks >= this.floorUntil) return 0
-    // Raise the floor only after another datacenter has acknowledged a write. Raising it for every
-    // write would drive the nodes' clocks ahead.
+    // Raise the floor only when a datacenter other than the current one has acknowledged a write.
+    // Raising it for every write would drive the nodes' clocks ahead.
     const hasWritten = ({ datacenter, connection }: PoolNode) =>
       datacenter !== this.current && connection!.wroteMs > this.floorAtMs
     if (this.pool.ready.some(hasWritten)) this.readFloor(nowMs)
     return this.floorMs
   }
 
-  /** Recomputes the floor, which may rest on clock readings from before this process slept. */
+  /** Called when a node reports its clock again after this process slept. Recomputes the floor. */
   onReadingRenewed(nowMs: number): void {
     if (this.ticks < this.floorUntil) this.readFloor(nowMs)
   }
@@ -153,11 +153,11 @@ export class DatacenterRouting implements Locality {
     this.floorAtMs = nowMs
   }
 
-  /** Keeps a connection to `target`. Long polls do not, so that watches return to `current`. */
+  /** Keeps a connection to `target`, except for long polls: watches should move to `current`. */
   private want(target: PoolNode, { isLongPoll }: Operation): void {
     if (isLongPoll || target.datacenter === this.current) return
     const isWanted = this.wants(target)
-    this.targets.set(target, this.ticks + FAR_TICKS)
+    this.targets.set(target, this.ticks + KEEP_REMOTE_TICKS)
     if (!isWanted) this.pool.dialWanted()
   }
 }

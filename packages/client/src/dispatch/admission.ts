@@ -7,11 +7,12 @@ import type { Operation } from './operation'
 /** The most atomic operations in flight per replica. A node refuses over 256 on one connection. */
 const ATOMIC_MAX = 200
 /**
- * An atomic operation takes this much of `atomicWindow`, divided by the number of replicas that
- * share the load. So more replicas allow more operations in flight.
+ * The weight of an atomic operation in `atomicWindow`, which bounds their total weight. The weight
+ * is divided by the number of replicas that share the load, so more replicas allow more operations
+ * in flight.
  */
 const ATOMIC_WEIGHT = 60
-/** Up to this many waiting calls do not count as an overload: they only slow a few busy callers. */
+/** Up to this many calls may wait for admission without the cluster counting as overloaded. */
 const BACKLOG_MIN = 128
 
 export interface AdmissionSettings {
@@ -19,7 +20,10 @@ export interface AdmissionSettings {
   readonly inFlightBytesMax: number
 }
 
-/** Bounds the calls in flight: their number, their bytes, and the atomic operations among them. */
+/**
+ * Bounds the calls in flight. Calls above `inFlightMax` are refused. The others enter a window,
+ * where they wait if it is full: `window` bounds bytes, and `atomicWindow` atomic operations.
+ */
 export class Admission {
   inFlight = 0
   /**
@@ -34,7 +38,7 @@ export class Admission {
   private onIdle: (() => void) | undefined
 
   /**
-   * @param ports With `onStandstill`, the client runs in a simulation that may stop.
+   * @param ports Has `onStandstill` only in a simulation. Then operations are tracked (`watched`).
    * @param onAdmitted Called with an operation that had to wait and may begin now.
    */
   constructor(
@@ -89,9 +93,10 @@ export class Admission {
   }
 
   /**
-   * Whether so many calls wait for this operation's window that the cluster is overloaded. Reads
-   * and writes that queue behind a burst (see `BurstDetector`) are no overload: they come from the
-   * burst's own callers, as in a `Promise.all` of tasks that read and then write.
+   * Whether the backlog of this operation's window shows that the cluster is overloaded. A backlog
+   * of reads and writes does not count if it begins with a call of a burst (see `BurstDetector`).
+   * The later calls then come from the same callers, as in a `Promise.all` of tasks that read and
+   * then write.
    */
   isCrowded({ isSerial }: Operation): boolean {
     if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN

@@ -39,7 +39,7 @@ export const AnswerShape = Object.freeze({
   /** Like `value` and `entry`, but the value is not decoded: it comes as a `StoredValue`. */
   storedValue: 5,
   storedEntry: 6,
-  /** A copy of the cell. */
+  /** A copy of the whole cell: the key's version in its binary form. */
   cell: 7,
 })
 export type AnswerShape = (typeof AnswerShape)[keyof typeof AnswerShape]
@@ -56,8 +56,8 @@ export interface WriteReceipt {
   /** How many replicas the consistency level required. 0 for a write with a condition. */
   readonly required: number
   /**
-   * Whether a newer version of the key was already there. Only writes with a `timestamp` can be
-   * superseded.
+   * Whether the key already had a version newer than this write. That can only happen to writes
+   * with a `timestamp`.
    */
   readonly superseded: boolean
   /** Only for conditional writes: whether the condition held. If not, the key is unchanged. */

@@ -2,11 +2,10 @@
 export const TICK_MS = 10
 const NOT_QUEUED = -1
 
-/** Something that can be woken. Only the queue changes these fields. */
+/** Something that waits in a `DeadlineQueue`, such as a call. Only the queue sets these fields. */
 export interface Sleeper {
   /** When to wake the sleeper, rounded up to whole ticks; Infinity once it was woken. */
   wakeMs: number
-  /** The sleeper's index in the queue. */
   index: number
 }
 

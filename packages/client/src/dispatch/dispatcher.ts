@@ -52,12 +52,12 @@ import { chooseNode, isFirstRate } from './routing-policy'
 import { answerWaitMs, nextWakeMs } from './wake-policy'
 
 /**
- * An atomic operation's name (its unique id) contains a time: the client's estimate of the nodes'
- * hybrid clocks, minus this margin. Nodes advance their clocks to that time, so without the margin
- * an estimate that is too high would put the clocks ahead.
+ * The unique id of an atomic operation contains a time: the client's estimate of the nodes' hybrid
+ * clocks, minus this margin. Nodes advance their clocks to that time, so without the margin an
+ * estimate that is too high would put the clocks ahead.
  */
-const NAMED_BEFORE_MS = 200
-/** After this process has slept, writes wait for new clock readings. They recheck this often. */
+const ID_TIME_MARGIN_MS = 200
+/** After this process has slept, writes check this often for new readings of the nodes' clocks. */
 const READING_POLL_MS = 50
 
 export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
@@ -91,13 +91,13 @@ export interface Submission {
  * 2. `dispatch` chooses a node by `routing-policy` and sends the request. Without a suitable node
  *    the call waits for a connection, for the cluster map or for a pause to end.
  * 3. `onAnswer` settles the call, or decides by `retry-policy` what follows a refusal.
- * 4. `wake` checks calls without an answer: it sends a slow read to a second node as well, repeats
- *    a write whose attempt `overdue-policy` gives up, and ends every call at its deadline.
+ * 4. `wake` checks unanswered calls. It sends a slow read to a second node as well. It repeats a
+ *    write when `overdue-policy` gives up on the attempt. It ends every call at its deadline.
  *
- * A write has at most one live attempt. It is sent again only after the node has refused it or
- * answered CASSIO_TIMEOUT, or after the attempt's own deadline: a node drops what it receives
- * later. Two attempts at a time would be faster, but the older attempt could then overwrite a later
- * write.
+ * A write has at most one live attempt. The write is sent again only after the node has refused it
+ * or answered CASSIO_TIMEOUT, or after the attempt's own deadline. A node drops an attempt that
+ * arrives after that deadline. Two attempts at a time would be faster, but the older attempt could
+ * then overwrite a later write.
  */
 export class Dispatcher implements PoolOwner {
   readonly pool: ConnectionPool
@@ -121,7 +121,7 @@ export class Dispatcher implements PoolOwner {
   private answeredAtMs = Number.NEGATIVE_INFINITY
   /** Rises with each choice of a node, so that equally good nodes take turns. */
   private turn = 0
-  /** The newest promise's functions, which `capture` stores here for `submit`. */
+  /** `resolve` and `reject` of the promise that `submit` has just created; set by `capture`. */
   private resolve!: (answer: unknown) => void
   private reject!: (error: unknown) => void
 
@@ -293,7 +293,7 @@ export class Dispatcher implements PoolOwner {
       if (floorMs > 0) raiseStamp((operation.body as { bytes: Buffer }).bytes, floorMs)
     }
     if (operation.isSerial) {
-      const momentMs = Math.max(0, this.pool.stampFloor(nowMs) - NAMED_BEFORE_MS)
+      const momentMs = Math.max(0, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
     }
     if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
@@ -505,11 +505,12 @@ export class Dispatcher implements PoolOwner {
 
   private onFault(attempt: Attempt, error: CassioError, nowMs: number): void {
     const { operation, node } = attempt
-    // The login of this connection has ended, but the next one may have new credentials.
+    // This connection's login has ended, but the next connection may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
-    // If the node lacks the keyspace, its map or the client's is old. A call with a `binding`
-    // pauses and looks the keyspace up again. Transactions have none, so they ask another node.
+    // If the node does not know the keyspace, either its map or the client's map is old. A call
+    // with a `binding` pauses and looks the keyspace up again. Transactions have no binding, so
+    // they ask another node.
     const lacksKeyspace = error.code === 'CASSIO_NO_KEYSPACE' && operation.namesKeyspace
     const retry = lacksKeyspace && operation.binding === undefined ? 'askAnother' : usual
     const action = isRenewable || (lacksKeyspace && operation.binding) ? 'pause' : retry
@@ -601,8 +602,8 @@ export class Dispatcher implements PoolOwner {
 
   /**
    * Sends a call whose pause is over. A call that still waits behind a long backlog in its window
-   * is refused instead: it would be sent when its time is nearly up, and so would all calls after
-   * it.
+   * is refused instead. Otherwise this call and all later ones would be sent only when their time
+   * is nearly up.
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
     if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
@@ -641,13 +642,13 @@ export class Dispatcher implements PoolOwner {
     return givesUp(attempt, connection, others, this.settings.attemptTimeoutMs, nowMs)
   }
 
-  /** Sends a slow read to a second node too. This costs retry budget unless the first is silent. */
+  /** Sends a slow read to a second node too. Costs retry budget unless the first node is silent. */
   private wakeRead(operation: Operation, newest: Attempt, nowMs: number): void {
     const { connection, sentMs } = newest
     if (nowMs - sentMs < answerWaitMs(newest, this.settings.hedgeAfterMs)) return
     const isSilent = !connection.isResponsive(nowMs)
     connection.ping()
-    // Control calls may take long, so they are hedged only if this node is silent.
+    // Control calls (type CALL) may take long, so they are hedged only if this node is silent.
     if (operation.body.type === MessageType.CALL && (!isSilent || operation.isOnce)) return
     // A whole datacenter may be silent, so allow one more attempt, in another datacenter.
     const attemptsMax = READ_ATTEMPTS_MAX + (this.datacenters === undefined ? 0 : 1)

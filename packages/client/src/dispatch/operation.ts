@@ -34,7 +34,7 @@ export class Attempt implements OutgoingRequest {
   isOver = false
   isOverdue = false
   silentAloneSinceMs = Number.POSITIVE_INFINITY
-  /** The operation's next older attempt in flight. */
+  /** Links the operation's attempts in flight, from the newest to the oldest. */
   older: Attempt | undefined
 
   constructor(
@@ -67,8 +67,8 @@ export interface CallPromise {
 /** What an operation without a request in flight waits for. 'window': too much is in flight. */
 export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
 
-/** Control calls that write, and may be sent twice. */
-const CHANGING: ReadonlySet<ControlMethod> = new Set([
+/** The methods of control calls (messages of type CALL) that write, and may be sent twice. */
+const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
   'touch',
   'stage',
   'serial',
@@ -78,11 +78,11 @@ const CHANGING: ReadonlySet<ControlMethod> = new Set([
   'lease-release',
 ])
 /**
- * Atomic calls. Each has a unique name, by which nodes recognise a repeat. Two attempts must not be
- * in flight together, because they would compete.
+ * Each call of these methods has a unique id, by which nodes recognise a repeat. Two attempts must
+ * not be in flight together, because they would compete.
  */
-const NAMED: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
-/** Calls that a node holds until it has something to report. */
+const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
+/** Calls that a node answers only when it has something to report. */
 const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
 /** The assumed size of a control call. Control calls are few and small. */
 const CALL_BYTES = 1024
@@ -102,7 +102,6 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   weight = 0
   /** The newest request in flight; `older` leads to the others. Writes have at most one. */
   newest: Attempt | undefined
-  /** How many requests were sent so far. */
   sentCount = 0
   pauses = 0
   /** Send no request before this time. */
@@ -114,7 +113,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   mayBeApplied = false
   /** The last CASSIO_TIMEOUT answer, which says how many replicas have the write. */
   timeout: CassioError | undefined
-  /** The refusal to report if no node is left to ask. One for missing replicas is not replaced. */
+  /** The refusal to report if no node is left to ask: usually the latest (see `refuse`). */
   refusal: CassioError | undefined
   /** Whether an attempt has been given its full timeout since the last refusal. */
   hasFullAttempt = false
@@ -124,7 +123,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   isHeldBack = false
   /** The traced API calls that this operation serves. */
   traces: readonly CallTrace[] | undefined
-  /** Both are set for a request in a keyspace; `keyspace` once the binding has found it. */
+  /** Set for a request in a keyspace. `keyspace` is set once the binding has looked it up. */
   binding: Binding | undefined
   keyspace: Keyspace | undefined
   /** Whether the operation must stay in the client's current datacenter. */
@@ -136,7 +135,6 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   private lastNode: PoolNode | undefined
   private causes: NodeCause[] | undefined
 
-  /** When the call must have settled. */
   readonly deadlineMs: number
 
   constructor(
@@ -187,10 +185,10 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get isSerial(): boolean {
     const { body } = this
     if (body.type !== MessageType.CALL) return false
-    return NAMED.has(body.method)
+    return ATOMIC_METHODS.has(body.method)
   }
 
-  /** Whether the next attempt must wait until the previous attempt can no longer begin. */
+  /** Whether at most one attempt may be live at a time. True for plain and atomic writes. */
   get hasOneAttempt(): boolean {
     if (this.isWrite) return true
     const { body } = this
@@ -201,7 +199,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get mayChange(): boolean {
     const { body } = this
     if (this.isWrite || this.isOnce) return true
-    return body.type === MessageType.CALL && CHANGING.has(body.method)
+    return body.type === MessageType.CALL && WRITING_METHODS.has(body.method)
   }
 
   /** Whether nodes forward the request to the first live replica of its key. */
@@ -299,7 +297,8 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   refuse(node: PoolNode, error: CassioError): void {
-    // Keep a refusal for missing replicas: it means that all nodes are worth asking again.
+    // Do not replace a refusal that reports missing replicas: after such a refusal all nodes are
+    // worth asking again.
     if (this.refusedBy === undefined || !this.isShortOfReplicas) this.refusal = error
     this.hasFullAttempt = false
     this.refusedBy ??= []
@@ -308,7 +307,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
 
   /**
    * Forgets all refusals, so that every node may be asked once more.
-   * @returns false, and does nothing, on any call after the first.
+   * @returns false, and does nothing, if this operation's refusals were already forgotten once.
    */
   forgive(): boolean {
     if (this.hasForgiven) return false
@@ -401,7 +400,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 }
 
-/** Whether two causes are the same. All connection errors of a node are, whatever their texts. */
+/** Whether two causes are the same. All connection errors of one node count as the same. */
 function isSameCause({ node, code, message }: NodeCause, other: NodeCause): boolean {
   if (node !== other.node) return false
   return message === other.message || (code === 'CASSIO_CONNECTION' && code === other.code)

@@ -4,12 +4,12 @@ import { ATTEMPT_GRACE_MS } from './retry-policy'
  * Decides whether to keep waiting for a write or an atomic operation whose attempt is past its
  * deadline. Pure.
  *
- * The attempt may be given up at any time after its deadline. But its outcome is then unknown, so
- * the repeat must run as an atomic operation, which costs the cluster many times as much. That pays
- * off only if another node does better. So the client keeps waiting for a node that is merely slow,
- * and for any node while the others are in the same trouble. If the client waits, the node will
- * answer either that the write is done, or that it was never begun and can be sent like a new
- * write.
+ * The client may give the attempt up at any time after the deadline. But the outcome is then
+ * unknown, so the repeat must run as an atomic operation, which costs the cluster many times as
+ * much as a plain write. Giving up pays off only if another node does better. So the client keeps
+ * waiting for a node that is merely slow, and for any node while the others are in the same
+ * trouble. If the client waits, the node will answer either that the write is done, or that the
+ * write was never begun and can be sent like a new one.
  */
 
 /** What a connection has observed about its node. Times are by this process's monotonic clock. */
@@ -19,8 +19,8 @@ export interface NodeHealth {
   /** When the node's last bytes arrived. */
   readonly receivedMs: number
   /**
-   * The node has read everything sent before this time, and its timers have run since. Showing that
-   * takes two PINGs, because a busy node answers the first before it runs due timers.
+   * The node has read everything sent before this time, and its timers have run since. The client
+   * needs two PINGs to know that, because a busy node answers the first before it runs due timers.
    */
   readonly caughtUpMs: number
   /** When the node last acknowledged a write, and when that write had been sent. */
@@ -43,10 +43,10 @@ export interface OverdueAttempt {
 
 /**
  * Whether to give the attempt up. Sets its `silentAloneSinceMs`.
- * @param own The node that has the attempt.
+ * @param own The node to which the attempt was sent.
  * @param others The other nodes that could get the write.
- * @param steadyMs How long another node must have been healthy to count as better. After a stall of
- * all nodes, the first to come back is not better: the rest soon follow.
+ * @param steadyMs How long another node must have been healthy to count as better than `own`. After
+ * a stall of all nodes, the first to come back is not better: the rest soon follow.
  */
 export function givesUp(
   attempt: OverdueAttempt,
@@ -66,10 +66,11 @@ export function givesUp(
     attempt.silentAloneSinceMs = Math.min(attempt.silentAloneSinceMs, nowMs)
     return responding.some(isHealthy) || nowMs - attempt.silentAloneSinceMs >= steadyMs
   }
-  // A node answers, or reports the request as overdue, by the deadline. If it has caught up with
-  // that time and done neither, the request or its answer was lost.
+  // A node answers, or reports the request as overdue, by the deadline. If the node has caught up
+  // with the deadline and done neither, the request or its answer was lost.
   if (!attempt.isOverdue) return own.caughtUpMs >= attempt.deadlineMs + ATTEMPT_GRACE_MS
-  // A slow node acknowledges writes in order. If later writes overtake this one, it is stuck.
+  // A node that is merely slow acknowledges writes in order. If later writes overtake this write,
+  // then this write is stuck.
   const isOvertaken = own.wroteSentMs > (attempt.sentMs + attempt.deadlineMs) / 2
   const isSlow = nowMs - own.wroteMs < steadyMs && !isOvertaken
   return !isSlow && others.some(isHealthy)

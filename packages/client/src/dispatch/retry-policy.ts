@@ -2,7 +2,8 @@ import { jitteredBackoffMs } from '@cassiopeia/env'
 import { type CassioError, type ErrorCode, isOfKind, isUnanswered } from '@cassiopeia/protocol'
 
 /**
- * Decides when a request is sent again, and how often. Pure.
+ * Decides when a request is sent again, and how often. A hedge is a second copy of a slow read,
+ * sent to another node. Pure.
  *
  * A budget keeps retries from feeding an overload: each hedge or retry costs one token, and each
  * call that is sent earns a tenth of a token. Retrying because a node is silent is free.
@@ -19,7 +20,7 @@ export const ATTEMPT_MIN_MS = 5
 export const RETRY_TOKENS = 100
 /** How many nodes may work on one read at the same time. */
 export const READ_ATTEMPTS_MAX = 3
-/** A read, and an attempt of a write, are late after this many times the usual latency. */
+/** Multiples of the usual latency after which a read is hedged, or a write's attempt is late. */
 const HEDGE_LATENCIES = 4
 const ATTEMPT_LATENCIES = 10
 /** Up to this many bytes get no extra travel time. Further bytes are assumed to move at 1 MB/s. */
@@ -31,19 +32,19 @@ const PAUSE_MIN_MS = 10
 const PAUSE_MAX_MS = 500
 
 /**
- * How long to wait, once, when every node refuses a call because its clock may be wrong. Nodes that
- * share a machine all do so after the machine's clock was set or the machine was suspended, until
- * they have compared their clocks.
+ * The length of a single pause when every node refuses a call because the node's clock may be
+ * wrong. Nodes that share a machine all refuse after the machine's clock was set or the machine was
+ * suspended, until they have compared their clocks.
  */
 export const CLOCKS_SETTLE_MS = 500
 
 /** A cluster that has answered nothing for this long is stalled, not overloaded. */
 export const STALL_MS = 250
-/** Retries for a burst of calls are free if the cluster has answered any call within this time. */
+/** Calls of a burst (`BurstDetector`) retry for free if any call succeeded within this time. */
 export const SERVING_MS = 1_000
-/** A call may queue behind a backlog for this share of its timeout, at least `WINDOW_MIN_MS`. */
-const WINDOW_SHARE = 1 / 10
-const WINDOW_MIN_MS = 250
+/** A call may queue for this share of its timeout, but for at least `QUEUE_WAIT_MIN_MS`. */
+const QUEUE_WAIT_SHARE = 1 / 10
+const QUEUE_WAIT_MIN_MS = 250
 
 /** What to do after a node's refusal. */
 export type FaultAction =
@@ -62,8 +63,8 @@ export type FaultAction =
 
 /**
  * Whether a call failed only because replicas did not answer, so that it is worth repeating until
- * its deadline. An error without causes, such as a read-only node's, does not count: repeating the
- * call would not help.
+ * its deadline. An error without `causes`, such as the refusal by a read-only node, does not count:
+ * repeating the call would not help.
  */
 export function lacksReplicas({ code, causes }: Pick<CassioError, 'code' | 'causes'>): boolean {
   const isShort = isOfKind(code, 'replicas')
@@ -84,14 +85,14 @@ export function actionAfter(code: ErrorCode, isOnce = false): FaultAction {
     case 'CASSIO_TIMEOUT':
       return isOnce ? 'fail' : 'repeat'
     case 'CASSIO_STALE_MAP':
-      // The call was made for an earlier map, and its caller has to know that the map has changed.
+      // An `isOnce` call was made for the earlier map, so its caller must learn of the change.
       return isOnce ? 'fail' : 'refreshMap'
     default:
       return 'fail'
   }
 }
 
-/** The moving average of a connection's latency. 0 means that it was not measured yet. */
+/** Adds a measurement to the moving average of latency. A `usualMs` of 0 means none so far. */
 export function usualLatency(usualMs: number, measuredMs: number): number {
   return usualMs === 0 ? measuredMs : usualMs + LATENCY_WEIGHT * (measuredMs - usualMs)
 }
@@ -134,7 +135,7 @@ export function pauseLength(round: number, unit: number): number {
 
 /** How long a call may queue behind a backlog in `Admission` before it is refused. */
 export function windowWaitMsMax(timeoutMs: number): number {
-  return Math.max(WINDOW_MIN_MS, timeoutMs * WINDOW_SHARE)
+  return Math.max(QUEUE_WAIT_MIN_MS, timeoutMs * QUEUE_WAIT_SHARE)
 }
 
 /** The tokens that hedges and retries cost. */

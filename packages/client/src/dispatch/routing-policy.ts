@@ -20,8 +20,8 @@ export type Avoidance = (typeof Avoidance)[keyof typeof Avoidance]
 export interface RoutableRequest<T> {
   readonly bytes: number
   /**
-   * `some` for the node that failed this request last; `never` for a node that is working on the
-   * request or has refused it.
+   * How strongly the request avoids `node`: `some` if the node was the last to fail the request;
+   * `never` (never ask it) if the node is working on the request or has refused it.
    */
   reluctance(node: T): Avoidance
 }
@@ -76,7 +76,7 @@ function rank<T extends Routable>(node: T, request: RoutableRequest<T>, nowMs: n
   return reluctance + (node.isResponsive(nowMs) ? 0 : 2)
 }
 
-/** A node takes 256 calls per connection. Half are kept for requests that have no other choice. */
+/** A connection takes 256 calls. Half are kept for requests that cannot go to another node. */
 const PREFERRED_IN_FLIGHT_MAX = 128
 
 /** Whether the node is ready, responsive, not too busy, and not avoided by this request. */

@@ -60,8 +60,8 @@ export interface FilePutOptions {
    */
   readonly upload?: string
   /**
-   * How many uploads this one counts as. Default 1. Use it to copy a file that was uploaded several
-   * times.
+   * How many uploads this one counts as. Default 1. When you copy a file, pass the original's
+   * `references`.
    */
   readonly references?: number
   /** Ends the upload with CASSIO_ABORTED. */
@@ -142,7 +142,7 @@ export class ClientFiles {
       return infoOf({ sha256, record })
     } catch (error) {
       store.signal = undefined
-      // A named upload normally keeps its parts for a day. If it filled the disks, remove them now.
+      // Parts of a named upload stay for a day so that it can resume, unless the disks are full.
       await abandonUpload(
         writer,
         id !== undefined && !areReplicasFull(error),

@@ -35,7 +35,7 @@ export interface ItemsOptions extends ReadOptions {
   readonly from?: string | undefined
 }
 
-/** A part of a hash, list, set, sorted set or stream. */
+/** A part of a collection: a hash, list, set, sorted set or stream. */
 export interface ItemsPage<Item = unknown> {
   /**
    * Describes the whole collection at the time this page was read. Absent in the last page if the
@@ -47,15 +47,15 @@ export interface ItemsPage<Item = unknown> {
   /** When the key expires, in milliseconds since the Unix epoch. Absent when it never does. */
   readonly expiresAtMs?: number
   /**
-   * The items, as `client.items` returns them. There may be none. They are decoded on first use.
+   * The items, as `client.items` returns them. A page may be empty. Decoded on first use.
    * @throws CassioError CASSIO_CORRUPT when they cannot be decoded.
    */
   readonly items: readonly Item[]
   /** The page as a small collection of the same type. Absent if it is empty. */
   readonly stored?: StoredValue
-  /** Whether the key has changed since the first page. If not, the pages are of one version. */
+  /** Whether the key has changed since the first page. If not, all pages show one version. */
   readonly isChanged: boolean
-  /** Pass it as `from` to continue after this page. Absent in the last one. */
+  /** Pass it as `from` to continue after this page. Absent in the last page. */
   readonly cursor?: string
 }
 

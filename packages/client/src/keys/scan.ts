@@ -40,8 +40,8 @@ export interface ScanEntry<T = unknown, K = string> extends Entry<T> {
   /** The key: text, or a Buffer with `keyEncoding: 'buffer'`. */
   readonly key: K
   /**
-   * CASSIO_CORRUPT if the value cannot be decoded, CASSIO_VALUE_TOO_LARGE if `collection` is set.
-   * `value` is undefined then, and the scan continues.
+   * Why `value` is undefined: CASSIO_CORRUPT if it cannot be decoded, CASSIO_VALUE_TOO_LARGE if it
+   * is too large a collection (see `collection`). The scan continues.
    */
   readonly error?: CassioError
   /** Set if the value is a collection above 4 MiB. Read it with `client.items`. */
@@ -67,11 +67,11 @@ export interface ScanSizes {
 }
 
 /**
- * Iterates over the whole cluster, page by page. From the second page on, the next page is fetched
- * while the current one is used, so at most two are held. The scan ends at the first error or after
- * `limit` items, and never asks for more than are wanted.
+ * Iterates over the keys of the whole cluster, page by page. From the second page on, the next page
+ * is fetched while the current one is used, so at most two are held. The scan ends at the first
+ * error or after `limit` items, and never asks for more than are wanted.
  *
- * This is written by hand because an async generator creates several promises for each item.
+ * The iterator is written by hand because an async generator creates several promises per item.
  */
 export class ScanIterator<Item> implements AsyncGenerator<Item, void, undefined> {
   /** The current page, and the offset of its next cell. */
@@ -246,7 +246,7 @@ function readPage(result: unknown, params: ScanParams): PackedScanPage {
   return { cells, next: { partition, afterKey: Buffer.from(afterKey) } }
 }
 
-/** Packs a page from an older node. Such a node ignores `from` and `to`, so they apply here. */
+/** Packs a page from an older node. Such nodes ignore `from` and `to`, so this filters by them. */
 function packCellList(cells: readonly unknown[], params: ScanParams): Buffer {
   const span = spanOf(params)
   const packer = new CellPacker()

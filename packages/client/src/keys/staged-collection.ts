@@ -23,7 +23,7 @@ export interface StagedCommitOptions extends CallOptions {
   readonly expiresAtMs?: number | undefined
   /** A stamp. If the key has changed since that stamp, the commit leaves the key as it is. */
   readonly unlessNewerThan?: string | undefined
-  /** Commit only if the key has no value. This needs feature level 4. Default false. */
+  /** Commit only if the key has no value. The cluster needs feature level 4. Default false. */
   readonly ifAbsent?: boolean | undefined
 }
 
@@ -56,10 +56,10 @@ export class StagedCollection {
   }
 
   /**
-   * Adds the items of a page. The cluster keeps them for an hour after the last page.
+   * Adds the items of a page. Without a commit, the cluster drops all pages an hour after the last.
    * @param page A collection with at most 10,000 items and 4 MiB, as from `client.itemPages`.
-   * @throws CassioError CASSIO_INVALID if it cannot follow the pages before; CASSIO_REFUSED below
-   *   feature level 3; CASSIO_VALUE_TOO_LARGE.
+   * @throws CassioError CASSIO_INVALID if the page does not fit the earlier pages; CASSIO_REFUSED
+   * if the cluster's feature level is below 3; CASSIO_VALUE_TOO_LARGE.
    */
   async append(page: StoredValue, options: CallOptions = {}): Promise<void> {
     if (!(page instanceof StoredValue) || page.kind !== 'dataType') {
@@ -87,7 +87,7 @@ export class StagedCollection {
     const stamp = options.unlessNewerThan
     const ifAbsent = options.ifAbsent === true
     if (ifAbsent && featureLevelOf(this.caller.session.view().map) < FeatureLevel.cuts) {
-      // An earlier node would ignore the condition, and replace the value.
+      // A node of an older release would ignore the condition, and replace the value.
       const message = `a commit with ifAbsent needs feature level ${FeatureLevel.cuts}`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
     }

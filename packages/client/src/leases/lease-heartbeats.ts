@@ -12,9 +12,9 @@ export interface HeartbeatSender {
   onLost(reason: Error): void
 }
 
-/** How many heartbeats are sent within `ttlMs`. */
+/** How many heartbeats are sent within the lease's time to live, `ttlMs`. */
 const BEATS_PER_TTL = 3
-/** An unanswered heartbeat is repeated after a tenth of `ttlMs`, or after this time if less. */
+/** An unanswered heartbeat is repeated after `ttlMs / 10`, but no later than after this time. */
 const RETRY_MS_MAX = 1_000
 /**
  * Heartbeats are sent at multiples of this time on the wall clock. So the heartbeats of all hosts
@@ -22,10 +22,10 @@ const RETRY_MS_MAX = 1_000
  * that saving.
  */
 const GRID_MS = 500
-/** A heartbeat is moved back to a multiple, or forward by up to this time: timers are inexact. */
+/** A heartbeat moves back to the grid, or forward by up to this time, as timers are inexact. */
 const GRID_SLACK_MS = 50
 
-/** Whether a node has answered that the lease's session no longer exists. */
+/** Whether a node's error code means that this holder's lease no longer exists. */
 export function isLeaseGone(code: ErrorCode): boolean {
   return code === 'CASSIO_FENCED' || code === 'CASSIO_NO_KEYSPACE'
 }
@@ -98,7 +98,7 @@ export class LeaseHeartbeats {
     this.beatTimer = timers.after(Math.max(0, atMs - clock.monotonicMs()), () => void this.beat())
   }
 
-  /** Sends a heartbeat. The next does not wait for its answer, so a silent node delays only one. */
+  /** Sends a heartbeat. The next heartbeat is sent on time even if this one gets no answer. */
   private async beat(): Promise<void> {
     const { ttlMs, owner } = this
     this.check()

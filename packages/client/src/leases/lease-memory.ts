@@ -1,9 +1,12 @@
 import { CassioError, KeyMap, LEASE_KEYS_MAX } from '@cassiopeia/protocol'
 import type { LeaseWrite } from './lease-writes'
 
-/** The latest write of one key of a lease. A session is one period of holding that lease. */
+/**
+ * The latest write of one key of a lease. A session is one period of holding the lease, and is
+ * identified by its fencing token (fence).
+ */
 export interface RememberedWrite extends LeaseWrite {
-  /** The fencing token of the session that made the write; undefined while the lease was lost. */
+  /** The fence of the session that made the write; undefined if made while the lease was lost. */
   readonly madeUnder: bigint | undefined
   /** The fence of the last session that has stored the write. */
   storedUnder: bigint | undefined
@@ -12,15 +15,15 @@ export interface RememberedWrite extends LeaseWrite {
   earlier: RememberedWrite | undefined
 }
 
-/** The most keys remembered: those of a full lease, and as many unconfirmed deletes. */
+/** The most keys remembered: `LEASE_KEYS_MAX` with values, and as many unconfirmed deletes. */
 const REMEMBERED_MAX = 2 * LEASE_KEYS_MAX
 
 /**
  * Remembers the latest write of each key, so that a `RetakingLease` can write its keys again after
- * a loss. A session is one period of holding the lease, identified by its fence. Pure.
+ * the lease was lost. Pure.
  *
- * A write counts from the moment of the call, even if it fails, unless the cluster refuses it. So a
- * key that the program has deleted during an outage is not written again.
+ * A write is remembered from the moment of the call, even if it fails, unless the cluster refuses
+ * it. So a key that the program has deleted during an outage is not written again.
  */
 export class LeaseMemory {
   private readonly latest = new KeyMap<RememberedWrite>()

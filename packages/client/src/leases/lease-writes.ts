@@ -16,7 +16,7 @@ export interface LeaseWrite {
   readonly key: Buffer
   /** Null deletes the key. */
   readonly value: GivenValue | null
-  /** `isRewrite` and `wasStored` are described in `LeaseWriteParams`. */
+  /** `isRewrite`: repeats a write from before the lease was lost. `wasStored`: it was stored. */
   readonly isRewrite?: boolean
   readonly wasStored?: boolean
 }
@@ -29,36 +29,38 @@ export interface LeaseWritesOwner {
 interface Queued extends LeaseWrite {
   /** The key as latin1. */
   readonly name: string
-  /** Shared by the writes of one `add`. If `isSentAlone`, they get calls of their own. */
+  /** Shared by the writes of one `add`. With `isSentAlone` they share no call with other groups. */
   readonly group: { isSentAlone: boolean }
   resolve(): void
   reject(error: unknown): void
 }
 
-/** A call takes no further write once it has this many bytes. */
+/** No further write is added to a call to the cluster if the call would exceed this many bytes. */
 const CALL_BYTES = 256 * 1024
 /** At most this many writes wait: twice the number of keys that a lease may have. */
 const QUEUED_MAX = 20_000
-/** Nodes are told to forget a deleted key after this time, when no earlier write is in flight. */
+/**
+ * The cluster lists a lease's keys in a record. A deleted key is taken off that list (forgotten)
+ * after this time, when no earlier write of the key can still be in flight.
+ */
 const FORGET_AFTER_MS = 2 * LEASE_CALL_MS_MAX
 
-/** Whether a single write can cause this error. The node then refuses all writes of the call. */
+/** Whether one bad write can cause this error. The node then refuses all writes of the call. */
 export function isRefusedForOne(code: ErrorCode): boolean {
   return isOfKind(code, 'request') || code === 'CASSIO_FORBIDDEN'
 }
 
 /**
- * Sends the writes of one lease in order, in batches, one call at a time. The cluster keeps one
- * record that lists the lease's keys. Every call that adds keys changes that record, so concurrent
- * calls would only conflict. If a node refuses a batch because of one write, the writes of each
- * `add` are sent again separately.
+ * Sends the writes of one lease in order, in batches, one call at a time. Every call that adds keys
+ * changes the lease's record, so concurrent calls would only conflict. If a node refuses a batch
+ * because of one write, the writes of each `add` are sent again separately.
  */
 export class LeaseWrites {
   private readonly queue: Queued[] = []
   /** Deleted keys that the lease's record still lists, oldest first. */
   private readonly deletedAtMs = new KeyMap<number>()
   private sequence = 0
-  /** A call that forgets deleted keys has failed but may still arrive. The next supersedes it. */
+  /** A call with `forget` has failed but may still arrive. The next call must supersede it. */
   private isForgetPending = false
   private isSending = false
 

@@ -6,13 +6,13 @@ import type { Key } from '../keys/keys'
 export interface LeaseOptions {
   /**
    * The lease ends when the cluster has had no heartbeat for this many milliseconds. The client
-   * sends three within that time. 1,000 to 3,600,000; default 15,000.
+   * sends three heartbeats within that time. 1,000 to 3,600,000; default 15,000.
    */
   readonly ttlMs?: number | undefined
   /**
-   * Called when the lease is lost or may be lost: no heartbeat was acknowledged for `ttlMs`,
-   * another program has taken the name, or the client is disconnected. Without `retake` that is
-   * the end of the lease. It is not called after `release`.
+   * Called when the lease is or may be lost: no heartbeat was acknowledged for `ttlMs`, another
+   * program has taken the lease's name, or the client is disconnected. Without `retake` that is the
+   * end of the lease. Not called after `release`.
    */
   readonly onLost?: ((reason: Error) => void) | undefined
   /**
@@ -25,8 +25,8 @@ export interface LeaseOptions {
   readonly onRetaken?: ((retaken: LeaseRetaken) => void) | undefined
   /**
    * Called when the client's login ends; the lease is lost unless a new login comes in time. With
-   * `retake`, also called when retaking the lease or rewriting its keys fails with a new error
-   * code. CASSIO_LOCKED means that another program holds the name.
+   * `retake`, also called when retaking the lease or rewriting its keys fails, unless the error
+   * code is the same as last time. CASSIO_LOCKED means that another program holds the name.
    */
   readonly onProblem?: ((error: CassioError) => void) | undefined
 }
@@ -43,13 +43,13 @@ export interface LeaseRetaken {
 }
 
 /**
- * Up to 10,000 keys that live as long as this program. Writes take effect in the order of the
- * calls, and one that is refused does not affect the others. `fence` rises each time that the name
- * is taken.
+ * A named set of up to 10,000 keys that live as long as this program. Writes take effect in the
+ * order of the calls, and a refused write does not affect the others. `fence` rises each time that
+ * the name is taken.
  *
- * Besides the errors of all calls, writes fail with CASSIO_FENCED when the lease is lost or
- * released. They also do so when a later lease or lock has written the key; `signal` has not fired
- * then. With `retake`, a write that fails because of an outage is repeated later.
+ * Besides the usual errors, a write fails with CASSIO_FENCED when the lease is lost or released. It
+ * also fails so when a later lease or lock has written the key; then `signal` does not fire. With
+ * `retake`, a write that fails because of an outage is repeated later.
  */
 export interface Lease extends Held {
   /** The name under which it was taken. */
@@ -62,7 +62,7 @@ export interface Lease extends Held {
   del(key: Key): Promise<void>
   /**
    * Ends the lease, and resolves when its keys are deleted. If it fails, the keys are deleted after
-   * `ttlMs` at the latest. It does nothing if the name was taken again. May be called twice.
+   * `ttlMs` at the latest. Does nothing if a later lease has the name. May be called twice.
    */
   release(): Promise<void>
 }

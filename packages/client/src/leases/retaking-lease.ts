@@ -11,11 +11,11 @@ import { allWritten, isRefusedForOne, type LeaseWrite } from './lease-writes'
 export interface RetakingOwner {
   readonly ports: Pick<ClientPorts, 'timers' | 'random'>
   /**
-   * Takes the lease's name again after the session `lost`, and returns the new session.
+   * Takes the lease's name again, and returns a new session (a period of holding the name).
    * @throws CassioError CASSIO_LOCKED while another program holds the name.
    */
   retake(lost: HeldLease): Promise<HeldLease>
-  /** Whether another writer has replaced the value; undefined if the nodes check this. */
+  /** Whether another writer has replaced the value. Undefined if the nodes do this check. */
   isReplaced(write: LeaseWrite): Promise<boolean> | undefined
   /** Removes the prefix of a `PrefixedClient`. */
   publicKey(key: Buffer): string
@@ -24,7 +24,7 @@ export interface RetakingOwner {
 }
 
 const PAUSE_MIN_MS = 100
-/** Pauses are also capped at `ttlMs / 3`, since after an outage the keys stay for only `ttlMs`. */
+/** The longest pause, unless `ttlMs / 3` is less: after an outage, keys stay for only `ttlMs`. */
 const PAUSE_MAX_MS = 2_000
 /** The pause after CASSIO_FORBIDDEN. Grants rarely change, and each refusal is audit-logged. */
 const FORBIDDEN_PAUSE_MS = 30_000
@@ -145,11 +145,11 @@ export class RetakingLease implements Lease {
       memory.onStored(write, session.fence)
     } catch (error) {
       const { code } = error as CassioError
-      // A write that was stored before is not given up. If it is refused for too many keys, that is
-      // temporary: it ends when the lease's record drops the previous session.
-      const isRefused = write.storedUnder === undefined || code === 'CASSIO_FORBIDDEN'
+      // Do not give up a write that an earlier session has stored. It may be refused because the
+      // lease has too many keys, but only until the cluster stops counting the previous session.
+      const isFinalRefusal = write.storedUnder === undefined || code === 'CASSIO_FORBIDDEN'
       if (code === 'CASSIO_FENCED' && !session.signal.aborted) memory.forget(write)
-      else if (isRefusedForOne(code) && isRefused) memory.onRefused(write)
+      else if (isRefusedForOne(code) && isFinalRefusal) memory.onRefused(write)
       throw error
     } finally {
       write.isInFlight = false

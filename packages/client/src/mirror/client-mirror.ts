@@ -59,7 +59,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   private readonly isStored: boolean
   /** Caches the entries that were read, so that each value is decoded once. */
   private readonly decoded = new KeyMap<ScanEntry<T, K>>()
-  /** The prefix that callers do not see. Like each `name` here, it is key bytes as latin1 text. */
+  /** The key prefix that callers do not see. It is a `name`: a key's bytes as latin1 text. */
   private hidden = ''
 
   /**
@@ -236,8 +236,8 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
   }
 
   /**
-   * Stops following, and writes the file a last time. The last values stay readable. It never
-   * fails, and may be called twice.
+   * Stops updating the mirror, and saves it to its `file` a last time. The last values stay
+   * readable. It never fails, and may be called twice.
    */
   close(): Promise<void> {
     return this.cells.close()

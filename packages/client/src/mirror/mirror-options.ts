@@ -16,10 +16,10 @@ import {
 /** Options of `client.mirror`. */
 export interface MirrorOptions {
   /**
-   * With 'QUORUM' the mirror follows the home datacenter. With 'LOCAL_QUORUM' it follows the
-   * client's datacenter, even while that is cut off. Default: the client's read level if that is
-   * QUORUM or LOCAL, else 'LOCAL_QUORUM' if the keyspace has a LOCAL level, else 'QUORUM'. It
-   * cannot be combined with `from`.
+   * With 'QUORUM' the mirror follows the keyspace's home datacenter. With 'LOCAL_QUORUM' it follows
+   * the client's datacenter, even while that is cut off. The default follows the client's read
+   * level if that is QUORUM or LOCAL. Otherwise it is 'LOCAL_QUORUM' in a keyspace with a LOCAL
+   * level, and 'QUORUM' in others. Cannot be combined with `from`.
    */
   readonly consistency?: WatchConsistency | undefined
   /**
@@ -28,15 +28,15 @@ export interface MirrorOptions {
    */
   readonly file?: string | undefined
   /**
-   * The agents or nodes to follow over HTTP, instead of following through this client. A list of
-   * HOST:PORT, or one text with commas. Empty or undefined: the cluster.
+   * Agents or nodes that the mirror follows over HTTP, instead of using this client. A list of
+   * HOST:PORT, or one text with commas. Empty or undefined: the mirror uses this client.
    */
   readonly from?: string | readonly string[] | undefined
   /** Encrypts the connections to `from`, like the client's `tls`. Default: on if `token` is set. */
   readonly tls?: boolean | ClientTlsOptions | CredentialFunction<ClientTlsOptions> | undefined
   /**
    * The bearer token for `from`, sent only over TLS. The client's own credentials are never sent
-   * there. A function, here or for `tls`, is called for each connection.
+   * there. If `token` or `tls` is a function, it is called for each connection.
    */
   readonly token?: string | CredentialFunction<string> | undefined
   /**
@@ -76,7 +76,7 @@ const NAMES: ReadonlySet<keyof MirrorOptions> = new Set([
   'onProblem',
   'signal',
 ] as const)
-/** Low enough that a mirror cannot reach the 2^24 keys that a Map can hold. */
+/** The upper limit of `bytesMax`. It keeps a mirror below the 2^24 keys that a Map can hold. */
 const BYTES_MAX = 3 * 1024 ** 3
 
 /** @throws TypeError or RangeError for wrong options. */

@@ -39,7 +39,7 @@ export class BatchPlan {
   /** The table, with its alias. */
   private readonly table: BoundSql
   private readonly condition: BoundSql
-  /** The quoted columns of the primary key, each with the collation that the key gives it. */
+  /** The primary key's quoted columns, each with its COLLATE clause from the key, if it has one. */
   private readonly key: readonly string[]
 
   /** @throws CassioError CASSIO_INVALID if the statement cannot run in batches. */
@@ -82,7 +82,7 @@ export class BatchPlan {
     return joined(`SELECT ${this.key} FROM`, this.table, `ORDER BY ${order} LIMIT 1`)
   }
 
-  /** Selects the first keys of matching rows that lie above `after`, and not above `last`. */
+  /** Selects the keys of the first `count` matching rows above `after`, up to `last`. */
   keysBetween(after: RowKey | undefined, last: RowKey, count: number): BoundSql {
     const bound = (sign: string, key: RowKey): BoundSql => [
       `AND (${this.key}) ${sign} (${key.map(() => '?')})`,
@@ -105,7 +105,8 @@ export class BatchPlan {
   changeOf(keys: readonly RowKey[]): BoundSql {
     const row = `(${this.key.map(() => '?')})`
     const among = `(${this.key}) IN (SELECT * FROM (VALUES ${keys.map(() => row)}))`
-    // The unary plus stops SQLite from using an index that walks all matching rows in each batch.
+    // The unary plus keeps SQLite from using an index for the condition. Such an index would walk
+    // all matching rows in each batch.
     return joined(
       this.prelude,
       this.change,
@@ -116,7 +117,7 @@ export class BatchPlan {
     )
   }
 
-  /** Finds the value of each parameter. They are numbered as SQLite does. */
+  /** Finds the value of each parameter. Parameters are numbered by SQLite's rules. */
   private bind(tokens: readonly SqlToken[], params: SqlParameters): void {
     const numbers = new Map<string, number>()
     let highest = 0
@@ -203,7 +204,7 @@ function checkReads(tokens: readonly SqlToken[], nameAt: number, names: Readonly
   }
 }
 
-/** Refuses a WITH table named like the real table: the key query would read the wrong one. */
+/** Refuses a WITH table named like the real table: `keysBetween` would read the wrong one. */
 function checkPrelude(tokens: readonly SqlToken[], table: string): void {
   if (tokens.some((token) => token.depth === 0 && sqlNameOf(token) === table)) {
     throw refusal('its WITH clause uses the name of its table', 'Choose another name there.')
@@ -238,8 +239,8 @@ function definitionsOf(schema: string, kind: 'TABLE' | 'VIEW'): Map<string, SqlT
 }
 
 /**
- * Returns the COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column. If keys were
- * compared by the column's own collation instead, one key could match two rows.
+ * Returns the COLLATE clauses in a table's `PRIMARY KEY (...)`, by upper-case column name. Keys
+ * must be compared by these. By the column's own collation, one key could match two rows.
  */
 function keyCollationsIn(table: readonly SqlToken[]): Map<string, string> {
   const clauses = new Map<string, string>()

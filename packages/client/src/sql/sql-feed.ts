@@ -23,10 +23,10 @@ const PAUSE_MS_MAX = 2_000
 const RATE_LIMIT_PAUSE_MS = 500
 /** How many subscriptions may be starting at a time. A connection takes 256 calls. */
 const STARTS_MAX = 32
-/** The client changes nodes when its node has been cut off from the cluster for this long. */
+/** The client moves to another node when its node has been cut off from the cluster this long. */
 const STALE_MS_MAX = 20_000
 
-/** The state of a `SqlFeed` while it follows one node. */
+/** The state of a `SqlFeed`, which serves the subscribed queries, while it polls one node. */
 interface FeedSession {
   readonly node: PoolNode
   readonly id: string
@@ -45,8 +45,8 @@ interface FeedSession {
 
 /**
  * Serves all SQL subscriptions of a client. One long poll fetches their events from one node. After
- * any failure the subscriptions restart at another node, and each compares the new rows with the
- * rows that it already has.
+ * any failure the subscriptions restart at another node. Each subscription then compares the new
+ * rows with the rows that it already has.
  */
 export class SqlFeed implements SubscriptionOwner {
   /** Each query, with the timer that ends it if its first rows do not arrive. */
@@ -179,8 +179,8 @@ export class SqlFeed implements SubscriptionOwner {
       else if (endsFeed(event)) throw errorFromWire(event)
       else query?.end(errorFromWire(event))
     }
-    // The feed stays with each node for at least `STALE_MS_MAX`, or it would keep moving while all
-    // nodes are stale.
+    // Stay with each node for at least `STALE_MS_MAX`. Otherwise the feed would keep moving while
+    // all nodes are cut off.
     const lastedMs = this.requests.caller.session.ports.clock.monotonicMs() - feed.sinceMs
     if (Math.min(staleMs, lastedMs) < STALE_MS_MAX) return
     const time = formatDuration(staleMs)
@@ -231,8 +231,8 @@ export class SqlFeed implements SubscriptionOwner {
   }
 
   /**
-   * Repeats a call while the user's rate limit refuses it. Failing would restart the feed and all
-   * its queries, which would never finish with more queries than the rate allows.
+   * Repeats a call while the user's rate limit refuses it. Failing instead would restart the feed
+   * and all its queries. With more queries than the rate allows, no restart would ever finish.
    */
   private async withinRate<Answer>(
     feed: FeedSession,

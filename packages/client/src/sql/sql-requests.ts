@@ -18,17 +18,17 @@ import { TIMEOUT_MS_MAX } from '../options'
 
 /** The default timeout is at least this long, as a node may first have to load all tables. */
 const TIMEOUT_MS_DEFAULT = 10_000
-/** The client waits this much longer than the node, whose error names the cause. */
+/** The client waits this much longer than the node, to get the node's more telling error. */
 const GRACE_MS = 1_000
 const PAUSE_MS = 100
-/** This many recent writes are remembered, so that another node can be told to wait for them. */
+/** How many recent writes are remembered. A node that may lack them is told to wait for them. */
 const WRITES_MAX = 64
-/** A node closes a connection that sends much more in one request. */
+/** The limit of one request. A node closes the connection if a request is much larger. */
 const REQUEST_BYTES_MAX = 1024 * 1024 + 64 * 1024
 
 /**
  * Whether the error concerns only one node, so that another node may serve the SQL. A timeout does
- * not count: the client keeps its node, which may have almost loaded the tables.
+ * not count: the node may have almost finished loading the tables, so the client stays with it.
  */
 export function isOfNode(code: ErrorCode): boolean {
   return (mayPass(code) && code !== 'CASSIO_TIMEOUT') || code === 'CASSIO_STAMP_AHEAD'
@@ -37,13 +37,13 @@ export function isOfNode(code: ErrorCode): boolean {
 /**
  * Sends the SQL of one client to one node, and to another node when that fails. Each node that gets
  * SQL must load a view, a SQLite copy of all tables. The client prefers its contact points, so that
- * users can choose which nodes pay for a view.
+ * users can choose which nodes bear that cost.
  */
 export class SqlRequests {
   private node: PoolNode | undefined
   /** Nodes that have failed. Cleared once all connected nodes are in it. */
   private readonly failed = new Set<PoolNode>()
-  /** For each recent write, by its `seen` token: a node whose view is known to have the write. */
+  /** Maps each recent write, identified by its `seen` token, to a node whose view has the write. */
   private readonly writes = new BoundedMap<PoolNode>({ entriesMax: WRITES_MAX })
 
   constructor(
@@ -164,7 +164,7 @@ export class SqlRequests {
     if (node !== undefined) this.failed.add(node)
   }
 
-  /** Whether to wait for more nodes: a member is not connected, and the call has just begun. */
+  /** Whether to wait for more nodes: some are not connected yet, and the call has just begun. */
   private mayFindOthers(untilMs: number, options: CallOptions): boolean {
     const { session } = this.caller
     const { pool } = session.dispatcher()

@@ -32,7 +32,7 @@ export interface SqlViewOptions extends Partial<SqlLimits> {
 
 /** Options of a view's calls. */
 export interface SqlViewCallOptions {
-  /** The time limit in milliseconds, including the wait for the view. Default: the view's. */
+  /** The time limit in milliseconds, including any wait. Default: the view's `timeoutMs`. */
   readonly timeoutMs?: number | undefined
   /** The `seen` tokens of earlier writes. The call waits until the view has these writes. */
   readonly after?: string | readonly string[] | undefined
@@ -103,7 +103,7 @@ export class SqlView {
     session.mirrors.add(this)
   }
 
-  /** The view has every write that was acknowledged longer ago than this. May be Infinity. */
+  /** The view has every write acknowledged over this many milliseconds ago. May be Infinity. */
   get staleMs(): number {
     return this.engine.staleMs
   }
@@ -115,9 +115,9 @@ export class SqlView {
   }
 
   /**
-   * Runs a SELECT, and returns its rows without waiting.
-   * @throws CassioError CASSIO_UNAVAILABLE while the view is filled again, as after a table has
-   *   grown too large: wait for `ready`.
+   * Runs a SELECT synchronously, and returns its rows.
+   * @throws CassioError CASSIO_UNAVAILABLE while the view reloads its rows, for example after a
+   * table has grown too large. Wait for `ready` then.
    */
   query<Row = SqlRow>(
     sql: string,
@@ -145,7 +145,7 @@ export class SqlView {
     return this.engine.write({ ...options, statements, tables: this.tables })
   }
 
-  /** Follows a query like `client.sql.subscribe`. It ends with an error when the view does. */
+  /** Follows a query like `client.sql.subscribe`. Ends with an error when the view is closed. */
   subscribe<Row = SqlRow>(
     sql: string,
     params?: SqlParameters,
@@ -163,7 +163,7 @@ export class SqlView {
     return new LiveQuery<Row>({ add, remove }, statement, {})
   }
 
-  /** Returns the sizes of the tables, and the values that the view has skipped. */
+  /** Returns the tables' sizes, and how many values were skipped because they are not rows. */
   state(): SqlState {
     return this.engine.state()
   }
@@ -199,7 +199,8 @@ export interface ViewCallers {
 function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
   const within = (ms: number) => ({ timeoutMs: Math.min(ms, TIMEOUT_MS_MAX) })
   return {
-    // A view that writes must follow the home datacenters: unique indexes rely on its freshness.
+    // A view that writes must follow the home datacenters (QUORUM), because unique indexes rely on
+    // the view being up to date.
     source: (prefix) => clusterSource(caller, scans, prefix, 'QUORUM'),
     async read(key, timeoutMs) {
       const { stamp, found } = await atomic.find(key, within(timeoutMs))

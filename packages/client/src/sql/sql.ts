@@ -36,7 +36,7 @@ const SCHEMA_NAMES = new Set([...OptionNames.call, 'drop'])
 
 /**
  * SQL over the cluster's tables: `client.sql`. A node runs the statements, so these calls load no
- * SQLite. A client uses one node, preferably a contact point, and changes to another when that
+ * SQLite. A client uses one node, preferably a contact point, and moves to another when that node
  * fails.
  *
  * All calls throw CASSIO_INVALID for wrong SQL, a violated constraint, or nodes without SQL, and
@@ -180,7 +180,7 @@ export class ClientSql {
     return this.changeSchema('sql-apply-schema', sql, options)
   }
 
-  /** Returns the sizes of the tables in a node's SQLite copy, and the values that it skipped. */
+  /** Returns the state of a node's SQLite copy, such as the sizes of its tables. */
   async state(options: CallOptions = {}): Promise<SqlState> {
     checkNames(options, OptionNames.call)
     return (await this.requests.ask<SqlState>('sql-state', {}, options)).head

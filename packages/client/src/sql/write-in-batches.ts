@@ -13,11 +13,11 @@ export interface SqlBatchTotals {
   readonly rowsAffected: number
   /** How many transactions that took. */
   readonly batches: number
-  /** Pass it as `after` to see the last batch through any node. */
+  /** A token. Pass it as the option `after`, and any node will see the last batch. */
   readonly seen: string
 }
 
-/** A transaction may have 1,024 keys, and a write needs some of them besides its rows. */
+/** Rows per batch. A transaction may have 1,024 keys, and a write needs some for other uses. */
 const BATCH_ROWS = 1_000
 /** How many keys are selected at a time. Large, as each selection may sort all matching rows. */
 const PAGE_KEYS = 100_000
@@ -28,12 +28,12 @@ type Write = (statement: BoundSql) => Promise<SqlWriteAnswer>
  * Runs an UPDATE or DELETE as many writes.
  *
  * 1. Read the table's highest key. The work ends there, however fast others add rows.
- * 2. Select a page of the keys of matching rows. This is sent as a write, too, because only a write
- *    is sure to see all that was acknowledged before it.
- * 3. Run the statement for a batch of these keys, with its condition, until the page is done.
+ * 2. Select a page of the keys of matching rows. This SELECT is sent as a write, because only a
+ *    write is sure to see all that was acknowledged before it.
+ * 3. Run the statement, with its condition, for one batch of these keys after the other.
  *
- * A page or batch that a node refuses as too large is made smaller. Nothing else is repeated: a
- * batch of `SET n = n + 1` whose answer was lost may have taken effect.
+ * A page or batch that a node refuses as too large is sent again smaller. Nothing else is repeated:
+ * a batch of `SET n = n + 1` whose answer was lost may have taken effect.
  */
 export async function writeInBatches(
   statement: SqlStatement,
@@ -42,7 +42,7 @@ export async function writeInBatches(
   onProgress: ((totals: SqlBatchTotals) => void) | undefined,
 ): Promise<SqlBatchTotals> {
   const plan = new BatchPlan(statement, schema)
-  // A run for no rows, so that SQLite finds mistakes in the statement even if no row matches.
+  // Run the statement on no rows first, so that SQLite finds mistakes even if no row matches.
   await write(plan.changeOf([]))
   const first = await write(plan.lastKey())
   const last = first.results[0]!.rows[0]

@@ -22,13 +22,15 @@ const UNTRACED_REQUESTS: ReadonlySet<string> = new Set([
 /**
  * Creates the spans for a client's calls. Loaded only by clients with a `tracer`.
  *
- * The application's trace context is read only when a call begins. Later it would be wrong: updates
- * of one key, and conflicting transactions, share their requests, which run in the context of the
- * call that came first. So a request is attributed to calls in one of three ways:
+ * The application's trace context is read only when a call begins. Later the context could be
+ * another call's. Updates of one key share their requests, and so do conflicting transactions. A
+ * shared request runs in the context of the call that came first. So a request is attributed to
+ * calls in one of three ways:
  *
- * 1. It is submitted while its call is `current`: before the method returns, or through `bind`.
- * 2. `carry` has linked its parameters or its key to the calls that share the request.
- * 3. Otherwise it gets a span of its own, as a page of a scan or an SQL query does.
+ * 1. The request is submitted while its call is `current`: before the method returns, or through
+ *    `bind`.
+ * 2. `carry` has linked the request's parameters or key to the calls that share the request.
+ * 3. Otherwise the request gets a span of its own. Examples are a scan's page and an SQL query.
  */
 export class CallTracing {
   private current: CallTrace | undefined
@@ -97,7 +99,7 @@ export class CallTracing {
   }
 }
 
-/** Whether a request is background traffic. Lock requests ('line') are: holders send heartbeats. */
+/** Whether a request is background traffic. Locks ('line') count, because they send heartbeats. */
 function isInBackground(body: Body): boolean {
   if (body.type !== MessageType.CALL) return false
   if (body.method === 'serial') return (body.params as SerialParams).command.do === 'line'

@@ -44,8 +44,9 @@ export type TransactionBody<Result> = (transaction: Transaction) => Result | Pro
 /** What a read has found under a key. */
 export interface FoundKey {
   /**
-   * The stamp of the key's last change. Undefined if the value is from a snapshot, or was written
-   * by an earlier transaction that is committed in the same call as this one.
+   * The stamp of the key's last change. Undefined if the value needs no check at the commit: it is
+   * from a snapshot that a node has returned, or an earlier transaction has written it and is
+   * committed in the same call as this one.
    */
   readonly stamp: StampText | undefined
   readonly stored: GivenValue | undefined
@@ -67,7 +68,7 @@ export interface DraftedKey {
   readonly next: GivenValue | null | undefined
 }
 
-/** By the key's bytes as latin1. */
+/** The keys of a transaction, indexed by each key's bytes as latin1 text. */
 export type DraftedKeys = ReadonlyMap<string, DraftedKey>
 
 interface Entry extends DraftedKey {

@@ -4,8 +4,8 @@ import type { DraftedKey, DraftedKeys, FoundKey } from './draft'
 /** A node accepts at most this many keys in one transaction. */
 export const KEYS_MAX = 1_024
 /**
- * The size limit of transactions that are committed together; a single one may be larger. Nodes
- * accept 1 MiB by default.
+ * The most bytes of a group of transactions that are committed together. A single transaction may
+ * be larger. Nodes accept 1 MiB by default.
  */
 export const GROUP_BYTES_MAX = 512 * 1024
 
@@ -15,7 +15,7 @@ export const GROUP_BYTES_MAX = 512 * 1024
  *
  * The call lists every key that any of the transactions has read from the cluster, with the stamp
  * found there, even if that transaction's function threw. So if the cluster accepts the call, all
- * of them took place at that moment, in this order.
+ * the transactions took place at that moment, in the group's order.
  */
 export class GroupDraft {
   private readonly keys = new KeyMap<DraftedKey>()
@@ -31,7 +31,7 @@ export class GroupDraft {
 
   /**
    * Adds the next transaction.
-   * @returns false when one call could not commit all of them.
+   * @returns false, and adds nothing, if the group would become too large for one call.
    */
   add(drafted: DraftedKeys): boolean {
     invariant(!this.isClosed, 'no transaction follows one that sets an expiry')
@@ -65,7 +65,7 @@ export class GroupDraft {
   }
 }
 
-/** The request that commits these changes if all reads still hold. */
+/** The request that commits these changes, provided that no key that was read has changed. */
 export function paramsOf(drafted: DraftedKeys): TransactionParams {
   const keys = [...drafted.values()]
   return {

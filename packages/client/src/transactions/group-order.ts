@@ -1,6 +1,6 @@
 import { invariant, KeyMap } from '@cassiopeia/protocol'
 
-/** The names of the keys that a transaction used when it last ran. */
+/** The keys that a transaction used when it last ran, each as latin1 text. */
 export interface KeyUse {
   readonly reads: ReadonlySet<string>
   readonly writes: ReadonlySet<string>
@@ -12,7 +12,7 @@ export interface Schedulable {
   readonly use: KeyUse
   /** The transaction's deadline, by the monotonic clock. */
   readonly endMs: number
-  /** Whether it must not be committed together with others. */
+  /** Whether the transaction must not be committed together with others. */
   readonly isAlone: boolean
   /** Whether the transaction's caller has got its result or error. */
   readonly isOver: boolean
@@ -36,8 +36,8 @@ export const GROUP_MAX = 64
 const GROUP_READS_MAX = 2_048
 const GROUP_READ_BYTES_MAX = 8 * 1024 * 1024
 /**
- * The call that commits a group ends at the group's earliest deadline. A transaction does not join
- * a group if that could cost it more than this share of its remaining time.
+ * The call that commits a group ends at the earliest deadline of its transactions, so the others
+ * lose time. A group is not formed if a transaction could lose more than this share of its time.
  */
 const TIME_LOST_MAX = 0.25
 
@@ -48,7 +48,7 @@ const TIME_LOST_MAX = 0.25
  */
 export class GroupScheduler<Job extends Schedulable> {
   private waiting: Job[] = []
-  /** The keys of the waiting transactions. `busy` has those of the running ones. */
+  /** `wanted` has the keys of the waiting transactions, and `busy` those of the running ones. */
   private readonly wanted = new KeysInUse()
   private readonly busy = new KeysInUse()
 
@@ -124,7 +124,7 @@ export class GroupScheduler<Job extends Schedulable> {
 
   end({ jobs, uses }: Group<Job>): void {
     for (const use of uses) this.busy.remove(use)
-    // After a transaction that ran alone, those that can be grouped go first, so they never starve.
+    // After an `isAlone` transaction, move the groupable ones to the front, or they could starve.
     if (!jobs.some(({ isAlone }) => isAlone)) return
     const isAlone = (job: Job) => job.isAlone
     this.waiting = [...this.waiting.filter((job) => !isAlone(job)), ...this.waiting.filter(isAlone)]

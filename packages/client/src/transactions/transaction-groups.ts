@@ -24,7 +24,7 @@ export interface TransactionPorts extends JobPorts {
   readonly nodeCount: () => number
   readonly read: (key: Buffer, options: CallOptions) => Promise<FoundKey>
   /**
-   * Commits the writes if all reads still hold.
+   * Commits the writes, provided that no key that was read has changed.
    * @throws CassioError.
    */
   readonly commit: (params: TransactionParams, options: CallOptions) => Promise<TransactionAnswer>
@@ -32,7 +32,7 @@ export interface TransactionPorts extends JobPorts {
   readonly backOff: (attempt: number) => Promise<void>
 }
 
-/** One transaction of a group, and the result of running its function. */
+/** One transaction of a group (see `TransactionGroups`), and the result of its function. */
 interface Member {
   readonly job: TransactionJob
   readonly run: Run<unknown>
@@ -44,48 +44,48 @@ interface Prepared {
   readonly draft: GroupDraft
 }
 
-/** A transaction fails after this many losses: commits refused because others changed its keys. */
+/** A transaction fails after this many commits were refused because others changed its keys. */
 const LOSSES_MAX = 64
-/** At most this many transactions of a client wait for each other. */
+/** At most this many transactions of a client may wait for conflicting ones. */
 const WAITING_MAX = 100_000
 /** Reads and commits in flight per node. A node accepts 256 calls at a time on one connection. */
 const READS_MAX = 128
 const COMMITS_MAX = 96
 /**
- * Transactions that are committed together form a group, which reads its keys before it runs their
- * functions. It waits at most this long for a key that only one function reads.
+ * Transactions that are committed together form a group. A group reads all their keys first, and
+ * then runs their functions. It waits at most this long for a key that only one function needs.
  */
 const READING_MS_MAX = 250
-/** A group continues without a function that takes longer than this. */
+/** A group waits this long for each function. Then it continues without that function. */
 const FUNCTION_WAIT_MS = 10
 /**
- * A group starts no further function after this time. So its functions take at most this long, plus
- * `FUNCTION_WAIT_MS` for the last one.
+ * A group starts no further function once it has run functions for this long. So all of them take
+ * at most this long, plus `FUNCTION_WAIT_MS` for the last one.
  */
 const RUNNING_MS_MAX = 20
 /**
  * A function that took longer than `FUNCTION_WAIT_MS` runs alone the next time. Conflicting
  * transactions then wait at most this long for it.
  */
-const TURN_MS_MAX = 250
+const ALONE_MS_MAX = 250
 /** Conflicting transactions wait this long for a commit, as nodes do for a stuck transaction. */
 const COMMITTING_MS_MAX = 1_000
 
 /**
- * Runs the transactions of a client, which are optimistic.
+ * Runs the transactions of a client. They are optimistic: conflicts are detected at the commit.
  *
- * 1. Each transaction's function runs as soon as it is called, concurrently with all others, and
- *    reads from the cluster.
+ * 1. Each transaction's function runs as soon as the transaction begins, concurrently with all
+ *    others, and reads from the cluster.
  * 2. If the transaction conflicts with no other transaction of this client, it is committed: the
- *    cluster applies its changes if everything that it read still holds. If it conflicts, the
- *    commit would probably fail, so the transaction waits.
+ *    cluster applies its changes if no key that it read has changed. If it conflicts, the commit
+ *    would probably fail, so the transaction waits.
  * 3. When the keys are free, the waiting transactions run again as a group: one after the other,
  *    each on the result of those before it. One call commits all of them, so either all take
  *    effect, in this order, or none.
  *
- * If a read-only commit fails, the node returns a snapshot: the values of all its keys at one
- * moment. The functions run again on this snapshot and need no further commit, so readers of many
- * keys finish however busy the writers are.
+ * If a read-only commit fails, the node returns a snapshot: the values that all keys of the commit
+ * had at one moment. The functions run again on this snapshot and need no further commit, so
+ * readers of many keys finish however busy the writers are.
  *
  * A group does not wait for a slow function. That function continues outside the group, and its
  * transaction may run alone afterwards.
@@ -182,7 +182,7 @@ export class TransactionGroups {
     }
   }
 
-  /** Starts the groups that can begin. All calls within one event-loop turn share one pass. */
+  /** Starts the groups that can begin, once per event-loop turn however often it is called. */
   private scheduleStart(): void {
     if (this.isStartScheduled) return
     this.isStartScheduled = true
@@ -262,7 +262,7 @@ export class TransactionGroups {
     try {
       const run = await within(
         this.ports.timers,
-        job.isAlone ? TURN_MS_MAX : this.functionWaitMs,
+        job.isAlone ? ALONE_MS_MAX : this.functionWaitMs,
         running,
       )
       if (run !== undefined) {
@@ -275,7 +275,8 @@ export class TransactionGroups {
     }
     isLeftBehind = true
     const resume = (run: Run<unknown>) => {
-      // A function that was slow only in reading may rejoin a group, which prefetches its keys.
+      // `ownMs` excludes reads. A function that was slow only in reading may rejoin a group,
+      // because a group reads the keys in advance.
       if (run.ownMs > this.functionWaitMs) job.isAlone = true
       this.offer(job, run)
     }
@@ -288,7 +289,7 @@ export class TransactionGroups {
     const { params } = draft
     const call = async (): Promise<TransactionAnswer | undefined> => {
       for (const job of jobs) if (job.endMs - this.nowMs < 1) job.reject(job.late())
-      // A transaction has already ended, and its caller was told that nothing was applied. Later
+      // If a transaction has already ended, its caller was told that nothing was applied. Later
       // transactions of the group build on its changes, so the group must not commit.
       if (jobs.some(({ isOver }) => isOver)) return undefined
       if (params.writes.length === 0 && params.reads.length < 2) return { applied: true }
@@ -325,7 +326,8 @@ export class TransactionGroups {
   }
 
   /**
-   * Runs a function on a snapshot. The result is final if it read only those keys, and wrote none.
+   * Runs a function on a snapshot. The result is final if the function read only the snapshot's
+   * keys, and wrote nothing.
    */
   private async runOnSnapshot(
     job: TransactionJob,
@@ -349,7 +351,7 @@ export class TransactionGroups {
 
   private countConflict(jobs: readonly TransactionJob[], { writes }: TransactionParams): void {
     for (const job of jobs) {
-      // Only read-only commits get a snapshot, so this reader runs without the writers next time.
+      // Only read-only commits get a snapshot, so a read-only transaction runs alone next time.
       if (writes.length > 0 && job.use.writes.size === 0) job.isAlone = true
       job.losses += 1
       if (job.losses < LOSSES_MAX) continue
@@ -390,11 +392,12 @@ export class TransactionGroups {
 }
 
 /**
- * Whether the function is too slow even for a solo run. A high `ownMs` is not enough: it may
- * include time in which other functions kept the process busy.
+ * Whether the function is too slow to have its keys reserved, even when it runs alone. A high
+ * `ownMs` is no proof without `isAlone`: it may include time in which other functions kept the
+ * process busy.
  */
 function takesLong({ isAlone, ownMs }: TransactionJob): boolean {
-  return isAlone && ownMs > TURN_MS_MAX
+  return isAlone && ownMs > ALONE_MS_MAX
 }
 
 function copyOf(error: unknown): unknown {

@@ -25,9 +25,9 @@ export interface WatchSettings {
   readonly timeoutMs: number
   /** A node answers after this time even when nothing has changed. */
   readonly waitMs: number
-  /** Whether to prefer nodes that report how far the watch is behind. Older releases do not. */
+  /** Whether to prefer nodes that say how far the watch is behind. Older releases do not say it. */
   readonly needsFreshness?: boolean
-  /** Whether a request goes on until `timeoutMs` while the client waits for new credentials. */
+  /** Whether a request waits up to `timeoutMs` for new credentials when the login has ended. */
   readonly awaitsLogin?: boolean
   /** Called once per request if the login ends. With this callback, the request waits for ever. */
   readonly onLoginEnded?: ((error: CassioError) => void) | undefined
@@ -35,20 +35,20 @@ export interface WatchSettings {
 
 export interface TimedAnswer {
   readonly answer: WatchAnswer
-  /** The earliest time, by the client's monotonic clock, at which the node made the answer. */
+  /** The node made the answer no earlier than this, by the client's monotonic clock. */
   readonly madeMs: number
   /**
-   * With this answer, every write that was acknowledged before this time of the client's monotonic
-   * clock has been reported. Undefined if the node does not say.
+   * The answers so far contain every write that was acknowledged before this time, by the client's
+   * monotonic clock. Undefined if the node does not say.
    */
   readonly currentMs: number | undefined
 }
 
-/** Added to `waitMs`, for the answer to travel. */
+/** The client waits this much longer than `waitMs`, so that the answer has time to travel. */
 const GRACE_MS = 3_000
 const PAUSE_MS = 100
 
-/** The long polls of one watch. They go to one node, and to another node when that fails. */
+/** Sends the long polls of one watch. They all go to one node, until that node fails. */
 export class WatchRequests {
   private cursor: string | undefined
   private node: PoolNode | undefined
@@ -169,7 +169,7 @@ export class WatchRequests {
     return !this.caller.session.dispatcher().pool.near.includes(this.node)
   }
 
-  /** Marks the node as too old, and leaves it if another connected node may be newer. */
+  /** Marks the node as too old, and moves the watch away if another connected node may be newer. */
   private avoid(node: PoolNode): void {
     this.unsupported.add(node)
     const { ready } = this.caller.session.dispatcher().pool

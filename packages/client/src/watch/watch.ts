@@ -42,8 +42,8 @@ export interface WatchOptions {
   readonly from?: string | undefined
   /**
    * With 'QUORUM', the default, the watch follows the home datacenter from anywhere. With
-   * 'LOCAL_QUORUM' it follows the client's datacenter, even while that is cut off. The levels of
-   * the client and the keyspace do not apply.
+   * 'LOCAL_QUORUM' it follows the client's datacenter, even while that is cut off. The default
+   * consistency levels of the client and the keyspace do not apply.
    */
   readonly consistency?: WatchConsistency | undefined
   /** Whether keys come as text or as Buffers. Default 'utf8'. */
@@ -67,7 +67,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A change of a key, or a gap. */
+/** A change of a key, or a gap: a notice that changes may be missing. */
 export type WatchEvent<T = unknown, K = string> = {
   /**
    * Pass it as `from` to continue after this event, also in another process. Every event of a watch
@@ -91,7 +91,7 @@ export type WatchEvent<T = unknown, K = string> = {
       readonly stamp: string
       /** When the value expires, in milliseconds since the Unix epoch; absent for never. */
       readonly expiresAtMs?: number
-      /** Set when the value cannot be decoded, or `collection` is set. */
+      /** Set when the value cannot be decoded, or is too large a collection (see `collection`). */
       readonly error?: CassioError
       /** Set instead of `value` for a collection above 4 MiB. Read it with `client.items`. */
       readonly collection?: CollectionInfo
@@ -121,7 +121,7 @@ export type ReceivedWatchEvent<T = unknown, K = string> = WatchEvent<T, K> & {
 /** A node answers after this time even when nothing has changed. */
 const WAIT_MS = 5_000
 const TIMEOUT_MS_DEFAULT = 30_000
-/** The latest stamps of this many keys are kept, to drop changes that the next node repeats. */
+/** How many keys have their last stamp kept, so that repeats from a new node can be dropped. */
 const KEYS_MAX = 16_384
 
 /**
@@ -143,9 +143,9 @@ export class Watch<T = unknown, K = string>
   private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
   private events: ReceivedWatchEvent<T, K>[] = []
   private cursor: string | undefined
-  /** The time up to which all changes were received. */
+  /** All writes acknowledged before this monotonic time have been received. */
   private currentMs = Number.NEGATIVE_INFINITY
-  /** `currentMs` before the last answer. It applies while events of that answer are unread. */
+  /** `currentMs` before the last answer. `staleMs` uses it while that answer has unread events. */
   private takenMs = Number.NEGATIVE_INFINITY
   /** The request in flight. */
   private polling: Promise<void> | undefined
@@ -201,9 +201,9 @@ export class Watch<T = unknown, K = string>
   }
 
   /**
-   * How far the watch may be behind, in milliseconds. `next` has returned every write that was
-   * acknowledged longer ago, or a gap for it, unless the write began before the watch. Infinity
-   * until a node reports it.
+   * How far the watch may be behind, in milliseconds. For every write acknowledged longer ago,
+   * `next` has returned an event or a gap, unless the write began before the watch. Infinity until
+   * a node reports how far behind it is.
    */
   get staleMs(): number {
     const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs

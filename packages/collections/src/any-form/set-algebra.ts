@@ -16,9 +16,9 @@ import { compareTexts, pause, runSteps, sortInSteps } from '../large/steps'
 import { StringsReply } from '../large/strings-reply'
 
 /**
- * Union, intersection and difference of small and large sets. An intersection reads only its
- * smallest set, and a difference only its first set. Each member that is read is then looked up in
- * the other sets. Members are read in batches, called parts.
+ * Union, intersection and difference of small sets (one value) and large sets (a `Collection`). An
+ * intersection reads only its smallest set, and a difference only its first set. Each member that
+ * is read is then looked up in the other sets. Members are read in batches, called parts.
  */
 export type Combination = 'sinter' | 'sunion' | 'sdiff'
 
@@ -27,7 +27,7 @@ export type SetSource = Buffer | Collection | undefined
 
 /** Says where the next part of a result begins. It is valid as long as the sets do not change. */
 export interface PartCursor {
-  /** The index of the set that is being read. `count` of its members have been read so far. */
+  /** `set` is the index of the set being read, and `count` how many of its members were read. */
   readonly set: number
   readonly count: number
   /** If that set is large: the sort key at which reading continues. */
@@ -47,7 +47,7 @@ const PAGE_PARTS_MAX = 32
 type AnySet = Items | MemberTable
 
 export class CombinedSets {
-  /** The first large source, if any. The work then runs inside its `scan`, which may pause. */
+  /** The first large set, if any. All work runs in that set's `scan`, so that it can pause. */
   readonly large: Collection | undefined
   /** The sets whose members are read. Each member is then looked up in the sets in `filters`. */
   private readonly read: readonly AnySet[]
@@ -67,7 +67,7 @@ export class CombinedSets {
     this.read = sets
   }
 
-  /** Whether the sets are so large that a transaction on all members would delay other clients. */
+  /** Whether the sets are so large that combining them in one step would delay other clients. */
   isLong(page: PageLimits): boolean {
     let [count, bytes] = [0, 0]
     for (const set of this.read) {
@@ -77,7 +77,7 @@ export class CombinedSets {
     return this.large !== undefined && (count > 2 * page.count || bytes > 2 * page.bytes)
   }
 
-  /** Returns all members. @param advice For the error. @throws CassioError past the `ReadLimit`. */
+  /** Returns all members. Past the `ReadLimit`, throws a CassioError that carries `advice`. */
   members(advice: string): Reply {
     return this.run(['members'], () => this.list(advice))
   }
@@ -111,7 +111,7 @@ export class CombinedSets {
       for (const member of part.members) {
         if (seen !== undefined && seen.size === seen.add(member.toString('latin1')).size) continue
         limit?.take(member.length)
-        // Copy the member: a view would keep its whole page in memory.
+        // Copy the member: it is a slice of a page's buffer, and would keep all of that in memory.
         add(limit === undefined ? member : Buffer.from(member))
       }
       cursor = part.next

@@ -7,9 +7,9 @@ import { compareScored, ScoredItems, type ScoredMember } from '../scored-items'
 import { smembers } from '../set'
 
 /**
- * Union, intersection and difference of sorted sets. Sources may also be sets, whose members have
- * the score 1. An intersection or difference visits one source, and looks its members up in the
- * others. So only the result must fit into memory.
+ * Union, intersection and difference of sorted sets. The inputs (sources) may also be plain sets,
+ * whose members have the score 1. An intersection or difference visits one source, and looks its
+ * members up in the other sources. So only the result must fit into memory.
  */
 export type Aggregate = 'sum' | 'min' | 'max'
 
@@ -141,7 +141,8 @@ function collect(
     const found: Combined[] = []
     yield* find(sources, (member, score) => {
       limit?.take(member.length)
-      // Copy the member: a view would keep its whole page in memory, uncounted by the limit.
+      // Copy the member. It is a slice of a page's buffer, and would keep the whole page in memory,
+      // which `limit` does not count.
       found.push({ member: large === undefined ? member : Buffer.from(member), score })
       return found.at(-1)!
     })

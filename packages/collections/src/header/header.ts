@@ -15,15 +15,18 @@ import {
 import { ChangeList, changeBytes, type ElementChange } from './change-list'
 import { Generation } from './generation'
 
-/** The fields of a large collection's header, except its list of recent element changes. */
+/**
+ * The fields of a `Header`, except its list of recent element changes. The generation identifies
+ * the cells that hold the collection's elements.
+ */
 export interface HeaderFields {
   readonly type: number
   readonly generation: Generation
   /** The stamp of the latest change. */
   readonly latest: StampText
   /**
-   * Changes up to this stamp are written as cells on a quorum. The header lists all later ones.
-   * `NO_STAMP` if no cell is known to be written, not even the generation's first cell.
+   * All changes up to this stamp have been written to the elements' cells, on a quorum. The header
+   * lists all later changes. `NO_STAMP` if no cell of the generation is known to be written.
    */
   readonly written: StampText
   readonly count: number
@@ -32,7 +35,7 @@ export interface HeaderFields {
   readonly summary: Buffer
 }
 
-/** Changes with equal stamps are stored as a group, after the stamp and a 4-byte count. */
+/** The bytes that precede each group of changes with one stamp: the stamp and a 4-byte count. */
 const GROUP_BYTES = STAMP_BYTES + 4
 
 /**
@@ -46,10 +49,10 @@ const GROUP_BYTES = STAMP_BYTES + 4
 export class Header {
   private constructor(
     readonly fields: HeaderFields,
-    /** The size of the listed changes. Includes their stamps only in a decoded header. */
+    /** The size of the listed changes. Includes their stamps only if `decode` made the header. */
     readonly listedBytes: number,
     private list: ChangeList | undefined,
-    /** How many entries of `list.log` belong to this version. */
+    /** Versions share `list`. The first `length` entries of its `log` belong to this version. */
     private length: number,
     private stored: Buffer | undefined,
   ) {}
@@ -153,7 +156,7 @@ function encode(fields: HeaderFields, changes: readonly ElementChange[]): Buffer
   out.writeUInt32BE(generation.token, HeaderField.token)
   writeLatin1(out, HeaderField.generation, generation.id)
   out.write(fields.latest + fields.written, HeaderField.latest, 'hex')
-  // The counts can be negative after data loss, if more elements were removed than counted.
+  // `count` and `bytes` can be negative after data loss, if more was removed than was counted.
   out.writeUIntBE(Math.max(0, fields.count), HeaderField.count, 6)
   out.writeUIntBE(Math.max(0, fields.bytes), HeaderField.bytes, 6)
   out.writeUInt16BE(summary.length, HeaderField.summaryBytes)

@@ -1,8 +1,6 @@
 import type { Collection, Steps } from './collection'
 
-/**
- * A part of a collection, encoded as a small collection of the same type (`ValueKind.dataType`).
- */
+/** A page: some of a collection's items, encoded as one value of the collection's type. */
 export interface CollectionPage<Cursor = Buffer> {
   /** Undefined if the page has no items. */
   readonly value: Buffer | undefined
@@ -22,16 +20,16 @@ export interface CollectionForm {
   append(target: Collection, small: Buffer): void
   /**
    * Reads a page. With no cursor and no limits, the page is the whole collection in its small form.
-   * A cursor stays valid when the collection changes: an item that exists from the first page to
-   * the last is returned, unless it was moved.
+   * A cursor stays valid when the collection changes: an item that exists during the whole read is
+   * returned, unless the item was moved.
    * @param cursor Comes from a client, so it may be any bytes.
    * @param limits The page ends with the item that reaches either limit.
    * @throws CassioError CASSIO_INVALID for a cursor that no page has returned.
    */
   page(source: Collection, cursor: Buffer | undefined, limits: PageLimits): Steps<CollectionPage>
   /**
-   * Deletes up to `TIDY_ELEMENTS_MAX` elements that a trim has left behind. Commands see no
-   * difference. If there are no such elements, nothing is read or changed.
+   * Deletes the cells of up to `TIDY_ELEMENTS_MAX` elements that a trim has removed without
+   * deleting them. Commands see no difference. If there are none, nothing is read or changed.
    * @returns whether more are left.
    */
   tidy?(collection: Collection): boolean
@@ -43,7 +41,7 @@ export const TIDY_ELEMENTS_MAX = 256
 export interface PageLimits {
   readonly count: number
   readonly bytes: number
-  /** Only for streams: the pages go from the newest entries to the oldest, and have no groups. */
+  /** Only for streams: pages go from the newest entry to the oldest, without consumer groups. */
   readonly isReverse?: boolean
 }
 

@@ -1,10 +1,11 @@
 import { CassioError } from '@cassiopeia/protocol'
 
 /**
- * A large collection as commands see it: a count, a summary, and a sorted map of elements, each of
- * which is stored in its own cell. The count and the summary are in the header, the value under the
- * collection's key. This interface is the same for all data types. The other files of this folder
- * implement the types, and give meaning to the elements' names and values and to the summary.
+ * A large collection as commands see it: a count, a summary, and a sorted map of elements. Each
+ * element is a name and a value, stored in its own cell. The count and the summary are in the
+ * header, which is the value under the collection's key. This interface is the same for all data
+ * types. The other files of this folder implement the types: each decides what the summary holds,
+ * and how the user's items map to elements.
  *
  * Commands are synchronous, but the elements may be on other nodes. So **a read may return a
  * guess**: what this node's replica has, or nothing at all. After the command, the guesses are
@@ -12,8 +13,8 @@ import { CassioError } from '@cassiopeia/protocol'
  * error, and the command runs again. Three rules follow for commands:
  *
  * 1. A command has no side effects. It only changes its collections and returns a result.
- * 2. A command must terminate whatever elements it reads. If they contradict the count or each
- *    other, it throws `inconsistent()`.
+ * 2. A command must terminate, no matter what its reads return. If the elements contradict the
+ *    count or each other, the command throws `inconsistent()`.
  * 3. Each read that depends on an earlier read may cost a round trip. Independent reads share one
  *    round trip.
  */
@@ -50,8 +51,8 @@ export interface Collection {
    * completes immediately. A long scan aborts the command with an exception, and continues in the
    * background, page by page. The command then runs again, and this call returns the scan's result.
    *
-   * @param inputs Everything that the result depends on besides this collection, including other
-   * collections that `steps` reads. The first input should name the function.
+   * @param inputs Identifies the scan: first a name for `steps`, then everything that the result
+   * depends on besides this collection, including other collections that `steps` reads.
    * @param steps May be called twice. It must read only through `pageOf` and `valuesOf`.
    * @returns a result that must not be changed, because a later run may get it again.
    */
@@ -78,15 +79,15 @@ export type ScanRead =
   | { readonly collection: Collection; readonly range: ElementRange }
   | { readonly collection: Collection; readonly names: readonly Buffer[] }
 
-/** A scan that is suspended at each read. It should work about a millisecond between reads. */
+/** A scan as a generator that yields its reads. Keep the work between reads to about 1 ms. */
 export type Steps<Result> = Generator<ScanRead, Result, unknown>
 
 /** A scan reads at most this many elements at a time. */
 export const PAGE_ELEMENTS_MAX = 1_024
 
 /**
- * Returns the first elements of a range: at most `limit` and `PAGE_ELEMENTS_MAX`, and fewer if they
- * are large. Only an empty page shows that the range has no more.
+ * Returns the first elements of a range: at most `range.limit` and at most `PAGE_ELEMENTS_MAX`, and
+ * fewer if they are large. Only an empty page shows that the range has no more.
  */
 export function* pageOf(collection: Collection, range: ElementRange): Steps<readonly Element[]> {
   const limit = Math.min(range.limit, PAGE_ELEMENTS_MAX)

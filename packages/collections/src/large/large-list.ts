@@ -19,29 +19,33 @@ import { ListTree, type Point, runOf } from './list-tree'
  */
 const RUN_ELEMENTS_MAX = 1_024
 const RUN_BYTES_MAX = 1024 * 1024
-/** A command deletes the cells of up to this many elements that it removes, and leaves the rest. */
+/**
+ * A command that removes elements deletes at most this many cells for them. The remaining cells are
+ * left over, and later commands delete them.
+ */
 const OWN_DELETES_MAX = 1_024
-/** Each change also deletes this many leftover cells. One script may make thousands of changes. */
+/** Each change also deletes this many leftover cells. Few, as a script may make thousands. */
 const LATER_DELETES = 16
 /** A push deletes one leftover cell per added element, up to this many, to bound wasted space. */
 const PUSH_DELETES_MAX = 65_536
 
 /**
- * A large list during one command. Each element has a cell, named by the element's position. The
- * list is a piece table: a sequence of runs of consecutive cells, where each run records the number
- * and the size of its elements.
+ * A large list during one command. Each element has a cell, named by the element's position: a
+ * number that grows from left to right. The list is a piece table: a sequence of runs of
+ * consecutive cells, where each run records the number and the size of its elements.
  *
- * - A push extends the first or the last run. Both are stored in the header's summary.
- * - A removal splits the runs at its ends, and moves the runs in between to a second sequence,
- *   `removed`. The cells of that sequence are deleted gradually, from its front. Pushes avoid the
- *   range of positions that `removed` covers, so a deferred delete never hits a newer element, and
- *   a push never uncovers a removed element.
+ * - A push extends the first or the last run. Both runs are stored in the collection's header.
+ * - A removal splits the runs at both ends of the removed span, and moves the runs in between to a
+ *   second sequence, `removed`. The cells of that sequence are deleted gradually, from its front.
+ *   Pushes avoid the range of positions that `removed` covers, so a deferred delete never hits a
+ *   newer element, and a push never brings a removed element back.
  * - An insert splits a run, and adds a run of one cell. That cell is named by a new id instead of a
  *   position.
  *
- * No element ever moves. Counting the gaps in fixed blocks of positions was rejected: an insert
- * would move elements, a trim would have to read all removed elements to learn their size, and in a
- * queue one stuck job would keep a count alive for every block that the queue has passed since.
+ * No element ever moves. A rejected design divides the positions into fixed blocks, and counts the
+ * gaps in each block. There, an insert would move elements, and a trim would have to read all
+ * removed elements to learn their size. Also, in a list used as a queue, one stuck job would keep a
+ * count alive for every block that the queue has passed since.
  */
 export class LargeList {
   private readonly summary: ListSummary
@@ -187,7 +191,7 @@ export class LargeList {
   }
 }
 
-/** Returns the lowest position that a pushed element after this run can have. */
+/** Returns the position after a run. An inserted element (`id` is not 0) takes up no position. */
 function endOf(run: Part): number {
   return run.id === 0 ? run.start + run.count : run.start
 }

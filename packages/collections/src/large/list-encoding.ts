@@ -10,8 +10,9 @@ import { ElementKind } from './element-names'
 export interface Part {
   readonly height: number
   /**
-   * The first element's position, a number that grows from left to right. An element that was
-   * inserted, not pushed, has the position of the next pushed element.
+   * The position of the part's first element. Each pushed element gets a position, a number that
+   * grows from left to right. An element inserted in the middle shares the position of the pushed
+   * element to its right.
    */
   readonly start: number
   readonly count: number
@@ -20,7 +21,7 @@ export interface Part {
   readonly id: number
 }
 
-/** The list-specific fields of the collection's header. */
+/** The summary: the list-specific fields of the collection's header. */
 export interface ListSummary {
   /** The elements, from left to right. The first and the last part are runs. */
   parts: Part[]
@@ -34,11 +35,12 @@ export interface ListSummary {
 
 /**
  * The position of a new list's first element. Ids count from 1 and never get this high, so they
- * cannot collide with positions. Twice the distance between any two positions is a safe integer.
+ * cannot collide with positions. It is also low enough for zigzag encoding: twice the distance
+ * between any two positions is a safe integer.
  */
 export const ORIGIN: number = 2 ** 51
 const NUMBERS_PER_PART = 5
-/** Enough for 53 bits. */
+/** The longest varint. It is enough for 53 bits. */
 const VARINT_BYTES_MAX = 8
 /** Varints are first encoded into this buffer, which saves a pass to find their total length. */
 const SCRATCH = Buffer.alloc(4 * 1024)
@@ -64,7 +66,7 @@ function nameOf(kind: number, number: number): Buffer {
 const decoded = new WeakMap<Buffer, ListSummary>()
 
 function copyOfSummary({ parts, removed, lower, upper, lastId }: ListSummary): ListSummary {
-  // As in the encoding, the bounds are kept only while `removed` is not empty.
+  // Like `encodeSummary`, keep `lower` and `upper` only while `removed` is not empty.
   return removed.length > 0
     ? { parts: parts.slice(), removed: removed.slice(), lower, upper, lastId }
     : { parts: parts.slice(), removed: [], lower: ORIGIN, upper: ORIGIN, lastId }
@@ -157,7 +159,7 @@ function partsIn(numbers: readonly number[], from: number, to: number): Part[] {
   return parts
 }
 
-/** Encodes varints, low bits first. It divides large numbers, as shifts work on only 32 bits. */
+/** Encodes varints, low bits first. Large numbers are divided, as `>>` works on only 32 bits. */
 function varintsOf(numbers: readonly number[]): Buffer {
   const bytesMax = numbers.length * VARINT_BYTES_MAX
   const bytes = bytesMax <= SCRATCH.length ? SCRATCH : Buffer.allocUnsafe(bytesMax)

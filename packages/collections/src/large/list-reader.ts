@@ -9,17 +9,20 @@ import {
 } from './collection'
 import { decodeNode, elementName, nodeName, type Part } from './list-encoding'
 
-/** For this many consecutive cells or more, a range read costs less than reading them by name. */
+/** For at least this many consecutive cells, a range read costs less than reading them by name. */
 const RANGE_ELEMENTS_MIN = 8
 /**
  * A run is a stretch of list elements in consecutive cells. Runs shorter than this are read
  * together with their neighbours, since each read may be a round trip.
  */
 const LONG_RUN_ELEMENTS = 64
-/** One read of cells by name takes no further run once its runs total this many bytes. */
+/** A read of cells by name covers several runs. It ends once those runs have this many bytes. */
 const NAMED_BYTES_MAX = 1024 * 1024
 
-/** Where an element is: at `index` within `parts[at]`, which is a run or a tree node. */
+/**
+ * Where an element is: at `index` within `part`, which is `parts[at]`. A list is a B-tree of parts,
+ * and each part is either a run or a tree node with further parts.
+ */
 export interface Location {
   readonly parts: readonly Part[]
   readonly at: number
@@ -31,11 +34,11 @@ export interface Location {
 
 export interface VisitOptions {
   readonly isReverse?: boolean
-  /** Whether the visitor is likely to stop early. The first pages are then short. */
+  /** Whether the caller is likely to stop the visit early. The first pages are then short. */
   readonly isSearch?: boolean
 }
 
-/** Finds an element among `parts`, without opening a node. */
+/** Finds the part that holds the element at index `wanted`. Does not descend into tree nodes. */
 export function locationIn(parts: readonly Part[], wanted: number, before = 0): Location {
   for (let at = 0, index = wanted, offset = before; at < parts.length; at += 1) {
     const part = parts[at]!
@@ -48,7 +51,7 @@ export function locationIn(parts: readonly Part[], wanted: number, before = 0): 
 
 /**
  * Reads a large list by index. It asks only for cells that hold elements, so it never has to skip
- * tombstones. Its generator methods must run inside `Collection.scan`.
+ * tombstones. Its generator methods must run in a scan, that is, inside `Collection.scan`.
  */
 export class ListReader {
   /** The node that a scan has read last, for each height. */
@@ -147,7 +150,7 @@ export class ListReader {
     const from = isReverse ? first + 1 - limit : first
     const [lower, upper] = [elementName(run, from), elementName(run, from + limit)]
     const page = yield* pageOf(this.collection, { lower, upper, isReverse, limit })
-    // If a cell is missing, the page ends with a later one than its length implies.
+    // Detect a missing cell: the page would then end at a later cell than its length implies.
     const last = elementName(run, isReverse ? first + 1 - page.length : first + page.length - 1)
     if (page.at(-1)?.name.equals(last) !== true) throw inconsistent()
     return page.map(({ value }) => value)

@@ -9,10 +9,13 @@ import {
   type Part,
 } from './list-encoding'
 
-/** The most parts (child nodes, or runs of elements) in a list's root. Every command decodes it. */
+/**
+ * A large list is a B-tree of parts. A part is a run of elements in consecutive cells, or a node
+ * that lists further parts. The root has at most this many, because every command decodes it.
+ */
 export const ROOT_PARTS_MAX = 12
 const NODE_PARTS_MAX = 64
-/** Fewer parts than this get no node of their own, but are merged with a neighbour's parts. */
+/** Fewer parts than this get no node of their own. They join the parts of a neighbouring node. */
 const NODE_PARTS_MIN = 16
 
 /** A boundary between two elements: the number and the size of all elements to its left. */
@@ -22,7 +25,7 @@ export interface Point {
 }
 
 /**
- * Edits the B-trees of a large list. A tree's root is an array of parts in the header's summary.
+ * Edits the B-trees of a large list. A tree's root is an array of parts in the list's header.
  *
  * 1. A command *opens* the nodes that it needs: each is replaced in the root by its child parts.
  * 2. The command changes only the root.
@@ -39,7 +42,6 @@ export class ListTree {
     private readonly ids: Pick<ListSummary, 'lastId'>,
   ) {}
 
-  /** Replaces the node `parts[at]` by its parts. */
   openAt(parts: Part[], at: number): void {
     parts.splice(at, 1, ...this.open(parts[at]!))
   }
@@ -57,7 +59,7 @@ export class ListTree {
   }
 
   /**
-   * Cuts a sequence into pieces, one more than there are points. Pieces may be empty.
+   * Cuts a sequence of parts at n points into n + 1 pieces. Pieces may be empty.
    * @param points In ascending order.
    */
   split(parts: readonly Part[], points: readonly Point[]): Part[][] {
@@ -113,7 +115,7 @@ export class ListTree {
     return decodeNode(node, this.collection.get(nodeName(node.id)))
   }
 
-  /** Opens neighbouring nodes until each stretch of parts of `height` is long enough for a node. */
+  /** Opens neighbouring nodes until parts of `height` form stretches long enough for a node. */
   private widened(parts: readonly Part[], height: number): Part[] {
     const result: Part[] = []
     const pending = parts.toReversed()

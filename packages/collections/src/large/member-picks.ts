@@ -7,14 +7,15 @@ import { ReadLimit } from './read-limit'
 import { pause } from './steps'
 
 /**
- * Picks random members of a large hash or set, whose members are stored in hash order. A pick reads
- * a window of consecutive members from a random hash, and takes some of them. Taking just the first
- * member would favour members that follow a wide gap between hashes; a window evens this out. Redis
- * picks from its hash tables in the same way. If the table is small, or a large share of it is
- * wanted, all members are read and the pick is exactly uniform.
+ * Picks random members of a large hash or set. Its members are stored in a table, sorted by their
+ * hash codes. A pick chooses a random hash code, reads a window of consecutive members from there,
+ * and takes some of them. Taking just the first member would favour members that follow a wide gap
+ * between hash codes; a window evens this out. Redis picks from its hash tables in the same way. If
+ * the table is small, or a large share of it is wanted, all members are read and the pick is
+ * exactly uniform.
  */
 
-/** A window has at least this many members, and `WINDOW_FACTOR` for each member picked from it. */
+/** A window has `WINDOW_FACTOR` members for each one picked from it, but at least `WINDOW_MIN`. */
 const WINDOW_MIN = 8
 const WINDOW_FACTOR = 4
 /** A command spreads its picks over up to this many windows, as each may cost a round trip. */
@@ -40,7 +41,7 @@ export function pickElements(table: MemberTable, count: number, seed: number): r
   })
 }
 
-/** Picks indexes as for a small collection, then a random element for each distinct index. */
+/** Picks with repeats: draws indexes, then assigns a random element to each distinct index. */
 function* pickRepeated(table: MemberTable, count: number, unit: Unit): Steps<Element[]> {
   const indexes = pickCounted(table.count, count, unit)
   const unused = yield* pickDifferent(table, new Set(indexes).size, unit)

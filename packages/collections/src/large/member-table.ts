@@ -21,21 +21,24 @@ import { ReadLimit } from './read-limit'
 
 /**
  * The members of a large set, or the fields of a large hash with their values. Each member is one
- * element, whose name consists of the element kind, a *lap* number and the member's *sort key*. The
- * sort key is the member's *position*, a 32-bit hash, followed by the member's bytes.
+ * element of the collection. The element's name has three parts:
+ *
+ * - The element kind.
+ * - A *lap* number. Each lap is a separate range of names.
+ * - The member's *sort key*: its *position*, which is a 32-bit hash, followed by its bytes.
  *
  * Because of the hash order, removed members leave tombstones scattered among the live members, and
  * range reads must skip them. So the live members are moved away from the tombstones. When
  * tombstones outnumber members three to one, a *sweep* begins: commands that remove members also
- * move a few live members to the next lap, which is a fresh range of names.
+ * move a few live members to the next lap. The sort key that the sweep has reached is `bound`.
  *
  *     lap + 1:  [ members        )
  *     lap:        never read     [ members and tombstones         ]
  *                              bound ->
  *
  * Members whose sort key is below `bound` are in the next lap, so a lookup reads one cell even
- * during a sweep. On average a removal costs a third of a move, and a range read skips a few
- * tombstones per member.
+ * during a sweep. On average one member is moved for every three removals, and a range read skips a
+ * few tombstones per member.
  *
  * Rejected: a dense array of the members beside the table. It makes random picks exact, but every
  * addition would write two cells and every removal four, and scans would still pass the tombstones.
@@ -52,7 +55,7 @@ const LAPS = 2 ** 32 - 1
 /** A sweep begins when there are this many tombstones for each member, and `SWEEP_MIN` more. */
 const TOMBSTONES_PER_MEMBER = 3
 const SWEEP_MIN = 32
-/** A sweep moves `BATCH_MEMBERS` once per this many removals, as each range read costs a seek. */
+/** A sweep moves `BATCH_MEMBERS` at a time, once per this many removals, to save range reads. */
 const BATCH_REMOVALS = 8
 const BATCH_MEMBERS = 16
 /** One command moves at most this many members, and stops after this many bytes. */
@@ -62,7 +65,7 @@ const MOVED_BYTES_MAX = 128 * 1024
 /** The empty buffer. It serves as the lowest sort key, and as the data of a set's members. */
 export const NOTHING: Buffer = Buffer.alloc(0)
 
-/** The table's own count, size and summary. A sorted set stores these inside its summary. */
+/** The table's count, size and summary. A sorted set nests them in the collection's summary. */
 export type TableState = Pick<Collection, 'count' | 'bytes' | 'summary'>
 
 export class MemberTable {
@@ -134,7 +137,7 @@ export class MemberTable {
     const { collection, state } = this
     if (members.length > state.count) throw inconsistent()
     state.count -= members.length
-    // The key is deleted with its last member, which ends the generation.
+    // The key is deleted with its last member, so the cells need no deletes of their own.
     if (state.count === 0) return
     let bytes = dataBytes
     for (const member of members) {

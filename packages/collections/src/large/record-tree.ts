@@ -2,8 +2,9 @@ import { copyBytes, readUint48, writeUint48 } from '@cassiopeia/protocol'
 import { type Collection, inconsistent, type Steps, valuesOf } from './collection'
 
 /**
- * A B+ tree of fixed-size records, whose nodes are elements of a collection. Large streams use it
- * for their blocks of entries and for their pending entries.
+ * A B+ tree of fixed-size records. Each tree node is stored as one element (a named value) of a
+ * large collection. Streams use such trees for their blocks of entries and for their pending
+ * (unacknowledged) entries.
  *
  * A collection's elements are sorted anyway, but a range read over them must skip tombstones.
  * Remembering where the live elements begin would not help: one old entry may stay pending, with
@@ -11,9 +12,9 @@ import { type Collection, inconsistent, type Steps, valuesOf } from './collectio
  *
  * - The root is small, and the tree's owner stores it. A tree with few records needs no elements.
  * - A node is a sequence of records. In an inner node, a record has the lowest key that its child
- *   may contain, and the child's number. The first child also has all lower keys.
- * - A full node is split in half, unless the new record is its last: then only that record moves.
- *   So ascending keys fill their nodes.
+ *   may contain, and the child's number. Keys below the first record belong to the first child.
+ * - A full node is split in half. But if the new record comes last, only that record moves to the
+ *   new node. So ascending keys fill their nodes.
  * - A node is deleted when it is empty. Nodes are not merged, because records are mostly removed in
  *   the order in which they were added.
  */
@@ -21,7 +22,7 @@ export interface TreeShape {
   /** A record begins with its key. */
   readonly keyBytes: number
   readonly recordBytes: number
-  /** Whether each record ends with a `Weight`. An inner record then has its child's total. */
+  /** Whether each record ends with a `Weight`. Inner nodes store each child's total weight. */
   readonly isWeighted: boolean
   readonly rootRecordsMax: number
   /** Must be greater than `rootRecordsMax`. */
@@ -117,8 +118,8 @@ export class RecordTree {
   }
 
   /**
-   * Returns the last record whose key is not above `key`. If the following record begins a leaf,
-   * that record may be returned instead. The tree must be weighted and not empty.
+   * Returns the last record whose key is not above `key`. If `key` lies between two leaves, the
+   * result may be the first record after `key` instead. The tree must be weighted and not empty.
    */
   locateKey(key: Buffer): Located {
     return this.locate((node) => node.floor(key))
@@ -130,8 +131,8 @@ export class RecordTree {
   }
 
   /**
-   * Adds a record, or replaces the record that has `key`.
-   * @param key May be below the record's own key, if no record has had a key between the two.
+   * Adds `record`, or stores it in place of the record whose key is `key`.
+   * @param key May be lower than the key in `record`, if the tree never had a key between the two.
    * @returns the record that was replaced.
    */
   put(record: Buffer, key: Buffer = record): Buffer | undefined {
@@ -153,7 +154,7 @@ export class RecordTree {
   }
 
   /**
-   * Visits records in order, until `visit` returns false. It sees the tree as it was last saved.
+   * Visits the records as they were last saved, in order, until `visit` returns false.
    * @param from The walk begins with the record that `locateKey` returns for this key.
    */
   *walk(

@@ -26,32 +26,33 @@ import {
 import type { StreamSummary } from './stream-summary'
 
 /**
- * The entries of a large stream. Each entry is an element, named by its id. Consecutive entries
- * form a **block**, whose record holds the names of its first and last entry, and the number and
- * size of its entries. The newest block, the *open* one, is in the header's summary. The other
- * blocks are in a weighted `RecordTree`. Blocks serve two purposes:
+ * The entries of a large stream. Each entry is an element of the collection, named by the entry's
+ * id. Consecutive entries form a **block**. A block's record holds the names of its first and last
+ * entry, and the number and size of its entries. The newest block is called *open*, and its record
+ * is in the stream's header (`summary`). The other blocks' records are in a weighted `RecordTree`.
+ * Blocks serve two purposes:
  *
- * - A trim finds its new first entry, and the number and size of the entries before it, in one
- *   descent of the tree. It then only moves `summary.first`. Trimmed entries stay in their blocks
- *   until `tidy` deletes them.
+ * - A trim needs the stream's new first entry, and the number and size of the entries before that
+ *   entry. One descent of the tree finds them. The trim then only moves `summary.first`. Trimmed
+ *   entries stay in their blocks until `tidy` deletes them.
  * - A read that may meet tombstones left by XDEL goes from block to block. Empty blocks have no
  *   record, so the read skips at most one block's tombstones for each entry that it finds.
  */
 
-/** XTRIM with `~` removes multiples of this, so it ends between two blocks and reads no entry. */
+/** XTRIM with `~` removes multiples of this many entries: whole blocks, so it reads no entry. */
 const BLOCK_ENTRIES_MAX = ROUGH_STEP
 /** A block gets no more entries once it has this size, so that one read can fetch it. */
 const BLOCK_BYTES_MAX = 256 * 1024
 const ID_AT = 5
 const NAME_BYTES = ID_AT + ID_BYTES
-const BLOCK_BYTES = 2 * NAME_BYTES + WEIGHT_BYTES
+const BLOCK_RECORD_BYTES = 2 * NAME_BYTES + WEIGHT_BYTES
 /**
  * The shape of the tree of blocks. The root is tiny because every XADD writes it. Four levels hold
  * 200 million entries.
  */
 const BLOCKS: TreeShape = {
   keyBytes: NAME_BYTES,
-  recordBytes: BLOCK_BYTES,
+  recordBytes: BLOCK_RECORD_BYTES,
   isWeighted: true,
   rootRecordsMax: 2,
   nodeRecordsMax: 32,
@@ -74,7 +75,7 @@ export function idIn(name: Buffer): StreamId {
   return readIdAt(name, ID_AT)
 }
 
-/** The size of an entry, as in the small form. */
+/** The size of an entry, counted as in a small stream (one that is stored as one value). */
 export function entryBytes(value: Buffer): number {
   return ID_BYTES + value.length
 }
@@ -246,7 +247,7 @@ export class StreamEntries {
     } while (this.isUntidy && bytesLeft > 0)
   }
 
-  /** Writes the nodes that have changed. */
+  /** Writes the tree nodes that have changed. */
   save(): void {
     if (this.loaded !== undefined) this.summary.blocks = this.loaded.save()
   }
@@ -273,13 +274,13 @@ export class StreamEntries {
     const blocks: Block[] = []
     let [count, bytes] = [0, 0]
     const offer = (records: Buffer, at: number): boolean => {
-      const block = blockIn(records.subarray(at, at + BLOCK_BYTES))
+      const block = blockIn(records.subarray(at, at + BLOCK_RECORD_BYTES))
       const [toLower, toUpper] = [block.first.compare(lower), block.last.compare(upper)]
       if (block.last.compare(lower) < 0) return !isReverse
       if (block.first.compare(upper) > 0) return isReverse
       blocks.push(block)
       if (isReverse ? toLower <= 0 : toUpper >= 0) return false
-      // If a block begins outside the range, only one of its entries is sure to be inside.
+      // If reading starts inside a block, only one of its entries is sure to be in the range.
       const isWhole = isReverse ? toUpper <= 0 : toLower >= 0
       count += isWhole ? block.count : 1
       bytes += isWhole ? block.bytes : 0
@@ -382,17 +383,17 @@ export interface VisitOptions {
 }
 
 function blockIn(record: Buffer | undefined): Block {
-  if (record?.length !== BLOCK_BYTES) throw inconsistent()
-  const { count, bytes } = readWeight(record, BLOCK_BYTES)
+  if (record?.length !== BLOCK_RECORD_BYTES) throw inconsistent()
+  const { count, bytes } = readWeight(record, BLOCK_RECORD_BYTES)
   const last = record.subarray(NAME_BYTES, 2 * NAME_BYTES)
   return { first: record.subarray(0, NAME_BYTES), last, count, bytes }
 }
 
 function blockRecord(first: Buffer, last: Buffer, weight: Weight): Buffer {
-  const record = Buffer.allocUnsafe(BLOCK_BYTES)
+  const record = Buffer.allocUnsafe(BLOCK_RECORD_BYTES)
   record.set(first)
   record.set(last, NAME_BYTES)
-  writeWeight(record, BLOCK_BYTES, weight)
+  writeWeight(record, BLOCK_RECORD_BYTES, weight)
   return record
 }
 

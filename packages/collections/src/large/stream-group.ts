@@ -26,10 +26,11 @@ import { ReadLimit } from './read-limit'
 import { EMPTY_ROOT, numberedName, RecordTree, type TreeShape, type TreeSpace } from './record-tree'
 
 /**
- * A consumer group of a large stream. Each pending entry is a record in two `RecordTree`s: the
- * group's and its consumer's. While consumers keep up, each tree is just a root, stored in the
- * element of the group or the consumer. A delivery or an acknowledgement then rewrites these two
- * elements, and creates no tombstone.
+ * A consumer group of a large stream. The group and each consumer are stored as elements of the
+ * stream's collection. Each pending entry is a record in two `RecordTree`s: the group's tree and
+ * the tree of the entry's consumer. While consumers keep up, each tree is just a root, stored in
+ * the element of the group or the consumer. A delivery or an acknowledgement then rewrites these
+ * two elements, and creates no tombstone.
  *
  * The names of the elements contain group and consumer numbers, which are never reused. So a group
  * or consumer of any size can be removed immediately, and `sweepGroup` or `sweep` deletes its cells
@@ -56,17 +57,18 @@ const GroupField = Object.freeze({
   parts: 48,
 })
 const ConsumerField = Object.freeze({ seenMs: 0, pendingCount: 6, parts: 12 })
-/** A consumer has two elements: its data under its number, and its number under its name. */
+/** A consumer has two elements: `BY_NUMBER` holds its data, `BY_NAME` holds its number. */
 const BY_NUMBER = 0
 const BY_NAME = 1
 /**
- * One step of `sweepGroup` covers this many node and consumer numbers. Each number may have three
- * elements: a tree node, and a consumer's two.
+ * One step of `sweepGroup` covers a range of this many numbers. Up to three elements belong to each
+ * number: the tree node with that number, and both elements of the consumer with that number.
  */
 const SWEPT_NUMBERS = Math.floor(TIDY_ELEMENTS_MAX / 3)
 /** A stream entry or a pending entry in a reply counts as this many items for the `ReadLimit`. */
 export const REPLY_ITEMS = 4
 
+/** A consumer in memory, decoded from its element or newly added. */
 interface OpenConsumer {
   readonly number: number
   readonly name: Buffer
@@ -217,7 +219,7 @@ export class LargeGroup implements Group {
   pendingIn(query: PendingQuery): readonly Pending[] {
     const { from, to, owner, deliveredMsMax } = query
     const holder = owner === undefined ? undefined : this.owner(owner)
-    // With an exact count, the walk ends at the last match instead of reading another node.
+    // Cap the count at the entries that exist, so that the walk reads no node after the last.
     const count = Math.min(query.count, (holder ?? this).pendingCount)
     if (count < 1) return []
     const bounds = [idBytes(from), to && idBytes(to)]
@@ -284,7 +286,7 @@ export class LargeGroup implements Group {
     return removed.length
   }
 
-  /** Removes some records of the newest dead consumer, and its element once none are left. */
+  /** Removes some records of the newest dead consumer. After the last, deletes its element. */
   sweep(): void {
     const consumer = this.owner(this.dead.at(-1)!)
     const records: Buffer[] = []

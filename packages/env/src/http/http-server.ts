@@ -16,17 +16,17 @@ export type HttpListener = (
 export interface HttpServerOptions {
   /** The limit for a request's first line and headers. A longer request is answered with 431. */
   readonly headerBytesMax: number
-  /** The keep-alive time that clients are told. The server's owner must honour it. */
+  /** The keep-alive time announced to clients. The code that uses this server must honour it. */
   readonly idleMs: number
 }
 
 /**
- * Runs the HTTP server of Node.js on connections of the `Network` port instead of sockets. So one
- * parser, which the Node.js project maintains, serves real and simulated networks, and any handler
- * for `node:http` can be used.
+ * Runs the HTTP server of Node.js on connections of our `Network` interface instead of sockets. So
+ * one parser, which the Node.js project maintains, serves real and simulated networks, and any
+ * handler for `node:http` can be used.
  *
- * This server has no timeouts, because Node.js implements them with socket timers. The server's
- * owner must close slow connections.
+ * This server has no timeouts, because Node.js implements them with socket timers. The code that
+ * uses the server (its *owner*) must close slow connections.
  */
 export class HttpServer {
   private server: Server | undefined
@@ -87,14 +87,14 @@ export class HttpServer {
   }
 }
 
-/** Input is cut into pieces at the first request line after this many bytes. */
+/** Input goes to the parser in pieces. A piece ends at the first request line past this size. */
 const PIECE_BYTES = 1024
 const REQUEST_LINE_MARK = Buffer.from('HTTP/1.')
 
 /**
  * Returns where the next piece of input ends. Node.js stops parsing while the client does not read
- * its answers, but only between pieces. Uncut, one chunk could hold two thousand pipelined
- * requests, whose objects take 10 MB.
+ * its answers, but it can stop only between pieces. An uncut chunk could hold two thousand
+ * pipelined requests, whose objects take 10 MB.
  */
 function pieceEnd(bytes: Buffer, from: number): number {
   const at =
@@ -108,13 +108,13 @@ export class HttpStream extends Duplex {
   requests = 0
   /** How many chunks have arrived. */
   chunks = 0
-  /** Whether anything has arrived since the headers of the last request. */
+  /** Whether a request may be incomplete: bytes have arrived since the last request's headers. */
   isAssembling = false
   /** Whether reading is paused until the parser has taken what has arrived. */
   isHeld = false
   /** Whether the owner has paused reading with `block`. */
   private isBlocked = false
-  /** Completes the last write. It is called when the connection's buffer has drained. */
+  /** The callback of the last write. It is called when the connection's buffer has drained. */
   private onFlushed: (() => void) | undefined
   /** How many bytes of `writableLength` were already passed to the connection. */
   private passedBytes = 0
@@ -129,7 +129,7 @@ export class HttpStream extends Duplex {
     return this.responses.size
   }
 
-  /** The size of the output that was written, and not passed to the connection yet. */
+  /** The size of the output that was written to this stream, but not yet to the connection. */
   get queuedBytes(): number {
     let bytes = this.writableLength - this.passedBytes
     for (const { socket, writableLength } of this.responses) {

@@ -7,13 +7,13 @@ import { Http2Backlog, type SpareMemory } from './http2-backlog'
 import { Http2StreamConnection } from './http2-stream'
 
 export interface Http2ServerOptions {
-  /** Headers above this size get a 431, as in HTTP/1.1. Above twice this, the stream is reset. */
+  /** Larger headers get a 431, as in HTTP/1.1. Headers over twice this size reset the stream. */
   readonly headerBytesMax: number
   /** How many requests one connection may have at the same time. Clients hold back the others. */
   readonly streamsMax: number
 }
 
-/** One connection with HTTP/2. The owner passes the connection's events on to it. */
+/** One HTTP/2 connection. The caller of `serve` passes the connection's events on to it. */
 export interface Http2Link {
   receive(chunk: Buffer): void
   drained(): void
@@ -25,23 +25,23 @@ export interface Http2Link {
 
 /**
  * The memory limit that Node.js applies to one connection, in MB. Above it, new requests are
- * refused. So it must cover one slice of output for every stream: see `SLICE_BYTES` in
- * `http2-stream.ts`.
+ * refused. Output is sent in slices (`SLICE_BYTES` in `http2-stream.ts`), so the limit must cover
+ * one slice for every stream.
  */
 const SESSION_MEGABYTES_MAX = 128
-/** How much of a body a client may send in a round trip. TCP's own window is usually smaller. */
+/** The flow-control window for a request's body. TCP's own window is usually smaller. */
 const WINDOW_BYTES = 8 * 1024 * 1024
-/** New requests per event loop turn. One chunk may hold a thousand, and each takes up to 1 ms. */
+/** Starting a request takes up to 1 ms, and a thousand may arrive together, so limit them. */
 const STARTS_PER_TURN = 64
 /** The memory for unread request bodies that all connections share: see `Http2Backlog`. */
 const SPARE_BYTES = 32 * 1024 * 1024
 
 /**
- * Serves HTTP/2 on connections of the `Network` port, without an upgrade from HTTP/1.1 ("prior
+ * Serves HTTP/2 on connections of our `Network` interface, without an upgrade from HTTP/1.1 ("prior
  * knowledge"). Each request becomes a `Connection` of its own that speaks HTTP/1.1. So one
  * implementation of logins, limits and timeouts serves both versions.
  *
- * As with `HttpServer`, the owner must close slow connections.
+ * As with `HttpServer`, the caller must close slow connections.
  */
 export class Http2Server {
   private readonly server: NodeServer
@@ -76,9 +76,9 @@ export class Http2Server {
     session!.setLocalWindowSize(2 * WINDOW_BYTES)
     const backlog = new Http2Backlog(this.spare, (isBlocked) => bytes.block(isBlocked))
     session!.on('stream', (stream, headers) => {
-      // 'close' follows each error.
+      // Errors need no handling here, because a 'close' event follows each one.
       stream.on('error', () => {})
-      // Node.js reports a stream a tick after it has begun, and it may have been reset since.
+      // Node.js reports a new stream one tick late, so the stream may already have been reset.
       if (stream.destroyed) return
       // After a reset without an error, Node.js would keep the stream until its body is read.
       stream.on('aborted', () => stream.destroy())

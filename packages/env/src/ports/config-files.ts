@@ -9,14 +9,14 @@ export interface FileFacts extends FileAccess {
   readonly version: string
 }
 
-/** The operations that a `Disk` lacks for replacing the configuration file of another program. */
+/** File operations for replacing another program's configuration file, which `Disk` lacks. */
 export interface ConfigFiles {
   /**
    * The absolute path without links. The file need not exist.
    * @throws ENOENT if its directory does not exist; EINVAL if it is not a regular file.
    */
   resolve(path: string): Promise<string>
-  /** Reads a whole file. Unlike a `Disk`, it does not make the file private. */
+  /** Reads a whole file. Unlike `Disk.readFile`, it never changes the file's permissions. */
   read(path: string): Promise<Buffer>
   /** @returns undefined if there is no such file. */
   stat(path: string): Promise<FileFacts | undefined>
@@ -28,16 +28,16 @@ export interface ConfigFiles {
    */
   overwrite(path: string, bytes?: Buffer): Promise<void>
   /**
-   * Gives `to` the mode and owner of `from`. If `from` is missing, `to` gets the access in
-   * `otherwise`, or else the mode of an ordinary new file.
+   * Gives `to` the mode and owner of `from`. If `from` is missing, `otherwise` supplies them.
+   * Without `otherwise`, `to` then gets the mode of an ordinary new file.
    * @throws EPERM if this process may not give a file to that owner.
    */
   copyAccess(from: string, to: string, otherwise?: FileAccess): Promise<void>
   /**
-   * Arranges that `path` is replaced by `backup`, or removed if there is none, as soon as this
-   * process dies. It cannot help after a power cut, and does nothing on Windows.
+   * Arranges that, as soon as this process dies, `path` is replaced by `backup`. Without a
+   * `backup`, `path` is removed. This cannot help after a power cut, and does nothing on Windows.
    * @param inPlace Copies the backup into the file instead of renaming it.
-   * @returns a function that cancels this.
+   * @returns a function that cancels the arrangement.
    */
   restoreAtDeath(
     path: string,

@@ -7,8 +7,8 @@
  */
 export interface Disk {
   /**
-   * Opens a file. 'read': it must exist. 'append': it is created if missing, and `append` adds at
-   * its end; use `truncate` to cut a torn tail first. 'create': it must not exist.
+   * Opens a file. Mode 'read' needs an existing file, and 'create' a missing one. Mode 'append'
+   * creates the file if missing, and writes at its end; use `truncate` to cut a torn tail first.
    */
   open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile>
   /**
@@ -23,7 +23,7 @@ export interface Disk {
    * @throws ENOENT
    */
   list(directory: string): Promise<string[]>
-  /** Creates a directory and its missing parents, unless they exist. They are durable on return. */
+  /** Creates a directory and its parents, if they are missing. They are durable on return. */
   makeDirectory(path: string): Promise<void>
   /**
    * Atomically replaces `to` by `from`. This is durable only after `syncDirectory` of the folder.
@@ -43,7 +43,7 @@ export interface Disk {
    */
   unlink(path: string): Promise<void>
   /**
-   * Removes an empty directory. Absent where empty directories cost nothing.
+   * Removes an empty directory. A disk on which empty directories cost nothing omits this.
    * @throws ENOTEMPTY
    */
   removeDirectory?(path: string): Promise<void>
@@ -96,10 +96,10 @@ export interface DiskFile {
    */
   appendSync(buffers: readonly Buffer[]): void
   /**
-   * Extends the file with zeros to `length` bytes, which the next appends overwrite. Such appends
-   * are cheaper to sync: when a file grows, its new size must be written too, and on most file
-   * systems that waits for a journal that all files share. Must not run during an append. If it
-   * rejects, some of the zeros may have been written, and appends continue as before.
+   * Extends the file with zeros to `length` bytes. The next appends overwrite the zeros, and are
+   * cheaper to sync: a file that grows must also write its new size, which on most file systems
+   * waits for a journal that all files share. Must not run during an append. If it rejects, some of
+   * the zeros may have been written, and appends continue as before.
    */
   preallocate(length: number): Promise<void>
   /**

@@ -21,7 +21,7 @@ export interface Network {
    * Starts connecting immediately. `onOpen` or `onClose` follows, but never before `dial` has
    * returned. With `tls`, `onOpen` follows the TLS handshake, for which the caller sets a time
    * limit. The connection fails with the code 'ENOTLS' if the other side answers in plain text, and
-   * with 'ECERTIFICATE' if its certificate does not pass the check.
+   * with 'ECERTIFICATE' if its certificate fails the check of `tls.name`.
    *
    * @param turn If the host name has several addresses, they are tried from this index on.
    */
@@ -45,8 +45,8 @@ export interface Listener {
 }
 
 /**
- * The events of a connection. They come from the event loop, never from within a call that the
- * owner makes, and none follows after `onClose`.
+ * The events of a connection. They come from the event loop, never from within a method call on the
+ * connection. No event follows `onClose`.
  */
 export interface ConnectionHandlers {
   /** The peer has accepted, and TLS is set up. Only for dialled connections and `acceptTls`. */
@@ -56,8 +56,8 @@ export interface ConnectionHandlers {
   /** The write buffer had passed the high-water mark, and is empty now. */
   onDrain?(): void
   /**
-   * The peer sends no more, but may still read. The owner calls `end` after its last write. Without
-   * this handler the connection ends at once.
+   * The peer sends no more, but may still read. Call `end` after your last write. Without this
+   * handler the connection ends at once.
    */
   onEnd?(): void
   /**
@@ -75,8 +75,8 @@ export interface Connection {
    */
   setHandlers(handlers: ConnectionHandlers): void
   /**
-   * Queues bytes for sending. They belong to the connection while `bufferedBytes` is above 0.
-   * Ignored after the close. The caller must watch `bufferedBytes`, and stop before its own limit.
+   * Queues bytes, unless the connection is closed. They belong to the connection while
+   * `bufferedBytes` is above 0. The queue is unbounded, so the caller must watch `bufferedBytes`.
    */
   write(bytes: Buffer): void
   /** Writes each part, and passes them to the system together. */
@@ -100,14 +100,14 @@ export interface Connection {
   reset(): void
   /** The peer as 'host:port', for logs and errors. */
   readonly remote: string
-  /** This side's IP address, as the peer sees it unless something in between translates it. */
+  /** This side's IP address. The peer sees the same address, unless there is NAT in between. */
   readonly local: string
   /** Set on an encrypted connection, before it delivers anything. */
   readonly channel?: Channel | undefined
   /**
-   * Answers the TLS handshake that the peer of an accepted connection has begun. Call it from the
-   * first `onData`, and set a time limit for `onOpen`. Absent if the network cannot encrypt.
-   * @returns the encrypted connection that replaces this one. This one has no more events.
+   * Answers a TLS handshake on an accepted connection. Call it from the first `onData`, and set a
+   * time limit for `onOpen`. Absent if the network cannot encrypt.
+   * @returns the encrypted connection that replaces this one. The plain one has no more events.
    */
   acceptTls?(firstBytes: Buffer, context: TlsContext, handlers: ConnectionHandlers): Connection
 }

@@ -12,7 +12,7 @@ import type { Usage } from './usage'
 import type { UserFiles } from './user-files'
 import type { Workers } from './workers'
 
-/** Everything outside its own memory that a node or client may use, real or simulated. */
+/** All that a node or client may use outside its own memory. Each port is real or simulated. */
 export interface Ports {
   readonly clock: Clock
   readonly timers: Timers
@@ -36,7 +36,7 @@ export interface Ports {
     bytes: number,
     cost: { readonly N: number; readonly r: number; readonly p: number },
   ) => Promise<Buffer>
-  /** Takes profiles of the processor. The SDK's ports and simulated ones do not have it. */
+  /** Takes CPU profiles. Absent in the SDK and in simulations. */
   readonly profiler?: Profiler
   /** Measures the process for status reports. It is optional. */
   readonly usage?: Usage
@@ -49,8 +49,8 @@ export interface Ports {
   /** Changes thresholds and switches shortcuts off. Read it with `tuningOf`. */
   readonly tuning?: Tuning | undefined
   /**
-   * Calls `listener` when virtual time has stopped, so that nothing that the client waits for will
-   * happen. The error says how to let time pass. Only clients of a simulated cluster have it.
+   * Calls `listener` when virtual time has stopped, so that the client would wait forever. The
+   * error says how to let time pass. Only clients of a simulated cluster have this port.
    * @returns a function that removes the listener.
    */
   readonly onStandstill?: (listener: (error: Error) => void) => () => void

@@ -23,8 +23,8 @@ export interface RunOptions {
   /** Variables besides those of this process. */
   readonly environment?: Readonly<Record<string, string>>
   /**
-   * Does not wait for processes that the command leaves running, such as a server. Their later
-   * output is discarded, also when this process has ended.
+   * If true, `run` does not wait for processes that the command leaves running, such as a server.
+   * Their later output is discarded, even after this process has ended.
    */
   readonly leavesChildren?: boolean
 }

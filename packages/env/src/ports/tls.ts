@@ -31,7 +31,7 @@ export interface Tls {
   rehearse(server: TlsContext, client: TlsContext): Promise<Rehearsal>
 }
 
-/** The certificates of a handshake, each as the other side has judged it. */
+/** The result of `rehearse`: each side's certificate, as the other side has judged it. */
 export interface Rehearsal {
   /** The certificate of the accepting side. */
   readonly server: PeerCertificate
@@ -77,11 +77,11 @@ export interface TlsMaterial {
   readonly protocols?: readonly string[] | undefined
 }
 
-/** `TlsMaterial`, prepared for any number of connections. Only for the network that made it. */
+/** `TlsMaterial`, prepared for any number of connections of the network that made it. */
 export interface TlsContext {
   /** When this side's certificate is valid; undefined without a certificate. */
   readonly certificate: OwnCertificate | undefined
-  /** This side's certificate and then its issuers, as far as `cert` and `ca` contain them. */
+  /** This side's certificate, then those of its issuers that `cert` or `ca` contain. */
   readonly chain: readonly CertificateInfo[]
   /** The same chain as PEM, without the key. */
   readonly chainText: string
@@ -110,7 +110,7 @@ export interface CertificateInfo extends OwnCertificate {
   readonly uses: readonly CertificateUse[]
   /** Its host names, IP addresses and URIs. */
   readonly names: readonly string[]
-  /** Whether one of `names` matches. */
+  /** Whether `name` matches one of `names`. */
   hasName(name: string): boolean
 }
 
@@ -178,8 +178,8 @@ export interface PeerCertificate {
   /** Whether it is made out to this host name, IP address or URI. */
   hasName?(name: string): boolean
   /**
-   * Returns the certificate and its issuers up to a CA of `context`, which may be newer than the
-   * handshake's context. Undefined if none of its CAs vouches for it. Dates are not checked.
+   * Returns the certificate and its issuers up to a CA of `context`; undefined if no CA there
+   * vouches for it. `context` may be newer than the handshake. Dates are not checked.
    */
   pathIn?(context: TlsContext): readonly CertificateInfo[] | undefined
 }

@@ -18,19 +18,19 @@ export interface DriverOptions {
   readonly guard: boolean
   /** How to drain microtasks: 'immediate' uses only setImmediate, 'auto' tries a faster way. */
   readonly drain: 'auto' | 'immediate'
-  /** If given, Node's own timers use virtual time. */
+  /** The user's program under test, if any. With it, Node's own timers use virtual time. */
   readonly program: HostedProgram | undefined
   /** Describes the state of the world, for the error when no event is left. */
   readonly describe: () => string
 }
 
 /**
- * How many events to run in one turn of the real event loop, if microtasks can be drained within
- * it.
+ * How many events to run in one turn of the real event loop. If microtasks cannot be drained within
+ * a turn, each turn runs only one event.
  */
 const eventsPerTurn = 512
 
-// Saved before a guard or fake timer replaces them.
+// The real functions, saved before `guardGlobals` or a fake timer replaces them.
 const nextTurn = setImmediate
 const startTimer = setTimeout
 
@@ -70,7 +70,7 @@ export class Driver {
     this.program = options.program
   }
 
-  /** Calls `work` inside the simulated world. Unless it throws, call `advance` or `until` next. */
+  /** Calls `work` inside the simulated world. If it returns, call `advance` or `until` next. */
   begin<Result>(work: () => Result): Result {
     if (this.program === undefined) return work()
     try {
@@ -151,7 +151,8 @@ export class Driver {
   /** Lets a millisecond of real time pass. */
   private pause(): void {
     this.program?.onPause()
-    // The turn must not begin in the timer's callback, where the timer counts as pending.
+    // Begin the turn after the timer's callback. Within it, the timer still counts as pending, and
+    // would look like a real wait of the program.
     startTimer(() => nextTurn(() => this.turn()), 1)
   }
 

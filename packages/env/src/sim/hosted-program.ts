@@ -15,17 +15,17 @@ const LOOK_EVERY_MS = 5
 /**
  * Runs a user's program in a simulated world. The program calls Node's timers and clocks instead of
  * our ports. Those calls get virtual time while the *scope* is open, that is, while
- * `ProgramScope.current` is set.
+ * `ProgramScope.current` is set. The world runs its events in *turns* of the real event loop.
  *
  * - While the world runs an event, and the promise jobs that follow from it, the scope is open:
  *   Node's timers use virtual time, and its clocks show a `ProgramClock` (`program-globals.ts`).
  * - While the world stands still, pending timers go on in real time (`ProgramTimers`).
  * - While the program waits for something real, such as a file, virtual time passes no faster than
- *   real time (`RealWaits`). The program then resumes between two turns of the world, so the scope
- *   stays open until the next turn, unless real nodes or clients run in this process.
+ *   real time (`RealWaits`). The program will resume between two turns, so the scope stays open
+ *   until the next turn. It is closed, though, if real nodes or clients run in this process.
  *
- * None of this adds an event or draws a random number unless the program starts a timer, so tests
- * that start no timer keep the same history.
+ * None of this adds an event or draws a random number unless the program starts a timer. So a test
+ * that starts no timer has the same history with this class as without it.
  */
 export class HostedProgram implements VirtualTime {
   readonly timers: ProgramTimers
@@ -46,7 +46,7 @@ export class HostedProgram implements VirtualTime {
 
   /**
    * Call it when the test begins to wait for the world. The scope opens only for the promise jobs
-   * that follow, because the test's synchronous code may still start a timer for a real time limit.
+   * that follow. The test's synchronous code may still start a timeout, which must use real time.
    * @param isForEarlierWork Whether the test waits for work that was begun outside the world.
    */
   onWait(isForEarlierWork: boolean): void {
@@ -91,7 +91,7 @@ export class HostedProgram implements VirtualTime {
     this.restSoon()
   }
 
-  /** See `ProgramClock.catchUp`. Timers stand still meanwhile, so that runs stay reproducible. */
+  /** Waits for real time to catch up with `clock`. Timers stop meanwhile, for reproducibility. */
   catchUp(): Promise<void> | undefined {
     if (this.isRunning) return undefined
     this.catchingUp ??= this.clock.catchUp?.()?.then(() => {
@@ -125,9 +125,8 @@ export class HostedProgram implements VirtualTime {
   }
 
   /**
-   * Call it before virtual time advances to `timeMs`.
-   * @returns false if the world must pause for a real wait. Time has then advanced as far as it
-   * may.
+   * Whether virtual time may advance to `timeMs` now. If not, the program waits for something real
+   * and the world must pause. Virtual time has then been advanced as far as it may go.
    */
   mayReach(timeMs: number): boolean {
     const { scheduler } = this
@@ -143,6 +142,7 @@ export class HostedProgram implements VirtualTime {
     nextTurn(() => this.timers.setReal(!this.isRunning && this.catchingUp === undefined))
   }
 
+  /** Checks whether the program has begun to wait for something real. */
   private look(): void {
     this.lookedMs = this.scheduler.nowMs
     this.waits.look(this.lookedMs)

@@ -7,8 +7,8 @@ export interface Machine {
 }
 
 /**
- * One life of a process, from its start until it is killed. All its ports belong to it. After its
- * end its events are dropped and its promises never settle, as after kill -9.
+ * One life of a simulated process, from its start until it is killed. Each life has its own ports.
+ * Once it has ended, its events are dropped and its promises never settle, as after kill -9.
  */
 export class Incarnation {
   alive = true
@@ -41,15 +41,14 @@ export interface SimEvent {
   readonly kind: string
   /** The process that `run` belongs to; undefined for the simulator's own events. */
   readonly owner: Incarnation | undefined
-  /** The process that the trace names: the owner, or else the process that the event concerns. */
+  /** The process that the simulation's trace names: `owner`, or else the process concerned. */
   readonly about: Incarnation | undefined
-  /** A number for the trace, such as byte counts and hashes. */
+  /** A number that the trace records, such as a byte count or a hash. */
   readonly detail: number
   /** Undefined after it was cancelled. */
   run: (() => void) | undefined
 }
 
-/** The order in which events run. */
 export function runsBefore(a: SimEvent, b: SimEvent): boolean {
   if (a.timeMs !== b.timeMs) return a.timeMs < b.timeMs
   if (a.tie !== b.tie) return a.tie < b.tie
@@ -70,7 +69,8 @@ export interface ProcessorCost {
  * The processor of one simulated process. Without a `ProcessorCost`, work takes no time.
  *
  * With a cost, an event still runs at one instant, but keeps the processor busy afterwards. Data
- * that it sends leaves when the work so far is done. Events that come due meanwhile queue up.
+ * that the event sends leaves only when the processor has finished the work charged so far. Events
+ * that come due while the processor is busy wait in a queue.
  */
 export class SimProcessor {
   /** Events that wait for the processor. A wake-up event in the scheduler runs the first one. */
@@ -88,7 +88,7 @@ export class SimProcessor {
     return this.cost !== undefined || this.isArmed
   }
 
-  /** When the work so far is done. */
+  /** The virtual time at which the processor will have finished all work charged so far. */
   get freeAtMs(): number {
     this.chargeSteps()
     return this.freeMs

@@ -9,7 +9,7 @@ const realNowMs = performance.now.bind(performance)
 
 /** Node.js treats any longer delay as 1 ms. */
 const DELAY_MS_MAX = 2 ** 31 - 1
-/** The delay of `setImmediate`: below any timeout's, but not 0, so that a loop lets time pass. */
+/** `setImmediate`'s delay. It is not 0, so that a loop of immediates lets virtual time pass. */
 export const IMMEDIATE_MS = 0.25
 
 /** Returns the delay that Node's `setTimeout` would use for this argument. */
@@ -23,7 +23,7 @@ export class ProgramTimers {
   private readonly pending = new Set<ProgramTimer>()
   private isReal = false
 
-  /** @param onUse Called when the first timer starts, and when the last one has ended. */
+  /** @param onUse Called with true when the first timer starts, with false when the last ends. */
   constructor(
     readonly scheduler: Scheduler,
     readonly clock: ProgramClock,
@@ -32,7 +32,8 @@ export class ProgramTimers {
 
   /**
    * Switches the pending timers to real time, or back to virtual time. Virtual time stands still
-   * outside the simulation's `run`, so a test that waited for a timer there would otherwise hang.
+   * outside the simulation's `run`. Without the switch, a test that awaits a timer there would
+   * hang.
    */
   setReal(isReal: boolean): void {
     if (isReal === this.isReal) return
@@ -69,7 +70,7 @@ export class ProgramTimer {
   private id: number | undefined
   private isRef = true
   private isClosed = false
-  /** Without this, Node's own `clearImmediate` would miscount its immediates, and run no more. */
+  /** Makes the real `clearImmediate` skip this timer, or Node.js would miscount its immediates. */
   readonly _destroyed = true
 
   constructor(
@@ -87,7 +88,7 @@ export class ProgramTimer {
     return typeof given === 'object' ? undefined : byId.get(Number(given))
   }
 
-  /** Lets Node's original `clearTimeout` cancel this timer: it reads and then clears this field. */
+  /** Node's original `clearTimeout` reads and then clears this field, which cancels the timer. */
   get _onTimeout(): () => void {
     return this.run
   }
@@ -102,7 +103,7 @@ export class ProgramTimer {
     this.disarm()
     this.realMs = 0
     this.dueMs = timers.clock.monotonicMs() + delayMs
-    // With the same `tie`, timers due together keep their order, and no random number is drawn.
+    // A fixed tie-breaker keeps timers that are due together in order, and draws no random number.
     this.event = timers.scheduler.after(delayMs, 'program', () => this.fire(), { tie: 0 })
     this.setReal(timers.add(this))
     return this

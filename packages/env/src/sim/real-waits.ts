@@ -5,29 +5,31 @@ const realNowMs = performance.now.bind(performance)
 
 /** The longest real wait for which virtual time is held back, so that no test stalls forever. */
 const PACED_MS_MAX = 3_000
-/** How much longer to wait if the resource that ended may have been the test runner's own. */
+/** How much longer to hold virtual time back when it is unclear whether a real wait is over. */
 const DOUBT_MS = 1_000
 /** The kinds of Node.js resources that end by themselves. A server or an open pipe does not. */
 const AWAITED = /^(Timeout|TCPSocketWrap|ProcessWrap|ConnectWrap)$|Req/
 
 /**
  * Notices that the program under test waits for something real: a file, a socket, a child process,
- * or a timer that was not replaced. Virtual time is then *paced*: it passes no faster than real
- * time. Otherwise half a minute would pass during a pause of 200 ms, and leases would end.
+ * or a timer on the real clock. Virtual time is then *paced*: it passes no faster than real time.
+ * Otherwise half a virtual minute would pass during a real wait of 200 ms, and leases would end.
  *
  * The class counts Node's active resources. Resources that appear during a simulated event count as
- * the program's, and pacing lasts until the count is back where it was. Resources that appear
- * between two runs of the simulation may be the test's own, such as its time limit. They count only
- * while the test waits for work that also began between runs.
+ * the program's, and pacing lasts until the count is back where it was. The simulation runs only
+ * while the test waits for it. Resources that appear between two such *runs* may be the test's own,
+ * such as its timeout. They count as the program's only while the test waits for work that also
+ * began between runs.
  *
- * Rejected: `async_hooks`, which would know each resource, but slows down every promise of a node.
+ * Rejected: `async_hooks`. It would identify each resource, but it slows down every promise.
  */
 export class RealWaits {
   private count = 0
   /** How many of the `count` active resources are timers. */
   private timeouts = 0
-  /** The count without the program's resources; undefined while the program has none. */
+  /** What `count` would be without the program's resources; undefined while it has none. */
   private floor: number | undefined
+  /** The real time at which pacing ends at the latest. */
   private untilMs = 0
   /** Virtual time minus real time, when the pacing began. */
   private leadMs = 0
@@ -64,7 +66,7 @@ export class RealWaits {
   }
 
   /**
-   * Call it when code outside the program has run. New resources do not count as the program's.
+   * Recounts after code outside the program has run. New resources are not the program's.
    * @param hasProgramRun Whether the program is known to have continued meanwhile.
    */
   skip(hasProgramRun: boolean): void {

@@ -6,7 +6,7 @@ import { hashText, KeyedRandom, mix32, type Seed } from './keyed-random'
 export interface TraceEvent {
   readonly timeMs: number
   readonly kind: string
-  /** 'name/incarnation', or 'world'. */
+  /** The process, as its name and which start of it this is ('name/2'); or else 'world'. */
   readonly actor: string
   readonly detail: number
   /** A hash of all events so far, including this one. */
@@ -19,7 +19,7 @@ export interface TraceEvent {
 const ticksPerMs = 1024
 /** Cancelled events are purged when they exceed both this number and half of the queue. */
 const sweepMin = 1024
-/** The kind of the wake-up event with which a busy processor takes up its next work. */
+/** The `kind` of the event that fires when a busy simulated processor becomes free. */
 const PROCESSOR_FREE = 'processor'
 
 export function toTick(timeMs: number): number {
@@ -28,8 +28,8 @@ export function toTick(timeMs: number): number {
 
 export interface ScheduleOptions {
   /**
-   * The process whose code runs. The event waits while that process is paused, and is dropped after
-   * its end.
+   * The process whose code the event runs. The event waits while that process is paused, and is
+   * dropped once the process has ended.
    */
   readonly owner?: Incarnation | undefined
   /** The process that the trace names if the event has no owner. */
@@ -125,7 +125,7 @@ export class Scheduler {
     if (!owner.processor.isArmed) this.runWaiting(owner)
   }
 
-  /** Continues the current event of a busy process later, ahead of its other waiting events. */
+  /** Queues `run` as the next work of a busy process, ahead of its other waiting events. */
   continueWith(owner: Incarnation, kind: string, run: () => void): void {
     const { nowMs: timeMs } = this
     const order = { timeMs, tie: 0, sequence: 0 }

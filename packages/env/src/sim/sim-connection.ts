@@ -10,7 +10,7 @@ import { type Packet, type PipeWorld, SimPipe } from './sim-pipe'
 const windowBytes = 256 * 1024
 /** How long `end` waits for the peer to close, once everything has been sent. */
 const lingerMs = 5_000
-/** Node.js reads this much from a socket at a time, and continues while a read fills its buffer. */
+/** Node.js reads this much from a socket at a time. After a full read it reads again at once. */
 const readBytes = 64 * 1024
 const readsInTurnMax = 32
 
@@ -19,15 +19,16 @@ export interface ConnectionWorld extends PipeWorld {
   forget(connection: SimConnection): void
 }
 
-/** A buffer passed to `write`. If it stays queued, `hash` detects changes by the caller. */
+/** A buffer passed to `write`. `hash` detects if the caller changes it while it is queued. */
 interface Queued {
   readonly bytes: Buffer
   hash: number | undefined
 }
 
 /**
- * One end of a simulated TCP connection. It has a queue of writes, a window towards the peer, and
- * an inbox of packets that have arrived and were not read. Handlers are called only from events.
+ * One end of a simulated TCP connection, which belongs to a process (its `owner`). It has a queue
+ * of writes, a flow-control window towards the peer, and an inbox of packets that have arrived but
+ * are not read yet. Handlers are called only from scheduler events.
  */
 export class SimConnection implements Connection {
   peer: SimConnection | undefined
@@ -97,7 +98,7 @@ export class SimConnection implements Connection {
     this.handlers = handlers
   }
 
-  /** Delivers these bytes again, before all others. */
+  /** Puts bytes back into the inbox, so that they are delivered again before all others. */
   unread(bytes: Buffer): void {
     this.inbox.unshift({ type: 'data', bytes, hash: hashBytes(bytes) })
     this.scheduleFlush()
@@ -140,7 +141,7 @@ export class SimConnection implements Connection {
   end(): void {
     if (this.state === 'closed' || this.ending || !this.owner.alive) return
     this.ending = true
-    // Incoming data is still read, so that the peer's end is seen.
+    // Keep reading, even if paused, so that we see the peer close its side.
     this.scheduleFlush()
     this.pump()
   }
@@ -170,7 +171,7 @@ export class SimConnection implements Connection {
     this.inbox.length = 0
   }
 
-  /** The handshake is done. Only dialled connections notify their owner. */
+  /** Ends the handshake. @param announce Whether to call `onOpen`: only for the dialling end. */
   open(announce: boolean): void {
     if (this.state !== 'connecting') return
     this.state = 'open'
@@ -184,7 +185,7 @@ export class SimConnection implements Connection {
     this.close(error)
   }
 
-  /** Nothing that this end sends arrives before `timeMs`, when its handshake reply arrives. */
+  /** Delays all that this end sends until `timeMs`, so that its handshake reply arrives first. */
   arriveAfter(timeMs: number): void {
     this.pipe.arriveAfter(timeMs)
   }
@@ -297,7 +298,7 @@ export class SimConnection implements Connection {
     this.callLater('net:flush', () => this.flush(1))
   }
 
-  /** @param reads How many reads this turn has made, including this one. */
+  /** Delivers the next packet. @param reads Counts the reads in a row, including this one. */
   private flush(reads: number): void {
     this.flushing = false
     if (this.state !== 'open' || !this.wantsData()) return
@@ -354,6 +355,7 @@ export class SimConnection implements Connection {
     }
   }
 
+  /** Frees space in the window, after the peer has read this many bytes. */
   private credit(bytes: number): void {
     this.inFlightBytes = Math.max(0, this.inFlightBytes - bytes)
     if (this.owner.alive) this.pump()

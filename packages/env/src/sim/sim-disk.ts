@@ -18,7 +18,7 @@ const stallMaxMs = 50
 const THREADS = 64
 
 interface Operation<T> {
-  /** The name of the system call. Those that end in 'sync' are slow, and may fail as syncs do. */
+  /** The system call's name. Names that end in 'sync' get the latency and faults of a sync. */
   readonly kind: string
   readonly subject: string
   readonly detail?: number
@@ -32,7 +32,7 @@ interface Operation<T> {
   breakOff?(random: KeyedRandom): void
 }
 
-/** Decides what remains of an operation when the process dies: nothing, all or a part of it. */
+/** Ends a pending operation when the process dies. All, part or none of it takes effect. */
 type Abandon = (random: KeyedRandom) => void
 
 /** Adds latency and faults to the file system, for one incarnation (life) of a process. */
@@ -183,8 +183,8 @@ export class SimDisk implements Disk {
   }
 
   /**
-   * Counts the call, waits for its latency, then carries it out or fails. After the incarnation's
-   * end nothing happens, and the promise never settles.
+   * Counts a disk call, waits for its latency, and then carries it out or fails it. Once the
+   * incarnation has ended, nothing happens and the promise never settles.
    */
   perform<T>(operation: Operation<T>): Promise<T> {
     const turn = operation.kind === 'read' ? this.threads.enter(1) : undefined
@@ -200,7 +200,8 @@ export class SimDisk implements Disk {
       this.underway.add(abandon)
       const finish = () => {
         this.underway.delete(abandon)
-        // No times are passed: `ThreadShare` needs them only to raise the limit of a small pool.
+        // The times are 0: `ThreadShare` uses them only to raise a small pool's limit. Ours is
+        // large.
         if (kind === 'read') this.threads.leave(1, 0, 0)
         try {
           if (fault === undefined) return resolve(operation.apply())

@@ -51,9 +51,9 @@ class Directory {
 }
 
 /**
- * The files of one process, which survive its restarts. Contents and directory entries exist twice:
- * the current ones, which readers see and which survive kill -9, and the durable ones, which
- * survive a power cut.
+ * The files of one simulated process, which survive its restarts. File contents and directory
+ * entries each exist in two versions. Readers see the *current* version, which survives kill -9.
+ * Only the *durable* version is sure to survive a power cut.
  */
 export class SimFileSystem {
   /**
@@ -72,7 +72,7 @@ export class SimFileSystem {
     this.faults = new DiskFaults(faultRandom)
   }
 
-  /** How many directory changes were made. A sync makes durable those made before it began. */
+  /** How many directory changes were made. A sync covers the changes made before it began. */
   get changeSequence(): number {
     return this.sequence
   }
@@ -158,7 +158,7 @@ export class SimFileSystem {
     throw systemError(this.has(path) ? 'ENOTDIR' : 'ENOENT', syscall, path)
   }
 
-  /** How many bytes all files together may still grow by, under `faults.quotaBytes`. */
+  /** How many more bytes all files together may take before they reach `faults.quotaBytes`. */
   freeBytes(): number {
     if (this.faults.quotaBytes === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY
     return Math.max(0, this.faults.quotaBytes - this.usedBytes)
@@ -222,7 +222,7 @@ export class SimFileSystem {
     return paths.sort()
   }
 
-  /** All files that have a name. One with several names is included once. */
+  /** All files that have a name. A file with several names (hard links) is included once. */
   private inodes(): Set<SimInode> {
     const inodes = new Set<SimInode>()
     for (const { current } of this.directories.values()) {

@@ -52,8 +52,9 @@ export interface SyncedPart {
 export type CrashMode = 'keep' | 'drop' | 'mixed'
 
 /**
- * A file's bytes, kept twice: as readers see them (the page cache), and as the disk has them. They
- * differ between `dirtyFrom` and `dirtyTo`. Elsewhere they are equal, unless a sync has failed.
+ * A file's bytes in two copies: `current` is what readers see (the page cache), and `durable` is
+ * what the disk has. The copies differ only between `dirtyFrom` and `dirtyTo`, unless a sync has
+ * failed.
  */
 export class SimInode {
   private readonly current = new ByteLog()
@@ -145,7 +146,7 @@ export class SimInode {
     if (index < this.durable.length) this.durable.view()[index]! ^= mask
   }
 
-  /** Keeps, loses or tears each dirty page. Other bytes are unchanged. */
+  /** Returns the file after a power cut in which each dirty page is kept, lost or torn. */
   private tear(random: KeyedRandom): Buffer {
     const old = this.durable.view()
     const recent = this.current.view()

@@ -10,18 +10,19 @@ export type Packet =
 export interface PipeWorld {
   readonly scheduler: Scheduler
   isCut(link: Link): boolean
-  /** Called when packets are held up. The network calls `release` once the link is mended. */
+  /** Registers a pipe whose packets are blocked. The network calls its `release` later. */
   hold(pipe: SimPipe): void
 }
 
 /**
- * One direction of a connection. Packets arrive in order, as with TCP, unless a fault is injected.
- * A packet that meets a cut link or a machine without power is held, and resent by `release`.
+ * One direction of a simulated connection. Packets arrive in order, as with TCP, unless a fault is
+ * injected. A packet is held back if its link is cut or the receiving machine has no power.
+ * `release` resends such packets.
  */
 export class SimPipe {
-  /** Packets that must arrive in order. Each arrival takes the oldest. */
+  /** The packets in transit that must arrive in order. Each arrival event takes the oldest. */
   private wire: Packet[] = []
-  /** How many arrivals were blocked. They are repeated on release. */
+  /** How many arrival events found the way blocked. `release` schedules as many new ones. */
   private missedArrivals = 0
   private lineFreeMs = 0
   private lastArrivalMs = 0
@@ -31,7 +32,7 @@ export class SimPipe {
     public link: Link,
     /** A tie-breaker that keeps this connection's events in order when their times are equal. */
     private readonly tie: number,
-    /** The process that receives the packets; unknown until a dial is answered. */
+    /** Returns the receiving process; undefined until the connection is accepted. */
     private readonly receiver: () => Incarnation | undefined,
     private readonly arrive: (packet: Packet) => void,
   ) {}
@@ -67,11 +68,11 @@ export class SimPipe {
   }
 
   /**
-   * The sending machine has lost power. Packets on the wire still arrive; those that were held up
-   * are lost.
+   * Call it when the sending machine loses power. Packets in transit still arrive, unless some were
+   * held back.
    */
   silence(): void {
-    // The lost packets leave a gap, so later ones can never be delivered in order.
+    // Held packets cannot be resent now. They leave a gap, so later packets cannot be delivered.
     if (this.missedArrivals > 0) this.wire = []
     this.missedArrivals = 0
   }

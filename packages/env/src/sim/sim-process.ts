@@ -19,7 +19,7 @@ import type { SimTuning } from './sim-tuning'
 /** `Clock.earliestMs` lies this far before the start of the simulation. */
 const YEAR_MS = 365 * 24 * 3_600_000
 
-/** A `Usage` that reports only processor time. That is 0 unless `setProcessor` has set a cost. */
+/** Returns a `Usage` that reports only processor time, which is 0 without `setProcessor`. */
 function usageOf(processor: SimProcessor): Usage {
   return {
     archBits: 64,
@@ -66,7 +66,7 @@ export class SimProcess {
   private clock!: SimClock
   private simDisk!: SimDisk
   private skewMs: number
-  /** The process is paused while either is set: `isStopped` by `pause`, `isAsleep` by `suspend`. */
+  /** The process is paused while `isStopped` (by `pause`) or `isAsleep` (by `suspend`) is set. */
   private isStopped = false
   private isAsleep = false
   private cost: ProcessorCost | undefined
@@ -88,7 +88,7 @@ export class SimProcess {
     this.currentPorts = this.newPorts()
   }
 
-  /** The ports of the current incarnation (life of the process). They do nothing after its end. */
+  /** The ports of the current incarnation (life) of the process. They stop working when it dies. */
   get ports(): Ports {
     return this.currentPorts
   }
@@ -144,7 +144,7 @@ export class SimProcess {
     return this.currentPorts
   }
 
-  /** Stops the process, as SIGSTOP does. Its events, and all data that arrives, wait. */
+  /** Stops the process, as SIGSTOP does. Its events and incoming data wait for `resume`. */
   pause(): void {
     this.isStopped = this.incarnation.alive
     this.incarnation.paused = this.incarnation.alive
@@ -156,7 +156,7 @@ export class SimProcess {
     this.continueIfFree()
   }
 
-  /** Puts the machine to sleep. Its process is paused until `wake`; `resume` does not end that. */
+  /** Puts the machine to sleep, which pauses the process. Only `wake` ends this, not `resume`. */
   suspend(clocks: SleepClocks): void {
     if (!this.incarnation.alive) return
     this.isAsleep = true
@@ -188,7 +188,7 @@ export class SimProcess {
     this.clock.setRates(wallRate, monotonicRate)
   }
 
-  /** Makes work take virtual time, also after restarts. With `undefined` it takes none again. */
+  /** Makes the process's work cost virtual time, also after restarts. `undefined` ends that. */
   setProcessor(cost: ProcessorCost | undefined): void {
     this.cost = cost
     this.incarnation.processor.setCost(cost)

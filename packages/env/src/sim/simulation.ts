@@ -37,8 +37,8 @@ export interface SimulationOptions {
    */
   readonly guard?: boolean
   /**
-   * Makes Node's own timers use virtual time while the world runs, for code without ports. `Date`
-   * and `performance.now` then jump ahead by the time that a timer did not have to wait. Ignored
+   * Makes Node's own timers use virtual time while the world runs, for code without ports. When a
+   * timer fires, `Date` and `performance.now` jump ahead by the real time that was skipped. Ignored
    * with `guard`. Default false.
    */
   readonly virtualTimers?: boolean
@@ -52,16 +52,16 @@ export interface SimulationOptions {
   readonly trace?: (event: TraceEvent) => void
 }
 
-/** The default limit of a wait in virtual time. No correct work takes this long. */
+/** The default limit, in virtual time, for `run` and `runUntil`. No correct work needs more. */
 const runLimitMs = 3_600_000
 
 type ProcessName = SimProcess | string
 
 export class Simulation {
   readonly seed: Seed
-  /** The port `buggify` of all processes. It returns false until enabled. */
+  /** Makes processes take rare but correct code paths (`Ports.buggify`). Off until enabled. */
   readonly buggify: Buggify
-  /** The port `tuning` of all processes. */
+  /** The thresholds and shortcuts of all processes (`Ports.tuning`). */
   readonly tuning: SimTuning
   /** The HTTP servers outside the cluster. */
   readonly http: SimHttp
@@ -202,8 +202,8 @@ export class Simulation {
   }
 
   /**
-   * Blocks everything from `from` to `to`, and also back unless `direction` is 'one-way'.
-   * Connections stay half open: their bytes wait, and arrive after `heal`.
+   * Blocks all traffic between two processes; with 'one-way', only from `from` to `to`. Connections
+   * are not closed: their bytes wait, and arrive after `heal`.
    */
   cut(from: ProcessName, to: ProcessName, direction: 'both' | 'one-way' = 'both'): void {
     this.fabric.links.get(nameOf(from), nameOf(to)).cut = true

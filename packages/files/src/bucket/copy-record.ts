@@ -4,11 +4,11 @@ import { CHUNK_BYTES_MAX, chunksOf, HASH_BYTES } from '../layout'
 import { damaged, type FileRecord, fieldsOf, VERSION } from '../records'
 
 /**
- * The record of a "copy": the content of one file, stored as objects in an S3 bucket. Pure.
+ * The record of a "copy": the content of one file, stored as objects in an S3 bucket. No I/O here.
  *
- * It is separate from the file's record for two reasons. Older SDKs drop unknown fields when they
- * rewrite a file's record. And a coordinator that finds a chunk missing knows only the chunk's
- * upload id, so the record must be keyed by that id.
+ * The copy's record is separate from the file's record for two reasons. Older SDKs drop unknown
+ * fields when they rewrite a file's record. And a node that finds a chunk missing knows only the id
+ * of the upload that wrote the chunk, so the copy's record must be keyed by that id.
  *
  * @see docs/internals/formats/files.md
  */
@@ -23,8 +23,8 @@ const PHASES = Object.freeze(['copying', 'stored', 'returning', 'retired', 'dele
  *
  * - copying: the replicas have all chunks, and the bucket has those below `next`.
  * - stored: the bucket has all chunks. Those below `next` were deleted from the replicas.
- * - returning: the bucket has all chunks, and the replicas have those below `next`.
- * - retired: no file needs the objects. They stay for backups.
+ * - returning: chunks are copied back. The bucket has all, and the replicas those below `next`.
+ * - retired: no file needs the objects. They are kept for the sake of backups.
  * - deleting: any of the objects may be gone.
  */
 export type CopyPhase = (typeof PHASES)[number]
@@ -35,9 +35,9 @@ export interface CopyRecord {
   /** The cluster that wrote the objects. No other cluster deletes them. */
   readonly clusterId: string
   readonly upload: Buffer
-  /** Random, so that a late request to the bucket cannot hit a later copy of the same upload. */
+  /** A random id, so that a delayed S3 request cannot affect a later copy of the same upload. */
   readonly id: Buffer
-  /** This field and the next three are copied from the file. */
+  /** This field and the next three have the same values as for the file. */
   readonly sha256: Buffer
   readonly size: number
   readonly chunkBytes: number

@@ -29,12 +29,12 @@ const NODE_KEY_AT = 16
 const NODE_NEXT_AT = 28
 
 /** Longer strings are copied with `Buffer.copy`, which is then faster than a loop. */
-const COPIED_SINGLY_MAX = 32
+const LOOP_COPY_BYTES_MAX = 32
 
 /**
  * Reads Lua values directly from the interpreter's memory. It never calls the interpreter, so it
- * cannot fail, run a metamethod or trigger garbage collection. A parameter `at` is the address of a
- * value, and is valid until Lua is called again.
+ * cannot fail, run a metamethod or trigger garbage collection. Each parameter named `at` is the
+ * address of a value. Such an address is valid only until Lua is called again.
  */
 export class LuaHeap {
   private words = new Uint32Array(0)
@@ -79,7 +79,7 @@ export class LuaHeap {
     const length = this.length(at)
     const copy = Buffer.allocUnsafe(length)
     const { bytes } = this
-    if (length > COPIED_SINGLY_MAX) bytes.copy(copy, 0, from, from + length)
+    if (length > LOOP_COPY_BYTES_MAX) bytes.copy(copy, 0, from, from + length)
     else for (let i = 0; i < length; i += 1) copy[i] = bytes[from + i]!
     return copy
   }

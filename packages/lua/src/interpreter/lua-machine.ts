@@ -11,8 +11,9 @@ import {
 const REGISTRY = -10_000
 const GLOBALS = -10_002
 /**
- * The pseudo-index of upvalue 2. Each JavaScript function that Lua can call (a *host function*) has
- * two fixed upvalues: its number in `functions`, and the `tag` given to `pushFunction`.
+ * The pseudo-index of upvalue 2, in Lua's C API. Each JavaScript function that Lua can call (a
+ * *host function*) has two fixed upvalues: its index in `LuaMachine.functions`, and the `tag` given
+ * to `pushFunction`. The function's own upvalues follow these two.
  */
 const SECOND_UPVALUE = GLOBALS - 2
 const COUNT_HOOK = 8
@@ -26,9 +27,7 @@ const HOOK_EVERY = 1_000
 const SCRATCH_BYTES = 16 * 1024
 /** Up to this length, a loop copies a string faster than `Buffer.set` does. */
 const SHORT_CHARS = 32
-/**
- * Offsets in the struct of a Lua state: the top of its stack, and the base of the running function.
- */
+/** Offsets in `lua_State` of the stack's top and of the running function's stack base. */
 const TOP_AT = 8
 const BASE_AT = 12
 /** Offsets of `lua_State.ci`, of `CallInfo.func`, and of the first upvalue in a `CClosure`. */
@@ -47,10 +46,10 @@ export interface LuaLimits {
 /** Ends a script that has exceeded a limit. The script cannot catch it. */
 export class ScriptStopped extends Error {}
 
-/** Becomes a Lua error string, prefixed with the script line that called the host function. */
+/** If a host function throws this, Lua raises its text, prefixed with the calling line. */
 export class LuaError extends Error {}
 
-/** Becomes a Lua error with a table whose field `err` contains the text, as in Redis. */
+/** If a host function throws this, Lua raises the table `{ err = text }`, as in Redis. */
 export class LuaErrorReply extends Error {}
 
 /**
@@ -326,9 +325,7 @@ export class LuaMachine {
     this.top -= 1
   }
 
-  /**
-   * Calls the function below its `count` arguments on top of the stack. A Lua error is not caught.
-   */
+  /** Calls a function. Push it first, and then its `count` arguments. Catches no Lua error. */
   call(count: number, results: number): void {
     this.api.lua_call(this.state, count, results)
   }
@@ -349,7 +346,7 @@ export class LuaMachine {
     return bytes.toString('latin1', at, bytes.indexOf(0, at))
   }
 
-  /** Moves the value on top of the stack to `index`, and shifts the values above up. */
+  /** Moves the value on top of the stack to `index`. The values from there on move up by one. */
   insert(index: number): void {
     this.api.lua_insert(this.state, index)
   }
@@ -382,8 +379,8 @@ export class LuaMachine {
 
   /** Compiles source code and pushes the function. Returns the error message if that fails. */
   load(text: Uint8Array, name: string): string | undefined {
-    // Bytecode could read and write memory outside the script. The space makes Lua parse it as
-    // source, which fails.
+    // Bytecode could read and write memory outside the script. So prepend a space, which makes Lua
+    // parse the bytecode as source and fail.
     const source = text[0] === BYTECODE_SIGNATURE ? Buffer.concat([Buffer.from(' '), text]) : text
     const [at, nameAt] = [this.write(source), this.write(Buffer.from(`${name}\0`))]
     const status = this.api.luaL_loadbuffer(this.state, at, source.length, nameAt)
@@ -393,8 +390,8 @@ export class LuaMachine {
   }
 
   /**
-   * Calls the function below its `count` arguments on top of the stack.
-   * @returns whether it succeeded. If not, the error is on top of the stack.
+   * Like `call`, but catches Lua errors.
+   * @returns whether the call succeeded. If not, the error is on top of the stack.
    */
   run(count: number, results = ALL_RESULTS, handler = 0): boolean {
     return this.api.lua_pcall(this.state, count, results, handler) === 0
@@ -424,7 +421,7 @@ export class LuaMachine {
     } finally {
       this.state = outer
     }
-    // `lua_error` unwinds to the enclosing `pcall` by an exception, so it is outside the `try`.
+    // `lua_error` throws to unwind to the enclosing `pcall`. Our `try` must not catch that.
     return this.api.lua_error(state)
   }
 

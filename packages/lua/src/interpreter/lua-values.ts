@@ -24,7 +24,7 @@ import type { LuaMachine } from './lua-machine'
  * @see https://redis.io/docs/latest/develop/interact/programmability/lua-api/#data-type-conversion
  */
 
-/** How deep tables may be nested. */
+/** The deepest nesting of tables that a script's result may have. */
 const DEPTH_MAX = 1_000
 /** The memory that is counted for each value of a reply, besides the bytes of a string. */
 const REPLY_VALUE_BYTES = 64
@@ -169,7 +169,7 @@ export function readReply(
 }
 
 /**
- * Formats the error that ended a script, and its position.
+ * Formats the error that ended a script, with the line at which the error was raised.
  * @param at The address of the value that was raised.
  */
 export function readFailure(heap: LuaHeap, at: number, names: number, sha1: string): string {

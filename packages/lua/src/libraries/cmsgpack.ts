@@ -10,8 +10,8 @@ import {
 /** Tables nested deeper than this are packed as nil, so that packing a cyclic table ends. */
 const PACKED_DEPTH_MAX = 16
 const UNPACKED_DEPTH_MAX = 2_000
-/** Packing one value is charged to the script as this many instructions. */
-const INSTRUCTIONS_EACH = 10
+/** Packing a table is charged to the script as this many instructions for each slot. */
+const INSTRUCTIONS_PER_SLOT = 10
 const TOO_MANY =
   'stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)'
 const TOO_DEEP = 'stack overflow (in function mp_decode_to_lua_array)'
@@ -21,9 +21,10 @@ const FALSE = 0xc2
 const TRUE = 0xc3
 
 /**
- * The type bytes of a MessagePack type with a length. A length up to `shortMax` is added to
- * `short`. A greater length takes 1, 2 or 4 bytes, and follows the matching type byte in `sized`.
- * An entry of 0 means that the type lacks that form.
+ * The first bytes that mark a MessagePack string, list or map, and encode its length. For a length
+ * up to `shortMax`, the first byte is `short` plus the length. A greater length follows the first
+ * byte in 1, 2 or 4 bytes. `sized` lists the first byte for each of these widths, or 0 if there is
+ * none.
  */
 interface Heads {
   readonly short: number
@@ -62,7 +63,7 @@ class Packer {
   private writeTable(at: number, depth: number): void {
     const { heap } = this
     const [count, length] = this.measure(at)
-    this.lua.spend(INSTRUCTIONS_EACH * heap.slotCount(at))
+    this.lua.spend(INSTRUCTIONS_PER_SLOT * heap.slotCount(at))
     if (length === count) {
       this.writeHead(LIST, length)
       for (let index = 1; index <= length; index += 1) this.write(heap.item(at, index), depth)
@@ -80,7 +81,7 @@ class Packer {
     }
   }
 
-  /** Returns the entry count and the highest key, which is -1 unless all are positive integers. */
+  /** Counts the entries. `length` is the highest key, or -1 if a key is not a positive integer. */
   private measure(at: number): [count: number, length: number] {
     const { heap } = this
     const slots = heap.slotCount(at)
@@ -103,7 +104,7 @@ class Packer {
     if (!isWhole) this.writeDouble(number)
     else if (number >= 0 ? number < 0x80 : number >= -0x20) output.byte(number & 0xff)
     else if (number > 0) this.writeInteger(number, 0xcc, number)
-    // Map the negative number to an unsigned one of equal width: -128 to 254, which fits a byte.
+    // The last argument is an unsigned number of equal width: 254 for -128, as both fit a byte.
     else this.writeInteger(number, 0xd0, (-1 - number) * 2)
   }
 
@@ -287,8 +288,8 @@ export function cmsgpackLibrary(): Library {
 }
 
 /**
- * @param limit How many values to unpack. If `limit` and `offset` are 0, all are unpacked.
- *   Otherwise the first result is the offset of the next value, or -1 at the end.
+ * @param limit How many values to unpack. If `limit` and `offset` are both 0, all are unpacked.
+ * Otherwise the script gets the offset at which to continue (-1 at the end), then the values.
  */
 function unpack(lua: LuaMachine, limit: number, offset: number): number {
   lua.checkText(1)

@@ -53,13 +53,13 @@ export type JsonToken =
  * above 127 are not changed.
  */
 export class JsonTokens {
-  /** The address of the last token, or of the error in it. */
+  /** The address of the token that `next` returned last, or of the error in that token. */
   index: number
-  /** The value of a number; 1 or 0 for a boolean. */
+  /** The value of the last number token. A boolean token sets it to 1 or 0. */
   number = 0
   /**
-   * The address of a string's content. If the string has escape sequences, this is 0, and the
-   * content is in `output`.
+   * The address of the content of the last string token. If the string has escape sequences, this
+   * is 0, and the content is in `output`.
    */
   from = 0
   length = 0

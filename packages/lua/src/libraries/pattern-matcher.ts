@@ -2,12 +2,12 @@ import type { LuaHeap } from '../interpreter/lua-heap'
 import { LuaError } from '../interpreter/lua-machine'
 
 const CAPTURES_MAX = 32
-/** Limits the recursion, which needs stack memory. Each optional item and capture adds a level. */
+/** Limits the recursion, which uses stack memory. Each repetition, `?` or capture adds a level. */
 const DEPTH_MAX = 2_000
-/** The steps of a match are charged to the script, by `spend`, in batches of this size. */
-const STEPS_EVERY = 10_000
+/** The steps of a match are charged to the script in batches of this size. */
+const STEPS_PER_BATCH = 10_000
 
-/** A capture's length is one of these if it is still open, or captures only a position. */
+/** Special lengths of a capture: it is still open, or it captures only a position. */
 const UNFINISHED = -1
 const POSITION = -2
 const NONE = -1
@@ -153,7 +153,7 @@ export class PatternMatcher {
 
   private step(): void {
     this.steps += 1
-    if (this.steps < STEPS_EVERY) return
+    if (this.steps < STEPS_PER_BATCH) return
     this.spend(this.steps)
     this.steps = 0
   }
@@ -294,7 +294,7 @@ export class PatternMatcher {
   }
 }
 
-/** Whether `byte` is in the class `%letter`. If there is no such class, compares the two. */
+/** Whether `byte` is in the class `%letter`, or equals `letter` if there is no such class. */
 function isIn(byte: number, letter: number): boolean {
   const bit = CLASS_OF[letter]!
   if (bit === 0) return byte === letter

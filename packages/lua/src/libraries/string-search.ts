@@ -18,8 +18,8 @@ export function searchLibrary(lua: LuaMachine): Library {
   const output = new ByteOutput()
   // A step of the matcher takes about as long as a Lua instruction.
   const newMatcher = () => new PatternMatcher(lua.heap, (steps) => lua.spend(steps))
-  // The functions share this matcher. Only a `gsub` that calls back into Lua gets its own, because
-  // the callback may search too.
+  // The four functions share this matcher. Only a `gsub` that calls back into Lua gets a new
+  // matcher, because the callback may search too.
   const matcher = newMatcher()
   return {
     find: () => find(lua, matcher, true),
@@ -90,8 +90,8 @@ function findPlain(lua: LuaMachine, first: number): number {
   const length = heap.length(sought)
   const from = heap.stringStart(sought)
   const needle = heap.bytes.subarray(from, from + length)
-  // Search in windows, and check the time limit after each. The worst case, in which almost all
-  // bytes are equal, could otherwise run far beyond the limit.
+  // Search in windows, and check the time limit after each. In the worst case, the text almost
+  // matches at every position, and a single search could run far beyond the limit.
   const window = Math.max(1, Math.floor(COMPARISONS_MAX / Math.max(1, length)))
   for (let at = begin + first; at + length <= end; at += window) {
     const until = Math.min(end, at + window + length - 1)
@@ -170,7 +170,7 @@ function replace(lua: LuaMachine, matcher: PatternMatcher, output: ByteOutput): 
   lua.checkText(2)
   const type = lua.typeOf(3)
   const length = heap.length(lua.at(1))
-  const most = lua.argInteger(4, length + 1)
+  const countMax = lua.argInteger(4, length + 1)
   const isText = type === LuaType.string || type === LuaType.number
   if (!isText && type !== LuaType.table && type !== LuaType.function) {
     lua.argError(3, 'string/function/table expected')
@@ -185,7 +185,7 @@ function replace(lua: LuaMachine, matcher: PatternMatcher, output: ByteOutput): 
   if (isAnchored) pattern += 1
   matcher.setText(begin, end)
   let [at, copied, count] = [begin, begin, 0]
-  while (count < most) {
+  while (count < countMax) {
     const to = matcher.match(at, pattern)
     if (to >= 0) {
       count += 1

@@ -19,14 +19,14 @@ export type AccessMethod = 'whoami' | 'users' | 'access' | 'token' | 'refusals' 
 /** A password, or its SHA-256. */
 export type GivenPassword = { readonly password: string | Buffer } | { readonly sha256: Buffer }
 
-/** One change of a user. Nodes replace given passwords by their hashes before they forward it. */
+/** One change of a user. A node hashes the passwords in a rule before it forwards the rule. */
 export type UserRule<Password = GivenPassword> =
   | { readonly do: 'enable' | 'disable' }
   | ({ readonly do: 'add-password' | 'remove-password' } & Password)
   | { readonly do: 'remove-passwords' }
   | { readonly do: 'certificate'; readonly isAccepted: boolean }
   | ({ readonly do: 'grant' | 'revoke' } & Grant)
-  /** Not a field of 'grant': older nodes would ignore `keyspace`, and grant the wrong keys. */
+  /** Older nodes would ignore a `keyspace` in 'grant', so keyspaces have rules of their own. */
   | ({ readonly do: 'grant-in' | 'revoke-in'; readonly keyspace: string } & Grant)
   | { readonly do: 'revoke-all'; readonly kinds: readonly GrantKind[] }
   | { readonly do: 'allow' | 'withhold'; readonly categories: readonly Category[] }
@@ -35,7 +35,7 @@ export type UserRule<Password = GivenPassword> =
   /** Sets the given limits. A limit of 0 is removed. */
   | ({ readonly do: 'limit' } & UserLimits)
 
-/** Returns the rule that adds or removes a grant. It reads `keyspace`, not `keyspaceId`. */
+/** Returns the rule that adds or removes a grant. The grant's `keyspaceId` is ignored. */
 export function grantRule(action: 'grant' | 'revoke', { kind, prefix, keyspace }: Grant): UserRule {
   if (keyspace === undefined || keyspace === DEFAULT_KEYSPACE) return { do: action, kind, prefix }
   return { do: `${action}-in`, kind, prefix, keyspace }
@@ -43,12 +43,12 @@ export function grantRule(action: 'grant' | 'revoke', { kind, prefix, keyspace }
 
 export const EDIT_ID_BYTES = 8
 
-/** All attempts of one edit carry the same random id, so that only one of them takes effect. */
+/** An `AccessEdit` carries the same random id in every attempt, so that it takes effect once. */
 export interface EditId {
   readonly editId: Buffer
 }
 
-/** A change of `ClusterAccess`. */
+/** A change of the cluster's users, revoked tokens or TLS mode. */
 export type AccessEdit<Password = GivenPassword> =
   | {
       /**
@@ -64,14 +64,14 @@ export type AccessEdit<Password = GivenPassword> =
   | {
       readonly do: 'revoke-token'
       readonly id: string
-      /** Set by the node if a user revokes its own token. The number of these is limited. */
+      /** Set by the node if a user revokes its own token. Such revocations are capped. */
       readonly isOwn?: boolean
     }
   | { readonly do: 'tls'; readonly mode: TlsRequirement }
   | {
       /** Restores the users of a backup, with their password hashes. Other users stay. */
       readonly do: 'restore-users'
-      /** Clients send these as `storedAccess` encodes them, each with its `saltClusterId`. */
+      /** Sent in the format of `storedAccess`. Each user has its `saltClusterId`. */
       readonly users: readonly User[]
       /** Whether existing users stay as they are. */
       readonly onlyMissing: boolean
@@ -81,7 +81,7 @@ export type AccessEdit<Password = GivenPassword> =
 export interface AccessAnswer {
   /** The epoch of the map that contains the change. */
   readonly epoch: number
-  /** How many users, tokens or modes have changed; 0 if everything was as asked already. */
+  /** How many users, tokens or modes have changed; 0 if there was nothing to change. */
   readonly changed: number
   /** The members that have not confirmed the change. They apply the old rules meanwhile. */
   readonly pending: readonly string[]
@@ -129,7 +129,7 @@ export interface Whoami extends PermissionList {
   readonly user: string
   /** How the connection has logged in. */
   readonly method: LoginMethod
-  /** Whether this is the root user, whom the cluster's secret logs in. */
+  /** Whether this is the root user, who logs in with the cluster's secret. */
   readonly isRoot: boolean
   /** The id of the token, after a login with one. */
   readonly tokenId?: string
@@ -150,7 +150,7 @@ export interface TokenAnswer {
   readonly token: string
   /** The id by which it can be revoked. */
   readonly id: string
-  /** The user that it logs in. */
+  /** The user that the token belongs to. */
   readonly user: string
   /** When it expires, in milliseconds since the Unix epoch. */
   readonly expiresAtMs: number
@@ -161,9 +161,9 @@ export type ClientProtocol = 'native' | 'redis' | 'http'
 
 /** One line of the audit log. It never contains a password, a token or a value. */
 export interface AuditEntry {
-  /** When it happened last, by the node's wall clock. */
+  /** When the event last happened, by the node's wall clock. */
   readonly atMs: number
-  /** When it happened first, if `count` is above 1. */
+  /** When the event first happened, if `count` is above 1. */
   readonly firstMs: number
   /** How many equal events this line stands for. */
   readonly count: number
@@ -171,7 +171,7 @@ export interface AuditEntry {
   readonly node: string
   /** The kind of event. */
   readonly event: 'login' | 'refusal' | 'change' | 'read' | 'write' | 'dropped'
-  /** The user's name. Empty for a failed login with an unknown name, which may be a password. */
+  /** The user's name. Empty if a login gave an unknown name, as that name may be a password. */
   readonly user: string
   /** The id of the token that the user has logged in with. */
   readonly tokenId?: string

@@ -5,7 +5,7 @@
 
 import { isKeyspaceId } from '../cells/keyspace-keys'
 
-/** Grants that cover the keys, or the Redis channels, with a prefix. 'write' includes reading. */
+/** Grants whose scope is a prefix of keys, or of Redis channels. 'write' includes reading. */
 export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
 /** Grants that concern no keys. */
 export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup'] as const
@@ -14,9 +14,9 @@ export const GRANT_KINDS = [...PREFIX_GRANTS, ...PRIVILEGES] as const
 
 export type Privilege = (typeof PRIVILEGES)[number]
 /**
- * The kinds of permissions. 'read', 'write' (which includes reading) and 'write-only' cover the
- * keys with a prefix, and 'channels' covers Redis channels. 'files', 'metrics', 'members',
- * 'users' and 'backup' have no prefix. 'backup' includes 'metrics', and reading all keys and files.
+ * The kinds of permissions. 'read', 'write' (which includes reading) and 'write-only' cover keys by
+ * prefix, and 'channels' covers Redis channels by prefix. 'files', 'metrics', 'members', 'users'
+ * and 'backup' have no prefix. 'backup' includes 'metrics', and reading all keys and files.
  */
 export type GrantKind = (typeof GRANT_KINDS)[number]
 
@@ -24,9 +24,7 @@ export type GrantKind = (typeof GRANT_KINDS)[number]
 export interface Grant {
   /** The kind of access. */
   readonly kind: GrantKind
-  /**
-   * The keys or channels that it covers. Empty for all of them, and for a kind without a prefix.
-   */
+  /** The prefix of the keys or channels. Empty for all of them, and for a kind without a prefix. */
   readonly prefix: Buffer
   /** The id of the keyspace whose keys it covers. Absent for the default keyspace. */
   readonly keyspaceId?: number
@@ -40,14 +38,15 @@ export function isKeyGrant(kind: GrantKind): boolean {
 }
 
 /**
- * Redis' categories of commands: `@read`, `@write` and `@pubsub`. 'flush' is FLUSHALL and FLUSHDB,
- * which `-@dangerous` withholds. Cluster maps store indexes into this list, so keep its order.
+ * The first three are Redis' command categories `@read`, `@write` and `@pubsub`. 'flush' is
+ * FLUSHALL and FLUSHDB, which Redis' rule `-@dangerous` withholds. Cluster maps store indexes into
+ * this list, so keep its order.
  */
 export const CATEGORIES = ['read', 'write', 'channels', 'flush'] as const
 /** A kind of access that can be withheld from a user, like a category of Redis' ACL. */
 export type Category = (typeof CATEGORIES)[number]
 
-/** The limits of a user. Each node counts by itself. A limit that is absent does not apply. */
+/** The limits of a user, which each node enforces separately. An absent limit does not apply. */
 export interface UserLimits {
   /** How many connections the user may have to each node. */
   readonly connections?: number
@@ -108,7 +107,7 @@ export interface ClusterAccess {
   readonly revoked: readonly string[]
   /** Whether nodes refuse plain-text connections. */
   readonly tls: TlsRequirement
-  /** The ids of the latest edits, the oldest first. See `EditId`. */
+  /** The ids of the latest changes to this record, oldest first, so that none is applied twice. */
   readonly edits?: readonly Buffer[]
 }
 
@@ -131,7 +130,7 @@ export function isPrivilege(kind: string): kind is Privilege {
   return (PRIVILEGES as readonly string[]).includes(kind)
 }
 
-/** Encodes for the cluster map. Each user is an array, so that a thousand users fit. */
+/** Encodes `ClusterAccess` for the map. Users are compact arrays, so that a thousand fit. */
 export function storedAccess({ users, revoked, tls, edits }: ClusterAccess): unknown {
   return {
     users: users.map((user) => [

@@ -31,9 +31,9 @@ export interface PermissionList {
 
 /** A user's permissions for the keys of one keyspace. */
 export interface KeyspacePermissions {
-  /** The keyspace's id; -1 for all keyspaces besides the default one. */
+  /** The keyspace's id; -1 for all keyspaces except the default one. */
   readonly id: number
-  /** The keyspace's name. Only `whoami` has it. */
+  /** The keyspace's name. It is set only in the answer of `whoami`. */
   readonly name?: string
   /** The prefixes of the keys that the user may read. */
   readonly read: readonly Buffer[]
@@ -41,15 +41,14 @@ export interface KeyspacePermissions {
   readonly write: readonly Buffer[]
 }
 
-/** As the id in `KeyspacePermissions`: all keyspaces besides the default one. */
+/** As the id in `KeyspacePermissions`: all keyspaces except the default one. */
 export const EVERY_KEYSPACE = -1
 
 const NOTHING: PermissionList = { read: [], write: [], subscribe: [], publish: [], abilities: [] }
 const EVERY = PrefixSet.ALL.prefixes
 
 /**
- * A caller's permissions. Immutable and pure: when its user changes, a session gets new
- * permissions.
+ * A caller's permissions. Immutable and pure: when a user is edited, its sessions get new objects.
  *
  * `read` and `write` concern the default keyspace. A key in another keyspace is checked without its
  * 18-byte keyspace prefix, against the permissions for that keyspace's id.
@@ -109,7 +108,7 @@ export class Permissions {
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
       if (kind === 'backup') {
-        // A backup exposes all keys, so a user whose reading is withheld may not make backups.
+        // A backup exposes all keys, so a user who is denied 'read' may not make backups.
         return [...(withheld.includes('read') ? [] : [kind]), 'read-files', 'metrics']
       }
       if (kind === 'members') return ['members', 'metrics']
@@ -137,8 +136,8 @@ export class Permissions {
   }
 
   /**
-   * The permissions for the keys of a keyspace, without their keyspace prefix. Returns `this` for
-   * id 0 and for the root user.
+   * Returns the permissions within one keyspace. They apply to keys without the keyspace prefix.
+   * Returns `this` for id 0 and for the root user.
    */
   inKeyspace(id: number): Permissions {
     if (id === 0 || this.isRoot) return this
@@ -195,7 +194,7 @@ export class Permissions {
   }
 
   /**
-   * Narrows these permissions to the keys of one keyspace, and to channels.
+   * Keeps only the permissions for channels, and for the keys of one keyspace.
    * @param id Undefined for a keyspace that does not exist.
    */
   onlyKeyspace(id: number | undefined): Permissions {
@@ -206,7 +205,7 @@ export class Permissions {
     return Permissions.of({ subscribe, publish, ...keys })
   }
 
-  /** Narrows these permissions to the keys and channels with a prefix. */
+  /** Keeps only the permissions for keys and channels that begin with `prefix`. */
   within(prefix: Buffer): Permissions {
     const narrowed = (prefixes: readonly Buffer[]) =>
       new PrefixSet(prefixes).within(prefix).prefixes

@@ -5,8 +5,9 @@ import { isUserName } from './cluster-access'
 import { expiryOfTokenId, isTokenId } from './token-id'
 
 /**
- * Tokens that their holders can restrict, in the manner of macaroons. A token is a chain of links
- * (the claims, then one caveat per restriction) and one proof:
+ * Tokens that their holders can restrict, in the manner of macaroons. A token has a chain of links
+ * and a proof. The first link has the claims (user and expiry). Each further link is a caveat,
+ * which is one restriction. The proof is computed link by link:
  *
  *     proof₀ = HMAC(key of the cluster, claims)       proofₙ = HMAC(proofₙ₋₁, caveatₙ)
  *
@@ -14,14 +15,14 @@ import { expiryOfTokenId, isTokenId } from './token-id'
  * needs an earlier proof. A node computes the chain again, and stores nothing about the token.
  *
  * Rejected: revoking a user's tokens by their time of issue. That trusts the clock of the issuing
- * node. A token carries the user's `tokenEpoch` instead, which revocation changes.
+ * node. Instead, a token carries the user's `tokenEpoch`, a number that changes on revocation.
  * @see docs/internals/formats/token.md
  */
 
 export const TOKEN_PREFIX = 'cassio2_'
 /** A token must fit into a cookie. */
 export const TOKEN_LENGTH_MAX = 4_000
-/** Ten years. Every token expires, so that its id need not be kept for ever once it is revoked. */
+/** Ten years. Every token must expire, or nodes would keep the ids of revoked ones for ever. */
 export const TOKEN_LIFE_MS_MAX = 3_653 * 86_400_000
 
 const PROOF_BYTES = 32
@@ -29,7 +30,7 @@ const PROOF_BYTES = 32
 const Claims = Object.freeze({ expiry: 12, tokenEpoch: 16, issued: 20, user: 26 })
 
 export interface TokenClaims {
-  /** 32 hexadecimal digits. A narrowed token has the id of the token that it was made from. */
+  /** 32 hexadecimal digits. Adding a caveat does not change the id. */
   readonly id: string
   readonly user: string
   /** The user's `tokenEpoch` when the token was issued. */
@@ -48,7 +49,7 @@ export type Caveat =
   | { readonly type: 'from'; readonly cidr: string }
   /** Only with the client certificate that has this SHA-256. */
   | { readonly type: 'key'; readonly fingerprint: string }
-  /** Only until this session of a browser expires or is revoked. */
+  /** Only until the browser session `id` expires or is revoked. */
   | { readonly type: 'session'; readonly id: string; readonly atMs: number }
 
 /** The decoded content of a token. It may be forged: see `isTokenOf`. */
@@ -74,12 +75,12 @@ export interface TokenLimits {
   readonly certificate?: string | undefined
 }
 
-/** The key with which a cluster signs. Clusters that share a secret still have different keys. */
+/** Derives the key that signs tokens. Clusters that share a secret still have different keys. */
 export function tokenKey(secret: string, clusterId: string): Buffer {
   return createHmac('sha256', secret).update(`cassiopeia token 2\n${clusterId}`).digest()
 }
 
-/** Issues a token. Its expiry is rounded up to seconds. `idStart` is from `ownedIdStart`. */
+/** Issues a token, with its expiry rounded up to seconds. `idStart` is its id's first 12 bytes. */
 export function issueToken(key: Buffer, claims: Omit<TokenClaims, 'id'>, idStart: Buffer): string {
   const link = Buffer.concat([idStart, Buffer.alloc(14), Buffer.from(claims.user)])
   link.writeUInt32BE(Math.ceil(claims.expiresAtMs / 1_000), Claims.expiry)

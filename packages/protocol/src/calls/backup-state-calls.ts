@@ -2,7 +2,8 @@ import type { PointGaps, RestoreRecord } from '../cluster/cluster-backups'
 
 /**
  * The control calls by which backups and restores report to the cluster. The Raft leader serves
- * them. Each may be repeated. One backup, the cluster's data as of one moment, is called a point.
+ * them, and each may be repeated. A *point* is one backup: the cluster's data as of one moment.
+ * Points are stored in a *repository*, whose address is in the field `to` or `from`.
  *
  * | method         | params          | result          |
  * | -------------- | --------------- | --------------- |
@@ -22,7 +23,7 @@ export type BackupReport =
       /** What the new point lacks, if anything. It needs `FeatureLevel.backupHealth`. */
       readonly gaps?: PointGaps
     }
-  /** A point was restored and compared. It needs `FeatureLevel.backupHealth`. */
+  /** A test restore of a point has succeeded. It needs `FeatureLevel.backupHealth`. */
   | { readonly action: 'tested'; readonly to: string; readonly restoreMs: number }
   /** Ends the schedule of one repository, or of all. */
   | { readonly action: 'stop'; readonly to?: string }
@@ -30,22 +31,22 @@ export type BackupReport =
 export type RestoreReport =
   | { readonly action: 'read' }
   | ({
-      /** A process, called a run, begins a restore or continues an interrupted one. */
+      /** A process begins a restore, or continues one. `run` is the id of that process. */
       readonly action: 'begin'
       readonly isFull: boolean
-      /** The `run` of the restore record that the caller last read; empty if there was none. */
+      /** The `run` that the caller last read, or ''. The call fails if it has changed since. */
       readonly after: string
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
   /** Ends the restore. Nodes up to 0.4.0 ignore `position`. */
   | { readonly action: 'end'; readonly run: string; readonly position?: string }
-  /** Forgets all unfinished restores. A run that is still working fails at its next report. */
+  /** Forgets all unfinished restores. A process that is still at work fails at its next report. */
   | { readonly action: 'cancel' }
 
 /** The cluster's restore records after the call. */
 export interface RestoreAnswer {
   readonly epoch: number
-  /** The leader's clock, by which the records' times were taken. */
+  /** The time on the Raft leader's clock, from which the records' times also come. */
   readonly nowMs: number
   readonly fullRestore?: RestoreRecord
   readonly partialRestore?: RestoreRecord
@@ -61,7 +62,7 @@ export interface BackupStatus {
   readonly ageMs: number | null
   /** The interval in milliseconds; null unless backups run on a schedule. */
   readonly everyMs: number | null
-  /** Whether three intervals have passed without a new point, or its time is in the future. */
+  /** Whether three intervals have passed without a new point, or `takenAtMs` is in the future. */
   readonly isLate: boolean
   /** What the latest point lacks. Absent if it is complete. */
   readonly gaps?: PointGaps

@@ -121,9 +121,9 @@ export type ControlMethod =
 /** A node's report on its data, its traffic and its problems. */
 export interface NodeLoad {
   /**
-   * How many keys have a value; deleted ones do not count. The number may be too high, because
-   * older versions stay in tables until these are merged: a key may count twice after it was
-   * written again, and still count after it was deleted or has expired.
+   * The number of live keys on the node. It may be too high, because older versions stay in tables
+   * until the tables are merged. So a key may count twice after it was written again, and still
+   * count after it was deleted or has expired.
    */
   readonly keys: number
   /** The size of its keys and values. */
@@ -137,8 +137,8 @@ export interface NodeLoad {
   /** The size of the hints that this node keeps for others. */
   readonly hintBytes: number
   /**
-   * The longest time in milliseconds since a partition was verified, among those whose repair this
-   * node leads. -1 if one was never verified.
+   * The longest time, in milliseconds, that a partition has gone without being verified by repair.
+   * It covers the partitions whose repair this node leads, and is -1 if one was never verified.
    */
   readonly unverifiedMs: number
   /** Free bytes on the disk that has the data. */
@@ -153,11 +153,11 @@ export interface NodeLoad {
    * Problems of the node itself; undefined if there are none, and from nodes of earlier versions.
    */
   readonly problems?: readonly Problem[]
-  /** Undefined from nodes without the option `files`. */
+  /** Its report on moving files to or from a bucket. Undefined without the option `files`. */
   readonly files?: FilesLoad
-  /** This node's part of the size of each keyspace with a quota, unless tiny; undefined if none. */
+  /** The bytes that this node holds of each keyspace with a quota. Tiny sizes are left out. */
   readonly keyspaces?: KeyspaceBytes
-  /** Undefined from nodes without TLS: earlier versions, or TLS turned off. */
+  /** Its TLS state. Undefined if TLS is turned off, and from nodes of earlier versions. */
   readonly tls?: TlsStatus
 }
 
@@ -181,7 +181,7 @@ export interface MemberStatus {
   readonly state: 'alive' | 'suspected' | 'unknown'
   /** How suspicious the member's silence is, 0 or more; 0 for the answering node itself. */
   readonly phi: number
-  /** Whether the answering node is connected to it, or disconnected only for idleness. */
+  /** Whether the answering node is connected to it. A link closed for being idle also counts. */
   readonly connected: boolean
   /** The usual latency of this member in milliseconds; 0 until measured. */
   readonly latencyMs: number
@@ -206,7 +206,7 @@ export interface MemberStatus {
 
 /** The state of a node, and of the cluster as that node sees it. */
 export interface NodeStatus {
-  /** The answering node's TLS; undefined if it has none. Members have theirs in `load`. */
+  /** The answering node's TLS state, if it uses TLS. Each member's state is in its `load`. */
   readonly tls?: TlsStatus
   /** The UUID of the answering node. */
   readonly nodeId: string
@@ -266,7 +266,7 @@ export interface NodeStatus {
   readonly files?: FilesStatus
   /** The last backup to each repository; absent if the cluster knows of none. */
   readonly backups?: readonly BackupStatus[]
-  /** A full restore that has not ended, so that the data is incomplete; absent otherwise. */
+  /** Present while a full restore has not ended, which means that the data is incomplete. */
   readonly restore?: RestoreStatus
 }
 
@@ -276,7 +276,7 @@ export interface HintStatus {
   readonly bytes: number
   /** The age of the oldest hint in milliseconds; 0 without hints. */
   readonly oldestMs: number
-  /** Only the members that there are hints for. */
+  /** The size of the hints for each member that has any. */
   readonly peers: readonly { readonly address: string; readonly bytes: number }[]
 }
 
@@ -355,7 +355,7 @@ export interface ExplainParams {
   readonly key: Buffer
 }
 
-/** One replica's answer, or vote, to the question which version of a key it has. */
+/** One replica's vote: its answer to the question of which version of a key it has. */
 export interface ReplicaVote {
   /** The replica's UUID. */
   readonly node: string
@@ -369,7 +369,7 @@ export interface ReplicaVote {
   readonly verdict: 'newest' | 'stale' | 'silent'
   /** The stamp of its version; null if it has none. */
   readonly stamp: string | null
-  /** The size of its value; for a large collection, that of its items. */
+  /** The size of its value. For a large collection, the size of the items. */
   readonly valueBytes: number
   /** When its value expires, in milliseconds since the Unix epoch; 0 for never. */
   readonly expiryMs: number
@@ -456,8 +456,8 @@ export interface TouchParams {
   readonly key: Buffer
   readonly level: ConsistencyLevel
   /**
-   * Either the time to live from now on, by the node's clock, or the expiry in milliseconds since
-   * the Unix epoch. Neither: the value never expires.
+   * Give either `ttlMs`, the time to live by the node's clock, or `expiresAtMs`, in milliseconds
+   * since the Unix epoch. Without either, the value never expires.
    */
   readonly ttlMs?: number
   readonly expiresAtMs?: number
@@ -472,13 +472,13 @@ export interface TouchResult {
 export interface PageParams extends KeyBounds {
   readonly epoch: number
   readonly partitions: readonly number[]
-  /** Start after this key: in the first partition only, or, in key order, in all partitions. */
+  /** Start after this key. It applies to the first partition only, or to all in 'page-by-key'. */
   readonly afterKey?: Buffer
   readonly limit: number
   readonly keysOnly: boolean
   /** Asks for a `PackedPage`. Nodes that do not know it answer with a `PageResult`. */
   readonly packed?: boolean
-  /** Includes `HIDDEN_KEYS`, for a copy of whole partitions. Earlier releases leave them out. */
+  /** Includes the internal `HIDDEN_KEYS`, for a copy of whole partitions. Old nodes ignore it. */
   readonly withHidden?: boolean
 }
 
@@ -495,8 +495,8 @@ export interface PageResult {
 export interface PackedPage {
   readonly cells: Buffer
   /**
-   * Pairs of u32: a partition that has cells, in rising order, and the offset in `cells` at which
-   * they end. In a scan in key order, all cells count as partition 0's.
+   * Pairs of u32: a partition that has cells, and the offset in `cells` at which they end. The
+   * partitions are in rising order. In a scan in key order, all cells count as partition 0's.
    */
   readonly ends: Buffer
   readonly until?: { readonly partition: number; readonly afterKey: Buffer }

@@ -2,13 +2,13 @@ import type { Keyspace } from '../cluster/keyspace'
 
 /**
  * The control calls for a cut: a snapshot of the nodes' stores at one moment, which a backup reads.
- * Each node briefly holds back its writes, and pins its tables and memtables. This snapshot of one
- * node is called its pin. A client may send its calls to any node.
+ * Each node briefly holds back its writes, and pins its tables and memtables. One node's part of
+ * the snapshot is called that node's pin. A client may send these calls to any node.
  *
  * | method      | params          | result                                        |
  * | ----------- | --------------- | --------------------------------------------- |
  * | cut         | `CutParams`     | `CutAnswer`                                   |
- * | cut-page    | `CutPageParams` | `PackedPage`, which may be empty and not last |
+ * | cut-page    | `CutPageParams` | `PackedPage`; an empty page is not the end    |
  * | cut-keep    | `CutKeepParams` | null                                          |
  * | cut-lead, cut-prepare, cut-hold, cut-release, tombstone-hold | node to node | |
  *
@@ -27,13 +27,13 @@ export type CutMethod =
 export interface CutParams {
   /** For an incremental backup (an increment): `CutAnswer.next` of the earlier cut. */
   readonly since?: Buffer | undefined
-  /** The backup's repository. The cluster keeps tombstones for its next increment. */
+  /** Where the backup is stored. The cluster keeps tombstones for the next increment there. */
   readonly to?: string | undefined
-  /** Says that the client reads `CutAnswer.keyspaces`. Otherwise its backup would lack them. */
+  /** The client understands `CutAnswer.keyspaces`. An older client would not save keyspaces. */
   readonly readsKeyspaces?: boolean | undefined
   /**
-   * Leaves out the keyspaces that lack a quorum, except for keyspace 0 and those with these names.
-   * If absent, or below `FeatureLevel.backupHealth`, such a keyspace fails the cut.
+   * The keyspaces that the cut needs, besides keyspace 0. Others are left out if they lack a
+   * quorum. If absent, or below `FeatureLevel.backupHealth`, every keyspace needs a quorum.
    */
   readonly needsOnly?: readonly string[] | undefined
 }
@@ -44,7 +44,7 @@ export interface CutAnswer {
   readonly partitionBits: number
   readonly featureLevel: number
   readonly takenAtMs: number
-  /** `storedAccess` as MessagePack; absent without users. */
+  /** The users and their grants: `storedAccess` as MessagePack. Absent without users. */
   readonly access?: Buffer
   /** The longest time for which one of `nodes` held its writes. */
   readonly heldMs: number
@@ -56,12 +56,12 @@ export interface CutAnswer {
   readonly groups: Buffer
   /** An increment has only the cells with stamps above this time. -1 in a full cut. */
   readonly aboveMs: number
-  /** Why the cut is a full one in spite of `since`. */
+  /** Why the cut is a full one, although `CutParams.since` asked for an increment. */
   readonly fullBecause?: string
   readonly next: Buffer
   /** The keyspaces besides keyspace 0, by number, also dropped ones. Absent if there are none. */
   readonly keyspaces?: readonly CutKeyspace[]
-  /** The keyspaces that `needsOnly` has left out, without dropped ones. Absent if none. */
+  /** The keyspaces that were left out for lack of a quorum, except dropped ones. Absent if none. */
   readonly lacking?: readonly Keyspace[]
   /** Set if no majority of Raft voters answered. The cut may then lack new keyspaces. */
   readonly lacksVoters?: true
@@ -70,7 +70,7 @@ export interface CutAnswer {
 /** A keyspace of a cut. From a dropped keyspace, only transaction records are needed. */
 export interface CutKeyspace {
   readonly keyspace: Keyspace
-  /** Like `CutAnswer.aboveMs`. An increment may have -1 here, and then has the whole keyspace. */
+  /** Like `CutAnswer.aboveMs`. Even in an increment it may be -1, for the whole keyspace. */
   readonly aboveMs: number
   /** Like `CutAnswer.groups`; or the number of an earlier keyspace with the same groups. */
   readonly groups: Buffer | number
@@ -85,12 +85,12 @@ export interface CutNode {
 
 /** The cells that a reader wants of each partition. */
 export interface CutSelection {
-  /** True for only the records of transactions; false for all other cells. */
+  /** True selects only the records of transactions. False selects all other cells. */
   readonly records: boolean
   readonly aboveMs: number
   /** The keyspace to which the partitions belong. Absent for keyspace 0. */
   readonly keyspaceId?: number | undefined
-  /** Includes the 18-byte keyspace prefix. */
+  /** Selects the keys that begin with these bytes, which include the 18-byte keyspace prefix. */
   readonly prefix?: Buffer | undefined
   /** Leaves out the `HIDDEN_KEYS` of the keyspace. */
   readonly withoutHidden?: boolean | undefined
@@ -110,7 +110,7 @@ export interface CutPageParams extends CutSelection {
   readonly bytesMax: number
 }
 
-/** Keeps the pins of all nodes for another `PIN_IDLE_MS`, or ends them. */
+/** Keeps the cut's pins on all nodes for another `PIN_IDLE_MS`. With `isEnd`, releases them. */
 export interface CutKeepParams {
   readonly id: string
   readonly isEnd: boolean
@@ -119,7 +119,7 @@ export interface CutKeepParams {
 /** A pin ends after this time without a call. */
 export const PIN_IDLE_MS = 60_000
 
-/** Nodes that have a partition. Reading `needed` of each group finds all acknowledged writes. */
+/** Replicas of a partition. To see all acknowledged writes, read `needed` nodes of each group. */
 export interface ReadGroup {
   /** Indexes into `CutAnswer.nodes`. */
   readonly nodes: readonly number[]

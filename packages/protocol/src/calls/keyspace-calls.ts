@@ -56,7 +56,7 @@ export interface KeyspaceInfo {
   readonly replicationFactor: number
   /** The replicas by datacenter; null while the cluster does not tell datacenters apart. */
   readonly factors: Readonly<Record<string, number>> | null
-  /** Its former factors in lost datacenters, restored when their nodes return. Often absent. */
+  /** The factors it had in datacenters that were lost. They are restored when the nodes return. */
   readonly lostFactors?: Readonly<Record<string, number>>
   /** The datacenters that decide on QUORUM and on atomic operations; null if `factors` is null. */
   readonly home: readonly string[] | null
@@ -66,19 +66,19 @@ export interface KeyspaceInfo {
   readonly ttlMs: number | null
   /** Writes of values are refused while `bytes` is above this. */
   readonly quotaBytes: number | null
-  /** Whether the text between a key's first braces chooses its partition. */
+  /** Whether only the text in a key's first `{…}` determines the key's partition. */
   readonly hashTags: boolean
   /** A dropped keyspace refuses requests, and keeps its data until it is purged. */
   readonly isDropped: boolean
   /** The partitions whose replicas are not yet where they should be. */
   readonly movingPartitions: number
-  /** The bytes of one copy of all live keys and values, if they were asked for. An estimate. */
+  /** The estimated size of one copy of all live keys and values. Only if sizes were requested. */
   readonly bytes?: number
 }
 
 export interface KeyspaceList {
   readonly epoch: number
-  /** By number, beginning with 'default'. */
+  /** Sorted by number, so 'default' is first. */
   readonly keyspaces: readonly KeyspaceInfo[]
 }
 
@@ -88,13 +88,13 @@ export interface KeyspaceAnswer {
   readonly epoch: number
   /** The keyspace after the change; null if it was purged. */
   readonly keyspace: KeyspaceInfo | null
-  /** The addresses of the members that have not confirmed the change. They follow when they can. */
+  /** The addresses of the members that have not confirmed the change. They will apply it later. */
   readonly pending: readonly string[]
 }
 
 /**
- * The part of each keyspace's size that one node measures, as `ID=BYTES` with spaces between them.
- * Sizes of 0 are left out. It is text because every heartbeat carries it: with arrays, an idle node
- * would spend a tenth more time.
+ * One node's share of each keyspace's size, as `ID=BYTES` entries with spaces between them. Sizes
+ * of 0 are left out. Every heartbeat carries this, and text is cheap to encode: with arrays, an
+ * idle node would use a tenth more time.
  */
 export type KeyspaceBytes = string

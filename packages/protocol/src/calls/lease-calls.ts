@@ -3,8 +3,9 @@ import { CassioError } from '../common/errors'
 import type { GivenValue } from '../values/value'
 
 /**
- * The control calls of leases. Clients never write the hidden keys of leases: the node does, after
- * it has checked the caller's permission for the lease's name and for each of its keys.
+ * The control calls of leases. A lease has a name, and owns keys that are deleted when its holder
+ * releases it or stops sending heartbeats. Clients never write a lease's own record. The node does
+ * that, after it has checked the caller's permission for the lease's name and each of its keys.
  *
  * | method        | params               | result             |
  * | ------------- | -------------------- | ------------------ |
@@ -14,8 +15,8 @@ import type { GivenValue } from '../values/value'
  * | lease-release | `LeaseSessionParams` | null               |
  * | leases        | `LeasesParams`       | `LeasesAnswer`     |
  *
- * Each `lease-take` begins a session of the lease, which is identified by its fencing token, the
- * fence. After the session has ended, its heartbeats and writes fail with CASSIO_FENCED.
+ * Each `lease-take` begins a session, and returns a fencing token (the fence) that identifies the
+ * session. After the session has ended, its heartbeats and writes fail with CASSIO_FENCED.
  *
  * Outside keyspace 0 each call also has `keyspace`, the keyspace's id. Keys then have the keyspace
  * prefix, but lease names do not. Writes and releases may have `level`, the consistency level of
@@ -34,7 +35,7 @@ export const LEASE_KEYS_MAX = 10_000
 export const LEASE_WRITES_MAX = 250
 /** A node spends at most this long on a heartbeat or write after reading the lease's record. */
 export const LEASE_CALL_MS_MAX = 5_000
-/** The length of the prefix that all session ids of one holder share. */
+/** How many leading digits of a session's id identify the holder. All its sessions share them. */
 export const LEASE_HOLDER_DIGITS = 16
 
 export interface LeaseTakeParams {
@@ -42,7 +43,7 @@ export interface LeaseTakeParams {
   /** The session's id: 32 random hex digits. By it, the node recognises a call that is resent. */
   readonly id: string
   readonly ttlMs: number
-  /** Fail with CASSIO_LOCKED while another holder has the name. Nodes of 0.2.0 ignore it. */
+  /** If set, fails with CASSIO_LOCKED while another holder has the name. Ignored by 0.2.0. */
   readonly isRetake?: boolean
 }
 
@@ -73,8 +74,8 @@ export interface LeaseWriteParams extends LeaseSessionParams {
    */
   readonly firstFence?: Moment
   /**
-   * Deleted keys for which no write can be in flight any more. The lease's record drops them,
-   * unless it has seen a higher `sequence`.
+   * Deleted keys to drop from the lease's record, because no write of them can still be in flight.
+   * They are dropped only if `sequence` is higher than any that the record has seen.
    */
   readonly forget?: { readonly sequence: number; readonly keys: readonly Buffer[] }
   /** The operation's unique id: see `SerialParams`. */

@@ -1,8 +1,10 @@
 /**
- * Control calls between replicas that compare their data. `docs/internals/repair.md` explains the
- * protocol. A comparison covers the cells with stamps up to a time called the cutoff. If it
- * succeeds, all replicas have the partition's newest cells up to that time. The partition is then
- * *proven* up to that time, and the time is called its *proof*.
+ * Control calls between replicas that compare their data (`docs/internals/repair.md`). They compare
+ * a digest of each partition: a hash tree with 256 leaves, to which keys are assigned by hash.
+ *
+ * A comparison covers the cells with stamps up to a time called the cutoff. If it succeeds, all
+ * replicas have the partition's newest cells up to that time. The partition is then *proven* up to
+ * that time, and the time is called its *proof*.
  *
  * | method          | params               | result               |
  * | --------------- | -------------------- | -------------------- |
@@ -24,10 +26,9 @@
  * | repair-relay    | `RepairRelay`        | null                 |
  * | repair-copy     | `RepairCopy`         | `PackedPage`         |
  *
- * A node knows the two calls about promises only if its WELCOME message has `movesPromises`, and
- * `repair-sums` only if it has `sumsUp`. A node knows `repair-page` and `repair-restore` if it
- * supports `FeatureLevel.partialRepair`, and the last three if it supports
- * `FeatureLevel.datacenters`.
+ * A node knows the two calls about Paxos promises only if its WELCOME message has `movesPromises`,
+ * and `repair-sums` only if that has `sumsUp`. A node knows `repair-page` and `repair-restore` if
+ * it supports `FeatureLevel.partialRepair`, and the last three with `FeatureLevel.datacenters`.
  */
 export type RepairMethod =
   | 'repair-begin'
@@ -56,12 +57,12 @@ interface RepairCall {
 /** Raises the partitions' repair cutoffs: writes and hints up to `cutoffMs` are then refused. */
 export interface RepairBegin extends RepairCall {
   readonly partitions: readonly number[]
-  /** A stamp time. 0 raises no cutoff: some replica is absent, so nothing can be proven. */
+  /** The time of a stamp. It is 0 (no change) if a replica is absent, as nothing can be proven. */
   readonly cutoffMs: number
 }
 
 export interface RepairBegun {
-  /** The node's generation, which reveals a restart. A restart loses cutoffs not yet durable. */
+  /** Rises when the node restarts. A restart loses the cutoffs that are not yet durable. */
   readonly generation: number
   /** The time up to which each partition is proven, as far as this node knows. */
   readonly provenMs: readonly number[]
@@ -78,7 +79,7 @@ export interface RepairBegun {
 interface RepairLimits {
   /** A stamp time. Newer cells are left out. */
   readonly cutoffMs: number
-  /** The time for judging expiry. Default `cutoffMs`; given when stamps are ahead of the clocks. */
+  /** Expiry is judged at this time. Default: `cutoffMs`. Set if stamps are ahead of the clocks. */
   readonly judgedMs?: number
 }
 
@@ -86,8 +87,8 @@ interface RepairLimits {
 export interface RepairDigests extends RepairCall, RepairLimits {
   readonly partitions: readonly number[]
   /**
-   * The time up to which each partition is proven. The receiver adopts it, and leaves out
-   * tombstones up to there.
+   * The time up to which each partition is proven. The receiver adopts these times, and leaves
+   * older tombstones out of the digests.
    */
   readonly provenMs: readonly number[]
 }
@@ -102,13 +103,13 @@ export interface RepairDigested {
 /** Asks for the next page of the partitions' digests. */
 export interface RepairPage extends RepairDigests {
   /**
-   * 'full': all cells but the dead ones up to the proof. 'partial': the cells above the proof.
-   * 'later': the cells above the cutoff.
+   * Which cells to cover. 'full': all, except dead cells up to the proof. 'partial': those above
+   * the proof. 'later': those above the cutoff.
    */
   readonly scope: 'full' | 'partial' | 'later'
   /** In the first partition, only keys above this one. */
   readonly afterKey?: Buffer
-  /** One bit per leaf of each partition. If given, list these leaves' keys instead of hashing. */
+  /** One bit per leaf of each partition. If given, the answer lists the keys of these leaves. */
   readonly listedLeaves?: readonly Buffer[]
   /** Cover the cells that can still be read: see `RepairBegun.salvaged`. Only with 'partial'. */
   readonly isSalvage?: boolean
@@ -117,8 +118,8 @@ export interface RepairPage extends RepairDigests {
 export interface RepairPaged {
   /**
    * One part for each partition, in order. The page may end early, but has at least one part.
-   * `leaves` has 9 bytes for each leaf that is not zero: u8 number, two u32 sums. `entries` are as
-   * in `RepairListed`, for the keys with a cell above the cutoff, or for the keys of
+   * `leaves` has 9 bytes for each leaf that is not zero: u8 index, two u32 sums. `entries` has the
+   * format of `RepairListed`. It lists the keys with a cell above the cutoff, or the keys of
    * `listedLeaves`.
    */
   readonly parts: readonly { readonly leaves: Buffer; readonly entries: Buffer }[]
@@ -172,7 +173,7 @@ export interface RepairApply extends RepairCall {
   readonly cells: readonly Buffer[]
 }
 
-/** Like `RepairApply`, for proven cells that a full comparison has found missing. */
+/** Like `RepairApply`, for cells below the proof that a full comparison has found missing. */
 export interface RepairRestore extends RepairApply {
   /** The proof that the comparison relied on. A node with a later proof refuses. */
   readonly provenMs: number
@@ -217,7 +218,7 @@ export interface RepairApplied {
   readonly applied: number
 }
 
-/** Makes the cutoffs durable, and also all data that is readable on the node at that moment. */
+/** Asks a node to make its cutoffs durable, and all the data that it can read at that moment. */
 export interface RepairPrepare extends RepairCall {
   readonly partitions: readonly number[]
   readonly cutoffMs: number
@@ -263,7 +264,7 @@ export interface RepairPromised {
   readonly isCut?: boolean
 }
 
-/** Asks a replica to make the same promises as others. */
+/** Asks a replica to adopt promises that other replicas have made. */
 export interface RepairPromise extends RepairCall {
   readonly partition: number
   readonly promises: readonly KeyPromise[]
@@ -276,7 +277,7 @@ export interface RepairSums extends RepairCall {
 }
 
 export interface RepairSummed {
-  /** 8 bytes for each partition. There may be fewer than asked for, but at least one. */
+  /** 8 bytes for each partition. The answer may stop early, but covers at least one partition. */
   readonly roots: Buffer
   /** How many cells were included. */
   readonly cells: number

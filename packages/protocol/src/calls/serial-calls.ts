@@ -15,8 +15,9 @@ export interface SerialCondition {
   /** The writer's fencing token. The write fails if the key was written with a higher token. */
   readonly fence?: Moment
   /**
-   * The key's value must not belong to a lease. The array has the fencing tokens of the lease
-   * sessions that list the key: see `isLeased`. Nodes below `FeatureLevel.leaseOwners` ignore it.
+   * The key's value must not belong to a lease. Each lease session has a record that lists its
+   * keys. The array has the fencing tokens of the sessions that list this key: see `isLeased`.
+   * Nodes below `FeatureLevel.leaseOwners` ignore it.
    */
   readonly unlessLeased?: readonly Moment[]
 }
@@ -39,13 +40,13 @@ export type SerialCommand =
    */
   | ({ readonly do: 'count'; readonly ttlMs?: number | undefined } & CounterTerms)
   /**
-   * Edits a lock's line, its queue of holders and waiters. `edit` is a `LineEdit`, encoded like a
-   * value. Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
+   * Edits the queue of a lock's holders and waiters, which is called its line. `edit` is a
+   * `LineEdit`, encoded like a value. Nodes of earlier releases refuse it with `MALFORMED_COMMAND`.
    */
   | { readonly do: 'line'; readonly edit: Buffer }
   /**
-   * Raises the key's fence to this one, and changes neither value nor stamp. Nodes of earlier
-   * releases refuse it with `MALFORMED_COMMAND`.
+   * Raises the key's highest fencing token to `fence`, and changes neither value nor stamp. Nodes
+   * of earlier releases refuse it with `MALFORMED_COMMAND`.
    */
   | {
       readonly do: 'fence'
@@ -59,10 +60,10 @@ export type SerialCommand =
   | ({ readonly do: 'collection' } & CollectionCommand<CollectionChange>)
   /** Like 'get', with a condition and without the value. It needs `FeatureLevel.leaseOwners`. */
   | { readonly do: 'check'; readonly when: Pick<SerialCondition, 'unlessLeased'> }
-  /** Asks what became of an earlier operation. If it has not taken effect, it never will. */
+  /** Asks what became of the operation with the id `token`. If it had no effect, it never will. */
   | { readonly do: 'outcome'; readonly token: StampText }
 
-/** The size of the value or the items that a command brings. */
+/** The size of the value, or of the collection items, that a command carries. */
 export function givenBytesOf(command: SerialCommand): number {
   if (command.do === 'collection') return argumentBytes(command)
   return command.do === 'set' ? command.value.bytes.length : 0
@@ -75,7 +76,7 @@ export const MALFORMED_COMMAND = 'the request about a key is malformed'
 export interface SerialParams {
   readonly key: Buffer
   readonly command: SerialCommand
-  /** The operation's unique id. Its first 8 bytes are a time before its first attempt. */
+  /** The operation's unique id. Its first 8 bytes are a timestamp from before the first attempt. */
   readonly token: StampText
   /** Whether an earlier attempt may have been carried out. */
   readonly isRepeat?: boolean
@@ -107,21 +108,21 @@ export interface TransactionParams {
   }[]
   /** A null value deletes the key. */
   readonly writes: readonly { readonly key: Buffer; readonly value: GivenValue | null }[]
-  /** Asks for `TransactionAnswer.snapshot`. Only without writes. */
+  /** Asks for `TransactionAnswer.snapshot`. Only for a transaction without writes. */
   readonly wantsSnapshot?: boolean
 }
 
 export interface TransactionAnswer {
   readonly applied: boolean
   /**
-   * If the reads no longer hold: the values of their keys at one moment, in the same order. Absent
-   * if they are large, and from nodes of earlier releases.
+   * If a key has changed since it was read: a snapshot of the keys in `reads`, in the same order.
+   * Absent if the values are large, and from nodes of earlier releases.
    */
   readonly snapshot?: readonly (StoredValue | null)[]
 }
 
 export interface SerialAnswer {
-  /** Whether the condition held. For other commands: whether there was something to do. */
+  /** Whether the change was made. For 'get' and 'check': whether the key has a value. */
   readonly applied: boolean
   /** The stamp of the key's last change, which may be this one. */
   readonly stamp?: StampText
@@ -132,8 +133,8 @@ export interface SerialAnswer {
   /** The sum after an increment, in decimal digits. */
   readonly number?: string
   /**
-   * The reply of the command 'collection' in RESP 2. Absent in the answer to a repeat if it was too
-   * large to be kept.
+   * The reply of the command 'collection' in RESP2. A repeated call does not get it if the reply
+   * was too large to be kept.
    */
   readonly reply?: Buffer
   /** After an edit that joins a lock's line: true if the new entry is known to be the only one. */

@@ -23,8 +23,8 @@ export interface SqlStatement {
 }
 
 /**
- * The prefixes of the keys that a caller may read and write, as in a `PermissionList`. A table is
- * allowed if all of its keys are. The node supplies this: it never comes from the wire.
+ * The prefixes of the keys that a caller may read and write, as in a `PermissionList`. Access to a
+ * table needs access to all its keys. The node supplies this: it never comes from the wire.
  */
 export interface SqlAccess {
   readonly read: readonly Uint8Array[]
@@ -32,16 +32,16 @@ export interface SqlAccess {
 }
 
 export interface SqlTerms {
-  /** Covers the wait for the view, and the statements. */
+  /** The time limit for waiting for the view and for running the statements, together. */
   readonly timeoutMs?: number | undefined
   /** `SqlWriteAnswer.seen` of earlier writes. The request waits until the view has those writes. */
   readonly after?: string | readonly string[] | undefined
-  /** Read-only tables over existing keys: the prefix for each name, as `{ users: 'user/' }`. */
+  /** Read-only tables over existing keys: each table's key prefix, as `{ users: 'user/' }`. */
   readonly tables?: Readonly<Record<string, string>> | undefined
 }
 
 export interface SqlQueryParams extends SqlStatement, SqlTerms {
-  /** A larger result is refused. These can only lower the limits of the view. */
+  /** A result with more rows or bytes is refused. The view's own limits apply as well. */
   readonly rowsMax?: number | undefined
   readonly bytesMax?: number | undefined
 }
@@ -58,7 +58,7 @@ export interface SqlRows {
 export interface SqlQueryAnswer extends SqlRows {
   /** How long the statement ran. */
   readonly tookMs: number
-  /** The view had every write that was acknowledged longer ago than this. */
+  /** The view had every write acknowledged more than this many milliseconds ago. */
   readonly staleMs: number
 }
 
@@ -81,7 +81,7 @@ export interface SqlWriteAnswer {
   readonly results: readonly SqlWriteResult[]
   /** Pass it as `after` to see this write through any node. */
   readonly seen: string
-  /** How many times the statements ran. */
+  /** How many times the statements ran. They run again after a conflict with another write. */
   readonly runs: number
 }
 
@@ -96,9 +96,9 @@ export interface SqlSubscribeParams extends SqlStatement, SqlTerms {
 }
 
 export interface SqlResumeParams {
-  /** The `id` of a 'rows' event of the same view. */
+  /** The subscription to resume: the `id` of its 'rows' event, from the same view. */
   readonly id: string
-  /** The last change that the caller has. Absent: begin with the present rows. */
+  /** The `changeId` of the last change that the caller has. Absent: begin with the present rows. */
   readonly from?: number | undefined
   readonly skipsRows?: boolean | undefined
 }
@@ -131,7 +131,7 @@ export type SqlEvent =
 export type SqlTableEvent =
   | {
       readonly type: 'keys'
-      /** The primary keys of rows that have changed. An insert is an 'update'. */
+      /** The primary keys of rows that have changed. An insert is reported as an 'update'. */
       readonly keys: readonly {
         readonly type: 'update' | 'delete'
         readonly key: readonly SqlValue[]
@@ -213,7 +213,7 @@ export interface SqlTableState {
   readonly bytes: number
   /** Whether the table is too large for the view. */
   readonly isRefused: boolean
-  /** How many of its keys have values that are not rows. */
+  /** How many keys under the table's prefix were skipped, because their values are not rows. */
   readonly skipped: number
   /** A few of these keys, each with the reason. */
   readonly examples: readonly { readonly key: string; readonly reason: string }[]
@@ -223,7 +223,7 @@ export interface SqlTableState {
 export interface SqlState {
   /** Whether the view has all rows. */
   readonly isReady: boolean
-  /** The view has every write acknowledged longer ago than this. Absent until it is ready. */
+  /** The view has every write acknowledged over this many ms ago. Absent until it is ready. */
   readonly staleMs?: number
   /** An estimate of the memory that the tables take. */
   readonly bytes: number
@@ -231,7 +231,7 @@ export interface SqlState {
   readonly bytesMax: number
   /** The memory of SQLite, including what queries have used. */
   readonly heapBytes: number
-  /** How many different queries are followed. */
+  /** How many different queries have subscriptions. */
   readonly subscriptions: number
   /** The state of each table. */
   readonly tables: readonly SqlTableState[]

@@ -47,7 +47,7 @@ export interface SqlChangesParams {
 }
 
 export interface SqlChangesAnswer {
-  /** The events of each subscription, in order. An error is its last event. */
+  /** The events in order, each with its subscription's number. An error ends a subscription. */
   readonly events: readonly (readonly [number: number, event: PackedSql | WireError])[]
   /** How long the node has been unable to follow the cluster's changes. */
   readonly staleMs: number
@@ -62,9 +62,9 @@ export interface SqlFeedTarget {
 export type SqlFeedSubscription = Required<SqlFeedTarget> & SqlSubscribeParams
 
 /**
- * An answer or event. The thread that runs SQL encodes it, so the node's event loop only copies it.
- * The first buffer is the MessagePack of everything but the rows; the others hold lists of rows.
- * One MessagePack value for all could exceed `ELEMENTS_MAX`.
+ * An answer or event, encoded by the SQL thread so that the node's event loop only has to copy it.
+ * The first buffer is the MessagePack of everything but the rows; the others hold lists of rows. A
+ * single MessagePack value could have more elements than the decoder allows (`ELEMENTS_MAX`).
  */
 export type PackedSql = readonly Buffer[]
 

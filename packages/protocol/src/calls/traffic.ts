@@ -42,7 +42,7 @@ export interface ClusterTraffic {
  * sample of the requests.
  */
 export interface HotKeysReport {
-  /** Requests for all keys, per second. */
+  /** The total requests per second, over all keys. */
   readonly requests: number
   /** Keys with at least a hundredth of these requests, the busiest first. */
   readonly keys: readonly HotKey[]

@@ -1,6 +1,6 @@
 /**
- * A watch's consistency level. With 'QUORUM' it reports all writes that the home datacenter has
- * acknowledged, with 'LOCAL_QUORUM' all that the caller's datacenter has acknowledged.
+ * A watch's consistency level. With 'QUORUM', the watch reports all writes acknowledged in the home
+ * datacenter (which decides on QUORUM). With 'LOCAL_QUORUM', all in the caller's datacenter.
  */
 export type WatchConsistency = 'QUORUM' | 'LOCAL_QUORUM'
 
@@ -22,7 +22,7 @@ export type WatchFilter = { readonly key: Buffer } | { readonly prefix: Buffer }
 
 /**
  * Selects the keys with one of several prefixes, for a user with several grants. Node to node only.
- * It is used only in clusters that have users, because there all members know this filter.
+ * It is used only in clusters that have users: a node that supports users also knows this filter.
  */
 export interface PrefixesFilter {
   readonly prefixes: readonly Buffer[]
@@ -38,8 +38,8 @@ export interface ExpiryFilter {
 
 /**
  * The call 'watch', from a client: returns the next changes as soon as there are some, or nothing
- * after `waitMs`. Any node accepts it. The node that was asked last keeps the state of the watch
- * `id` for a while; other nodes find everything they need in the cursor `place`.
+ * after `waitMs`. Any node accepts it. The node that served the previous call keeps the watch's
+ * state for a while. Any other node can continue from the cursor in the field `place`.
  */
 export interface WatchParams {
   /** Chosen by the client, 32 hexadecimal digits. */
@@ -49,7 +49,7 @@ export interface WatchParams {
   readonly level?: WatchConsistency
   /** Where to continue: the `place` of an answer. Absent: start with changes from now on. */
   readonly place?: string
-  /** The number of the last answer that the client has received; 0 for none. */
+  /** The `number` of the last answer that the client has received; 0 for none. */
   readonly answered: number
   readonly waitMs: number
 }
@@ -58,7 +58,7 @@ export interface WatchAnswer {
   readonly number: number
   /** Where to continue after these changes. */
   readonly place: string
-  /** Set if changes may be missing before or among these: the reason. */
+  /** Set if changes may be missing before or among these. The text gives the reason. */
   readonly gap?: string
   /**
    * The new versions, including tombstones, concatenated. Each key's versions are in stamp order.
@@ -67,23 +67,22 @@ export interface WatchAnswer {
   /** One byte per cell: `ChangeMark.valueless` if the value was overwritten before being sent. */
   readonly marks: Buffer
   /**
-   * When this answer was made, every write acknowledged longer ago than this had been reported, in
-   * this answer or an earlier one, or was covered by a `gap`. Absent if that time is unknown, as
-   * with nodes of earlier releases.
+   * The watch has reported every write acknowledged more than this many ms before this answer was
+   * made, except for those lost in a `gap`. Absent if unknown, as with nodes of earlier releases.
    */
   readonly staleMs?: number
   /** How long the node has held the request. */
   readonly waitedMs?: number
   /** The time by the nodes' clocks, for judging expiry. Nodes of earlier releases send none. */
   readonly wallMs?: number
-  /** `HurryParams.mark` of a call 'watch-hurry'. All writes acknowledged before it are reported. */
+  /** Echoes the `mark` of a 'watch-hurry' call, once all earlier writes have been reported. */
   readonly reached?: number
 }
 
 /**
- * The call 'watch-hurry', from a client: the node checks for changes now, and answers the watch
- * `id` as soon as it has reported all that were acknowledged before this call. Nodes of earlier
- * releases refuse it.
+ * The call 'watch-hurry', from a client. The node checks for changes now. It answers the watch `id`
+ * as soon as it can report all writes that were acknowledged before this call. Nodes of earlier
+ * releases refuse the call.
  */
 export interface HurryParams {
   readonly id: string
@@ -94,14 +93,14 @@ export interface HurryParams {
 /** Monotonic clocks of two machines differ in their rates by less than this. */
 const RATE_DIFFERENCE_MAX = 0.002
 
-/** The least time that has passed on this machine while another one has measured `waitedMs`. */
+/** Given `waitedMs` on another machine's clock, returns the least time that passed on ours. */
 export function heldAtLeastMs(waitedMs: unknown): number {
   return typeof waitedMs === 'number' && waitedMs > 0 ? waitedMs * (1 - RATE_DIFFERENCE_MAX) : 0
 }
 
 /**
- * The call 'changes', node to node: returns the changes that the node has stored, of the keys that
- * the caller follows.
+ * The call 'changes', node to node: returns the changes that the node has stored for the keys that
+ * `filter` selects.
  */
 export interface ChangesParams {
   readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter
@@ -118,9 +117,9 @@ export interface ChangesParams {
 
 /**
  * The call 'poll', node to node, from feature level 2 on. It combines many 'changes' calls, which
- * are here called questions. The node keeps a question until it answers it, returns it unanswered,
- * or the caller withdraws it. The node answers the poll as soon as a question has changes, after
- * `waitMs`, or when the next poll comes.
+ * are here called questions. The node keeps a question across polls, until the question is
+ * answered, returned unanswered or withdrawn. The node answers a poll as soon as there are changes
+ * for a question, after `waitMs`, or when the next poll comes.
  */
 export interface PollParams {
   /** The caller's id. */
@@ -141,7 +140,7 @@ export interface PollQuestion extends Omit<ChangesParams, 'waitMs'> {
   readonly id: number
 }
 
-/** Questions that this answer does not name had no changes when it was made. */
+/** If a question is not mentioned here, the node had no changes for it when it answered. */
 export interface PollAnswer extends Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'> {
   readonly answers: readonly (ChangesAnswer & { readonly id: number })[]
   /** The ids of questions that must be sent again, usually because this answer is full. */
@@ -159,15 +158,15 @@ export interface ChangesCursor {
 
 export interface ChangesAnswer {
   readonly next: ChangesCursor
-  /** Whether changes after the requested position are already forgotten. */
+  /** Whether the journal has already dropped changes that came after the requested position. */
   readonly isCutOff?: boolean | undefined
-  /** One after the other, in the order in which the node has stored them. */
+  /** The changed cells, concatenated in the order in which the node has stored them. */
   readonly cells: Buffer
   /** `ChangeMark`s, one byte for each cell. */
   readonly marks: Buffer
   /**
-   * `ROUND_BYTES` for each cell with the mark `atomic`. Absent if there are no cells, or if the
-   * node runs an earlier release, which does not set that mark.
+   * The Paxos round (see `ROUND_BYTES`) of each cell with the mark `atomic`. Absent if there are no
+   * cells, or if the node runs an earlier release, which does not set that mark.
    */
   readonly rounds?: Buffer | undefined
   /** The epoch of the node's cluster map. Earlier releases send none. */
@@ -184,7 +183,7 @@ export const ChangeMark = Object.freeze({
   late: 1,
   /** The value is large and was left out. */
   valueless: 2,
-  /** Node to node only: an atomic operation has proposed it, and it may not have been decided. */
+  /** Node to node only: the change is a Paxos proposal, which may not have been decided. */
   atomic: 4,
   /**
    * Not a change: repair has copied this key, and perhaps others, from another datacenter. This
@@ -193,12 +192,12 @@ export const ChangeMark = Object.freeze({
   copied: 8,
   /** The change is late because it came as a hint. */
   hinted: 16,
-  /** The atomic operation is decided: replicas outside the home datacenters get no proposals. */
+  /** The atomic change is known to be decided, as it was stored outside the home datacenters. */
   decided: 32,
 })
 
 /**
- * The size of an atomic operation's entry in a journal: the Paxos round's ballot, then the stamp of
- * the key's version before that round. If that stamp is unknown, the ballot is repeated.
+ * The size of a Paxos round in `ChangesAnswer.rounds`: its ballot, then the stamp of the key's
+ * version before that round. If that stamp is unknown, the ballot is repeated.
  */
 export const ROUND_BYTES = 32

@@ -11,8 +11,8 @@ import { compareRanges } from '../common/compare-ranges'
 import { compareStamps } from './stamp'
 
 /**
- * A cell is one version of one key. The SDK or the node that creates it encodes it once. The same
- * bytes are sent to the replicas, and stored in their commit logs and memtables.
+ * A cell is one version of one key. It is encoded once, by the SDK or node that creates it. The
+ * same bytes are sent to the replicas, and stored in their commit logs and memtables.
  *
  *  0  u32  size of the whole cell, this header included
  *  4  u16  key length, 1 to 65,535
@@ -20,11 +20,11 @@ import { compareStamps } from './stamp'
  *          operation, 32 locked by a transaction, 64 locked and without a value
  *  7  u8   kind of value: `ValueKind`
  *  8  16 B stamp
- * 24  u48  expiry, milliseconds since the Unix epoch; 0 unless the value expires
- * 30  u16  bytes of the SERIAL record; 0 unless a SERIAL operation has written the cell
- * 32  key, value (none in a tombstone), SERIAL record
+ * 24 u48 expiry, milliseconds since the Unix epoch; 0 unless the value expires 30 u16 bytes of the
+ * SERIAL record; 0 unless a SERIAL operation has written the cell 32 key, value (none in a
+ * tombstone), SERIAL record
  *
- * Big-endian.
+ * Big-endian. The SERIAL record is the history of the key's atomic (SERIAL) operations.
  * @see docs/internals/formats/cell.md
  */
 export const CELL_HEADER_BYTES = 32
@@ -36,13 +36,13 @@ const EXPIRY_AT = 24
 const RECORD_BYTES_AT = 30
 
 export const KEY_BYTES_MAX = 65_535
-/** The default of a node's option `valueBytesMax`, and its upper limit. */
+/** The default and the upper limit of a node's option `valueBytesMax`. */
 export const VALUE_BYTES_DEFAULT = 1024 * 1024
 export const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /**
  * A hash, list, set, sorted set or stream may be this large even if `valueBytesMax` is lower,
- * because its user cannot split it. Each change writes the whole value, so a change of a larger
- * value would take the nodes more than a tenth of a second.
+ * because users cannot split such a value. The limit is no higher because each change rewrites the
+ * whole value, which would then take the nodes more than a tenth of a second.
  */
 export const DATA_TYPE_BYTES_MAX = 4 * 1024 * 1024
 export const EXPIRY_MS_MAX = 2 ** 48 - 1
@@ -61,10 +61,10 @@ export const CellFlag = Object.freeze({
   absent: 64,
 })
 /**
- * A cell flag that occurs only in PUT requests. Together with `expires`, it makes the expiry a
- * point in time and not a time to live. Without `expires`, it means that the value never expires,
- * even if its keyspace has a time to live. The coordinator removes the flag. Nodes that do not know
- * it refuse the request.
+ * A cell flag that occurs only in PUT requests. If `expires` is also set, the expiry field is a
+ * point in time instead of a time to live. If not, the value never expires, even if its keyspace
+ * has a time to live. The coordinator removes the flag. Nodes that do not know the flag refuse the
+ * request.
  */
 export const ABSOLUTE_EXPIRY_FLAG = 8
 const ALL_FLAGS =
@@ -90,8 +90,8 @@ export const ValueKind = Object.freeze({
   dataType: 4,
 })
 /**
- * The kind of a large collection's header. It is not in `ValueKind`, because only nodes may write
- * it: docs/internals/formats/collections.md.
+ * The kind of the header cell of a large collection, whose elements are separate cells. It is not
+ * in `ValueKind`, because only nodes may write it: docs/internals/formats/collections.md.
  */
 export const HEADER_KIND = 5
 export type ValueKind = (typeof ValueKind)[keyof typeof ValueKind] | typeof HEADER_KIND
@@ -201,7 +201,7 @@ export function setCellExpiryMs(cell: Buffer, at: number, expiryMs: number): voi
   writeUint48(cell, at + EXPIRY_AT, expiryMs)
 }
 
-/** Lets a cell that has no expiry yet expire at this time. */
+/** Gives an expiry time to a cell that has none yet. */
 export function expireCell(cell: Buffer, at: number, expiryMs: number): void {
   cell[at + FLAGS_AT]! |= CellFlag.expires
   setCellExpiryMs(cell, at, expiryMs)
@@ -335,7 +335,7 @@ export function reconcile(a: Buffer, aAt: number, b: Buffer, bAt: number): numbe
   if (byStamp !== 0) return byStamp
   const byTombstone = Number(isTombstone(a, aAt)) - Number(isTombstone(b, bAt))
   if (byTombstone !== 0) return byTombstone
-  // Scans get here for every key, as replicas mostly hold the same cell, so allocate nothing.
+  // Replicas mostly hold the same cell, so scans get here for every key. Allocate nothing.
   const aValueAt = aAt + CELL_HEADER_BYTES + cellKeyLength(a, aAt)
   const bValueAt = bAt + CELL_HEADER_BYTES + cellKeyLength(b, bAt)
   const aEnd = aAt + cellSize(a, aAt)
@@ -373,13 +373,13 @@ export function withoutDataTypes(cells: Buffer, from: number, to: number): void 
   }
 }
 
-/** Corrects the header of a cell that was cut off after its key. */
+/** Corrects a cell's header after the caller has dropped everything behind the key. */
 export function becomeKeyOnly(cell: Buffer, at: number, size: number): void {
   setCellSize(cell, at, size)
   becomePlain(cell, at)
 }
 
-/** Corrects the header of a cell whose SERIAL record was cut off, making it a plain cell. */
+/** Corrects a cell's header after the caller has dropped the SERIAL record. */
 export function becomePlain(cell: Buffer, at: number): void {
   const flags = cellFlags(cell, at)
   setCellRecordBytes(cell, at, 0)

@@ -11,18 +11,18 @@ import {
 import { STAMP_BYTES, STAMP_COUNTER_MAX, STAMP_TAG_BYTES, stampCounter, stampMs } from './stamp'
 
 /**
- * A client may give the stamp of its write, and easily gives two writes the same time. But
- * conditions, transactions, ETags, watches and mirrors all assume that a stamp identifies one
+ * A client may choose the time of its write's stamp, and two writes can easily get the same time.
+ * But conditions, transactions, ETags, watches and mirrors all assume that a stamp identifies one
  * version. So the coordinator fills the stamp's last 8 bytes, its tag, from the write's content:
  *
- *  0  u8   0, which puts the stamp below nearly all stamps of nodes with the same time
+ *  0  u8   0, so that a node's own stamp with the same time nearly always wins
  *  1  3 B  the first bytes of the value, padded with 0
  *  4  u32  CRC-32 of the value, its kind and its expiry
  *
- * A tombstone has 0 and seven bytes FF, so it wins against every value with its time. The same
- * write gets the same stamp through every node, and can still be repeated.
+ * A tombstone's tag is 0 and seven bytes FF, so it wins against every such value with the same
+ * time. A write gets the same stamp through every node, so it is safe to repeat.
  *
- * Rejected: telling equal stamps apart where they are compared. Released clients compare stamps,
+ * Rejected: a tie-breaker in each place that compares stamps. Released clients compare stamps too,
  * and so do the users' own programs.
  */
 const TAG_AT = CELL_STAMP_AT + STAMP_BYTES - STAMP_TAG_BYTES

@@ -11,15 +11,15 @@ export const RESERVED_BYTE = 0xff
 /** The first bytes of all reserved keys, as Latin-1. */
 export const RESERVED_PREFIX = '\xff\0cassiopeia-'
 
-/** A range of table numbers. A colocated key (`colocated-keys.ts`) states its kind by one. */
+/** A colocated key (`colocated-keys.ts`) has a table number, whose range tells the key's kind. */
 type Tables = readonly [lowest: number, highest: number]
 
 export interface KeyKind {
-  /** The first bytes of the keys after the prefix of their keyspace, as Latin-1. */
+  /** The bytes that the keys begin with, as Latin-1. A keyspace prefix comes before them. */
   readonly prefix: string
-  /** Set if the keys are colocated. All colocated kinds share a prefix, and differ in `tables`. */
+  /** Set for colocated keys, which name their partition. All such kinds have the same `prefix`. */
   readonly tables: Tables | undefined
-  /** The scans that return the keys. 'prefix' means those that ask for this kind by its prefix. */
+  /** Which scans return the keys. 'prefix': only scans that ask for this kind's prefix. */
   readonly scans: 'all' | 'prefix' | 'none'
   /** Whether watches, mirrors and keyspace notifications report the keys. */
   readonly isWatched: boolean
@@ -27,7 +27,7 @@ export interface KeyKind {
   readonly isExported: boolean
   /** The part of a backup that has the keys: see `CellSource`. */
   readonly backups: 'cells' | 'records' | 'none'
-  /** A restore writes the keys as they are, or as parts of their files or collections. */
+  /** How a restore writes the keys: as they are, with their 'files', or as collection 'parts'. */
   readonly restores: 'keys' | 'files' | 'parts' | 'none'
   /**
    * With 'count', the keys add to the size of their keyspace. With 'limit', their writes are also
@@ -36,7 +36,7 @@ export interface KeyKind {
   readonly quotas: 'limit' | 'count' | 'none'
   /** The grant that covers the keys. With 'read-files' only the root user may write them. */
   readonly grants: 'prefix' | 'files' | 'read-files' | 'backup' | 'root'
-  /** The console lists what scans return, but shows a kind with a label in a separate section. */
+  /** If set, the console lists the keys in a separate section with this label. */
   readonly consoleLabel: string | undefined
 }
 
@@ -69,7 +69,7 @@ const PROGRAM_KINDS = {
 
 export const KEY_KINDS = Object.freeze({ ...NODE_KINDS, ...PROGRAM_KINDS })
 
-/** @param keys The text after `RESERVED_PREFIX`, or tables; null for keys that are not reserved. */
+/** @param keys The text after `RESERVED_PREFIX`, or a table range; null for users' keys. */
 function row(
   keys: string | Tables | null,
   scans: KeyKind['scans'],

@@ -5,16 +5,17 @@ import { type KeyOwner, type Moment, NEVER } from './serial-record'
 /**
  * Decides whether a value belongs to a lease. Atomic operations, lease expiry and backups all use
  * these rules. A lease session is identified by its fencing token, and has a record that lists its
- * keys. A key's fence is the highest token of all writes to it. Its cell may store an `owner`:
+ * keys. A key's fence is the highest token of all writes to the key. The key's cell may store an
+ * `owner`:
  *
  * | `owner` | who has written the value | the value belongs to |
  * | --- | --- | --- |
- * | 'lease' | a lease, from `FeatureLevel.leaseOwners` on | the session with the key's fence |
+ * | 'lease' | a lease, from `FeatureLevel.leaseOwners` on | the session whose token is the fence |
  * | 'none' | a writer without a token, after a delete | no lease |
- * | not stored | any other writer | the session with the key's fence, if it lists the key |
+ * | not stored | any other writer | the session whose token is the fence, if it lists the key |
  *
- * The last row covers leases below that feature level, and clients that give a lease's fence as
- * their token, as an import does. A change without a token keeps the owner.
+ * The last row covers leases below that feature level. It also covers clients that write with a
+ * lease's token, as an import does. A change without a token keeps the owner.
  */
 
 /** The parts of a key's state that say who owns it. */
@@ -24,15 +25,15 @@ export interface Ownership {
   readonly owner?: KeyOwner | undefined
 }
 
-/** @param listing The fences of the lease sessions whose records list the key. */
+/** @param listing The tokens of the lease sessions whose records list the key. */
 export function isLeased({ value, fence, owner }: Ownership, listing: readonly Moment[]): boolean {
   if (value === undefined) return false
   return owner === undefined ? listing.includes(fence) : owner === 'lease'
 }
 
 /**
- * Returns the owner after a write that is not a lease's own.
- * @param next Null: the key is deleted.
+ * Returns the owner after a write that does not come from a lease.
+ * @param next The new value. Null if the write deletes the key.
  * @param token The write's fencing token, if it has one.
  */
 export function ownerAfter(

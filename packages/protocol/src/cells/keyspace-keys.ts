@@ -2,18 +2,19 @@ import { readUint32 } from '../common/bytes'
 import { RESERVED_BYTE, RESERVED_PREFIX } from './key-kinds'
 
 /**
- * The keys of keyspace 0 are stored as users give them. Those of any other keyspace begin with 18
- * bytes, so that code which identifies keys by their bytes needs to know nothing of keyspaces:
+ * The keys of keyspace 0 are stored as users give them. Those of any other keyspace get an 18-byte
+ * prefix, so that code which identifies keys by their bytes needs to know nothing of keyspaces:
  *
- *    0  14 B  `KEYSPACE_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
+ *    0  14 B  `KEYSPACE_KEY_PREFIX`, which lies in the key range `HIDDEN_KEYS`
  *   14  u32   the keyspace's id
  *   18        the user's key
  *
- * An id consists of a count of creations (24 bits), a zero, a bit for hash tags, and the keyspace's
- * number (6 bits). Numbers are reused, ids never. Colocated keys have the id at the same offset.
+ * An id has a counter of created keyspaces (24 bits), a zero bit, a bit that enables hash tags, and
+ * the keyspace's number (6 bits). Numbers are reused, ids never. Colocated keys
+ * (`colocated-keys.ts`) begin differently, but have the id at the same offset.
  *
- * Earlier releases let users store keys with this prefix. So a key stays in keyspace 0 if the
- * prefix is followed by text, or by an id with the number 0.
+ * Earlier releases let users store keys that begin with `KEYSPACE_KEY_PREFIX`. Such a key stays in
+ * keyspace 0 if it continues with text, or with an id whose number is 0.
  *
  * @see docs/internals/keyspaces.md
  */
@@ -22,7 +23,7 @@ export const KEYSPACE_ID_AT = 14
 export const KEYSPACE_PREFIX_BYTES = 18
 /** The most keyspaces that a cluster may have, including keyspace 0. */
 export const KEYSPACES_MAX = 64
-/** The highest creation count. With it, an id's first byte is never a printable character. */
+/** Limits an id's counter, so that the id's first byte is never printable, unlike text. */
 export const KEYSPACE_COUNT_MAX = 2 ** 21 - 1
 
 const KIND_AT = KEYSPACE_ID_AT - 1
@@ -68,8 +69,8 @@ export function keyspacePrefix(id: number): Buffer {
 }
 
 /**
- * The id of the keyspace to which `bytes[from..to)` belongs, be it a key, the prefix of a scan, or
- * a colocated key. Nearly all keys of keyspace 0 are recognised by their first byte.
+ * Returns the keyspace id of `bytes[from..to)`, which may be a key, a colocated key or the prefix
+ * of a scan. For nearly all keys of keyspace 0, the first byte is enough to tell.
  */
 export function keyspaceIdOfKey(bytes: Uint8Array, from = 0, to: number = bytes.length): number {
   if (bytes[from] !== RESERVED_BYTE || to - from < KEYSPACE_PREFIX_BYTES) return 0

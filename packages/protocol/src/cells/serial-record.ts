@@ -20,20 +20,20 @@ import { STAMP_BYTES } from './stamp'
 /**
  * The history of a key's SERIAL (atomic) operations. It is stored in the cell, after the value:
  *
- *    0  16 B  the stamp of the key's last change; operations that change nothing keep it
- *   16   8 B  since when the list of operations below is complete
+ *    0  16 B  the stamp of the key's last change; an operation that changes nothing leaves it
+ *   16   8 B  the time since which all operations are in the list below
  *   24   8 B  the highest fencing token of all writes to the key
  *   32   u8   size of the lock that follows; 0 if no transaction has locked the key
  *       16 B  the transaction's name
- *             the key of the record that decides on the transaction
+ *             the key of the record that says whether the transaction takes effect
  *             then for each operation, the oldest first:
  *       16 B  its token (its unique id)
  *        8 B  when it took effect
  *        u8   size of its result, then the result
  *
  * The fields `owner` and `precedence` are stored before the operations, in this order. Each is
- * stored as a mark: an entry that looks like an operation of 1970, so that earlier releases can
- * still read the record.
+ * stored as a mark: an entry that looks like an operation from the year 1970, so that earlier
+ * releases can still read the record.
  */
 export interface SerialRecord {
   readonly changed: StampText
@@ -41,8 +41,8 @@ export interface SerialRecord {
   readonly fence: Moment
   readonly owner?: KeyOwner | undefined
   /**
-   * A plain write with a stamp above this one replaces the value, even if the write is older than
-   * `changed`. Undefined: the same as `changed`.
+   * A non-atomic write replaces the value if its stamp is above this one, even if the stamp is
+   * below `changed`. Undefined: the same as `changed`.
    */
   readonly precedence?: StampText | undefined
   readonly lock?: KeyLock | undefined
@@ -50,8 +50,8 @@ export interface SerialRecord {
 }
 
 /**
- * The owner of a key's value: see `key-owner.ts`. 'lease' is the lease session that has the key's
- * fence. With 'none', the fence is left over from a value that was deleted.
+ * The owner of a key's value: see `key-owner.ts`. 'lease': the lease session whose fencing token is
+ * `fence`. 'none': no lease owns the value, and `fence` is left over from a deleted value.
  */
 export type KeyOwner = 'lease' | 'none'
 
@@ -142,8 +142,8 @@ function writeMoment(target: Buffer, at: number, moment: Moment): boolean {
 }
 
 /**
- * Encodes the fields after the fence in hexadecimal. A busy key's record lists dozens of
- * operations, which each Paxos round reads and writes, so they are converted in one call.
+ * Encodes the fields after `fence` as hexadecimal text. A busy key's record lists dozens of
+ * operations, and each Paxos round rewrites them. One text lets the caller write them in one call.
  */
 function restText({ owner, precedence, lock, done }: SerialRecord): string {
   let text = withSize(lock === undefined ? '' : lock.transaction + lock.recordKey.toString('hex'))
@@ -155,7 +155,7 @@ function restText({ owner, precedence, lock, done }: SerialRecord): string {
   return text
 }
 
-/** Puts the number of bytes, at most 255, before a field in hexadecimal. */
+/** Prefixes a hexadecimal field with its size in bytes, which is at most 255. */
 function withSize(field: string): string {
   return field === '' ? '00' : (field.length / 2).toString(16).padStart(2, '0') + field
 }

@@ -2,19 +2,19 @@ import { KEYSPACES_MAX } from '../cells/keyspace-keys'
 
 /**
  * The part of the cluster map that says how old the backups are, and how far restores have come.
- * It is in the map and not in a key: every node knows it without a read, it survives restarts, and
- * no backup carries it into another cluster. It needs `FeatureLevel.cuts`.
+ * This is kept in the map, not under a key, so that every node knows it without a read, and no
+ * backup carries it into another cluster. It survives restarts. It needs `FeatureLevel.cuts`.
  *
  * @see docs/internals/formats/cluster-map.md
  */
 export interface ClusterBackups {
   /** The repositories that have received backups. */
   readonly repositories: readonly RepositoryRecord[]
-  /** The latest restore of everything, which stays after it has ended. */
+  /** The latest restore of all data. Its record is kept after the restore has ended. */
   readonly fullRestore?: RestoreRecord
   /** The latest restore of a prefix, or of missing keys. */
   readonly partialRestore?: RestoreRecord
-  /** The holds, by which nodes keep tombstones for incremental backups. Absent before the first. */
+  /** Each hold keeps tombstones for an incremental backup. Absent until there has been one. */
   readonly holds?: readonly TombstoneHold[]
 }
 
@@ -31,9 +31,9 @@ export interface TombstoneHold {
   readonly sinceMs: number
   /** When the Raft leader ends the hold, in milliseconds since the Unix epoch. */
   readonly untilMs: number
-  /** Whether the hold has ended. Its record stays a while, to explain the next full backup. */
+  /** Whether the hold has ended. The record stays a while, to show why the next backup is full. */
   readonly isEnded: boolean
-  /** Why the repository's most recently ended hold ended. That may be this hold. */
+  /** Why this hold has ended. While it lasts: why the repository's previous hold ended. */
   readonly lastEnd?: HoldEnd
 }
 
@@ -63,11 +63,11 @@ export interface PointGaps {
   readonly files: number
 }
 
-/** One restore. Each process that works on it is a run. Times are milliseconds since 1970. */
+/** One restore. A run is one process that works on it. Times are milliseconds since 1970. */
 export interface RestoreRecord {
   /** The id of the only run that may report progress. */
   readonly run: string
-  /** A hash of what the user has asked for. The same request continues the restore. */
+  /** A hash of the user's request. A new run with the same hash continues this restore. */
   readonly request: string
   /** The repository's address. */
   readonly from: string
@@ -79,13 +79,13 @@ export interface RestoreRecord {
   readonly activeAtMs: number
   /** How much is done, from 0 to 1. */
   readonly done: number
-  /** Where the next run continues, and what was left out so far. Nodes do not read it. */
+  /** Where the next run continues, and what was left out so far. It is opaque to the nodes. */
   readonly position: string
   /** Whether everything was restored. */
   readonly isEnded: boolean
 }
 
-/** The limit for addresses, names and positions in these records. */
+/** The maximum length of addresses, names and positions in these records. */
 export const BACKUP_TEXT_LENGTH_MAX = 1_024
 
 type Fields = Readonly<Record<string, unknown>>
@@ -158,7 +158,7 @@ function isMs(ms: unknown): boolean {
 /** A message names at most this many keyspaces. */
 const NAMES_MAX = 5
 
-/** Returns the object of a sentence, such as 'the keyspace cache and 2 damaged files'. */
+/** Describes the gaps for a message, as in 'the keyspace cache and 2 damaged files'. */
 export function describeGaps({ keyspaces, files }: PointGaps): string {
   const more = keyspaces.length > NAMES_MAX ? ` and ${keyspaces.length - NAMES_MAX} more` : ''
   const names = keyspaces.slice(0, NAMES_MAX).join(', ') + more

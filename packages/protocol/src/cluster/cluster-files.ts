@@ -1,4 +1,4 @@
-/** The `address` that keeps all files on the replicas instead of in a bucket. */
+/** As `FilesSetting.address`, this keeps all files on the replicas instead of in a bucket. */
 export const LOCAL_FILES = 'local'
 
 /** Where a cluster keeps the content of large files. It needs `FeatureLevel.filesInBucket`. */
@@ -9,9 +9,9 @@ export interface FilesSetting {
   readonly keepMs: number
 }
 
-/** The progress of moving files to or from the bucket, as the node that moves them counted it. */
+/** The progress of moving files to or from the bucket, as counted by the node that moves them. */
 export interface FilesProgress {
-  /** When it counted, in milliseconds since the Unix epoch. */
+  /** When the count was taken, in milliseconds since the Unix epoch. */
   readonly atMs: number
   /** The number of files that lie in the bucket which `FilesSetting` names. */
   readonly files: number
@@ -31,13 +31,13 @@ export interface FilesLoad {
   readonly offer?: FilesSetting
   /** Whether the node is moving files, or looking for files to move. */
   readonly isMoving: boolean
-  /** Absent until it has counted. */
+  /** Absent until the node has counted the files. */
   readonly progress?: FilesProgress
 }
 
 /** The cluster's setting for files, and how far they have moved. */
 export interface FilesStatus extends FilesSetting {
-  /** The latest count of any member; absent if none has counted since it started. */
+  /** The latest count by any member; absent if no member has counted since its own start. */
   readonly progress?: FilesProgress
 }
 

@@ -29,7 +29,7 @@ export interface ClusterMember {
   readonly phase?: MemberPhase
 }
 
-/** The phase of a member that has no share of the data yet ('joined'), or gives it away. */
+/** A member has no share of the data yet ('joined'), or is giving it away ('draining'). */
 export type MemberPhase = 'joined' | 'draining'
 
 /** A former member. Its id can never be used again. */
@@ -44,7 +44,7 @@ export interface RemovedMember {
   readonly datacenter?: string
 }
 
-/** The placement among the members of one datacenter. */
+/** Which members of one datacenter should hold which partition. */
 export interface DatacenterTable {
   /** The datacenter's name. */
   readonly datacenter: string
@@ -63,9 +63,9 @@ export interface TargetPlacement {
   readonly replicationFactor: number
   /** The encoded placement table. */
   readonly placement: Buffer
-  /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
+  /** Keyspace 0's replication factor by datacenter. Absent if datacenters are not told apart. */
   readonly scheme?: Scheme
-  /** With a scheme: each datacenter's table. `placement` repeats the first home datacenter's. */
+  /** With `scheme`: each datacenter's table. `placement` is then the first home datacenter's. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -82,7 +82,7 @@ export interface ClusterMap {
   readonly epoch: number
   /** The present members, sorted by id. */
   readonly members: readonly ClusterMember[]
-  /** How many replicas each key of keyspace 0 should have; with `scheme`, in home datacenters. */
+  /** Keyspace 0's replication factor. With `scheme`, it counts only the home datacenters. */
   readonly replicationFactor: number
   /** The number of partitions is 2 to this power. */
   readonly partitionBits: number
@@ -91,9 +91,12 @@ export interface ClusterMap {
    * be.
    */
   readonly placement: Buffer
-  /** The replicas of keyspace 0 by datacenter. Absent while all nodes count as one datacenter. */
+  /**
+   * Keyspace 0's replication factor by datacenter, and the home datacenters, which decide on
+   * QUORUM. Absent while all nodes count as one datacenter.
+   */
   readonly scheme?: Scheme
-  /** With a scheme: each datacenter's table. `placement` repeats the first home datacenter's. */
+  /** With `scheme`: each datacenter's table. `placement` is then the first home datacenter's. */
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
@@ -108,18 +111,18 @@ export interface ClusterMap {
   readonly voters: readonly string[]
   /** The former members. */
   readonly removed: readonly RemovedMember[]
-  /** Partitions whose replicas are not, or not yet, where the placement table puts them. */
+  /** The actual replicas (the row) of each partition that differs from the placement table. */
   readonly rows: ReadonlyMap<number, ReplicaRow>
   /**
    * Each partition's version: the epoch in which its replicas last changed. The array has one block
    * of partitions for each keyspace number, up to the highest in use.
    */
   readonly versions: Uint32Array
-  /** The last epoch that changed a partition's factor or scheme. Needs feature level 2. */
+  /** The last epoch that changed a replication factor or scheme. Needs feature level 2. */
   readonly factorEpoch?: number
-  /** The target before the current change; absent once all partitions have moved. */
+  /** The target from before the current change of members. Absent once all data has moved. */
   readonly before?: TargetPlacement
-  /** Absent until the first user is added, or TLS is required. */
+  /** The users and the TLS mode. Absent until the first user is added, or TLS is required. */
   readonly access?: ClusterAccess
   /** Where the content of large files lies. Absent until it is set, and in the maps of clients. */
   readonly files?: FilesSetting
@@ -141,12 +144,12 @@ export interface MapChange {
   readonly keyspaces?: readonly Keyspace[]
   readonly keyspacesCreated?: number
   readonly voters?: readonly string[]
-  /** The target that a cancellation would restore. Null removes it from the map. */
+  /** The target that is restored if the change of members is cancelled. Null removes the field. */
   readonly before?: TargetPlacement | null
   readonly access?: ClusterAccess
   readonly files?: FilesSetting
   readonly backups?: ClusterBackups
-  /** Has no effect if the map has a higher level. */
+  /** Has no effect if the map already has a higher feature level. */
   readonly featureLevel?: number
   /** New replicas of partitions. Each of these partitions gets a new version. */
   readonly rows?: readonly (readonly [partition: number, row: ReplicaRow])[]
@@ -179,7 +182,7 @@ export function unchangedMap(founding: FoundingMap): ClusterMap {
   }
 }
 
-/** Encodes the map in format 1, which contains only what clients need. */
+/** Encodes the map in the oldest format, 1, which contains only what clients need. */
 export function encodeMapForClients(map: ClusterMap): Buffer {
   const { clusterId, epoch, members, replicationFactor, partitionBits, placement } = map
   const level = map.featureLevel === undefined ? {} : { featureLevel: map.featureLevel }
@@ -188,9 +191,9 @@ export function encodeMapForClients(map: ClusterMap): Buffer {
 
 /**
  * Encodes in the lowest format that can hold the map: 4 if it has a feature level, 3 if it has
- * `access`, 2 if it has changed since the cluster was founded, else 1. Formats exist because an
- * earlier release refuses an unknown format, but would ignore a new field. Further fields need no
- * new format, only a feature level.
+ * `access`, 2 if it has changed since the cluster was founded, else 1. An earlier release would
+ * silently ignore a new field, but it refuses a new format. From format 4 on, a new field needs
+ * only a new feature level.
  * @see docs/internals/formats/cluster-map.md
  */
 export function encodeClusterMap(map: ClusterMap): Buffer {
@@ -318,8 +321,8 @@ const EPOCH_MAX = 2 ** 32 - 1
 const LIMITS = Object.freeze({ elementsMax: 2 ** 25 })
 
 /**
- * A row is [partition, factor, holders], and during a move also [stage, joiner, leaver, factor]. If
- * the row has a scheme, the scheme's code in `list` takes the place of the factor.
+ * A row is [partition, factor, holders]. A move adds a fourth element: [stage, joiner, leaver,
+ * factor]. If the row has a scheme, the scheme's code in `list` takes the place of the factor.
  */
 function encodeRows(rows: readonly (readonly [number, ReplicaRow])[], list: SchemeList): unknown[] {
   return rows.map(([partition, given]) => {

@@ -1,16 +1,16 @@
 /**
  * The feature levels, in the order of their release.
  *
- * A cluster has one level, in its map, and each store has it in its manifest. The level rises when
- * all members support it, and never falls. Anything that an older node could misread is used only
- * from a certain level on: calls, cells, fields of the map, formats on disk. A feature gets its
- * number when it is complete. Levels say nothing about clients, which announce their abilities in
- * the handshake message HELLO.
+ * The cluster's level is recorded in the cluster map and in each store's manifest. It rises when
+ * all members support a higher level, and never falls. Anything that an older node could misread is
+ * used only from a certain level on: calls, cells, fields of the map, formats on disk. A feature
+ * gets its level when its implementation is complete. Levels say nothing about clients, which
+ * announce their abilities in the handshake message HELLO.
  *
  * @see docs/reference/versions.md
  */
 export const FeatureLevel = Object.freeze({
-  /** Releases before 0.3.0 may be members. Each says in its WELCOME message what it can do. */
+  /** Members may run releases before 0.3.0. Each lists its abilities in its WELCOME message. */
   none: 0,
   /** Every member has all abilities of 0.3.0. Format 4 of the map, version 4 of the manifest. */
   baseline: 1,
@@ -18,9 +18,9 @@ export const FeatureLevel = Object.freeze({
   userLimits: 1,
   /** The tokens in cookies name a session, which a logout revokes. */
   browserSessions: 1,
-  /** An SQL schema may have what 0.2.0 refuses, such as `UNIQUE` and tables without `STRICT`. */
+  /** An SQL schema may use `UNIQUE`, tables without `STRICT`, and more that 0.2.0 refuses. */
   ordinarySchemas: 1,
-  /** Every node checks that a lease which is taken again takes no name or key from others. */
+  /** A client that takes its lease again cannot take the name or keys of another holder. */
   leaseRetakes: 1,
   /** Tables have format 2. */
   tableFormat2: 2,
@@ -48,21 +48,24 @@ export const FeatureLevel = Object.freeze({
   datacenters: 5,
   /** The map may list keyspaces, each with a block of partitions. */
   keyspaces: 5,
-  /** A SERIAL record may have `owner`, for values of leases, and `precedence`. */
+  /** A key's record of atomic operations may have the fields `owner` and `precedence`. */
   leaseOwners: 6,
-  /** A damaged replica that is alone in its group hands over what it can read, and is rebuilt. */
+  /**
+   * A damaged replica that may have the only copy of some writes hands over what it can still read,
+   * and is then rebuilt.
+   */
   salvage: 6,
   /** The steps of Paxos travel as STEP messages, and not as control calls. */
   paxosSteps: 6,
-  /** A keyspace records the replicas that it has lost with a datacenter, and gets them back. */
+  /** A keyspace records the replicas that it had in a lost datacenter, to restore them later. */
   lostReplicas: 6,
   /** The message TRACE may have a `tracestate`. */
   traceStates: 6,
   /** Members prove that they reach the same bucket before a file leaves the replicas. */
   sharedBucket: 6,
-  /** The cluster remembers its own backups, to tell them from those of a clone with its id. */
+  /** The cluster lists its own backups, to tell them from those of a clone with the same id. */
   backupLineage: 6,
-  /** A backup may lack keyspaces. The map records that, and when a backup was last tested. */
+  /** A backup may omit keyspaces. The map records which, and when a backup was last tested. */
   backupHealth: 6,
 })
 
@@ -77,7 +80,7 @@ export function isFeatureLevel(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= LEVEL_LIMIT
 }
 
-/** The level that HELLO, WELCOME or `join` announces. Releases before 0.3.0 announce none. */
+/** The highest level that a peer supports, from its HELLO, WELCOME or `join`. 0 before 0.3.0. */
 export function announcedLevel(message: { readonly featureLevelMax?: unknown }): number {
   return isFeatureLevel(message.featureLevelMax) ? message.featureLevelMax : FeatureLevel.none
 }

@@ -6,27 +6,27 @@ import { type DatacenterReplicas, homeFactor, isScheme, type Scheme } from './sc
 /** The name of keyspace 0, which every cluster has. The cluster map does not list it. */
 export const DEFAULT_KEYSPACE = 'default'
 
-/** A set of keys with replicas and defaults of its own, as the cluster map describes it. */
+/** A named set of keys with its own replication and defaults, as the cluster map describes it. */
 export interface Keyspace {
   /** Unique among the keyspaces that are not dropped. */
   readonly name: string
-  /** It contains the keyspace's number, and is never used again. */
+  /** No other keyspace ever gets this id. It contains the keyspace's number, which is reused. */
   readonly id: number
-  /** How many replicas each key should have; with `scheme`, only home datacenters count. */
+  /** How many replicas each key should have. With `scheme`, only those that decide on QUORUM. */
   readonly replicationFactor: number
-  /** The replicas by datacenter. Present exactly if the cluster has a scheme. */
+  /** The replicas by datacenter. Present if and only if the cluster map has a `scheme`. */
   readonly scheme?: Scheme
   /** The replicas that it had in datacenters that were lost, kept so that they can be restored. */
   readonly lostReplicas?: readonly Omit<DatacenterReplicas, 'isHome'>[]
-  /** The consistency level of requests that name none. */
+  /** The default consistency level of requests. */
   readonly level?: ConsistencyLevel
-  /** The time to live of writes that name none, in milliseconds. */
+  /** The default time to live of writes, in milliseconds. */
   readonly ttlMs?: number
   /** Writes of values are refused while the keyspace is larger than this. */
   readonly quotaBytes?: number
   /** Set if it was dropped: requests are refused, and the data waits to be restored or purged. */
   readonly isDropped?: true
-  /** The epoch in which it was last restored under another name. */
+  /** The epoch in which a drop of the keyspace was last undone under another name. */
   readonly renamedEpoch?: number
 }
 
@@ -62,7 +62,7 @@ export function noKeyspaceError(map: WithKeyspaces, given: string): CassioError 
   return new CassioError('CASSIO_NO_KEYSPACE', `there is no keyspace ${given}; keyspaces: ${known}`)
 }
 
-/** The number of partitions of all keyspace numbers up to the highest in use. */
+/** The size of an array by partition: one block for each keyspace number up to the highest. */
 export function partitionCountOf(map: WithKeyspaces & { readonly partitionBits: number }): number {
   const highest = Math.max(0, ...(map.keyspaces ?? []).map(({ id }) => keyspaceNumber(id)))
   return (highest + 1) * 2 ** map.partitionBits

@@ -9,11 +9,11 @@ import { homeFactor, type Scheme } from './scheme'
 /** A subset of an operation's replicas, one bit for each, and how many of them must agree. */
 export interface ReplicaGroup {
   readonly replicas: number
-  /** May exceed the number of replicas. The quorum can then not be met. */
+  /** May exceed the number of replicas in the group. The requirement then cannot be met. */
   readonly required: number
 }
 
-/** The holders (replicas) of a partition, either before or after a move. */
+/** The holders of a partition (the nodes with a replica), either before or after it moves. */
 export interface CountingReplicas {
   /** All holders, as bits. */
   readonly holders: number
@@ -24,11 +24,11 @@ export interface CountingReplicas {
 }
 
 /**
- * The groups of holders that a consistency level requires.
+ * Returns the groups of holders in which a consistency level requires answers.
  *
- * Without a scheme (replicas by datacenter), all holders are one group. With a scheme, the home is
- * the set of datacenters that decide on QUORUM, and these overlaps give the levels their
- * guarantees:
+ * A scheme sets the number of replicas in each datacenter. Without a scheme, all holders are one
+ * group. With a scheme, some datacenters form the *home*, which decides on QUORUM. The levels get
+ * their guarantees from these overlaps:
  *
  * 1. Two QUORUMs are majorities of the same group, the home.
  * 2. Two LOCAL_QUORUMs of one datacenter are majorities of the same group.
@@ -36,9 +36,10 @@ export interface CountingReplicas {
  *    the home. Majorities of all home datacenters add up to a majority of the home, so it overlaps
  *    every QUORUM too.
  *
- * In the home LOCAL_QUORUM means QUORUM, even if the home has several datacenters. The home's
- * replicas hold Paxos proposals that are not decided yet, and only a majority of the whole home can
- * tell these from decided cells. A datacenter that is not in the scheme is served by the home.
+ * For a coordinator in the home, LOCAL_QUORUM means QUORUM, even if the home has several
+ * datacenters. The reason is that replicas in the home also store undecided Paxos proposals, and
+ * only a majority of the whole home can tell these from decided cells. A coordinator whose
+ * datacenter is not in the scheme uses the home as its local datacenter.
  *
  * @param own The datacenter of the coordinator.
  */

@@ -6,7 +6,7 @@ import type { MemberPhase } from './cluster-map'
  * and `remove`, the name of a datacenter stands for all its nodes.
  */
 export interface MembersRequest {
-  /** Joined nodes that should get their share of the data. */
+  /** Nodes that have joined without data, and should now get their share. */
   readonly add?: readonly string[]
   /** Nodes that should give their data away and leave. */
   readonly drain?: readonly string[]
@@ -14,13 +14,13 @@ export interface MembersRequest {
   readonly remove?: readonly string[]
   /** Dead or wiped nodes, each with a joined node that takes its place. */
   readonly replace?: readonly { readonly old: string; readonly by: string }[]
-  /** Nodes that should get another share of the data, relative to the others. */
+  /** Nodes that should get a new weight: their share of the data, relative to the others. */
   readonly weights?: readonly { readonly node: string; readonly weight: number }[]
   /** How many replicas each key should have from now on. */
   readonly replicationFactor?: number
   /**
-   * How many replicas each key should have in these datacenters, as in `{ west: 3 }`. Others stay
-   * as they are, and 0 removes one. Once `factors` was used, `replicationFactor` is refused.
+   * How many replicas each key should have in these datacenters, as in `{ west: 3 }`. 0 removes a
+   * datacenter, and omitted ones stay. Once `factors` was used, `replicationFactor` is refused.
    */
   readonly factors?: Readonly<Record<string, number>>
   /** The datacenters whose replicas should decide at QUORUM, and on atomic operations. */
@@ -40,8 +40,8 @@ export interface MembersRequest {
 /** The call `members` as it is sent. Any node accepts it. */
 export interface MembersParams {
   /**
-   * 'plan' shows what a change would do, 'change' begins it, 'cancel' restores what was before the
-   * current change, and 'progress' only reports.
+   * 'plan' shows what a change would do, 'change' begins it, 'cancel' undoes the change that is in
+   * progress, and 'progress' only reports.
    */
   readonly action: 'plan' | 'change' | 'cancel' | 'progress'
   /** The change to plan or begin. The SDK calls this field `change`. */
@@ -74,13 +74,13 @@ export interface MembersPlan {
   readonly members: readonly PlannedMember[]
   /** How many replicas of partitions will move. */
   readonly replicas: number
-  /** The least number that would have to move. */
+  /** A lower bound for `replicas`. */
   readonly leastReplicas: number
   /** How much data will move. */
   readonly bytes: number
   /** How long the move takes at the nodes' rate limit for moves, without other load. */
   readonly seconds: number
-  /** Describes the data that is lost with the dead nodes that are removed. Absent if none is. */
+  /** Describes the data that will be lost by removing dead nodes. Absent if none will be. */
   readonly lost?: string
   /** The effect on each datacenter. Absent unless replicas are set by datacenter. */
   readonly datacenters?: readonly PlannedDatacenter[]
@@ -96,7 +96,7 @@ export interface PlannedDatacenter {
   readonly datacenter: string
   /** How many replicas of each key of the default keyspace it will have. */
   readonly factor: number
-  /** Whether it will be part of the default keyspace's home. */
+  /** Whether it will be a home datacenter of the default keyspace, and so decide on QUORUM. */
   readonly isHome: boolean
   /** How many bytes its nodes will receive. */
   readonly bytes: number
@@ -110,7 +110,7 @@ export interface SlowerLevel {
   readonly datacenter: string
   /** The name of the level. */
   readonly level: string
-  /** How long a request waits for its replicas now, by the round trips that nodes have measured. */
+  /** How long a request waits for its replicas now, estimated from measured round trips. */
   readonly nowMs: number
   /** How long it will wait after the change. */
   readonly thenMs: number
@@ -163,9 +163,9 @@ export interface MoveStep {
   /** The name of the datacenter. */
   readonly datacenter: string
   /**
-   * 'fill': replicas are copied to it. 'prove': they are compared with the others. 'count': they
-   * begin to count towards consistency levels. 'home': it joins or leaves the home. 'remove': its
-   * replicas are given up.
+   * 'fill': replicas are copied to the datacenter. 'prove': they are compared with the others.
+   * 'count': they begin to count towards consistency levels. 'home': the datacenter becomes, or
+   * ceases to be, a home datacenter. 'remove': its replicas are given up.
    */
   readonly step: 'fill' | 'prove' | 'count' | 'home' | 'remove'
   /** How many partitions are at this step, or wait for it. */
@@ -182,9 +182,9 @@ export interface JoinParams {
   readonly rack: string
   readonly datacenter: string
   readonly weight: number
-  /** See `Welcome`. Absent from nodes of earlier releases. */
+  /** As in the handshake message `Welcome`. Absent from nodes of earlier releases. */
   readonly mapFormat?: number
-  /** See `Welcome`. */
+  /** The highest feature level that the node supports. */
   readonly featureLevelMax?: number
 }
 
@@ -201,7 +201,7 @@ export type MapUpdate = { readonly change: Buffer } | { readonly map: Buffer }
 export interface MoveReport {
   /** In rising order. */
   readonly partitions: readonly number[]
-  /** The version of each partition's row: see `ClusterMap.versions`. */
+  /** The version of each partition: the epoch in which its replicas last changed. */
   readonly versions: readonly number[]
 }
 

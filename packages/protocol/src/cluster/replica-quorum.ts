@@ -4,30 +4,30 @@ import { levelGroups, type ReplicaGroup } from './level-groups'
 import type { RowMove } from './replica-rows'
 import type { Scheme } from './scheme'
 
-/** The most replicas that hold a partition. With one more that joins, they fit 32 bits. */
+/** The most replicas of a partition. With one more that is joining, each has a bit of a u32. */
 export const ROW_HOLDERS_MAX = 31
 
 /**
  * Which replicas must agree before a request is answered, or before a change of members continues.
  *
- * The replicas of an operation are bits: replica *i* is `1 << i`. A quorum is a list of groups of
+ * A set of replicas is a bit mask: replica *i* is `1 << i`. A quorum is a list of groups of
  * replicas, each with the number that must agree in it. A set of replicas **meets** the quorum if
  * it has that many of every group.
  *
  * 1. *A set that meets the quorum still meets it after replicas are added*, since each number is
- *    only a lower bound. So the quorum can still be met if all replicas except the lost ones meet
- *    it: `isMet(~lost)`.
- * 2. *The asked replicas overlap every set that meets the quorum exactly if the other replicas do
- *    not meet it.* If the others meet it, they are such a set without an asked replica. If they do
- *    not, no subset of them does (1), so every set that meets it contains an asked replica.
- * 3. *Two sets that meet majorities of the same group overlap*: together they have more replicas
- *    than the group.
- * 4. *This also holds while a partition moves.* First the present replicas are the only group, then
- *    the present and the next replicas are two groups, then the next replicas are the only group.
- *    Neighbouring stages have a group in common (3). The first and the last have none, so two more
- *    rules separate them. A replica refuses requests made for an earlier version of the partition's
- *    replica set. And before the last stage, a repair reads from replicas that overlap every
- *    present majority, and copies what they hold to a majority of the next replicas.
+ *    only a lower bound. So after some replicas have failed, `isMet(~failed)` tells whether the
+ *    quorum can still be met.
+ * 2. *A set A overlaps every set that meets the quorum if and only if the replicas outside A do not
+ *    meet it.* If they meet it, they are a set that A does not overlap. If they do not, then by (1)
+ *    no subset of them does, so every set that meets the quorum has a replica of A.
+ * 3. *Two majorities of the same group overlap*: together they have more replicas than the group.
+ * 4. *Quorums also overlap while a partition moves.* A move has three stages: the only group is the
+ *    present replicas, then the present and the next replicas are two groups, then the only group
+ *    is the next replicas. Neighbouring stages share a group, so they overlap by (3). The first and
+ *    the last stage share none, so two more rules protect them. A replica refuses requests made for
+ *    an earlier version of the partition's replica set. And before the last stage, a repair reads
+ *    from replicas that overlap every present majority, and copies what they hold to a majority of
+ *    the next replicas.
  *
  * Rejected: counting answers instead of collecting bits. Every group would need its own counter,
  * updated with each answer, and a replica that answers twice would count twice.
@@ -54,10 +54,10 @@ export class ReplicaQuorum {
   }
 
   /**
-   * Whether the asked replicas overlap every set that meets the quorum. Then they hold every write
-   * that the quorum has acknowledged, and a write that they refuse is never acknowledged. If there
-   * are too few replicas to meet the quorum, any one of them is enough; but at least one is needed,
-   * since it may hold what was written at a lower level.
+   * Whether the `asked` replicas overlap every set that meets the quorum. Then they hold every
+   * write that the quorum has acknowledged, and a write that they refuse is never acknowledged. If
+   * the groups are too small ever to meet the quorum, one asked replica is enough. None is not
+   * enough, because the replicas may hold writes made at a lower consistency level.
    */
   isWitnessed(asked: number): boolean {
     return (asked & this.replicas) !== 0 && !this.isMet(~asked)
@@ -75,9 +75,9 @@ export class ReplicaQuorum {
   }
 
   /**
-   * Whether every set that meets this quorum also meets `other`. For each group of `other`, it adds
-   * up how many of that group's replicas each of our groups is sure to supply. So our groups must
-   * not overlap.
+   * Whether every set that meets this quorum also meets `other`. For each group of `other`, it sums
+   * the replicas that each of our groups is sure to contribute. Our groups must not overlap, or a
+   * replica would count twice.
    */
   implies(other: ReplicaQuorum): boolean {
     return other.groups.every((wanted) => {
@@ -89,7 +89,7 @@ export class ReplicaQuorum {
     })
   }
 
-  /** How many answers there are, counted like `required`. */
+  /** The sum of the agreeing replicas over all groups, to compare with `required`. */
   count(agreed: number): number {
     let sum = 0
     for (const { replicas } of this.groups) sum += bitCount(agreed & replicas)
@@ -99,13 +99,13 @@ export class ReplicaQuorum {
 
 /** The quorums of one partition at one consistency level. */
 export interface RowQuorum {
-  /** The quorum among the present holders. Reads use their votes. */
+  /** The quorum among the replicas that hold the partition now. Reads use their answers. */
   readonly present: ReplicaQuorum
   /**
    * The quorum among the holders after the move; the same object as `present` if there is no move.
    */
   readonly next: ReplicaQuorum
-  /** What a request must meet: `present`, and in a move's 'joining' stage also `next`. */
+  /** What a request must meet: `present`, and also `next` in the move's middle stage, 'joining'. */
   readonly joint: ReplicaQuorum
   /** In the 'joining' stage, the bits of the replicas that count only in `present`; else 0. */
   readonly leaving: number
@@ -128,8 +128,8 @@ export interface QuorumRow {
 
 /**
  * Returns the quorums of a partition at a consistency level.
- * @param replicas Seats in the order of their bits: the holders in any order, then the joining one.
- * @param sites Needed if the row or its move has a scheme.
+ * @param replicas The seat of replica *i* at index *i*: the holders, then the joining replica.
+ * @param sites Needed if the row or its move has a scheme (replicas by datacenter).
  */
 export function rowQuorum(
   row: QuorumRow,
@@ -158,7 +158,7 @@ export function rowQuorum(
   }
 }
 
-/** The bits of the replicas whose seats are wanted. */
+/** Returns the bit mask of the replicas whose seats satisfy `isWanted`. */
 export function replicaBits(
   replicas: readonly number[],
   isWanted: (seat: number) => boolean,

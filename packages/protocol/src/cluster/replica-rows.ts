@@ -8,11 +8,11 @@ export interface ReplicaRow {
   /** The seats of the nodes that hold the partition now. */
   readonly holders: readonly number[]
   /**
-   * The replication factor by which consistency levels among the holders are computed. With
-   * `scheme`, it counts only the replicas in the home datacenters.
+   * The replication factor from which the holders' quorums are computed. With `scheme`, it counts
+   * only the replicas in the home datacenters, which decide on QUORUM.
    */
   readonly factor: number
-  /** The datacenters that count towards levels. If absent, all holders form one group. */
+  /** The replicas by datacenter, for computing quorums. If absent, datacenters are ignored. */
   readonly scheme?: Scheme | undefined
   /** The step to the next set of holders. It adds a node, removes one, or both. */
   readonly move?: RowMove
@@ -21,8 +21,8 @@ export interface ReplicaRow {
 /** One step in the move of a partition from its present holders to the next ones. */
 export interface RowMove {
   /**
-   * 'copying': the joiner gets all writes, but does not count towards any level. 'joining': a level
-   * must be met among the present holders and also among the next ones.
+   * 'copying': the joining node gets all writes, but its answers do not count. 'joining': a request
+   * must meet its consistency level among the present holders and also among the next ones.
    */
   readonly stage: 'copying' | 'joining'
   /** The seat of the node that joins; -1 for none. */
@@ -39,7 +39,7 @@ export interface RowMove {
 export class SchemeList {
   readonly schemes: Scheme[] = []
 
-  /** A factor is encoded as itself, and scheme *i* of the list as `SCHEME_CODE_MIN` + *i*. */
+  /** Returns the row's factor, or `SCHEME_CODE_MIN` + *i* if the row has scheme *i* of the list. */
   codeOf({ factor, scheme }: Pick<ReplicaRow, 'factor' | 'scheme'>): number {
     if (scheme === undefined) return factor
     const known = this.schemes.findIndex((each) => isSameScheme(each, scheme))
@@ -47,19 +47,19 @@ export class SchemeList {
   }
 }
 
-/** Above all factors, so that an earlier release refuses a row with a scheme. */
+/** Higher than any valid factor, so that an earlier release refuses a row with a scheme. */
 export const SCHEME_CODE_MIN = 256
 
 /** A stage is encoded as its index in this list. */
 export const MOVE_STAGES = ['copying', 'joining'] as const
-/** No row takes more bytes than this, besides those of its holders. */
+/** The most bytes that an encoded row takes, not counting its holders. */
 const ROW_BYTES_MAX = 32
 const HOLDER_BYTES_MAX = 5
 
 /**
  * Encodes the rows of a cluster map as MessagePack: an array of [partition, factor, holders], with
- * [stage, joiner, leaver, factor] as a fourth element while a row moves. The general packer needs
- * five times as long, and each node encodes thousands of rows for each change while data moves.
+ * [stage, joiner, leaver, factor] as a fourth element during a move. It is written by hand because
+ * `pack` takes five times as long, and during moves each map change encodes thousands of rows.
  */
 export function packRows(rows: ReadonlyMap<number, ReplicaRow>, list = new SchemeList()): Buffer {
   let size = HOLDER_BYTES_MAX

@@ -8,41 +8,41 @@ const native = (zlib as { crc32?: Crc32 }).crc32
 /**
  * The CRC-32 (IEEE 802.3, as in zlib and gzip) of `bytes`, continued from `seed`. A seed other than
  * 0 ties the checksum to something outside the bytes, such as a frame's number. Node.js has a
- * native implementation from 20.15 and 22.2 on; older ones use the table below.
+ * native implementation from 20.15 and 22.2 on; older versions use `crc32InScript`.
  */
 export const crc32: Crc32 = native === undefined ? crc32InScript : crc32Native
 
-/** zlib ignores the seed when it gets a null pointer, which some empty views have. */
+/** Skips empty views: zlib may get a null pointer for them, and then ignores the seed. */
 function crc32Native(bytes: Uint8Array, seed = 0): number {
   return bytes.length === 0 ? seed : native!(bytes, seed)
 }
 
-/** The polynomials 1 and x^8. The highest bit is the lowest power. */
+/** The polynomials 1 and x^8. In a CRC, the highest bit stands for the lowest power. */
 const ONE = 0x8000_0000
 const ONE_BYTE = 0x0080_0000
-/** Multiplying a checksum by `MOVES[i]` accounts for 2^i further bytes after its piece. */
-const MOVES: readonly number[] = movesOf(32)
+/** Multiplying a checksum by `SHIFTS[i]` shifts it past 2^i bytes that follow its data. */
+const SHIFTS: readonly number[] = shiftsOf(32)
 
 /**
- * Combines the checksums of two consecutive pieces into the checksum of both, so that bytes which
- * also need their own checksum are read only once.
+ * Combines the checksums of two consecutive pieces into the checksum of both. If the second piece
+ * needs a checksum of its own anyway, this saves reading it twice.
  * @param a The checksum of the first piece, continued from any seed.
  * @param b The checksum of the second piece, from seed 0.
  * @param bytes The length of the second piece.
  * @see Adler, zlib, `crc32_combine`.
  */
 export function crc32Combined(a: number, b: number, bytes: number): number {
-  let moved = a
+  let shifted = a
   for (let left = bytes, i = 0; left > 0; left = Math.floor(left / 2), i += 1) {
-    if (left % 2 === 1) moved = multiplied(MOVES[i]!, moved)
+    if (left % 2 === 1) shifted = multiplied(SHIFTS[i]!, shifted)
   }
-  return (moved ^ b) >>> 0
+  return (shifted ^ b) >>> 0
 }
 
-function movesOf(count: number): number[] {
-  const moves = [ONE_BYTE]
-  while (moves.length < count) moves.push(multiplied(moves.at(-1)!, moves.at(-1)!))
-  return moves
+function shiftsOf(count: number): number[] {
+  const shifts = [ONE_BYTE]
+  while (shifts.length < count) shifts.push(multiplied(shifts.at(-1)!, shifts.at(-1)!))
+  return shifts
 }
 
 /** The product of two polynomials, modulo the CRC-32 polynomial. */
@@ -61,7 +61,7 @@ export function sha1Of(bytes: Buffer): string {
   return createHash('sha1').update(bytes).digest('hex')
 }
 
-/** `crc32` without native code, some 20 times slower. Exported for its test. */
+/** `crc32` in plain JavaScript, some 20 times slower. Exported for its test. */
 export function crc32InScript(bytes: Uint8Array, seed = 0): number {
   if (CRC_TABLE[1] === 0) fillCrcTable()
   let crc = ~seed

@@ -1,8 +1,8 @@
 import { recognizeCopies } from './recognize-copies'
 
 /**
- * Every error code, with what it means and what to do. Codes are stable; messages may improve.
- * `docs/reference/errors.md` describes the same codes, which a test checks.
+ * Every error code, with what it means and what to do. Codes are stable; messages may improve. A
+ * test checks that `docs/reference/errors.md` describes the same codes.
  */
 export const ERROR_CODES = Object.freeze({
   CASSIO_UNAVAILABLE: 'Too few replicas are live; start the nodes named, or use a lower level.',
@@ -66,7 +66,7 @@ const ERROR_KINDS = {
   // The node cannot take the request now, but probably can in a moment.
   CASSIO_OVERLOADED: 'busy',
   CASSIO_STALE_MAP: 'busy',
-  // Too few replicas took part. Others may return, or another node may reach them.
+  // Too few replicas took part. The missing ones may come back, or another node may reach them.
   CASSIO_UNAVAILABLE: 'replicas',
   CASSIO_FAILED: 'replicas',
   // Only an attempt with a new stamp can succeed.
@@ -88,7 +88,7 @@ const ERROR_KINDS = {
   CASSIO_TLS_REQUIRED: 'peer',
   CASSIO_IDENTITY: 'peer',
   CASSIO_FOUNDING_MISMATCH: 'peer',
-  // The cluster's present state rules the request out, or the caller has given the request up.
+  // The cluster's present state forbids the request ('state'), or the caller has aborted it.
   CASSIO_REFUSED: 'state',
   CASSIO_FENCED: 'state',
   CASSIO_LOCKED: 'state',
@@ -111,12 +111,12 @@ export function isOfKind(code: unknown, ...kinds: readonly ErrorKind[]): boolean
   return isErrorCode(code) && kinds.includes(ERROR_KINDS[code])
 }
 
-/** Whether the call has ended without the node's answer to the request. */
+/** Whether the call has ended without an answer from the node. */
 export function isUnanswered(code: unknown): boolean {
   return isOfKind(code, 'silent', 'stopping')
 }
 
-/** Whether the same node or replica may answer the same request soon. */
+/** Whether a retry at the same node or replica may succeed soon. */
 export function isMomentary(code: unknown): boolean {
   return isOfKind(code, 'silent', 'stopping', 'busy')
 }
@@ -166,11 +166,11 @@ export interface SqlConstraint {
 /** The fields of an error besides its code and message. All of them are sent over the wire. */
 export interface ErrorDetails {
   /**
-   * 'none': no replica has applied the write, and none will. 'unknown': some may have; the same
-   * write can be repeated with `stamp`. Reads always have 'none'.
+   * 'none': no replica has applied the write, and none will. 'unknown': some may have; `stamp`
+   * allows repeating exactly that write. Reads always have 'none'.
    */
   readonly applied?: 'none' | 'unknown'
-  /** Sending the same request again cannot succeed, although the code is usually temporary. */
+  /** Set if a retry cannot succeed, even though this code usually means a temporary failure. */
   readonly isFinal?: boolean
   /** How many replicas answered. */
   readonly received?: number
@@ -178,13 +178,13 @@ export interface ErrorDetails {
   readonly required?: number
   /** The write's stamp, if it got one. */
   readonly stamp?: string
-  /** The name of an atomic operation that may have taken effect. `client.outcome` finds out. */
+  /** Identifies an atomic operation that may have taken effect. Pass it to `client.outcome`. */
   readonly operation?: string
   /** The errors of the individual nodes. */
   readonly causes?: readonly NodeCause[]
   /** The constraint that an SQL statement has violated. */
   readonly constraint?: SqlConstraint
-  /** Set if an SQL write is too large: about how many of its rows one write can take. */
+  /** Set if an SQL write is too large: roughly how many of its rows would fit into one write. */
   readonly rowsMax?: number
   /** Which of the user's limits was reached. */
   readonly userLimit?: 'connections' | 'requestsPerSecond'
@@ -204,7 +204,7 @@ export class CassioError extends Error {
    * the write. Reads always have 'none'.
    */
   readonly applied: 'none' | 'unknown'
-  /** Whether a retry cannot succeed, although the code is usually temporary. */
+  /** Whether a retry cannot succeed, even if this code usually means a temporary failure. */
   readonly isFinal: boolean
   /** How many replicas answered, if the node has reported it. */
   readonly received: number | undefined
@@ -218,7 +218,7 @@ export class CassioError extends Error {
   readonly causes: readonly NodeCause[]
   /** Set when an SQL statement has violated a constraint. The code is CASSIO_INVALID. */
   declare readonly constraint?: SqlConstraint
-  /** Set when an SQL write is too large: about how many of its rows one write can take. */
+  /** Set when an SQL write is too large: roughly how many of its rows would fit into one write. */
   declare readonly rowsMax?: number
   /** Set when a user's limit is the cause of CASSIO_OVERLOADED. */
   declare readonly userLimit?: 'connections' | 'requestsPerSecond'
@@ -256,19 +256,19 @@ export function invalid(message: string, advice?: string): CassioError {
 }
 
 /**
- * Whether a client's later attempt of the same request may succeed. Only an idempotent request may
- * be repeated if `applied` is 'unknown'.
+ * Whether a client's retry of the request may succeed. If `applied` is 'unknown', only an
+ * idempotent request may be retried.
  */
 export function isTransient(error: unknown): boolean {
   if (!(error instanceof CassioError)) return false
-  // 'unknown' shows that a node was stopping. If the client itself was closed, it is 'none'.
+  // `applied` is 'unknown' if a node was stopping, and 'none' if the client itself was closed.
   if (error.code === 'CASSIO_CLOSED') return error.applied === 'unknown'
   return mayPass(error.code) || isOfKind(error.code, 'space')
 }
 
 /**
- * Whether a node may have carried out a call that has failed. `applied` alone does not tell: the
- * transport does not know which calls change something, so its own errors say 'none'.
+ * Whether a node may have carried out a call that has failed. `applied` is not enough to tell:
+ * errors from the transport always say 'none', as it does not know which calls change something.
  */
 export function mayHaveApplied({ code, applied }: CassioError): boolean {
   return applied !== 'none' || isUnanswered(code) || isOfKind(code, 'bug')
@@ -289,9 +289,10 @@ export function asUnknown<Thrown>(
 }
 
 /**
- * Returns the error to report when a repeat has failed, and an earlier attempt may have taken
- * effect. A repeat judges the request and the key's state only after it has looked for the earlier
- * attempt. Other errors, also those of a login or a keyspace, say nothing about that attempt.
+ * Returns the error to report when a retry has failed, and an earlier attempt may have taken
+ * effect. A node looks for the earlier attempt before it checks the request or the key's state, so
+ * errors from those checks are kept. Others, such as a failed login or a missing keyspace, say
+ * nothing about the earlier attempt, so they get `applied: 'unknown'`.
  */
 export function errorOfRepeat<Thrown>(error: Thrown): Thrown | CassioError {
   if (!(error instanceof CassioError)) return error
@@ -319,7 +320,7 @@ export function errorToWire(error: CassioError): WireError {
     ...(error.constraint === undefined ? {} : { constraint: error.constraint }),
     ...(error.rowsMax === undefined ? {} : { rowsMax: error.rowsMax }),
     ...(error.userLimit === undefined ? {} : { userLimit: error.userLimit }),
-    // The other side knows the advice that belongs to the code.
+    // The default advice is not sent: the receiver looks it up by the code.
     ...(advice === ERROR_CODES[code] ? {} : { advice }),
   }
 }

@@ -24,7 +24,7 @@ export class BigNumber {
   constructor(readonly digits: string) {}
 }
 
-/** A boolean. RESP2 sends 1 or 0. */
+/** A boolean, whose value is `holds`. RESP2 sends 1 or 0. */
 export class BooleanReply {
   constructor(readonly holds: boolean) {}
 }
@@ -41,8 +41,8 @@ export class ReplyError extends Error {
 }
 
 /**
- * An error that is due to a limit of the node, where Redis would have carried the command out. It
- * undoes the whole transaction or script.
+ * An error for a command that Redis would have carried out, but that exceeds a limit of this node.
+ * The error undoes the whole transaction or script.
  */
 export class NodeRefusal extends ReplyError {}
 
@@ -83,7 +83,7 @@ export class Encoded {
   constructor(readonly bytes: Buffer) {}
 }
 
-/** A null array. In RESP2 it differs from the null for text. */
+/** A null array. RESP2 encodes it differently from a null string. */
 export const NO_ARRAY = Object.freeze({ isNoArray: true })
 
 /**

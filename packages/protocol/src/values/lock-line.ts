@@ -1,7 +1,7 @@
 /**
- * The value that a lock, semaphore or barrier stores under its key: a line (queue) with one entry
- * per member, that is, per holder or waiter, in order of arrival. The entries in front are
- * admitted, the others wait. Pure.
+ * The value that a lock, semaphore or barrier stores under its key: a line (queue) of its members,
+ * which are its holders and waiters. Each member has one entry, in order of arrival. The members at
+ * the front are admitted (they hold the lock), and the others wait. Pure.
  */
 export interface LockLine {
   readonly entries: readonly LockLineEntry[]
@@ -14,8 +14,8 @@ export interface LockLineEntry {
   /** 'shared' entries do not exclude each other. */
   readonly kind: 'alone' | 'shared'
   /**
-   * How many entries of the line are admitted: a semaphore's number, or 0 at a barrier. Used only
-   * for display. Releases up to 0.4.0 do not store it.
+   * How many members may be admitted at a time: a semaphore's capacity, or 0 at a barrier. Used
+   * only for display. Releases up to 0.4.0 do not store it.
    */
   readonly seats?: number
   /** An entry whose `beat` stays the same for this long is removed. */
@@ -60,15 +60,18 @@ const CLOCKS_APART_MS = 15_000
 const ROUND_KEPT_MS = 3_600_000
 
 /**
- * Milliseconds after which the key may expire if it is not written again: all members have been
- * silent for too long by then.
+ * Returns the key's time to live after a write. If no member writes again within that time, all of
+ * them have exceeded their `ttlMs`.
  */
 export function keptForMs({ entries }: LockLine): number {
   const ttlMs = entries.map((each) => each.ttlMs)
   return Math.max(ROUND_KEPT_MS * Number(ttlMs.length === 0), ...ttlMs) + CLOCKS_APART_MS
 }
 
-/** A member's change of its own entry. It applies to the line's current state, whatever that is. */
+/**
+ * A member's change of its own entry, which is applied to whatever the line is by then. `beat` and
+ * `leave` hold the entry's id.
+ */
 export type LineEdit =
   | { readonly join: LockLineEntry }
   | { readonly beat: string }
@@ -77,7 +80,7 @@ export type LineEdit =
 /** Returns the new line: `line` itself if unchanged, undefined if the key can be deleted. */
 export function editLine(line: LockLine | undefined, edit: LineEdit): LockLine | undefined {
   if ('join' in edit) {
-    // Replace any entry of an earlier attempt: the member never got its fencing token.
+    // An earlier join may have succeeded without the member getting its fencing token. Replace it.
     const others = line?.entries.filter(({ id }) => id !== edit.join.id) ?? []
     return { ...line, entries: [...others, edit.join] }
   }

@@ -10,8 +10,9 @@ export const ELEMENTS_MAX = 1_000_000
 /** How deeply arrays and maps may nest. */
 export const DEPTH_MAX = 64
 
-/** A message from `pack` may pin a buffer of this size, or `SHARED_TIMES_MAX` times its own. */
+/** `pack` returns a view of a shared buffer. Any view may pin a buffer of up to this size. */
 const SHARED_BYTES_MAX = 64 * 1024
+/** A view may also pin a larger buffer, of up to this many times the view's own size. */
 const SHARED_TIMES_MAX = 16
 /** The size of the packer's buffer before it has grown. */
 const FIRST_BUFFER_BYTES = 8 * 1024
@@ -117,8 +118,8 @@ export function messagePackFault(
 }
 
 /**
- * Whether a value is a text whose first character, U+FEFF, the decoder would drop. It reads long
- * texts by a TextDecoder, which takes this character for a byte order mark.
+ * Whether a value is a text whose first character, U+FEFF, the decoder would drop. The decoder
+ * reads long texts with a TextDecoder, which mistakes this character for a byte order mark.
  */
 function losesMark(bytes: Buffer, at: number, next: number): boolean {
   const type = bytes[at]!

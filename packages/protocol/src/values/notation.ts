@@ -3,8 +3,9 @@ import { ValueKind } from '../cells/cell'
 import { decodeValue, type EncodedValue, encodeValue } from './value'
 
 /**
- * Converts values to JSON without losing anything, for exports and HTTP. A value that JSON has no
- * type for becomes an object with one field whose name begins with $, as in `cassio --json`. Pure.
+ * Converts values to JSON without losing anything, for exports and HTTP. The JSON form of a value
+ * is called its notation. A value that JSON has no type for becomes an object with one field whose
+ * name begins with $, as in `cassio --json`. Pure.
  * @see docs/internals/formats/export.md
  */
 
@@ -103,7 +104,7 @@ export function plainNotation(value: unknown, wrapped: 'known' | 'all' = 'all'):
   if (value instanceof Date) return { $date: value.toISOString() }
   if (value instanceof Map) return { $map: [...value].map((pair) => pair.map(inner)) }
   if (value instanceof Set) return { $set: [...value].map(inner) }
-  const memory = memoryName(value)
+  const memory = binaryTypeName(value)
   if (memory !== undefined) return { $typed: [memory, base64(bufferOf(value as ArrayBuffer))] }
   const fields = Object.entries(value).map(([name, each]) => [name, inner(each)] as const)
   const object = Object.fromEntries(fields)
@@ -143,7 +144,7 @@ function parseSpecial(name: string, content: unknown): unknown {
     case '$set':
       return new Set(listOf(content).map(parseValue))
     case '$typed':
-      return parseMemory(listOf(content))
+      return parseBinary(listOf(content))
     case '$object':
       return parseFields(content as object)
   }
@@ -174,7 +175,7 @@ function parseRaw(content: unknown): EncodedValue {
   throw new RangeError(`kind must be one of ${Object.keys(ValueKind).join(', ')}`)
 }
 
-function parseMemory([name, content]: readonly unknown[]): unknown {
+function parseBinary([name, content]: readonly unknown[]): unknown {
   if (!Object.hasOwn(BINARY_TYPES, String(name)))
     throw new RangeError(`${abbreviate(name)} is not a type of array`)
   const bytes = readBase64(content)
@@ -184,7 +185,7 @@ function parseMemory([name, content]: readonly unknown[]): unknown {
     : new BINARY_TYPES[name as 'Uint8Array'](memory as ArrayBuffer)
 }
 
-function memoryName(value: object): MemoryName | undefined {
+function binaryTypeName(value: object): MemoryName | undefined {
   const isMemory = value instanceof ArrayBuffer || ArrayBuffer.isView(value)
   return isMemory ? (value.constructor.name as MemoryName) : undefined
 }

@@ -5,11 +5,11 @@ import { addExtension } from 'msgpackr/index-no-eval'
 export const Extension = Object.freeze({
   undefined: 0x00,
   bigint: 0x42,
-  /** Our own type. A value follows: an array of alternating keys and values. */
+  /** Our own type, for a Map. An array of alternating keys and values follows the extension. */
   map: 0x4d,
-  /** A value follows: the array of the members. */
+  /** A Set. The array of its members follows the extension. */
   set: 0x73,
-  /** One byte for the type of array, then its memory. */
+  /** A typed array, ArrayBuffer or DataView: one byte for its type, then its contents. */
   binary: 0x74,
   date: 0xff,
 })

@@ -53,7 +53,7 @@ export function storableForm(value: unknown): unknown {
   }
 }
 
-function formOf(value: unknown, depth: number, budget: Budget): unknown {
+function formOf(value: unknown, depthLeft: number, budget: Budget): unknown {
   if (typeof value === 'string') {
     if (value.isWellFormed()) return value
     throw new Unstorable('a string with a lone surrogate')
@@ -62,26 +62,26 @@ function formOf(value: unknown, depth: number, budget: Budget): unknown {
     throw new Unstorable(`a ${typeof value}`)
   }
   if (typeof value !== 'object' || value === null) return value
-  if (depth === 0) throw new Unstorable('cyclic or nested too deep')
-  if (Array.isArray(value)) return formOfArray(value, depth, budget)
+  if (depthLeft === 0) throw new Unstorable('cyclic or nested too deep')
+  if (Array.isArray(value)) return formOfArray(value, depthLeft, budget)
   const prototype: unknown = Object.getPrototypeOf(value)
   // Every realm has its own Object.prototype, which has no prototype itself.
   const isPlain =
     prototype === Object.prototype ||
     prototype === null ||
     Object.getPrototypeOf(prototype) === null
-  if (isPlain) return formOfRecord(value as Record<string, unknown>, depth, budget)
-  return formOfInstance(value, depth, budget)
+  if (isPlain) return formOfRecord(value as Record<string, unknown>, depthLeft, budget)
+  return formOfInstance(value, depthLeft, budget)
 }
 
-function formOfArray(array: unknown[], depth: number, budget: Budget): unknown[] {
+function formOfArray(array: unknown[], depthLeft: number, budget: Budget): unknown[] {
   spend(budget, array.length)
   let copy: unknown[] | undefined
   let i = 0
   try {
     for (; i < array.length; i += 1) {
       const part = array[i]
-      const form = formOf(part, depth - 1, budget)
+      const form = formOf(part, depthLeft - 1, budget)
       if (Object.is(form, part)) continue
       copy ??= Array.from(array)
       copy[i] = form
@@ -92,7 +92,7 @@ function formOfArray(array: unknown[], depth: number, budget: Budget): unknown[]
   return copy ?? array
 }
 
-function formOfRecord(record: Record<string, unknown>, depth: number, budget: Budget): object {
+function formOfRecord(record: Record<string, unknown>, depthLeft: number, budget: Budget): object {
   const keys = Object.keys(record)
   if (keys.length === 0 && hidesState(record)) {
     throw new Unstorable(`${nameOf(record)}, whose state cannot be seen`)
@@ -107,7 +107,7 @@ function formOfRecord(record: Record<string, unknown>, depth: number, budget: Bu
       // The decoder would rename this key.
       if (key === '__proto__') throw new Unstorable('a key __proto__')
       const part = record[key]
-      const form = formOf(part, depth - 1, budget)
+      const form = formOf(part, depthLeft - 1, budget)
       if (Object.is(form, part)) continue
       copy ??= { ...record }
       copy[key] = form
@@ -118,7 +118,7 @@ function formOfRecord(record: Record<string, unknown>, depth: number, budget: Bu
   return copy ?? record
 }
 
-function formOfInstance(value: object, depth: number, budget: Budget): unknown {
+function formOfInstance(value: object, depthLeft: number, budget: Budget): unknown {
   if (Buffer.isBuffer(value)) return value
   if (ArrayBuffer.isView(value)) {
     const packed = PackedBinary.ofView(value)
@@ -127,9 +127,9 @@ function formOfInstance(value: object, depth: number, budget: Budget): unknown {
   }
   if (isDate(value)) return value instanceof OwnDate ? value : new OwnDate(value.getTime())
   if (isMap(value)) {
-    return new PackedMap(formOfArray([...value].flat(), depth - 1, budget))
+    return new PackedMap(formOfArray([...value].flat(), depthLeft - 1, budget))
   }
-  if (isSet(value)) return new Set(formOfArray([...value], depth - 1, budget))
+  if (isSet(value)) return new Set(formOfArray([...value], depthLeft - 1, budget))
   if (isAnyArrayBuffer(value) && !isSharedArrayBuffer(value)) return PackedBinary.ofBuffer(value)
   if (isNativeError(value) || value instanceof Error) throw new Unstorable('an error')
   if (isRegExp(value)) throw new Unstorable('a regular expression')
@@ -140,8 +140,8 @@ function formOfInstance(value: object, depth: number, budget: Budget): unknown {
   if (isPromise(value) || typeof then === 'function') {
     throw new Unstorable('a promise that was not awaited')
   }
-  if (typeof toJSON === 'function') return formOf(toJSON.call(value), depth - 1, budget)
-  return formOfRecord(value as Record<string, unknown>, depth, budget)
+  if (typeof toJSON === 'function') return formOf(toJSON.call(value), depthLeft - 1, budget)
+  return formOfRecord(value as Record<string, unknown>, depthLeft, budget)
 }
 
 /**

@@ -5,14 +5,15 @@ export const DataType = Object.freeze({ hash: 1, list: 2, set: 3, sortedSet: 4, 
 export type DataType = (typeof DataType)[keyof typeof DataType]
 
 /**
- * The stored form of hashes, lists, sets, sorted sets and streams: a sequence of items, and a table
- * of their end offsets. So any item is found directly, and a change copies all others unchanged.
+ * The version of the stored form of hashes, lists, sets, sorted sets and streams. That form has a
+ * sequence of items and a table of their end offsets. So any item is found directly, and a change
+ * to one item copies the other items as they are.
  * @see docs/internals/formats/data-types.md
  */
 export const ITEMS_VERSION = 1
 /**
- * The version of streams with consumer groups. Earlier releases refuse to read it, and so cannot
- * lose the groups.
+ * The format version for streams that have consumer groups. Earlier releases refuse to read such a
+ * stream, and so cannot lose its groups.
  */
 export const GROUPS_VERSION = 2
 export const ITEMS_HEADER_BYTES = 8
@@ -20,7 +21,7 @@ export const ITEMS_TYPE_AT = 1
 export const ITEMS_WIDTH_AT = 2
 export const ITEMS_COUNT_AT = 4
 
-/** Up to this length a loop is faster than a call of native code. */
+/** Up to this many bytes, comparing in a loop is faster than calling native code. */
 const LOOP_BYTES_MAX = 48
 const NOTHING = Buffer.alloc(0)
 
@@ -90,7 +91,7 @@ export class StoredItems {
     return size
   }
 
-  /** An item as a view, not a copy. It is valid as long as the value's bytes are. */
+  /** A view of an item without its first `skipped` bytes. It is valid as long as `bytes` is. */
   at(index: number, skipped = 0): Buffer {
     const start = this.startOf(index) + skipped
     const end = this.startOf(index + 1)
@@ -151,7 +152,7 @@ export class StoredItems {
   }
 }
 
-/** Where a stream's first item, its head, stores the number of consumer groups, if any. */
+/** A stream's first item is its head. This is the offset of the group count in the head. */
 export const STREAM_GROUPS_AT = 40
 
 /** How many of a stream's items are consumer groups. They are the last ones, after the entries. */

@@ -115,8 +115,8 @@ function textOrBytes(bytes: Buffer): string | Buffer {
  */
 export function encodeText(text: string, what: 'key' | 'value'): Buffer {
   const bytes = Buffer.from(text, 'utf8')
-  // The text is ASCII if it has as many bytes as characters. A lone surrogate is replaced by EF BF
-  // BD, so only a text that contains this needs the full comparison.
+  // The text is ASCII if it has as many bytes as characters. Encoding replaces a lone surrogate
+  // with U+FFFD, so only bytes that contain U+FFFD need the full comparison.
   if (bytes.length === text.length) return bytes
   if (bytes.includes('\ufffd') && bytes.toString('utf8') !== text) {
     throw new TypeError(`the ${what} has a lone surrogate, which UTF-8 cannot carry`)
@@ -130,7 +130,7 @@ export interface StoredValue {
   readonly kind: ValueKind
   /** Milliseconds since the Unix epoch; 0 if the value never expires. */
   readonly expiryMs: number
-  /** Only in a write: the value stands for a delete, so the key no longer belongs to its lease. */
+  /** Only in a write: the value marks the key as deleted, so the key leaves its lease. */
   readonly isDeletion?: boolean
 }
 
@@ -144,7 +144,7 @@ export interface GivenValue extends StoredValue {
 }
 
 /**
- * A marker in `expiryMs` for a node's write that names no expiry. The value then gets its
- * keyspace's time to live, if any. The marker itself is never sent or stored.
+ * A special value of `expiryMs`, for a write that the node makes without stating an expiry. The
+ * written value then gets its keyspace's time to live, if any. This marker is never sent or stored.
  */
 export const DEFAULT_EXPIRY = -1

@@ -59,6 +59,7 @@ export class FrameWriter {
   /** The buffer to which the offset from `begin` refers; valid until the next `begin` or `take`. */
   buffer: Buffer = EMPTY
   private at = 0
+  /** The offset in `buffer` of the frame that is being filled, or -1 if there is none. */
   private frameAt = -1
   private sequence = 0
   private sealed: Buffer[] = []
@@ -115,7 +116,7 @@ export class FrameWriter {
     return taken
   }
 
-  /** Recycles the memory of the frames from the last `take`. Call it when they are not needed. */
+  /** Recycles the memory of the frames from the last `take`, once they are no longer needed. */
   reuse(): void {
     if (this.frameAt >= 0 || this.sealed.length > 0) return
     this.at = 0
@@ -164,8 +165,8 @@ const EMPTY = Buffer.alloc(0)
 
 /**
  * Receives messages as they arrive. The body is `buffer[from..to)`. The receiver may keep and
- * change the body, but the buffer also contains other messages. There is one exception: for the
- * types in `FrameReader`'s parameter `passing`, the body is valid only during the call.
+ * change the body, but the buffer also contains other messages. There is one exception: if a
+ * message's type is in the `FrameReader`'s set `passing`, its body is valid only during the call.
  */
 export type MessageSink = (type: number, buffer: Buffer, from: number, to: number) => void
 
@@ -194,7 +195,7 @@ export class FrameReader {
     private readonly passing: ReadonlySet<number> = new Set(),
   ) {}
 
-  /** Whether a part of a frame has arrived. */
+  /** Whether a frame has arrived only in part. */
   get assembling(): boolean {
     return this.partialBytes > 0
   }
@@ -278,9 +279,9 @@ export class FrameReader {
   }
 
   /**
-   * Adds bytes to the incomplete frame. The memory grows with the bytes that arrive and is not
-   * allocated for the whole announced length, so a sender that announces 16 MiB and sends nothing
-   * costs nothing. It never exceeds that length.
+   * Adds bytes to the incomplete frame. Its buffer grows as bytes arrive, up to the length that the
+   * header announces. It is not allocated in full at the start, so a sender that announces 16 MiB
+   * and sends nothing costs nothing.
    */
   private appendPartial(chunk: Buffer, from: number, to: number): void {
     const needed = this.partialBytes + to - from

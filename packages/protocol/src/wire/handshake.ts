@@ -11,9 +11,10 @@ import {
 } from './messages'
 
 /**
- * The two sides of a handshake as pure state machines. Each method takes the received message and
- * returns the next one to send, or throws a CassioError. `docs/internals/formats/wire.md` shows the
- * exchange.
+ * The two sides of a handshake as pure state machines. The dialler opens the connection and sends
+ * HELLO. The acceptor answers with CHALLENGE; then follow the dialler's PROOF and the acceptor's
+ * WELCOME. Each method takes the received message and returns the next one to send, or throws a
+ * CassioError. See `docs/internals/formats/wire.md`.
  */
 
 export interface DiallerOptions {
@@ -24,7 +25,7 @@ export interface DiallerOptions {
 }
 
 export interface AcceptorOptions {
-  /** Further secrets that a dialler may prove. */
+  /** Further secrets that are accepted from a dialler, besides the main secret. */
   readonly secretsAlso?: readonly string[] | undefined
   /** Bytes that identify this TLS channel; undefined on a plain connection. */
   readonly binding?: Buffer | undefined
@@ -65,7 +66,8 @@ export class DiallerHandshake {
     }
     const claims = claimsOf(hello, challenge)
     const texts = [channelLine(hello, binding) + claims]
-    // An old node behind a TLS proxy leaves `channelLine` out of its proof, so accept that too.
+    // An old node behind a TLS proxy omits the `channelLine` from the text that its proof covers.
+    // So accept a proof of the claims alone, too.
     if (hello.checksCertificate === true) texts.push(claims)
     const theirs = [challenge.proof, ...(challenge.proofsAlso ?? [])]
     const agreedText = (each: string) =>
@@ -79,7 +81,7 @@ export class DiallerHandshake {
       return { proof: proveSecret(each, 'dialler', hello.nonce, challenge.nonce, text) }
     }
     const isBound = binding !== undefined && hello.checksCertificate !== true
-    throw otherSecret(secret, (each) => agreedText(each) !== undefined, isBound)
+    throw secretMismatchError(secret, (each) => agreedText(each) !== undefined, isBound)
   }
 
   /**
@@ -224,7 +226,7 @@ function parseChallenge(message: unknown): Challenge {
   return challenge as Challenge
 }
 
-function otherSecret(
+function secretMismatchError(
   secret: string,
   isTheirs: (secret: string) => boolean,
   isBound: boolean,
@@ -256,13 +258,13 @@ function claimsOf(hello: Hello, challenge: Challenge): string {
 }
 
 /**
- * Returns a line for the proven text that ties the proofs to the connection. A man in the middle
- * has two TLS channels with different bindings, or one channel and one plain connection, so a proof
- * that is relayed fails.
+ * Returns the first line of the text that the proofs cover. The line ties the proofs to this
+ * connection. A man in the middle has two TLS channels with different bindings, or one channel and
+ * one plain connection, so a proof that is relayed fails.
  *
- * The line comes before the claims, which cannot imitate it, because they begin with a digit. After
- * the claims it could be forged: an attacker could append it to the last claim, the node's id,
- * which the dialler takes from a CHALLENGE that is not proven yet.
+ * The line comes before the claims, which cannot imitate it, because they begin with a digit. If
+ * the line came last, it could be forged: an attacker could append it to the last claim, the node's
+ * id, which the dialler takes from a CHALLENGE that is not proven yet.
  */
 function channelLine(hello: Hello, binding: Buffer | undefined): string {
   if (hello.role === 'client' && hello.checksCertificate === true) return 'certificate\n'

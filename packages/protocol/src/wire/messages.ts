@@ -17,7 +17,7 @@ export const MessageType = Object.freeze({
   GOODBYE: 5,
   /** f64 token: any number, which the PONG repeats. */
   PING: 6,
-  /** `Pong`: f64 the same token, f64 the sender's monotonic milliseconds, f64 its hybrid time. */
+  /** f64 the PING's token, f64 the sender's monotonic clock, f64 its hybrid clock; see `Pong`. */
   PONG: 7,
   /** u32 id, f64 deadline, then MessagePack { method, params }; see `control.ts`. */
   CALL: 8,
@@ -73,13 +73,14 @@ export const MessageType = Object.freeze({
 })
 
 /**
- * GET: u32 id, u8 level, u32 epoch (0 if unknown), f64 deadline, then the key.
+ * GET: u32 id, u8 consistency level, u32 epoch of the cluster map (0 if unknown), f64 deadline,
+ * then the key.
  *
- * PUT: u32 id, u8 level, u32 epoch, f64 deadline, then the cell. A delete is a PUT of a tombstone.
- * With the flag clientStamp the cell has the client's own stamp. Otherwise the stamp's milliseconds
- * are a lower bound for the coordinator's stamp, because an earlier attempt may have got a stamp up
- * to that time; 0 means no bound. The expiry is a time to live in milliseconds, which the
- * coordinator turns into a point in time.
+ * PUT: the same fields, then a cell instead of the key. A delete is a PUT of a tombstone. If the
+ * cell has the flag `clientStamp`, its stamp is the client's own. Otherwise the coordinator issues
+ * the stamp, and the milliseconds of the cell's stamp are a lower bound for it (0 means no bound),
+ * because an earlier attempt may have got a stamp up to that time. The cell's expiry is a time to
+ * live in milliseconds, which the coordinator turns into a point in time.
  */
 export const Request = Object.freeze({ id: 0, level: 4, epoch: 5, deadline: 9, rest: 17 })
 
@@ -94,8 +95,8 @@ export const Found = Object.freeze({ id: 0, cell: 4 })
 /** NOT_FOUND: u32 id. */
 export const NotFound = Object.freeze({ id: 0, bytes: 4 })
 /**
- * WRITTEN: u32 id, u8 acknowledged, u8 required, u8 flags, stamp. Flag 1 means superseded: the
- * client gave the stamp, and a newer version was already there.
+ * WRITTEN: u32 id, u8 acknowledgements received, u8 acknowledgements required, u8 flags, stamp.
+ * Flag 1 means superseded: the client gave the stamp, and a newer version was already there.
  */
 export const Written = Object.freeze({
   id: 0,
@@ -143,11 +144,11 @@ export const WriteMode = Object.freeze({
 export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
 
 /**
- * WRITE_ACK: u32 slot, u32 sequence, u8 outcome. After `dominated` follows the newer stamp, after
- * `belowRepairCutoff` the stamp that the write must exceed.
+ * WRITE_ACK: u32 slot, u32 sequence, u8 outcome (`ReplicaOutcome`). The outcome `dominated` is
+ * followed by the newer stamp, and `belowRepairCutoff` by the stamp that the write must exceed.
  *
- * READ_ACK: u32 slot, u32 sequence, u8 outcome. After `cell` follows the cell, after `vote` the 28
- * bytes of `writeVote`.
+ * READ_ACK: u32 slot, u32 sequence, u8 outcome. The outcome `cell` is followed by the cell, and
+ * `vote` by a 28-byte summary of the cell (see `writeVote`).
  *
  * The answer to MUTATE is `applied` or a refusal, without a stamp. In the answer to SLICE, `cell`
  * is followed by the slice's cells, and `vote` by their SHA-256.
@@ -187,9 +188,9 @@ export const ReplicaOutcome = Object.freeze({
    */
   promised: 137,
   /**
-   * The replica, which lies outside the home datacenters, has a plain write that is newer than the
-   * last change in this SERIAL cell. Storing the cell would hide that write. The replica sends the
-   * plain write to the home.
+   * The cell comes from a SERIAL operation, and storing it would hide a plain write that is newer
+   * than the cell's last change. This happens on replicas outside the home datacenters, which are
+   * those that run Paxos. The replica sends the plain write to the home datacenters.
    */
   hides: 138,
   /** Only in RELAY_ACK: the replica's answer will not come. It may have applied the write. */
@@ -281,7 +282,7 @@ export interface Welcome {
   /** The time by which the node judges stamps, if this is not the wall clock. */
   readonly stampTimeMs?: number
   readonly maxValueBytes: number
-  /** The limit for hashes, lists, sets, sorted sets and streams, if it is higher. */
+  /** The size limit for hashes, lists, sets, sorted sets and streams, if above `maxValueBytes`. */
   readonly dataTypeBytesMax?: number
   /** Whether the node refuses writes from clients. */
   readonly readOnly?: boolean

@@ -27,7 +27,7 @@ const SAMPLED = 1
 /** The length of a `tracestate` that W3C asks everyone to pass on. */
 const STATE_LENGTH_MAX = 512
 const STATE_MEMBERS_MAX = 32
-/** If a `tracestate` is too long, members above this length are dropped first. */
+/** If a `tracestate` (a list) is too long, its members above this length are dropped first. */
 const LARGE_MEMBER = 128
 const STATE_MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[ -+\--<>-~]{1,256}$/
 
@@ -46,7 +46,8 @@ export function parseTraceparent(text: string): TraceContext | undefined {
 }
 
 /**
- * Adds a `tracestate` to a context, unless it is invalid. If it is too long, members are dropped.
+ * Adds the `tracestate` in `text` to a context. An invalid `tracestate` is ignored. If it is too
+ * long, some of its comma-separated members are dropped.
  * @see https://www.w3.org/TR/trace-context/#tracestate-header
  */
 export function withTracestate(context: TraceContext, text = ''): TraceContext {

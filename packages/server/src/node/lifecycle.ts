@@ -42,7 +42,7 @@ export class Lifecycle {
   /** Whether the cluster has removed this node, or does not let it join. */
   private isRefused = false
 
-  /** @param owner Fatal errors and stops go through the node, as they do from other services. */
+  /** @param owner The `Node`. Fatal errors and stops go through it, as for other services. */
   constructor(
     private readonly parts: NodeParts,
     private readonly services: NodeServices,
@@ -125,7 +125,7 @@ export class Lifecycle {
     })
   }
 
-  /** Makes this node a member of the cluster that it joins, if it joins one. */
+  /** Makes this node a member of an existing cluster, if it was started to join one. */
   private async join(): Promise<void> {
     const { joining } = this.parts
     const { membership, members, context } = this.services
@@ -177,7 +177,7 @@ export class Lifecycle {
     await parts.spare.close()
     if (this.isRefused && parts.settings.rejoin) {
       const { latest } = services.membership
-      // Without a map, a rejoin may be refused again and again. A supervisor must restart the node.
+      // A node without a map may be refused again and again, so only a supervisor restarts it.
       this.willRejoin = (await loadRejoin().noteDeparture(parts, latest)) && latest !== undefined
     }
     try {
@@ -191,11 +191,11 @@ export class Lifecycle {
   }
 }
 
-/** On a stop, requests in flight get this long. Supervisors may kill a node after only 10 s. */
+/** Time to answer requests in flight on a stop. Supervisors may kill a node after only 10 s. */
 const ANSWERS_MS_MAX = 3_000
 /** Clients get this much time to close their connections. */
 const GOODBYES_MS_MAX = 500
-/** A Redis client that has been silent for this long will probably not send a command just now. */
+/** On a stop, a Redis connection closes after this much silence: no command is likely then. */
 const SILENCE_MS = 20
 const POLL_INTERVAL_MS = 5
 
@@ -219,8 +219,8 @@ interface DrainParts {
  * 1. Other nodes learn that this one stops, and send their requests elsewhere. New connections are
  *    refused, so that callers try another node.
  * 2. Clients leave. Clients of the SDK are notified, and the next HTTP answer has `Connection:
- *    close`. The Redis protocol has no such message, so a connection is closed while its client is
- *    silent.
+ *    close`. The Redis protocol has no such message, so each Redis connection is closed at a moment
+ *    when its client is silent.
  * 3. All requests that were accepted are answered.
  */
 async function drain(parts: DrainParts): Promise<void> {
@@ -266,8 +266,8 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
   const every = (intervalMs: number, toleranceMs: number, run: (lateMs: number) => void) =>
     timer.add({ intervalMs: () => intervalMs, toleranceMs, run })
   const work = [
-    // `every` takes an interval and a tolerance. So this runs twice a second if other work wakes
-    // the node that often, and otherwise once a second.
+    // `every` takes an interval, and a tolerance by which a run may be late. So this runs twice a
+    // second if other work wakes the node that often, and otherwise once a second.
     every(500, 500, () => members.tick()),
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
     every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),
@@ -277,7 +277,7 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     every(1_000, 500, () => parts.generations.tick(time.nowMs)),
     every(1_000, 500, () => parts.bucket.tick(time.nowMs)),
     every(1_000, 500, () => parts.leftovers.tick(time.nowMs)),
-    // The sweeper removes something at most once an hour.
+    // The file sweeper removes files at most once an hour, so a rare tick is enough.
     every(60_000, 1_000, () => files.tick(time.nowMs)),
   ]
   const { tls } = parts
@@ -290,8 +290,8 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
 }
 
 /**
- * Makes a node a member of the cluster that it finds. A founding member looks for one while it
- * waits to found its own, and founds none once it has seen one.
+ * Finds an existing cluster, and makes the node a member. A founding member searches too, while it
+ * waits to found a new cluster. Once it has seen an existing cluster, it never founds one.
  *
  * @returns the cluster map that contains the node.
  * @throws CassioError; CASSIO_CLOSED when `joining` was closed.

@@ -132,7 +132,7 @@ export class NodeCalls {
     if (method === 'status') return reports.statusOfAll()
     if (method === 'traffic') return reports.trafficOfAll()
     if (method === 'hot-keys') {
-      return readableKeys(await reports.hotKeysOfAll(), login, membership.view?.map ?? {})
+      return keepReadableKeys(await reports.hotKeysOfAll(), login, membership.view?.map ?? {})
     }
     if (method === 'log-level' || method === 'profile') {
       this.diagnostics ??= new (loadDiagnostics().Diagnostics)(this.parts.ports)
@@ -234,7 +234,7 @@ export class NodeCalls {
     }
     if (method !== 'scan' && method !== 'scan-by-key') return undefined
     const { level, keysOnly, omitsLarge } = (params ?? {}) as Partial<ScanParams>
-    // An unknown consistency level is counted as the first one here, and refused later.
+    // The metrics count an unknown consistency level as `LEVELS[0]`. It is refused later.
     const code = Math.max(0, LEVELS.indexOf(String(level))) as LevelCode
     return times.watch(Verb.scan, code, undefined, async () => {
       const { servingRefusal } = this.parts.stamper
@@ -279,7 +279,7 @@ export class NodeCalls {
     return answerTransaction({ run }, params, options, elsewhere)
   }
 
-  /** Serves an atomic operation that a node outside the home datacenters has forwarded. */
+  /** Serves an atomic operation forwarded from outside the home (the Paxos datacenters). */
   private atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
     const { serial } = this.parts
     if (serial.home === undefined) {
@@ -385,8 +385,8 @@ export class NodeCalls {
   }
 
   /**
-   * Returns the view by which to serve a call about partitions. Its map is not older than the
-   * caller's, and these partitions have the same replicas in both maps.
+   * Returns the view by which to serve a call about partitions. The view's map is at least as new
+   * as the caller's, and the call's partitions have the same replicas in both maps.
    * @throws CassioError CASSIO_STALE_MAP.
    */
   private async viewFor(params: unknown): Promise<ClusterView> {
@@ -411,8 +411,8 @@ function partitionsOf(view: ClusterView, params: unknown): readonly number[] {
   return [partitionOfKey(key, view.table.partitionBits)]
 }
 
-/** Leaves out the keys that the caller may not read. Truncated keys are checked as they are. */
-function readableKeys(
+/** Omits hot keys that the caller may not read. A truncated key is checked as truncated. */
+function keepReadableKeys(
   report: HotKeysReport,
   { permissions }: Login,
   map: Pick<ClusterMap, 'keyspaces'>,

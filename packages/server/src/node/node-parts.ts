@@ -71,9 +71,10 @@ import { SpareSpace } from './spare-space'
 /**
  * Chooses the key prefixes that go into each table's outline, a Bloom filter that lets scans skip
  * the table. No scan looks for colocated keys (elements of large collections), so one prefix covers
- * them all. Treated as text, their binary names would take 5 bytes each in the outlines.
+ * them all. If the rule for text keys applied to them, each of their binary names would add 5 bytes
+ * to the outlines.
  */
-const BEGINNINGS: readonly BeginningRule[] = [
+const OUTLINE_PREFIX_RULES: readonly BeginningRule[] = [
   { prefix: Buffer.alloc(0), lengths: [], text: true },
   { prefix: COLOCATED_KEY_PREFIX, lengths: [1], text: false },
 ]
@@ -98,7 +99,9 @@ export interface NodeParts {
   /** The keyspace id for each keyspace number, as read from the file `keyspaces` at the start. */
   readonly blocks: ReadonlyMap<number, number>
   readonly heldTombstones: HeldTombstones
+  /** Sends hints to the other members. */
   readonly carrier: HintTransport
+  /** Disk space that is set aside so that the node can start on a full disk. */
   readonly spare: SpareSpace
   readonly hints: Hints
   readonly local: LocalReplica
@@ -120,7 +123,7 @@ export interface NodeParts {
 
 /**
  * Opens a data directory.
- * @param onFatal Called if something in it fails later on.
+ * @param onFatal Called if one of the opened parts fails later on.
  * @throws CassioError, system errors. Nothing stays open then.
  */
 export async function openNodeParts(
@@ -201,7 +204,7 @@ async function resolveLayout(
   }
 }
 
-/** Omits default names, so that a node relabelled by `--place` can restart with its old options. */
+/** Omits a default datacenter or rack, so that old options still work after `--place`. */
 function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
   return {
     ...(datacenter !== DEFAULT_DATACENTER && { datacenter }),
@@ -403,7 +406,7 @@ export function openNodeStore(
       partitionOf: (hash, bytes, from, to) =>
         partitionOfKeyAt(bytes, from, to, hash, settings.partitionBits),
       earlierPartitionOf: (hash) => partitionOf(hash, settings.partitionBits),
-      beginnings: BEGINNINGS,
+      beginnings: OUTLINE_PREFIX_RULES,
       proof,
       ...hooks,
     },

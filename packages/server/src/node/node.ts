@@ -100,7 +100,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const parts = await openNodeParts(settings, onFatal, () => node?.membership.view)
     try {
       node = new Node(parts)
-      // A store that has failed in the meantime cannot serve any more.
+      // The store may have failed before the node existed. Then the start must fail.
       if (early !== undefined) throw early
       await node.lifecycle.open()
       parts.spare.keep()
@@ -237,7 +237,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     }
   }
 
-  /** @param login Absent for a caller that has proven the secret. */
+  /** Opens the session of a native connection. @param login Absent if it used the secret. */
   adopt(link: Link, hello: Hello, login?: Login): LinkOwner {
     this.logConnection(hello.role === 'peer' ? 'peer' : 'native', link.connection, login?.user)
     const session = this.openSession(link, hello, login)
@@ -271,10 +271,10 @@ export class Node implements AcceptorOwner, MembershipOwner {
   }
 
   /**
-   * Reads the files of `tlsCert`, `tlsKey` and `tlsCa` now, as the node also does every minute.
-   * Connections stay open, unless they rely on a CA that was removed. If the files cannot be used,
-   * or if peers or clients would refuse them, the node keeps the earlier ones, and reports this in
-   * its log and status. Never rejects.
+   * Reads the files of `tlsCert`, `tlsKey` and `tlsCa` now; the node also does that every minute.
+   * Connections stay open, unless they rely on a CA that was removed. If the new files cannot be
+   * used, or if peers or clients would refuse them, the node keeps its earlier certificates, and
+   * reports this in its log and status. Never rejects.
    */
   async reloadTls(): Promise<TlsReload> {
     return (await this.parts.tls?.reload()) ?? { isChanged: false }

@@ -16,34 +16,35 @@ import type { NodeParts } from './node-parts'
 import { SpareSpace } from './spare-space'
 
 /**
- * The option `rejoin`: a node that has left its cluster deletes its data, and joins as a new one.
+ * The option `rejoin`: a node that has left its cluster deletes its data, and joins as a new node.
  *
- * 1. When the node learns of its removal, it writes the record `left` with its id, and stops.
+ * 1. When the node learns of its removal, it writes this record to the file `left`, and stops.
  * 2. The next start locks the directory, and asks the cluster until `judgeDeparture` has decided
  *    whether the data may be deleted.
  * 3. If so, the node notes that in the record, and deletes its files, the identity last. Then it
  *    deletes the record, and starts like any empty node.
  *
  * After a crash before step 1, the node learns of its removal again. After a later crash, the next
- * start continues. The record applies only to the identity that it names, so it can never delete a
- * successor's data.
+ * start continues. The record applies only to the node id that it names, so it can never delete the
+ * data of a later node in the same directory.
  *
- * Rejected: asking the cluster at every start, because a member must start while all others are
- * down. Also rejected: emptying the directory, which may hold logs, certificates or `lost+found`.
+ * Rejected: asking the cluster at every start, because a member must be able to start while all
+ * others are down. Also rejected: emptying the directory, which may hold logs, certificates or
+ * `lost+found`.
  */
 interface LeftRecord {
   readonly nodeId: string
   /** Whether the node held no replicas any more when it was removed. */
   readonly hasHandedOver: boolean
-  /** Set once it is decided that the data is deleted. */
+  /** Set once the node has decided to delete its data. */
   readonly isErasing: boolean
 }
 
 const ASK_EVERY_MS = 1_000
 
 /**
- * The record files to delete, including variants such as `NAME.aside`. The file `recovery` stays,
- * so that a `--recover` that is still in the settings does not work a second time.
+ * The small state files to delete, each with its variants such as `NAME.aside`. The file `recovery`
+ * stays, so that a `--recover` that is still in the settings does not work a second time.
  */
 const RECORDS: readonly string[] = [
   'MANIFEST',
@@ -70,7 +71,8 @@ export async function noteDeparture(
   { settings, identity: { nodeId }, store, spare, ports }: NodeParts,
   map: ClusterMap | undefined,
 ): Promise<boolean> {
-  // A node gets no cells before its first map. If it has some, its map was deleted by hand.
+  // A node gets no cells before its first map. Cells without a map mean that the map was deleted by
+  // hand, so the data is kept.
   if (map === undefined && store.newestStamp() !== undefined) return false
   const hasHandedOver = map === undefined || holdsNothing(map, nodeId)
   const record: LeftRecord = { nodeId, hasHandedOver, isErasing: map === undefined }
@@ -140,7 +142,7 @@ async function mayErase(
       const verdict = await askVerdict(joining, own)
       if (verdict.do === 'erase') return true
       if (verdict.do === 'stay') {
-        // Nodes that disagree about the removal must not make this one restart without a pause.
+        // If nodes disagree about the removal, this node restarts repeatedly. Slow that down.
         await sleep(ports.timers, ASK_EVERY_MS)
         return false
       }
@@ -165,7 +167,7 @@ async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict>
 async function erase(disk: Disk, directory: string): Promise<void> {
   const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => HINTED.test(id))
   for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {
-    // The folder may be a file system of its own.
+    // The folder may be a mount point, which has a `lost+found`.
     await removeAll(disk, `${directory}/${folder}`, (name) => name !== 'lost+found')
   }
   for (const records of [RECORDS, ['cluster-map'], ['identity']]) {

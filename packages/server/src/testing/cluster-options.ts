@@ -26,16 +26,16 @@ export interface ClusterOptions {
 export interface SimulatedClusterOptions extends ClusterOptions {
   /** Simulates clock, network and disks. */
   readonly simulated: true
-  /** The time that a message needs from one datacenter to another. Default 0. */
+  /** The time that a message takes from one datacenter to another. Default 0. */
   readonly latencyMs?: number
   /** The same seed replays the same run. Default 1. */
   readonly seed?: number | string
-  /** 'drawn' lets the seed lower thresholds and disable fast paths. Default: as in production. */
+  /** 'drawn' lowers thresholds and disables fast paths at random. Default: as in production. */
   readonly tuning?: TuningChoice | undefined
   /**
-   * Inside `run` and `advance`, `setTimeout` and the like use virtual time, and that time waits for
-   * real I/O. `Date` and `performance.now` skip the same waits as the timers. With false all of
-   * them stay real. Default true.
+   * Whether timers such as `setTimeout` use virtual time inside `run` and `advance`. Virtual time
+   * waits for real I/O. `Date` and `performance.now` jump ahead by the waits that the timers skip.
+   * With false, timers and clocks stay real. Default true.
    */
   readonly virtualTimers?: boolean | undefined
   /**
@@ -46,7 +46,7 @@ export interface SimulatedClusterOptions extends ClusterOptions {
 }
 
 // Test clusters warn about options that have no effect. An error would break existing tests. But
-// without a warning, a test with a misplaced `secret` would pass although its nodes have none.
+// without a warning, a test with a misplaced `secret` would pass although its nodes have no secret.
 
 const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate', 'latencyMs']
 const CLUSTER_OPTIONS = ['nodes', 'datacenters', 'node', 'simulated', ...SIMULATION_OPTIONS]

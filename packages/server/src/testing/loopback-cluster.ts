@@ -17,7 +17,7 @@ import { warnOfNodeOptions } from './cluster-options'
 import { MemberChanges } from './member-changes'
 import { until } from './until'
 
-/** How often a start is tried. Another process may take a chosen port before the node listens. */
+/** The most attempts to start a cluster. Another process may take a chosen port first. */
 const ATTEMPTS_MAX = 5
 
 /** Real nodes on loopback, all in this process. Created by `startCluster`. */
@@ -25,7 +25,7 @@ export class LoopbackCluster {
   private readonly nodes: (Node | undefined)[] = []
   /** The addresses of all nodes, HOST:PORT, by index. */
   readonly contactPoints: readonly string[]
-  /** All changes of members, including those of `add`, `drain`, `remove` and `replace`. */
+  /** Changes the cluster's members. `add`, `drain`, `remove` and `replace` are shortcuts to it. */
   readonly members: MemberChanges
 
   private constructor(

@@ -26,7 +26,7 @@ export class SimulatedCluster {
   readonly simulation: Simulation
   /** The addresses of all nodes, HOST:PORT, by index. */
   readonly contactPoints: readonly string[]
-  /** All changes of members, including those of `add`, `drain`, `remove` and `replace`. */
+  /** Changes the cluster's members. `add`, `drain`, `remove` and `replace` are shortcuts to it. */
   readonly members: MemberChanges
   private readonly founders: string[]
   private readonly machines: SimProcess[]
@@ -42,8 +42,8 @@ export class SimulatedCluster {
     this.options = layout.options
     this.sites = new NodeSites(layout)
     this.longLinks = new LongLinks(this.simulation, latencyMs)
-    // These host names exist only in the simulation, so a client that was not given `clientPorts`
-    // cannot reach a real cluster by mistake.
+    // The machines' host names exist only in the simulation, so a client that was not given
+    // `clientPorts` cannot reach a real cluster by mistake.
     this.machines = layout.datacenters.map((_, index) => this.newMachine(index))
     this.founders = this.machines.map(addressOf)
     this.contactPoints = [...this.founders]
@@ -116,7 +116,7 @@ export class SimulatedCluster {
 
   /**
    * Returns the simulated I/O for a client on its own machine: `new CassioClient({ ports, … })`.
-   * @param datacenter Where the machine is. By default it is near all nodes, and never cut off.
+   * @param datacenter The machine's. By default the machine is near all nodes, and never cut off.
    */
   clientPorts(name = 'client', datacenter?: string): Ports {
     if (datacenter !== undefined) this.longLinks.place(name, datacenter)
@@ -133,7 +133,7 @@ export class SimulatedCluster {
   }
 
   /**
-   * Lets time pass until `work` settles, and settles like it.
+   * Lets virtual time pass until `work` settles, and returns its result or throws its error.
    * @param limitMs After this much virtual time, `work` counts as stuck. Default: one hour.
    */
   run<T>(work: Promise<T> | (() => Promise<T>), limitMs?: number): Promise<T> {
@@ -257,9 +257,9 @@ export class SimulatedCluster {
 
   /**
    * Puts all machines to sleep until `wake`, those of the clients too, as when a laptop's lid is
-   * closed. Let time pass in between.
-   * @param clocks Which clocks count the sleep: 'both' the wall clock and the monotonic one, as on
-   *   macOS and Windows, or only the 'wall' clock, as on Linux.
+   * closed. Let virtual time pass before you call `wake`.
+   * @param clocks Which clocks count the sleep: 'both' (wall and monotonic), as on macOS and
+   * Windows, or only 'wall', as on Linux.
    */
   suspend(clocks: 'both' | 'wall' = 'both'): void {
     this.simulation.suspend(clocks)
@@ -272,13 +272,13 @@ export class SimulatedCluster {
 
   /**
    * Gives a node a slow processor, also after restarts: its work takes virtual time, about `factor`
-   * times as much as on a real machine. With 0 it takes none, as at first.
+   * times as much as on a real machine. With 0, the default, work takes no time.
    */
   slowDown(index: number, factor: number): void {
     this.machine(index).setProcessor(factor === 0 ? undefined : processorCost(factor))
   }
 
-  /** Moves a node's wall clock by `ms`, forwards or back. A restart does not change that. */
+  /** Moves a node's wall clock by `ms`, forwards or back. The skew survives restarts. */
   skewClock(index: number, ms: number): void {
     this.machine(index).skewClock(ms)
   }
@@ -351,7 +351,7 @@ function processorCost(factor: number): ProcessorCost {
   return { eventMs: 0.01 * factor, kibMs: 0.002 * factor, stepMs: 0.001 * factor }
 }
 
-/** The node's work so far, in units of processor cost. Refusals count only in `requests`. */
+/** The node's work so far, in steps of processor cost. A refused request counts as one step. */
 function stepsOf(counters: Counters): number {
   const { requests, reads, writes, cellsTaken, serialReads, serialWrites } = counters
   return requests + 4 * (reads + writes) + 3 * cellsTaken + 100 * (serialReads + serialWrites)

@@ -6,7 +6,7 @@ interface Entry {
   readonly values: Row
 }
 
-/** How many changes are kept for subscribers that resume. Fly.io's Corrosion keeps as many. */
+/** How many changes are kept for resuming subscribers. The number is from Fly.io's Corrosion. */
 export const LOG_CHANGES = 500
 /** Limits the size of those changes. */
 const LOG_BYTES = 8 * 1024 * 1024
@@ -92,7 +92,7 @@ export class LiveResult {
     this.changeId = this.firstChangeId
   }
 
-  /** Returns an empty result with higher change ids, so no caller can resume from an old id. */
+  /** Returns an empty result with higher change ids, so that old ids cannot be resumed from. */
   successor(): LiveResult {
     return new LiveResult(this.changeId + 1)
   }

@@ -17,17 +17,18 @@ import { LiveQuery, type QueryInstance } from './live-query'
 import { LiveResult } from './live-result'
 
 export interface SubscriptionsOwner extends Pick<ViewOwner, 'ports' | 'limits'> {
-  /** @returns undefined while the view, or one of these tables, is being filled. */
+  /** @returns undefined while the view (the SQLite copy) or one of these tables is being filled. */
   readyFor(tables: KeyTableNames): Statements | undefined
 }
 
 /** One SQL text with one list of parameters. */
 interface Subscription extends QueryInstance {
+  /** The SQL and its parameters, encoded. Identical requests share a subscription by this name. */
   readonly name: string
   readonly sql: string
   readonly tables: KeyTableNames
   columns: readonly string[]
-  /** With the option `keepsColumns`: the ids of the columns to keep returning in later schemas. */
+  /** The ids of the columns to return even after a schema change. Set by `keepsColumns`. */
   readonly keptColumns: readonly string[] | undefined
   /** Whether a new schema has changed the columns, so that the listeners need all rows again. */
   isRenewed: boolean
@@ -48,9 +49,9 @@ const PAUSE_FACTOR = 10
 const PAUSE_MS_MIN = 50
 /** A query that reads the clock is rerun at this interval, even without changes. */
 const CLOCK_MS = 1_000
-/** Whole queries are rerun in slices of this length. An equally long pause follows each slice. */
+/** Due queries are rerun for about this long at a stretch. An equally long pause follows. */
 const SLICE_MS = 20
-/** If a batch of changes needs more one-row reruns of a query, the whole query is rerun. */
+/** The most one-row reruns of a query per batch of changes. Beyond it, the whole query reruns. */
 const ROW_RUNS_MAX = 10_000
 /** A subscription without listeners can be resumed for this long. */
 const IDLE_MS = 60_000
@@ -99,7 +100,7 @@ export class Subscriptions {
       const keepsColumns = params.keepsColumns === true
       const name = fingerprint([sql, Number(keepsColumns), ...values])
       live = this.byName.get(name)
-      // A subscription that kept old columns is not shared: a new one takes its place in `byName`.
+      // A subscription that still returns an old schema's columns is not shared, but replaced here.
       if (live === undefined || (keepsColumns && !hasColumns(live, query))) {
         const keptColumns = keepsColumns ? query.columnIds : undefined
         live = this.open(statements, query, { name, values, tables, keptColumns }, deadline)
@@ -141,7 +142,8 @@ export class Subscriptions {
       }
     }
     for (const live of updated) {
-      // A subscription that is due publishes after its full run, which completes the changes.
+      // A subscription that is due publishes only after its full run, when its changes are
+      // complete.
       if (!this.due.has(live)) this.attempt(live, () => this.publish(live))
     }
     this.schedule()
@@ -195,7 +197,7 @@ export class Subscriptions {
     this.byName.set(live.name, live)
     this.byId.set(id, live)
     try {
-      // `live` is already added to the query, so ending an idle subscription cannot free the query.
+      // `live` has already been added to the query, so `endIdle` cannot free the query.
       if (this.size > limits.subscriptionsMax) this.endIdle()
       if (this.size > limits.subscriptionsMax) {
         const advice = 'Close some, or use another node.'
@@ -370,7 +372,7 @@ export class Subscriptions {
     }
   }
 
-  /** Returns the shared compiled query. The caller must add an instance, or `release` it. */
+  /** Returns the shared compiled query. The caller must add a subscription or call `release`. */
   private queryFor(
     statements: Statements,
     sql: string,

@@ -16,11 +16,11 @@ import type { Schema, StoredQuery, Table } from './schema'
 import { scratchGuard } from './scratch'
 
 const TABLES_MAX = 1_000
-/** Excludes a leading dot (`sql/.` keys are not rows), and names that SQLite or the view use. */
+/** Excludes a leading dot (`sql/.` keys are not rows), and names used by SQLite or by us. */
 const TABLE_NAME = /^(?!\.|sqlite_|cassio_|pragma_|jsonb?_(each|tree)$)\P{Cc}{1,128}$/iu
 /** SQL scripts often have these statements around their CREATEs. They define no tables. */
 const IGNORED_VERBS = ['PRAGMA', 'BEGIN', 'COMMIT', 'END', 'ANALYZE', 'VACUUM']
-/** SQLite creates these tables by itself. They occur in the output of its shell's `.schema`. */
+/** SQLite creates these tables by itself. The SQLite shell's `.schema` prints them too. */
 const OWN_TABLES = /^SQLITE_(SEQUENCE|STAT\d)$/
 
 /**
@@ -36,7 +36,7 @@ export function parseSchema(sql: string, scratch: Database): Schema {
 }
 
 /**
- * Like `parseSchema`, but adds mistakes in statements to `mistakes` instead of throwing.
+ * Like `parseSchema`, but a faulty statement is recorded in `mistakes` instead of throwing.
  * @returns the part of the schema that was parsed, and the upper-case names of the faulty tables.
  */
 export function parseLeniently(

@@ -1,6 +1,6 @@
 import type { SqlColumnInfo, SqlTableInfo, SqlValue } from '@cassiopeia/protocol'
 
-/** BLOB affinity converts no values. @see https://sqlite.org/datatype3.html#type_affinity */
+/** A column's type affinity. BLOB converts no values. See https://sqlite.org/datatype3.html */
 export type Affinity = 'INTEGER' | 'REAL' | 'NUMERIC' | 'TEXT' | 'BLOB'
 export type Collation = 'BINARY' | 'NOCASE' | 'RTRIM'
 
@@ -19,7 +19,7 @@ export interface Column extends SqlColumnInfo {
   readonly fill: SqlValue | undefined
   /** Whether `fill` has the storage class REAL. */
   readonly isFillReal: boolean
-  /** The default that `fill` comes from: the column's default when the column was added. */
+  /** The column's default at the time when the column was added. `fill` is derived from it. */
   readonly firstDefault: string | null
   /** Whether the default differs from one INSERT to the next, like CURRENT_TIMESTAMP. */
   readonly hasVaryingDefault: boolean
@@ -74,7 +74,7 @@ export interface Table {
   readonly references: readonly string[]
 }
 
-/** The result of CREATE VIEW. The name `View` is taken by the SQLite copy of the tables. */
+/** An SQL view (CREATE VIEW). The name `View` already means the SQLite copy of the tables. */
 export interface StoredQuery {
   readonly name: string
   readonly sql: string

@@ -7,16 +7,17 @@ import { fillOf, textOfName } from './read-table'
 import type { Column, Schema, Table } from './schema'
 
 /**
- * Encodes the value of `sql/.schema`: see docs/internals/formats/sql.md.
+ * Encodes the schema as the value of the key `sql/.schema`: see docs/internals/formats/sql.md.
  *
- * Version 1 is the schema's plain text. It is used whenever release 0.2.0 would interpret that text
- * as this release does.
+ * Format version 1 is the schema's plain text. It is used whenever release 0.2.0 would interpret
+ * that text as this release does.
  *
- * Version 2 must stop the SQL engines of release 0.2.0, which may run in any client. An unparsable
- * text would not stop them: they would keep their last schema, and go on writing with it. So the
- * value is a schema that 0.2.0 parses, but whose only table has an unknown collation and cannot be
- * opened. The engine then ends with SQLite's error, which quotes the collation's name, and that
- * name tells the user to upgrade. The real schema follows in an SQL comment.
+ * Format version 2 must stop the SQL engines of release 0.2.0, which may run in any client. An
+ * unparsable text would not stop them: they would keep their last schema, and go on writing with
+ * it. So the value is a dummy schema (`GUARD`) that 0.2.0 parses, but whose only table has an
+ * unknown collation and cannot be opened. The engine then ends with SQLite's error, which quotes
+ * the collation's name, and that name tells the user to upgrade. The real schema follows in an SQL
+ * comment.
  */
 
 const VERSION = 2
@@ -24,7 +25,7 @@ const HEAD = /^-- cassio schema, version (\d+)\n/
 const GUARD =
   "CREATE TABLE upgrade_needed (id TEXT PRIMARY KEY, CHECK (id <> '' COLLATE " +
   '"the SQL schema needs Cassiopeia 0.3.0 or later: upgrade this program")) STRICT;'
-/** The limit for the value. It leaves space for the key in the transaction that stores both. */
+/** The limit for the value. The rest of `SQL_BYTES_MAX` is left for the value's key. */
 const STORED_BYTES_MAX = SQL_BYTES_MAX - 1024
 
 interface Stored {

@@ -34,7 +34,7 @@ type Exports = Readonly<Record<string, unknown>>
 const { WebAssembly: wasm } = globalThis as unknown as { readonly WebAssembly: Api }
 
 const PAGE_BYTES = 65_536
-/** The memory sizes that the binary was built for. */
+/** The initial and maximum memory size that the binary was built for, in pages. */
 const PAGES = { initial: 128, maximum: 32_768 }
 /** Memory grows by at least this much, because each growth replaces the buffer. */
 const GROWTH_BYTES = 4 * 1024 * 1024
@@ -82,7 +82,7 @@ export class WasmHost {
     return at === 0 ? '' : this.heap.toString('utf8', at, this.heap.indexOf(0, at))
   }
 
-  /** Returns a C pointer to `run`. That needs a WebAssembly function, so a tiny module wraps it. */
+  /** Returns a C pointer to `run`. C can call only WebAssembly, so a tiny module wraps `run`. */
   pointerTo(run: (...values: never[]) => unknown, takes: number[], returns: number[]): number {
     const type = [1, 0x60, takes.length, ...takes, returns.length, ...returns]
     const header = [0, 0x61, 0x73, 0x6d, 1, 0, 0, 0]
@@ -128,7 +128,7 @@ export class WasmHost {
       // Nodes may be in different time zones, so 'localtime' is made to fail.
       _tzset_js: () => {},
       _localtime_js: () => 1,
-      // The only file that can be opened. SQLite reads its random seed from it.
+      // Only /dev/urandom can be opened. SQLite reads its random seed from it.
       __syscall_openat: (_directory: number, path: number) =>
         this.text(path) === '/dev/urandom' ? RANDOM_FD : -ENOSYS,
       fd_read: (_fd: number, vector: number, _count: number, readAt: number) => {

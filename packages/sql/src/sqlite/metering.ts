@@ -29,7 +29,7 @@ const Op = {
   shiftRight: 0x76,
   extended: 0xfc,
 } as const
-/** The opcodes that follow `Op.extended`. Those up to `conversionLast` convert numbers. */
+/** The opcodes that follow `Op.extended`. Opcodes 0 to `conversionLast` are number conversions. */
 const Extended = { conversionLast: 7, copy: 10, fill: 11 } as const
 const HEADER_BYTES = 8
 const NO_RESULT = 0x40
@@ -83,7 +83,7 @@ interface Meters {
 }
 
 /**
- * @param binary Must define its own table and globals, and import none.
+ * @param binary Must define its own function table and globals, instead of importing them.
  * @throws Error if the binary has an unknown instruction.
  */
 export function withMetering(binary: Uint8Array): Uint8Array {
@@ -100,6 +100,7 @@ export function withMetering(binary: Uint8Array): Uint8Array {
   }
   const refuelType = append(Section.type, RETURNS_I32)
   const fuel = append(Section.global, MUTABLE_I32)
+  // A global that saves the length of a copy or fill while its fuel is charged.
   const length = append(Section.global, MUTABLE_I32)
   // The host's function is appended to the table, so its index is the table's initial size. That
   // size begins at byte 3 of the section.

@@ -10,9 +10,9 @@ import { I32, type WasmHost } from './host'
  * without tables, and stopping the call breaks only the spare. Both instances have the same code,
  * so the results are the same.
  *
- * `sqlite3_create_function` cannot do this: small calls could no longer reach the built-in
- * function, and LIKE would no longer use indexes. Instead we patch the pointers in SQLite's own
- * list of functions.
+ * To redirect the calls, we patch the pointers in SQLite's own list of functions. Overriding them
+ * with `sqlite3_create_function` would not do: small calls could no longer reach the built-in
+ * function, and LIKE would no longer use indexes.
  */
 
 /** An instance with an open database. */
@@ -23,7 +23,7 @@ export interface Instance {
 }
 
 const NAMES = 'instr replace like glob trim ltrim rtrim unhex json_patch jsonb_patch'.split(' ')
-/** A call stays in the main instance up to this product of argument lengths: some 30 ms. */
+/** A call stays in the main instance up to this product of argument lengths (30 ms of work). */
 const STEPS_IN_PLACE_MAX = 2 ** 23
 /** The offsets, in 32-bit words, of the fields of `struct FuncDef` in sqliteInt.h. */
 const FuncDef = { argumentCount: 0, flags: 1, call: 4, name: 8 } as const
@@ -32,7 +32,7 @@ const FLAG_BUILT_IN = 0x80_0000
 const STATIC_BYTES = 1024 * 1024
 const JSON_SUBTYPE = 74
 
-/** @param isLate Returns undefined while the running statement has no deadline. */
+/** @param isLate Whether the running statement is past its deadline; undefined if it has none. */
 export function wrapSlowFunctions(
   main: Instance,
   open: () => Instance,

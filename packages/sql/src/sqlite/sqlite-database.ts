@@ -20,12 +20,12 @@ import { type Instance, wrapSlowFunctions } from './slow-functions'
 const PROGRESS_STEPS = 200
 /** Values up to this size are bound without an allocation. */
 const SCRATCH_BYTES = 16 * 1024
-/** Limits a result row. SQLite does not, and every column may repeat one large value. */
+/** Limits a result row. SQLite limits only values, and every column may repeat a large one. */
 const ROW_BYTES_MAX = 4 * VALUE_BYTES_MAX
 const LIMITS = [
   [C.limitLength, VALUE_BYTES_MAX],
   [C.limitSqlLength, 2 * SQL_BYTES_MAX],
-  // SQLite handles expressions and compound SELECTs by recursion, on a small stack.
+  // SQLite recurses over expressions and compound SELECTs, and its stack is small.
   [C.limitExpressionDepth, 200],
   [C.limitCompoundSelect, 100],
   [C.limitProgramLength, 1_000_000],
@@ -77,7 +77,7 @@ class SqliteDatabase implements Database {
   private guard: Guard | undefined
   /** Whether SQLite is compiling or running a statement. */
   private isEntered = false
-  /** An error from the guard's `onChange`, kept so that it does not unwind SQLite's stack. */
+  /** An error from the guard's `onChange`. Throwing it at once would unwind SQLite's stack. */
   private thrown: unknown
 
   constructor(open: () => Instance, isLocal = false) {
@@ -258,9 +258,9 @@ class SqliteDatabase implements Database {
   }
 
   /**
-   * Stops a late statement whose steps are too slow for the progress handler. This first interrupts
-   * SQLite, which then stops before the next row. Once the statement is overdue, this throws, which
-   * breaks the database.
+   * Stops a statement that is past its deadline, if its steps are too slow for the progress handler
+   * to do so. This first interrupts SQLite, which then stops before the next row. If the statement
+   * still runs when `Guard.isOverdue` turns true, this throws, which breaks the database.
    */
   private stopIfLate(): void {
     const { guard } = this

@@ -80,7 +80,8 @@ export class Authorizer {
           ? invalid(`the function ${second} is not available`)
           : undefined
       case Action.read: {
-        // Without a column, the name may be a WITH table. `compile` checks real tables later.
+        // With no column, the table may be one from a WITH clause. `compile` checks real ones
+        // later.
         const isBare = second === '' && !/^(pragma|sqlite)_/i.test(table)
         const isKnown = this.catalog.isReadable(table) || TABLE_FUNCTIONS.test(table)
         return isBare || isKnown ? undefined : unreadable(table)
@@ -98,7 +99,8 @@ export class Authorizer {
 
 /**
  * Returns the single statement in `sql`, without the comments around it.
- * @param tables Name and SELECT of each table over a key prefix. They become a WITH clause.
+ * @param tables Name and SELECT of each table that shows the keys with some prefix. They become a
+ * WITH clause.
  * @throws CassioError CASSIO_INVALID.
  */
 export function statementIn(sql: string, tables: readonly (readonly [string, string])[]): string {
@@ -149,7 +151,7 @@ export function compile(
   const isPlan = sql.startsWith(PLAN)
   let combinesRows = false
   // An AUTOINCREMENT insert opens `sqlite_sequence` once to read and once to write. Any further
-  // read is refused, so count reads minus writes.
+  // read must be refused, so count reads minus writes.
   let sequenceReads = 0
   try {
     const program = db.prepare(`EXPLAIN ${isPlan ? sql.slice(PLAN.length) : sql}`)

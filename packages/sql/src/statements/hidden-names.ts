@@ -15,11 +15,11 @@ import type { KeyTableNames } from './requests'
 /**
  * Answers a caller as if the tables that are hidden from it did not exist.
  *
- * - A declared table is hidden from a caller that may read neither its rows nor the schema.
- * - So is a CREATE VIEW that needs a hidden table.
- * - A table over a key prefix has an internal name, which is hidden unless the request names that
- *   prefix. The audit log records only the prefixes that a request names, so a statement must not
- *   read any other.
+ * - A table of the schema is hidden from a caller that may read neither its rows nor the schema.
+ * - So is an SQL view that needs a hidden table.
+ * - A request can also query the keys with some prefix as a table. That table's internal name is
+ *   hidden unless the request names the prefix. The audit log records only the prefixes that a
+ *   request names, so a statement must not read any other prefix.
  *
  * SQLite's errors would reveal the columns of a hidden table. A success would too: the optimizer
  * drops unused subqueries and joins, so their tables escape the permission check. A statement that
@@ -128,7 +128,7 @@ interface Mentioned {
 interface Mentions {
   readonly all: readonly Mentioned[]
   readonly views: readonly StoredQuery[]
-  /** The visible tables, as JSON, with which the statement last compiled. Saves a recompile. */
+  /** The names of the visible tables at the last successful compile, as JSON. Saves a recompile. */
   enough: string | undefined
 }
 

@@ -50,9 +50,9 @@ const CACHED_LENGTH_MAX = 8_192
 const PAGE_FACTOR = 1.1
 const BASE_BYTES = 8 * 1024 * 1024
 /**
- * The time that a late statement gets to stop by itself, for example to finish a sort. After a
- * forced stop, the view (the SQLite copy of the tables) must be reloaded. So this time grows with
- * the view's size, and `bytesPerMs` is about the speed of loading.
+ * The time that a statement past its deadline gets to stop by itself, for example to finish a sort.
+ * After a forced stop, the view (the SQLite copy of the tables) must be reloaded. So this time
+ * grows with the view's size, and `bytesPerMs` is about the speed of loading.
  */
 const GRACE = { minMs: 500, maxMs: 10_000, bytesPerMs: 2_000 }
 
@@ -71,7 +71,7 @@ export class Statements {
   private guard: Guard | undefined
   /** The table that each b-tree of the database belongs to, by the b-tree's root page. */
   private roots = new Map<number, string>()
-  /** The number of `view.keyTables` when `roots` was built. -1 if `roots` is outdated. */
+  /** The size of `view.keyTables` when `roots` was built. -1 if `roots` is outdated. */
   private rootsKeyTables = -1
 
   constructor(
@@ -79,7 +79,7 @@ export class Statements {
     private readonly owner: Pick<ViewOwner, 'ports' | 'limits' | 'oversized' | 'openDatabase'>,
   ) {
     const isWritable = (table: string) => view.tables.schema.tables.has(table)
-    // A CREATE VIEW has no rows of its own: permissions are checked on the tables that it reads.
+    // An SQL view has no rows of its own: permissions are checked on the tables that it reads.
     const isReadable = (table: string) =>
       this.prefixOf(table) !== undefined || view.tables.schema.views.has(table)
     this.authorizer = new Authorizer({ isReadable, isWritable })
@@ -142,7 +142,7 @@ export class Statements {
     return [...reads].map((table) => this.prefixOf(table)!)
   }
 
-  /** @throws CassioError unless the caller may run the statement, and the view has its tables. */
+  /** @throws CassioError if the caller may not run the statement, or its tables are not loaded. */
   check(compiled: CompiledStatement, access: SqlAccess | undefined): void {
     if (access !== undefined) {
       // A write needs read access too: RETURNING, conflicts and the change count reveal rows.
@@ -256,7 +256,7 @@ export class Statements {
   }
 }
 
-/** Refuses a write to a name in `tables`: SQLite would change the declared table of that name. */
+/** Refuses a write to one of `tables`: SQLite would change the schema's table of that name. */
 function checkTargets(writes: ReadonlySet<string>, tables: KeyTableNames): void {
   for (const [name] of tables) {
     if (![...writes].some((table) => asciiUpper(table) === asciiUpper(name))) continue

@@ -23,28 +23,31 @@ import { retreatOf } from './retreat'
  * Adds a UNIQUE constraint to an existing table, while writes go on.
  *
  * A UNIQUE is enforced by claims: one key for each unique value (`claims.ts`). Each writer works on
- * its view, a local SQLite copy of the tables. A commit does not check the schema, because that
- * would turn each single-row write into a transaction. So writers with the old schema go on for a
- * while, and write no claims. As in Google's F1, a lease bounds that time:
+ * its view, a local SQLite copy of the tables. A view is *current* up to some time if it has all
+ * writes acknowledged by then. A commit does not check the schema, because that would turn each
+ * single-row write into a transaction. So writers with the old schema go on for a while, and write
+ * no claims. As in Google's F1, a lease bounds that time:
  *
- * 1. Check the rows, and record their stamps. Store the schema together with a note that lists the
- *    tables being checked, so that the next schema change can take over after a crash.
+ * 1. Check the rows for duplicates, and record their stamps. Store the schema together with a
+ *    *note*, a key that lists the tables being checked. After a crash, the note lets the next
+ *    schema change take over the check.
  * 2. Wait for `SCHEMA_LEASE_MS`. If a write commits more than this long after its view was last
  *    current, the writer rereads the schema (`checkLease`). If the schema has changed and the table
  *    has a UNIQUE, the write is not acknowledged. So after the wait, every acknowledged write with
  *    the old schema has ended.
- * 3. Write claims only for the rows that have changed since step 1, so that the time does not grow
- *    with the table. Older rows need no claims, because writers have them in their views: a view
- *    writes with the new schema only once it is current up to that schema's arrival.
- * 4. Delete the note. If the view has found a duplicate, also withdraw the UNIQUE (`retreat.ts`). A
- *    later write cannot create a duplicate: its view has the other row, or it meets the claim.
+ * 3. Write claims only for the rows that have changed since step 1, so that this step does not take
+ *    longer for a large table. Older rows need no claims, because writers have them in their views:
+ *    a view writes with the new schema only once it is current up to that schema's arrival.
+ * 4. Delete the note. If step 3 has found a duplicate, also withdraw the UNIQUE (`retreat.ts`). A
+ *    later write cannot create a duplicate: either its view has the row with that value, or the
+ *    write conflicts with that row's claim.
  *
  * The lease needs only clocks that run at about the same rate.
  */
 
-/** Few writes take longer than this. Never shorten it: earlier releases rely on it. */
+/** Few writes outlast this lease. Never shorten it: earlier releases rely on its length. */
 export const SCHEMA_LEASE_MS = 7_000
-/** The note's key. The grants for the schema's key cover it, and views ignore it. */
+/** The note's key. Permissions for the schema's key cover it, and views ignore it. */
 const NOTE_KEY = Buffer.from(`${SCHEMA_KEY}.checking`)
 /** A check usually ends within this time. After it, another schema change may take over. */
 const OVERDUE_MS = SCHEMA_LEASE_MS + 1_500
@@ -52,7 +55,7 @@ const POLL_MS = 250
 const CLAIMS_PER_COMMIT = 256
 /** A step that conflicts with other writes is tried up to this many times. */
 const ROUNDS_MAX = 20
-/** The time for each wait of steps 3 and 4, which ignore the request's deadline. */
+/** The time limit of each wait in steps 3 and 4. Those steps ignore the request's deadline. */
 const STEP_MS = 60_000
 
 type Owner = Pick<ViewOwner, 'store' | 'ports' | 'openDatabase'>
@@ -135,7 +138,7 @@ export class Addition {
     try {
       await sleep(this.owner.ports.timers, SCHEMA_LEASE_MS)
       for (const table of this.stamps.keys()) duplicate ??= await this.findDuplicate(table)
-      // After a takeover we cannot withdraw: `old` has the unchecked UNIQUE too.
+      // A UNIQUE taken over from an earlier change cannot be withdrawn: `old` has it too.
       if (duplicate !== undefined && !this.isTakenOver) {
         retreat = retreatOf(old, next, () => this.owner.openDatabase())
       }
@@ -184,7 +187,7 @@ export class Addition {
     throw new CassioError('CASSIO_TIMEOUT', `other clients keep changing the rows of ${table}`)
   }
 
-  /** Deletes the note. If `retreat`, a fallback schema, is given, stores that schema too. */
+  /** Deletes the note. Also stores `retreat`, a schema without the failed UNIQUE, if given. */
   private async end(stored: Buffer, retreat: Schema | undefined): Promise<void> {
     const { store } = this.owner
     const key = Buffer.from(SCHEMA_KEY)
@@ -212,8 +215,8 @@ function namesBeyond(schema: Schema, other: Schema): string {
 }
 
 /**
- * Waits until the note is gone, or its schema change is overdue. The lease has then ended, so the
- * view has all rows that were written without claims.
+ * Waits until the note is gone, or the schema change that wrote it is overdue. That change's lease
+ * has then ended, so the view has all rows that were written without claims.
  * @returns the tables in the overdue note, or none if the note is gone.
  */
 async function abandonedTables(owner: AdditionOwner, deadline: Deadline): Promise<string[]> {

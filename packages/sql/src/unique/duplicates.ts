@@ -11,16 +11,18 @@ export interface DuplicatesOwner {
 }
 
 /**
- * Tracks the rows that a view skips because an older row has one of their unique values.
+ * Tracks the rows that a view (a SQLite copy of the tables) skips because an older row has one of
+ * their unique values.
  *
- * SQL never stores two such rows, but a view can still meet them. A scan or a gap in the watch may
- * deliver the row that took a value before the update of the row that gave it up. Also, any client
- * can write row keys directly. The view's table needs its UNIQUE index for upserts, so it can hold
- * only one of the two rows.
+ * SQL never stores two rows with the same unique value, but a view can still meet them. If a value
+ * moves from row A to row B, a scan or a gap in the watch may deliver B's update before A's. Also,
+ * any client can write row keys directly. The view's table needs its UNIQUE index for upserts, so
+ * it can hold only one of the two rows.
  *
  * The skipped row stays in memory, and is retried whenever the row that blocks it changes. A row is
- * skipped exactly if it collides with an older row that is shown. Only one set of rows has this
- * property, so all views with the same versions agree, in whatever order the versions arrive.
+ * skipped exactly if it collides with an older row that is not skipped. Only one choice of skipped
+ * rows satisfies this rule, so all views with the same versions agree, in whatever order the
+ * versions arrive.
  */
 export class Duplicates {
   /** For each skipped row: the row that blocks it, and its claims (a key per unique value). */
@@ -44,14 +46,15 @@ export class Duplicates {
     return name === undefined ? undefined : [name, this.skipped.get(name)!.blocker]
   }
 
-  /** The skipped rows that have the value of a claim. */
+  /** The skipped rows that have the unique value which this claim stands for. */
   rowsWith(claim: string): string[] {
     return [...this.byClaim.get(claim)]
   }
 
   /**
-   * When a row of the table was last skipped, if any is still skipped. Until the view is current up
-   * to that time, the collision may be false: the blocker's update may still be on its way.
+   * When a row of the table was last skipped; -Infinity if none is skipped now. Until the view has
+   * all writes up to that time, the collision may be false: the blocker's update may still be on
+   * its way.
    */
   doubtfulSinceMs(table: string): number {
     return this.exampleIn(table) ? this.skippedMs.get(table)! : Number.NEGATIVE_INFINITY

@@ -13,13 +13,13 @@ import type { Table, Unique } from '../schema/schema'
 /**
  * A table's "own keys", which are not rows: one claim for each UNIQUE value (`claims.ts`), and the
  * AUTOINCREMENT sequence. They lie under the table's prefix, so grants, exports and DROP cover
- * them. They contain an `@`, which no row's key does. See docs/internals/formats/sql.md.
+ * them. Each contains an `@`, which never occurs in a row's key. See docs/internals/formats/sql.md.
  */
 
 const CLAIMS = '@unique/'
 const SEQUENCE = '@sequence'
 const CONSTRAINT_DIGITS = 8
-/** A claim's key has a 128-bit hash of the value: short, and practically free of collisions. */
+/** The hex digits of the value's hash in a claim's key. 128 bits practically never collide. */
 const VALUE_DIGITS = 32
 
 /** A UNIQUE constraint that is enforced by claims. */
@@ -33,7 +33,7 @@ export interface ClaimingRow {
   readonly key: readonly SqlValue[]
 }
 
-/** A write of a claim or a sequence. Undefined `fields` release the claim. */
+/** A write of a claim or a sequence. If `fields` is undefined, it releases the claim. */
 export interface OwnWrite {
   readonly name: string
   readonly table: Table
@@ -55,7 +55,7 @@ export function claimedOf(table: Table): readonly Claimed[] {
   return all
 }
 
-/** The UNIQUEs of `table` that `other` lacks. */
+/** The UNIQUEs with claims that `table` has and `other` lacks. */
 export function claimedBeyond(table: Table, other: Table): Claimed[] {
   const known = claimedOf(other).map(({ prefix }) => prefix)
   return claimedOf(table).filter(({ prefix }) => !known.includes(prefix))
@@ -83,7 +83,7 @@ export function claimFields(table: Table, holder: string): Fields {
   return { row: holder.slice(prefixOf(table.name).length) }
 }
 
-/** Returns the key of the row that a claim names, if valid: any client can write a claim. */
+/** Returns the key of the row that a claim names. Validates it: any client can write a claim. */
 export function holderIn(claim: string, fields: Fields | undefined): string | undefined {
   if (typeof fields?.row !== 'string' || !/^[^@\P{ASCII}]*$/u.test(fields.row)) return undefined
   const name = claim.slice(0, claim.indexOf(CLAIMS)) + fields.row

@@ -17,7 +17,7 @@ interface Write {
   readonly id: string
   /** How many of the write's rows have not arrived yet. */
   missing: number
-  /** Whether one of the write's rows has replaced a version that never arrived here. */
+  /** Whether one of the write's rows has replaced a version that the watch never delivered. */
   hasSkipped: boolean
   /** Whether the write has stopped waiting: it timed out, or some of its rows are released. */
   isUnblocked: boolean
@@ -31,7 +31,7 @@ interface Held {
 
 /** No version is held back for longer than this. */
 export const HOLD_MS = 500
-/** How many writes are remembered after their first rows were released. */
+/** How many writes are remembered after their first rows were released, for their late rows. */
 const RELEASED_MAX = 20_000
 
 /**
@@ -42,9 +42,10 @@ const RELEASED_MAX = 20_000
  * and (3) while another row of its write waits. Without rule 2, a later write could show a row that
  * includes the effect of an earlier write whose other rows are still hidden.
  *
- * A watch may skip a version, so that the write of that version never completes. The key's next
- * write detects the skip by `WriteMark.replaced`, but cannot tell which write was skipped. So both
- * writes wait for `HOLD_MS`, which gives their other rows time to arrive.
+ * A watch may skip a version of a key, so the write of that version never completes. The key's next
+ * write reveals the skip: its `WriteMark.replaced` is a stamp that never arrived. But that does not
+ * say which write is incomplete. So both writes wait for `HOLD_MS`, which gives their other rows
+ * time to arrive.
  */
 export class HoldBack {
   /** The first `releasedCount` versions that were added have all been released. */
@@ -56,7 +57,7 @@ export class HoldBack {
   /** The stamp of the last held version of each key. */
   private stamps = new Map<string, StampText>()
 
-  /** When `take` must be called at the latest. */
+  /** The latest time for the next call of `take`. */
   get dueMs(): number {
     return (this.held[0]?.sinceMs ?? Number.POSITIVE_INFINITY) + HOLD_MS
   }
@@ -105,7 +106,7 @@ export class HoldBack {
     return free.map(({ version }) => version)
   }
 
-  /** Returns the versions that must wait. Adds their writes to `blocked`, until it is stable. */
+  /** Returns the versions that must wait. Adds their writes to `blocked`, until none is new. */
   private blockedBy(blocked: Set<Write>): Set<Held> {
     const kept = new Set<Held>()
     for (let size = 0; size < blocked.size; ) {
@@ -139,7 +140,7 @@ export class HoldBack {
   }
 }
 
-/** Evicts in bulk, because each new iterator of a Map scans the deleted slots again. */
+/** Evicts half at a time, because each new iterator of a Map scans its deleted slots again. */
 export function forgetOlderHalf(map: Map<string, unknown>): void {
   const size = map.size / 2
   for (const key of map.keys()) {

@@ -42,7 +42,8 @@ interface Keys {
   ownKeys: number
   /**
    * Stored values that cannot be rebuilt from SQLite: rows with an expiry or extra fields, and
-   * values that are not rows (except claims that a row holds). Writes and later schemas need them.
+   * values that are not rows. UNIQUE claims are kept only once they are released. Writes and later
+   * schemas need these values.
    */
   readonly loose: Map<string, Loose>
   looseBytes: number
@@ -62,7 +63,7 @@ interface Loose {
   readonly reason: string | undefined
 }
 
-/** The memory of a key outside SQLite: its name, and its stamp here and in the mirror. */
+/** The bytes that a key takes outside SQLite: its name, and its stamp here and in the mirror. */
 export const KEY_BYTES = 300
 const LOOSE_BYTES = 250
 const LACKING_BYTES = 40
@@ -211,7 +212,7 @@ export class Tables {
     this.moved.clear()
   }
 
-  /** Examines a value for which `show` has reported a collision. */
+  /** Finds the rows and claims that a value collides with, after `show` reported a collision. */
   collisionOf(name: string, fields: Fields | undefined): Collision {
     const rows = this.rows.get(tableIn(name))!
     return rows.collisionOf(parseRow(rows.table, name, fields).row!)
@@ -237,7 +238,7 @@ export class Tables {
   }
 
   /**
-   * Switches to any other schema, with the same result as loading the keys anew. Unchanged tables
+   * Switches to the schema `next`, with the same result as loading the keys anew. Unchanged tables
    * cost nothing. Call it, and then `settle`, within a transaction.
    * @throws DatabaseError if a row does not fit. The tables must not be used after that.
    */
@@ -428,7 +429,7 @@ function storedValueOf(table: Table, row: Row, lacked: readonly string[] | undef
   return { kind: ValueKind.messagePack, bytes, expiryMs: 0 }
 }
 
-/** @param old Undefined if the table was not declared, or has been unloaded. */
+/** Whether two definitions of a table show the same rows. False if either is undefined. */
 function showsSameRows(old: Table | undefined, next: Table | undefined): boolean {
   if (old === undefined || next === undefined) return false
   return (

@@ -41,7 +41,7 @@ export interface ViewOwner {
   openDatabase(): Database
   /** Whether `onChanges` should be called with the row changes of this table. */
   isFollowed(table: string): boolean
-  /** Whether the table must stay loaded even if no request has used it lately. */
+  /** Whether a table over a key prefix must stay loaded even if no request has used it lately. */
   isKept(table: KeyTable): boolean
   /** Rows have changed. For a `KeyTable`, `changes` is empty and `keyTable` is its name. */
   onChanges(changes: readonly RowChange[], keyTable?: string): void
@@ -54,20 +54,21 @@ export interface ViewOwner {
   onProblem(error: Error): void
 }
 
-/** During the initial load, rows older than this do not wait for the rest of their write. */
+/** During the initial load, rows older than this are shown without the rest of their write. */
 const SETTLED_MS = 5_000
 /** Memory use is measured again after this many bytes have arrived. */
 const MEASURE_BYTES = 32 * 1024
 const KEY_TABLES_MAX = 32
 /** A `KeyTable` is dropped when it has not been used for this long. */
 const KEY_TABLE_IDLE_MS = 600_000
-/** At most this many tables are left out as too large, because each costs a full reload. */
+/** At most this many tables are left out as too large: leaving one out costs a full reload. */
 const OVERSIZED_MAX = 16
 
 /**
- * An SQLite database with a copy of all tables, which a mirror keeps current. Each batch from the
- * mirror is applied in one step, between statements. A new schema is applied in place. Rarer events
- * need a new view: a table that exceeds the memory limit, or a failure of SQLite.
+ * An SQLite database with a copy of all tables. A mirror (a scan and then a watch of the SQL keys)
+ * keeps it current. Each batch from the mirror is applied in one step, between statements. A new
+ * schema is applied in place. Rarer events need a new view: a table that exceeds the memory limit,
+ * or a failure of SQLite.
  */
 export class View implements MirrorSink {
   readonly db: Database
@@ -75,9 +76,9 @@ export class View implements MirrorSink {
   readonly holdBack = new HoldBack()
   /** The tables over existing keys, by prefix. */
   readonly keyTables = new Map<string, KeyTable>()
-  /** The mirror's state at the point up to which its changes have reached the database. */
+  /** How complete and current the database is. It lags the mirror while rows are held back. */
   state: MirrorState = { isComplete: false, currentMs: Number.NEGATIVE_INFINITY }
-  /** The last schema that arrived: its stamp, and why it is unusable, if it is. */
+  /** The stamp of the last schema that arrived. If it is unusable, `schemaProblem` says why. */
   schemaStamp: StampText | undefined
   schemaProblem: string | undefined
   /** When the last schema arrived. */
@@ -186,7 +187,7 @@ export class View implements MirrorSink {
       })
       this.keyTables.set(prefix, table)
     }
-    // Use does not keep a failed table alive, so that it is dropped and retried after a while.
+    // A failed table does not count as used, so it is dropped and retried after a while.
     if (table.error === undefined) table.usedMs = this.nowMs()
     return table
   }
@@ -295,7 +296,7 @@ export class View implements MirrorSink {
     }
   }
 
-  /** Over the memory limit, evicts the largest table. Tables over key prefixes go first. */
+  /** Evicts the largest table if the view is over its memory limit. A `KeyTable` goes first. */
   private checkMemory(): void {
     const { db, tables } = this
     const { limits, oversized } = this.owner
@@ -337,7 +338,7 @@ export class View implements MirrorSink {
   }
 }
 
-/** Whether `readSchema` met the schema of a later release. Never ignore or replace that one. */
+/** Whether `readSchema` met a later release's schema, which must not be ignored or replaced. */
 export function isOfLaterRelease(error: unknown): boolean {
   return (error as CassioError).code === 'CASSIO_REFUSED'
 }

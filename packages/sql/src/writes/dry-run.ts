@@ -34,8 +34,8 @@ export interface WriteRequest {
 }
 
 /**
- * A key as read from the cluster after a conflict, or because a dry run needed it. It overrides the
- * view's version of the key, which had the stamp `viewStamp`.
+ * A key as read from the cluster after a conflict, or because a dry run (`dryRun`) needed it. It
+ * overrides the key's version in the local SQLite copy (the view), which had the stamp `viewStamp`.
  */
 export interface Correction extends FoundKey {
   readonly viewStamp: StampText | undefined
@@ -54,7 +54,7 @@ export interface DryRun {
 export interface MissingReads {
   /** Keys that must be read from the cluster, and passed in as corrections. */
   readonly names: readonly string[]
-  /** The view must be current up to this time. */
+  /** The view must first have all writes that were acknowledged up to this time. */
   readonly currentMs?: number
 }
 
@@ -89,7 +89,7 @@ export function dryRun(
 ): DryRun {
   const { db, tables } = statements.view
   const changed = new Map<string, ChangedRow>()
-  /** For each key that a correction has overridden: whether the view skips the new value. */
+  /** For each corrected key: whether its new value is skipped, because it is no valid row. */
   const replaced = new Map<string, boolean>()
   let runningSql = ''
   const onChange = (name: string, valueAt: (column: number) => SqlValue, isDelete: boolean) => {
@@ -174,8 +174,8 @@ function lacking(names: readonly string[], currentMs?: number): DryRun {
 /**
  * The view skips values that are not valid rows. Such a value may be valid under a schema that has
  * not arrived yet. So a write may replace the value only after reading it from the cluster, and
- * once the view is current up to that read.
- * @returns what the run still lacks for that, if anything.
+ * once the view has all writes up to the time of that read.
+ * @returns a `DryRun` with `lacks` if these conditions are not met yet.
  */
 function proveSkipped(
   { state }: View,
@@ -189,10 +189,10 @@ function proveSkipped(
 }
 
 /**
- * Checks that the view is current enough for a statement on a table with a UNIQUE. A stale view
- * could make the statement miss a row that is skipped as a duplicate until another row's update
- * arrives. The statement could also miss a row that is older than a new UNIQUE, and so has no claim
- * (the key that reserves a unique value).
+ * Checks that the view is current enough for a statement on a table with a UNIQUE. A stale view can
+ * miss two kinds of rows. One is a row that the view skips as a duplicate until another row's
+ * update arrives. The other is a row that is older than a new UNIQUE, and so has no claim (the key
+ * that reserves a unique value).
  * @throws TooStale.
  */
 function checkCurrent(
@@ -225,7 +225,7 @@ function showCorrections(
   const differing = [...corrections].filter(
     ([name, { stamp, value }]) => value === undefined || stamp !== tables.stampOf(name),
   )
-  // Two passes: the first removes all old versions, so that rows that swapped values then fit.
+  // Filter twice: the first pass removes all old versions, so rows that swapped values then fit.
   return differing
     .filter(collides)
     .filter(collides)

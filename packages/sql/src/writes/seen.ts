@@ -10,13 +10,14 @@ import type { SqlStore } from '../ports'
 import type { View } from '../view/view'
 
 /**
- * Identifies a write, so that any view can wait for it. A view has the write once it shows, for
- * each key, a version that is newer than the stamp in the token.
+ * A token that identifies a write, so that any view (SQLite copy of the tables) can wait for it. A
+ * view has the write once it shows, for each key, a version newer than the stamp in the token.
  *
  * A transaction does not report its new stamps, so only the keys' previous stamps are known. Those
  * are not enough: a view that follows a node of an earlier release may show a competing write that
- * has lost, and whose stamp is newer too. So the first key is read back after the commit, to learn
- * its new stamp. The write's other rows become visible together with that key.
+ * has lost, and whose stamp is newer too. So the first key is read back after the commit, and the
+ * token gets a stamp just below that key's new one. The write's other rows become visible together
+ * with that key.
  */
 export interface SeenToken {
   /** The id in the write's `WriteMark`. Empty if the write changed a single key. */
@@ -32,7 +33,7 @@ const AFTER_MAX = 100
 
 export const NOTHING_SEEN: SeenToken = { writeId: '', keys: [] }
 
-/** The highest stamp. No version is newer, so a view must wait until it is current instead. */
+/** The highest stamp. No version is newer, so the view has to catch up in full instead. */
 const UNKNOWN_STAMP = 'f'.repeat(NO_STAMP.length)
 
 /**
@@ -47,7 +48,7 @@ export async function seenOf(
 ): Promise<SeenToken> {
   const [name, before] = keys[0]!
   const stamp = await store.read(Buffer.from(name), Math.max(1, Math.floor(timeoutMs))).then(
-    // A key that was deleted may have lost its stamp.
+    // A deleted key may have lost its stamp with its tombstone. Then keep `before`.
     (found) => (found.stamp > before ? stampBefore(found.stamp) : before),
     () => UNKNOWN_STAMP,
   )
@@ -64,7 +65,8 @@ export function formatSeen({ writeId, keys }: SeenToken): string {
 }
 
 /**
- * Parses tokens. Drops keys that the caller may not read: the wait would reveal their changes.
+ * Parses the tokens in `after`. Drops the keys that the caller may not read, because waiting for
+ * them would reveal their changes.
  * @throws CassioError CASSIO_INVALID.
  */
 export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefined): SeenToken[] {
@@ -80,8 +82,8 @@ export function parseAfter(after: SqlTerms['after'], access: SqlAccess | undefin
 }
 
 /**
- * Whether the view has a write. Stamps may prove nothing, as for a row that was written and deleted
- * before the view saw it. So a view also has the write once it is current up to `askedMs`.
+ * Whether the view has a write. Stamps cannot always show that, as for a row that was written and
+ * deleted before the view saw it. So it also suffices that the view has caught up to `askedMs`.
  * @param askedMs A time after the write was acknowledged.
  */
 export function hasSeen(view: View, seen: SeenToken, askedMs: number): boolean {
@@ -93,7 +95,8 @@ export function showsWrite(view: View, { writeId, keys }: SeenToken): boolean {
   if (writeId !== '' && view.holdBack.hasReleased(writeId)) return true
   if (keys.length === 0) return writeId === ''
   return keys.every(([name, before]) => {
-    // A key loses its stamp when its tombstone is purged, so this delete may predate the write.
+    // The key had no stamp before the write, perhaps because its tombstone was purged. So a delete
+    // that the view remembers may be older than the write.
     const isDoubtful = before === NO_STAMP && view.tables.wasDeleted(name)
     return !isDoubtful && (view.lastStampOf(name) ?? '') > before
   })

@@ -87,7 +87,7 @@ export class Writer {
     let runs = 0
     let conflicts = 0
     let unlock: (() => void) | undefined
-    let passOn: (() => void) | undefined
+    let wakeNextWaiter: (() => void) | undefined
     const readCorrections = (
       names: readonly string[],
       viewStamps: readonly (StampText | undefined)[],
@@ -105,8 +105,8 @@ export class Writer {
           const lease = { schemaStamp: view.schemaStamp, currentMs: view.state.currentMs }
           return { trial, names, viewStamps, lease }
         })
-        passOn?.()
-        passOn = undefined
+        wakeNextWaiter?.()
+        wakeNextWaiter = undefined
         const { trial, names, viewStamps, lease } = tried
         const { results, touched, lacks } = trial
         if (lacks !== undefined) {
@@ -117,8 +117,8 @@ export class Writer {
         runs += 1
         if (names.length === 0) return { results, seen: formatSeen(NOTHING_SEEN), runs }
         if (unlock === undefined) {
-          passOn = await this.keyLocks.untilFree(names, deadline.endMs)
-          if (passOn !== undefined) continue
+          wakeNextWaiter = await this.keyLocks.untilFree(names, deadline.endMs)
+          if (wakeNextWaiter !== undefined) continue
           throw timeoutError('it has waited for other writes of the same rows')
         }
         const seen = await this.commit(trial, this.leftMs(deadline, conflicts), request.access)
@@ -133,13 +133,13 @@ export class Writer {
       }
     } finally {
       unlock?.()
-      passOn?.()
+      wakeNextWaiter?.()
     }
   }
 
   /**
-   * Reads keys into `corrections`. A key that claims a UNIQUE value names the row that has the
-   * value, and that row is read too.
+   * Reads keys into `corrections`, for step 3. If a key is a claim (it reserves a UNIQUE value for
+   * a row), that row is read too.
    */
   private async read(
     names: readonly string[],

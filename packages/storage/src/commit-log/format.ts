@@ -44,8 +44,8 @@ export interface SegmentHeader {
   readonly createdMs: number
   /**
    * Valid bytes of segment `number - 1`: those known to be durable when this segment was created,
-   * or 0 if there was no such segment. After them, that segment may have an empty batch, whole or
-   * torn.
+   * or 0 if there was no such segment. After them, that segment may have an empty batch (the mark
+   * of a clean close), whole or torn.
    */
   readonly previousBytes: number
 }
@@ -64,7 +64,7 @@ export type Checksums = readonly (number | undefined)[]
 /** A decoded segment header, or why it is invalid. `seed` is the seed for the batches' CRCs. */
 export type SegmentHeaderReading =
   | { readonly header: SegmentHeader; readonly seed: number; readonly fault?: undefined }
-  /** `whole`: the checksum is right, so a torn write does not explain the fault. */
+  /** `whole` is true if the checksum is right, so that a torn write cannot explain the fault. */
   | { readonly fault: string; readonly whole: boolean }
 
 /** @param version For tests of files written by later versions. */

@@ -17,7 +17,7 @@ const NO_BYTES = Buffer.alloc(0)
 export interface SegmentEnd {
   /** The offset after the last batch before any damage. */
   readonly validBytes: number
-  /** Whether the last valid batch is empty, which proves that everything before it is durable. */
+  /** Whether the last valid batch is empty. It is written once all before it is durable. */
   readonly closed: boolean
   /** The fault at `validBytes`; undefined when the file ends there. */
   readonly fault: string | undefined
@@ -121,11 +121,11 @@ export class SegmentReader {
 
   /** Moves the window to `offset`, so that it holds at least `bytes` bytes from there on. */
   private async load(offset: number, bytes: number): Promise<void> {
-    // Grow the window to the largest batch so far, so that a read ahead holds a whole batch.
+    // Grow the window to the largest batch so far, so that a read-ahead holds a whole batch.
     this.windowBytes = Math.max(this.windowBytes, bytes)
     const { ahead } = this
     this.ahead = undefined
-    // Wait even if the window ahead is of no use, because its memory is about to be reused.
+    // Wait even if the read-ahead is of no use, because its memory is about to be reused.
     await ahead?.read
     const isAhead = ahead?.offset === offset && ahead.bytes.length >= bytes
     const fetch = isAhead ? ahead : this.fetch(offset)
@@ -139,7 +139,7 @@ export class SegmentReader {
     const { offset, bytes } = this.batches
     let next = offset
     while (this.batches.holds(next, BATCH_HEADER_BYTES)) {
-      // The length is not verified yet. If it is wrong, the window ahead is simply not used.
+      // The length is not verified yet. If it is wrong, the read-ahead is simply not used.
       const batchBytes = batchBytesAt(bytes, next - offset)
       if (!this.batches.holds(next, batchBytes)) break
       next += batchBytes

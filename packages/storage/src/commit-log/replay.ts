@@ -80,7 +80,7 @@ export class LogReplay {
     private readonly first: number,
     private readonly ports: ReplayPorts,
     private readonly target: ReplayTarget,
-    /** Whether an older segment must stay because tables refer to values in it. */
+    /** Whether a segment before `first` must stay because tables refer to values in it. */
     private readonly isKept: (segment: number) => boolean = () => false,
   ) {}
 
@@ -130,7 +130,7 @@ export class LogReplay {
     }
     const last = segments.at(-1)
     if (last === undefined) return []
-    // The manifest records `first` before any segment header does, so no header can be ahead.
+    // The manifest records a new `first` before any header does, so no header's can be higher.
     if (last.header.first > this.first) {
       const says = `it says that segments below ${last.header.first} are no longer needed`
       throw damaged(last.path, 0, `${says}, but the manifest is older and needs ${this.first}`)
@@ -303,8 +303,8 @@ export class LogReplay {
    * Replaces the last segment by a copy of its valid part, closed by an empty batch.
    *
    * These cells are about to be served, so they must be durable. Syncing the old file is not
-   * enough: the system's cache may have marked its pages clean after a sync that failed under the
-   * previous process. Only newly written bytes are sure to reach the disk.
+   * enough: if a sync of the previous process failed, the page cache may have marked the file's
+   * pages clean without writing them. Only newly written bytes are sure to reach the disk.
    */
   private async rewrite(segment: FoundSegment, validBytes: number): Promise<void> {
     const { disk } = this.ports

@@ -98,7 +98,7 @@ export class Segment {
 
   /**
    * Cuts off the bytes of an `append` that was rejected because the disk is full, so that the next
-   * batch takes their place. Until then they do no harm: an incomplete batch fails its checksum.
+   * batch takes their place. Before the cut they do no harm: a partial batch fails its checksum.
    */
   async rewind(): Promise<void> {
     try {
@@ -123,8 +123,8 @@ export class Segment {
 
   /**
    * Makes all finished appends durable. Syncs run one after the other, and each begins only when
-   * the one before has succeeded. So no sync follows a failed one: after a failure, the system may
-   * report success for pages that it has dropped.
+   * the one before has succeeded. So no sync follows a failed one: after a failure, the operating
+   * system may report success for pages that it has dropped.
    */
   sync(): Promise<void> {
     this.lastSync = this.lastSync.then(async () => {

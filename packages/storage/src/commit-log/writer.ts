@@ -29,7 +29,10 @@ export interface LogPorts {
   readonly clock: Clock
 }
 
-/** Preallocated zeros take at most 1 / RESERVE_DIVISOR of `diskReserveBytes`. */
+/**
+ * The log preallocates its file with zeros, which makes syncs faster. The zeros take at most 1 /
+ * RESERVE_DIVISOR of `diskReserveBytes`.
+ */
 const RESERVE_DIVISOR = 16
 
 /**
@@ -38,10 +41,10 @@ const RESERVE_DIVISOR = 16
  */
 const PREALLOCATED_BATCH_BYTES_MAX = 256 * 1024
 
-/** A segment to which nothing is appended any more. */
+/** A segment (a file of the log) to which nothing is appended any more. */
 export interface SealedSegment {
   readonly number: number
-  /** Bytes of its valid part, which is durable. */
+  /** Bytes of the segment's valid part, which is durable. */
   readonly durableBytes: number
   /** Size of the file. An empty batch and zeros may follow the valid part. */
   readonly fileBytes: number
@@ -68,7 +71,7 @@ export class LogWriter {
   /** Bytes written to segments. */
   written = 0
   private readonly syncTimes = new SyncTimes()
-  /** Segment and offset of the first cell of the last batch. */
+  /** Where the last batch's first cell is: the segment's number, and the offset in it. */
   cellsSegment = 0
   cellsAt = 0
   private current: Segment | undefined
@@ -110,24 +113,24 @@ export class LogWriter {
    * call.
    *
    * @param cells Must not change before the promise settles.
-   * @param fresh Whether to begin a new segment, whatever the size of the current one.
+   * @param forceRoll Whether to begin a new segment, whatever the size of the current one.
    */
   append(
     cellCount: number,
     cells: readonly Buffer[],
-    fresh: boolean,
+    forceRoll: boolean,
     checksums?: Checksums,
   ): Promise<void> {
-    return this.timed(() => this.appendBatch(cellCount, cells, fresh, checksums))
+    return this.timed(() => this.appendBatch(cellCount, cells, forceRoll, checksums))
   }
 
   private async appendBatch(
     cellCount: number,
     cells: readonly Buffer[],
-    fresh: boolean,
+    forceRoll: boolean,
     checksums: Checksums | undefined,
   ): Promise<void> {
-    if (this.mustRoll(fresh)) await this.roll()
+    if (this.mustRoll(forceRoll)) await this.roll()
     const segment = this.current
     invariant(segment !== undefined, 'there is a segment to append to')
     const before = segment.bytes
@@ -157,8 +160,8 @@ export class LogWriter {
    * mode must not wait for the disk, no new segment may be due, and recent synchronous writes must
    * have been quick.
    */
-  takesNow(bytes: number, fresh: boolean): boolean {
-    return this.settings.sync !== 'group' && !this.mustRoll(fresh) && this.inline.takes(bytes)
+  takesNow(bytes: number, forceRoll: boolean): boolean {
+    return this.settings.sync !== 'group' && !this.mustRoll(forceRoll) && this.inline.takes(bytes)
   }
 
   /**
@@ -245,7 +248,7 @@ export class LogWriter {
 
   /**
    * Removes segments below `first`. The manifest must already say durably that they are not needed.
-   * If a crash interrupts this, recovery removes the rest.
+   * If a crash interrupts the removal, recovery completes it.
    * @param isKept Whether a segment must stay because tables refer to values in it.
    */
   async dropBelow(first: number, isKept: (segment: number) => boolean): Promise<void> {
@@ -284,9 +287,9 @@ export class LogWriter {
     await this.current?.close()
   }
 
-  private mustRoll(fresh: boolean): boolean {
+  private mustRoll(forceRoll: boolean): boolean {
     const { current } = this
-    return current === undefined || fresh || current.bytes >= this.settings.segmentBytes
+    return current === undefined || forceRoll || current.bytes >= this.settings.segmentBytes
   }
 
   private pathOf(number: number): string {

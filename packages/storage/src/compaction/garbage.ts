@@ -2,14 +2,17 @@ import type { ValueFileInfo } from '../manifest/format'
 import type { TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 
-/** Value files are compacted when their unreferenced bytes exceed this share of live data. */
+/**
+ * Value files hold large values outside the tables. Bytes in them to which no table refers are
+ * garbage. Value files are compacted when their garbage exceeds this share of the live data.
+ */
 const GARBAGE_SHARE = 0.2
 /**
  * One merge moves at most this share of the live data, because the moved values take up new space
  * before the old files are deleted.
  */
 const MOVED_SHARE = 0.1
-/** A file with a smaller share of garbage is not compacted. */
+/** A file is not compacted if less than this share of it is garbage. */
 const FILE_GARBAGE_SHARE = 0.1
 /**
  * Replaces `FILE_GARBAGE_SHARE` on a full disk. Headers count as garbage too, so with a share of 0
@@ -34,7 +37,6 @@ export interface GarbageInput {
   readonly headroomBytes: number
 }
 
-/** The bytes in value files to which no table refers. */
 export function garbageBytes({ files, tables }: Pick<GarbageInput, 'files' | 'tables'>): number {
   if (files.length === 0) return 0
   let bytes = files.reduce((sum, file) => sum + file.bytes, 0)
@@ -43,10 +45,9 @@ export function garbageBytes({ files, tables }: Pick<GarbageInput, 'files' | 'ta
 }
 
 /**
- * Picks the value files to compact. Value files hold large values outside the tables. The next
- * merge moves the live values out of the picked files, which can then be deleted. Files with the
- * highest share of garbage are picked first. Picks none while garbage is a small share of the data.
- * Pure.
+ * Picks the value files to compact. The next merge moves the live values out of the picked files,
+ * which can then be deleted. Files with the highest share of garbage are picked first. Picks none
+ * while garbage is a small share of the data. Pure.
  *
  * @see Rosenblum, Ousterhout, "The Design and Implementation of a Log-Structured File System", SOSP
  * 1991.

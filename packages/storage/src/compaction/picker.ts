@@ -10,7 +10,7 @@ export type PickedInfo = SizedInfo &
 
 export interface PickedTable {
   readonly info: PickedInfo
-  /** The share of the table's partitions that was dropped after it was written. Default 0. */
+  /** The share of the table's partitions dropped since the table was written. Default 0. */
   readonly droppedShare?: number
 }
 
@@ -21,9 +21,9 @@ export interface DataRun {
   /** Whether one of its tables has a damaged block. Such a run is not merged. */
   readonly damaged: boolean
   /**
-   * Whether a running merge uses part of this run. The store may call the picker meanwhile for a
-   * second worker, so that runs do not pile up during a long merge. The picker then only merges
-   * runs of similar size, and never the largest run. Default false.
+   * Whether a merge in progress uses part of this run. During a long merge, the store may ask the
+   * picker for a second merge, so that runs do not pile up. The picker then only merges runs of
+   * similar size, and never the largest run. Default false.
    */
   readonly busy?: boolean
 }
@@ -31,9 +31,9 @@ export interface DataRun {
 /** A table that holds only tombstones. */
 export interface DeleteTable extends PickedTable {
   /**
-   * Whether a full merge (a merge of all runs) has used or written this table, so that the values
-   * which its tombstones delete are gone. A purge job rewrites delete tables. Its output counts as
-   * applied if all its inputs were.
+   * Whether the values that this table's tombstones delete are gone. They are once a full merge (a
+   * merge of all runs) has used or written the table. When a purge job rewrites delete tables to
+   * remove tombstones, the new tables count as applied if all the old tables did.
    */
   readonly applied: boolean
   /**
@@ -51,7 +51,7 @@ export interface PickerInput {
   readonly deletes: readonly DeleteTable[]
   /** Wall-clock time. */
   readonly nowMs: number
-  /** Whether tombstones can be purged at all. False if `TombstoneProof` never proves any. */
+  /** Whether tombstones can be purged. False if none is ever proven to be on all replicas. */
   readonly proofsPossible: boolean
   /**
    * Whether the disk is full. Then even a few tombstones cause a merge. Overwritten values cause a
@@ -59,8 +59,8 @@ export interface PickerInput {
    */
   readonly needsSpace?: boolean
   /**
-   * Whether few writes arrive, and merges compress the bottom (largest) run. Then the upper runs,
-   * which are all the others, are merged into it early. Default false.
+   * True if few writes arrive and the store is set to compress its bottom (largest) run. The other
+   * runs, called upper runs, are then merged into the bottom run early. Default false.
    */
   readonly isQuiet?: boolean
   /** Whether new tables get format 2. Then large ones of format 1 are rewritten. Default false. */
@@ -118,7 +118,7 @@ export type Compaction =
 
 /** With more upper runs than this, some are merged whatever their sizes. */
 const UPPER_RUNS_MAX = 8
-/** A full disk causes a full merge once the upper runs exceed this share of the merged bytes. */
+/** On a full disk, all runs are merged once the upper runs exceed this share of all runs. */
 const FULL_DISK_SHARE = 0.05
 /**
  * In a quiet store, all runs are merged if compressing the upper runs frees more than this share of
@@ -128,8 +128,8 @@ const QUIET_SAVING_SHARE = 0.05
 /** Unapplied tombstones cause a full merge when they exceed this share of the cells. */
 const DELETES_SHARE = 0.2
 /**
- * The lower bound for `DELETES_SHARE`, which is scaled down by the share of the data that lies in
- * value files. A merge need not rewrite those files, so it is cheaper.
+ * `DELETES_SHARE` is scaled down by the share of the data that lies in value files, because a merge
+ * need not rewrite those files and so is cheaper. It is never scaled below this value.
  */
 const DELETES_SHARE_MIN = 0.01
 /** Fewer tombstones than this are not worth a full merge, unless all the data is small. */
@@ -212,9 +212,9 @@ function pickTiers({ options }: PickerInput, upper: readonly DataRun[]): Compact
 }
 
 /**
- * A time series (data that expires as fast as it arrives) gets a full merge whenever half of it has
- * expired, which makes most tier merges useless. So tier merges are put off as long as a read has
- * few runs to search.
+ * Whether merges of similar runs (tier merges) can be put off. A time series, which is data that
+ * expires as fast as it arrives, gets a full merge whenever half of the data has expired. That
+ * makes most tier merges useless, so they are put off as long as a read has few runs to search.
  */
 function mayTiersWait(
   { deletes }: PickerInput,
@@ -264,7 +264,7 @@ function pickExpired(
     if (due.length === 0) continue
     const full = upper.length === 0 && due.length === tables.length
     const reason = `half the cells have expired in ${due.length} of ${tables.length} tables`
-    // For a time series, `weightOf` has put off the full merge until half of it has expired.
+    // For a time series, `weightOf` has put off the full merge until half the data expired.
     const hasWaited = totalBytes(upper) > plainBytesOf(bottom) * options.spaceShare
     if (run === bottom.run && hasWaited && isSeries(bottom)) return fullMerge(bottom, upper, reason)
     return {
@@ -301,7 +301,7 @@ function dueByDrops<Table extends PickedTable>(
   const bytes = sumOf(due, (table) => storedBytes(table.info) * shareOf(table))
   if (needsSpace === true || bytes >= options.spaceBytesMin) return due
   // A table whose partitions were all dropped is removed without writing anything. So the tables of
-  // a purged keyspace are removed however small they are.
+  // a dropped keyspace are removed, no matter how small they are.
   return due.filter((table) => shareOf(table) >= PURGED_SHARE)
 }
 
@@ -353,7 +353,7 @@ function pickDeleteTier(
     DeleteTable[][],
   ]
   const bytesOfPart = (part: DeleteTable[]) => sumOf(part, ({ info }) => info.bytes)
-  // A read may have to search applied and unapplied tables, so both share one limit.
+  // A read may search both applied and unapplied tables, so their groups share one limit.
   const partsMax = Math.max(tierRuns, UPPER_RUNS_MAX - fewer.length)
   return (
     pickTier(more, tierRuns, partsMax, bytesOfPart) ??

@@ -15,9 +15,9 @@ import { storedBytes, type TableInfo, TableKind } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 import { bytesUsed } from './garbage'
 
-/** A store gathers values once its segments would cause this many pairs: 640 KiB of manifest. */
+/** Gathering starts above this many (table, segment) pairs, which take 640 KiB of manifest. */
 export const PAIRS_MAX = 65_536
-/** A gathered file is as large as this many segments, but its offsets must fit in 32 bits. */
+/** A gathered file is as large as this many segments, up to a limit: offsets have 32 bits. */
 const GATHERED_SEGMENTS = 16
 const GATHERED_BYTES_MAX = 1024 * 1024 * 1024
 /** A value file counts as small if it is below this share of a gathered file's size. */

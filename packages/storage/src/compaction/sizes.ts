@@ -18,16 +18,18 @@ export interface SizedRun {
 }
 
 /**
- * All runs are merged when the upper runs reach a share of the bottom run's weight (`weightOf`).
- * Each byte saved by compression adds this much to that weight. A merge that compresses takes
- * several times as long, so half of the saved space is spent on merging less often. For JSON, the
- * full merge then comes when the upper runs reach 60 % of the bottom run.
+ * All runs are merged when the upper runs reach a certain share of the bottom run's weight. The
+ * weight is the run's uncompressed size, plus this many bytes for each byte that compression saves.
+ * A merge that compresses takes several times as long, so it should happen less often: the upper
+ * runs may grow into half of the saved space. With JSON values, all runs are then merged when the
+ * upper runs reach 60 % of the bottom run.
  */
 const SAVED_WEIGHT = 2
 /**
- * Multiplies the weight of a bottom run that is a time series (`isSeries`). Half of the series has
- * expired when the upper runs reach half its size. This factor delays the full merge until then, so
- * that one merge both removes the expired half and absorbs the upper runs.
+ * Multiplies the weight of a bottom run that is a time series (`isSeries`). By the time the upper
+ * runs are half as large as the bottom run, half of the bottom run has expired. This factor delays
+ * the merge of all runs until then, so that one merge both removes the expired half and absorbs the
+ * upper runs.
  */
 const SERIES_WEIGHT = 2.5
 
@@ -66,9 +68,8 @@ export function weightOf(bottom: SizedRun, upper: readonly SizedRun[]): number {
 
 /**
  * Whether most of a run is a time series: data that expires at about the rate at which it arrives.
- * A table qualifies if the time from its first to its last write is at least the time from its last
- * write until half its cells expire. That excludes a table of a few long-lived keys that are
- * overwritten all the time.
+ * A table qualifies if its writes span a time T, and half its cells expire within T after the last
+ * write. That excludes a table of a few long-lived keys that are overwritten all the time.
  */
 export function isSeries(run: SizedRun): boolean {
   const tables = run.tables.filter(({ info: { halfExpiredMs, minStamp, maxStamp } }) => {

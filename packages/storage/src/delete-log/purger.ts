@@ -13,7 +13,8 @@ import { PurgeTimes } from './purge-times'
  *
  * A dead cell is purged if:
  *
- * 1. `PurgeRule` finds that every replica has it, and that the memtables hold only newer cells;
+ * 1. `PurgeRule` finds that every replica is proven to have the cell, and that the memtables hold
+ *    only newer cells;
  * 2. `OverlapChecker` finds that no data table outside the job's inputs may hold an older version;
  * 3. `PurgeGate` then lets the store install the job's outputs.
  *
@@ -21,14 +22,14 @@ import { PurgeTimes } from './purge-times'
  * write that tombstone, and a purge job could remove it under the same three conditions. Doing both
  * in one step therefore reaches no state that the two jobs could not reach. In detail:
  *
- * - **No older version reappears.** The same manifest change removes older versions in the inputs.
- *   An older version in memory, the commit log or another table prevents the purge, by 1 and 2.
- *   Hints and repairs that bring an older version later are refused (see `tombstone-proof.ts`). An
- *   older tombstone may remain, but hides nothing new.
- * - **Digests stay equal.** They leave out dead cells up to the proven stamp, so it does not matter
- *   whether a replica has the value, its tombstone or neither.
- * - **Atomic operations** learn from `beforePurge`, in step 3, that the key may have had a cell.
- *   Locked cells never expire.
+ * - **No older version reappears.** Older versions in the inputs are removed together with the
+ *   cell. An older version in memory, the commit log or another table prevents the purge, by
+ *   conditions 1 and 2. Hints and repairs that bring an older version later are refused (see
+ *   `tombstone-proof.ts`). An older tombstone may remain, but hides nothing new.
+ * - **The replicas' digests stay equal.** They leave out dead cells that all replicas are proven to
+ *   have, so it does not matter whether a replica has the value, its tombstone or neither.
+ * - **Atomic operations** learn from `TombstoneProof.beforePurge`, under condition 3, that the key
+ *   may have had a cell. Locked cells never expire.
  * - **Nothing expires early.** Merges use `TombstoneProof.passedMs`, not the wall clock.
  */
 export class Purger {
@@ -50,7 +51,7 @@ export class Purger {
   }
 
   /**
-   * @returns whether the dead cell is purged; a promise only if a filter must be read first.
+   * @returns whether the dead cell is purged; a promise if a table's filter must be read.
    * @throws the disk's own errors.
    */
   purges(cell: Buffer, at: number, partition: number): boolean | Promise<boolean> {

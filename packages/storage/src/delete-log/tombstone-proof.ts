@@ -17,9 +17,10 @@ import type { PurgeTimes } from './purge-times'
  */
 export interface TombstoneProof {
   /**
-   * Returns 'all' when every tombstone is proven, 'none' when none is, or else 16 bytes for each
-   * partition from 0 on: the stamp up to which, inclusive, its tombstones are proven. Called before
-   * each attempt to purge. The returned bytes must not change afterwards.
+   * Says which tombstones are proven to be on all replicas: 'all', 'none', or a 16-byte stamp for
+   * each partition, starting with partition 0. A partition's tombstones are proven up to and
+   * including its stamp. Called before each attempt to purge. The returned bytes must not change
+   * afterwards.
    */
   proofs(): 'all' | 'none' | Uint8Array
   /** Whether `proofs` would prove any tombstone. Saves copying all proofs just to find out. */

@@ -17,9 +17,10 @@ import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } f
  * Hashes the cells of a partition into a digest (see `digest.ts`). Pure. All replicas must compute
  * the same numbers, so any change here needs a new version of the calls that compare digests.
  *
- * The digest of a cell, and of a leaf, consists of two u32 lanes. The lanes are mixed separately
- * and added modulo 2^32. Random differences go undetected with a probability of 2^-64. The hash is
- * not cryptographic, so deliberate collisions are possible.
+ * A digest has 256 leaves, and each leaf is the sum of the hashes of its cells. A hash or a sum
+ * consists of two u32 halves, called lanes. The lanes are mixed separately and added modulo 2^32.
+ * Random differences go undetected with a probability of 2^-64. The hash is not cryptographic, so
+ * deliberate collisions are possible.
  */
 /** The mixer of the second lane. A local alias for speed: it runs for each word of each cell. */
 const mixB = mix32
@@ -30,7 +31,7 @@ const SEED_B = 0x85a308d3
 const LEAF_SHIFT = 24
 const NO_LEAVES = new Uint32Array(DIGEST_LEAVES * 2)
 
-/** One of these states is mixed into each cell's digest. */
+/** A cell's hash includes one of these states. Tombstones and expired cells are dead. */
 const LIVE = 0
 const DEAD = 1
 /**
@@ -40,8 +41,8 @@ const DEAD = 1
 const LIVE_BY_CLIENT = 2
 
 /**
- * The leaf of a key, 0 to 255. It does not depend on the partition, so a partition's keys spread
- * evenly over all leaves.
+ * The leaf to which a key belongs, 0 to 255. The leaf does not depend on the key's partition, so a
+ * partition's keys spread evenly over all leaves.
  *
  * @param hash `keyHash` of the key.
  */
@@ -57,7 +58,7 @@ export function isDeadIn(cell: Buffer, at: number, judgedMs: number): boolean {
   return isTombstone(cell, at) || isExpired(cell, at, judgedMs + EXPIRY_MARGIN_MS)
 }
 
-/** Whether a digest includes the cell, provided that it is the newest of its key. */
+/** Whether a digest includes this newest cell of a key. See `DigestRequest` for the times. */
 export function countsIn(
   cell: Buffer,
   at: number,

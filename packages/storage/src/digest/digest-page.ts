@@ -1,16 +1,18 @@
 import type { DigestRequest } from './digest'
 
 /**
- * A request for one page of a digest. A page covers some partitions, or a part of one. It differs
- * from a whole digest (`digest.ts`) in four ways:
+ * A request for one page of a digest. A page covers some partitions, or a part of one partition. A
+ * page differs from a whole digest (`digest.ts`) in four ways:
  *
- * - It can leave out all cells up to `provenMs`. Tables that have only such cells are not read.
- * - It lists the keys whose newest cell is above `cutoffMs`, as entries (`entries.ts`).
+ * - It can leave out all cells with stamps up to `provenMs`, not just the dead cells. Tables that
+ *   have only such cells are not read.
+ * - It lists the keys whose newest stamp is above `cutoffMs`, as entries (`entries.ts`).
  * - It includes the cells in memory, so nothing is flushed.
  * - It ends after a bounded amount of work. The leaves of a digest's hash tree are sums, so adding
  *   up the leaves of the pages gives the leaves of the partition, wherever the pages end.
  *
- * `page-builder` decides what happens to each cell, `jobs/digest-page-job` runs it on a thread.
+ * `page-builder` decides what happens to each cell. `jobs/digest-page-job` runs the builder on a
+ * thread.
  */
 export interface DigestPageRequest extends DigestRequest {
   readonly scope: DigestScope
@@ -38,18 +40,18 @@ export interface DigestPageRequest extends DigestRequest {
 export type DigestScope = 'full' | 'partial' | 'later'
 
 export interface DigestPage {
-  /** One part per partition, in request order. The page may end early, after one part or more. */
+  /** One part per partition, in request order. A page may omit the last partitions, never all. */
   readonly parts: readonly DigestPart[]
   /** Present if the last part covers its partition only up to this key, inclusive. */
   readonly until?: Uint8Array
-  /** The partitions among the parts that have a damaged block. Their parts mean nothing. */
+  /** The page's partitions that have a damaged block. Their parts mean nothing. */
   readonly damaged: readonly number[]
   /** How many keys were examined. */
   readonly cells: number
 }
 
 export interface DigestPart {
-  /** The leaves that are not zero, `PAGE_LEAF_BYTES` each: u8 number, then its two u32 lanes. */
+  /** The nonzero leaves, `PAGE_LEAF_BYTES` each: the leaf's u8 index, then its sum as two u32. */
   readonly leaves: Uint8Array
   /** Entries back to back, in the order of their keys. */
   readonly entries: Uint8Array
@@ -61,7 +63,8 @@ export const PAGE_LEAF_BYTES = 9
 export function floorMsOf(request: DigestPageRequest, index: number): number {
   if (request.scope === 'later') return request.cutoffMs
   const provenMs = request.provenMs[index]!
-  // A `provenMs` of 0 means that nothing is proven. A client may use the stamp 0, hence -1.
+  // A `provenMs` of 0 means that nothing is proven. The result is then -1, so that a cell to which
+  // a client gave the stamp 0 is not ignored.
   return request.scope === 'partial' && provenMs > 0 ? provenMs : -1
 }
 

@@ -3,17 +3,17 @@
  * level of a hash tree with 256 leaves. The hash of a cell's key assigns the cell to a leaf. A leaf
  * is the sum of its cells' hashes, so their order does not matter. `rootOf` combines the leaves.
  *
- * Two replicas must agree even if they have purged tombstones or merged expired cells at different
- * times. So a digest covers the newest cell of each key, with these rules (`provenMs` and
- * `cutoffMs` come from the request):
+ * Two replicas must agree even if they have purged tombstones, or turned expired cells into
+ * tombstones, at different times. So a digest covers the newest cell of each key, with these rules
+ * (the request gives the two times):
  *
  * - Tombstones and expired cells are both *dead* (`isDeadIn`), and are hashed by key and stamp.
  * - Dead cells with stamps up to `provenMs` are left out: one replica may have purged them.
  * - Cells with stamps above `cutoffMs` are left out: they may still be on their way to a replica.
  *
  * So two stores have equal digests if their newest cells up to the cutoff are the same, and neither
- * has a cell above the cutoff. This holds if neither has purged a tombstone above `provenMs`, and
- * neither wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff when the digest is computed.
+ * has a cell above the cutoff. This assumes that neither has purged a tombstone above `provenMs`,
+ * and that neither wall clock is more than `EXPIRY_MARGIN_MS` past the cutoff during the digest.
  *
  * `digest-builder` computes digests, `jobs/digest-job` does so on a thread, `engine/digester`
  * starts that job.
@@ -44,9 +44,9 @@ export interface DigestRequest {
    */
   readonly judgedMs?: number | undefined
   /**
-   * A time in milliseconds for each partition. Dead cells with stamps up to it are left out. It
-   * must be at least what `TombstoneProof.proofs` has ever returned for the partition in any of the
-   * compared stores.
+   * A time in milliseconds for each partition. Dead cells with stamps up to that time are left out.
+   * The time must be at least the highest stamp that `TombstoneProof.proofs` has ever returned for
+   * the partition, in any of the compared stores.
    */
   readonly provenMs: readonly number[]
 }
@@ -61,8 +61,8 @@ export interface PartitionDigest {
   /** Cells that were left out because their stamps are above the cutoff. */
   readonly above: number
   /**
-   * The lowest `judgedMs` at which one of the live cells would count as dead: `EXPIRY_MARGIN_MS`
-   * before the first of them expires. Infinity when none expires.
+   * The lowest `judgedMs` at which a live cell would count as dead. That is the earliest expiry of
+   * a live cell, minus `EXPIRY_MARGIN_MS`. Infinity when no live cell expires.
    */
   readonly expiryMs: number
   /** Whether the partition has a damaged block. Then the other fields mean nothing. */

@@ -56,7 +56,7 @@ export function entryOf(cell: Buffer, at: number, judgedMs: number): Buffer {
   return entry
 }
 
-/** Tells apart two cells with the same stamp whenever their digests would differ. */
+/** Tells apart two cells with the same stamp. A vote summarises a cell's header and value. */
 function checksumOf(cell: Buffer, at: number): number {
   const vote = Buffer.allocUnsafe(VOTE_BYTES)
   writeVote(vote, 0, cell, at)
@@ -95,10 +95,11 @@ export function hasSameStamp(a: Buffer, b: Buffer): boolean {
 export function compareVersions(a: Buffer, b: Buffer): number {
   const byStamp = compareStamps(a, STAMP_AT, b, STAMP_AT)
   if (byStamp !== 0) return byStamp
-  // A client has used one stamp for two values, so the values decide. Even a dead version may lose
-  // then: it may be a smaller value that counts as dead but has not yet expired.
+  // A client has used one stamp for two values, so the values decide. This holds even if one
+  // version is marked dead: a value counts as dead some time before it expires, and until it
+  // expires it can still lose to a greater value.
   if (a.readUInt32BE(CHECKSUM_AT) !== b.readUInt32BE(CHECKSUM_AT)) return Number.NaN
   if (a[FLAGS_AT] === b[FLAGS_AT]) return 0
-  // One version has expired.
+  // The same write, but one replica already counts it as expired. The dead version wins.
   return a[FLAGS_AT] === DEAD ? 1 : -1
 }

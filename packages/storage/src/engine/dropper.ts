@@ -10,7 +10,7 @@ export interface PartitionDropperParts {
   readonly blockSize: number
   readonly tables: TableSet
   readonly cells: CellCache
-  /** Flushes these partitions' cells from memory. Resolves to false if memory has none. */
+  /** Flushes the given partitions' cells from memory. Resolves to false if memory has none. */
   readonly flushPartitions: (partitions: readonly number[]) => Promise<boolean>
   readonly scanRange: CellStore['scanRange']
   /** Called after a drop, which may make tables worth a merge. */
@@ -62,9 +62,10 @@ export class PartitionDropper {
 }
 
 /**
- * If a keyspace is dropped as a whole, adds its empty partitions to `held`, the partitions that
- * have cells. The compaction picker judges a table by how many of its partitions were dropped, and
- * would underestimate a keyspace whose cells lie in only a few partitions.
+ * Returns `held` (the dropped partitions that have cells), plus the empty partitions of each
+ * keyspace that is dropped as a whole. The compaction picker judges a table by how many of its
+ * partitions were dropped, and would underestimate a keyspace whose cells lie in only a few
+ * partitions.
  */
 function withWholeKeyspaces(
   held: readonly number[],

@@ -43,7 +43,8 @@ import { Throttle } from './write/throttle'
 import { WAITING_MAX } from './write/write-delay'
 
 /**
- * The storage engine: an LSM tree that implements `CellStore`. Its parts:
+ * The storage engine: an LSM tree that implements `CellStore`, where the public methods are
+ * documented. Its parts:
  *
  * - `committer` writes cells to the commit log and to the newest memtable.
  * - `reader` looks up keys, `ranges` reads short ranges, and `scanner` runs long scans.
@@ -51,7 +52,7 @@ import { WAITING_MAX } from './write/write-delay'
  *   copies its live cells to the next memtable instead.
  * - `compactor` merges tables, and purges tombstones.
  * - `digester` computes digests for repair, `dropper` removes partitions.
- * - `pins` pauses commits for a backup, and keeps the cells of that moment readable.
+ * - `pins` pauses commits for a backup (a *hold*), and keeps the cells of that moment readable.
  */
 export class StoreEngine implements CellStore {
   readonly committer: Committer
@@ -244,8 +245,8 @@ export class StoreEngine implements CellStore {
     return this.parts.space.isLow
   }
 
-  group(bytes: number, give: () => void, isRemoval = false): CassioError | undefined {
-    return this.committer.group(bytes, give, isRemoval)
+  group(bytes: number, writeCells: () => void, isRemoval = false): CassioError | undefined {
+    return this.committer.group(bytes, writeCells, isRemoval)
   }
 
   read(
@@ -369,7 +370,7 @@ export class StoreEngine implements CellStore {
 
   async prepareHold(): Promise<void> {
     const { memtables, space } = this.parts
-    // On a full disk the flush may never succeed, and the hold may not need it.
+    // On a full disk, skip the flush: it may never succeed, and the hold may work without it.
     if (memtables.length === 1 || space.full) return
     await this.flusher.intoTables(() => this.untilFlushed(memtables.at(-2)))
   }
@@ -503,7 +504,7 @@ export class StoreEngine implements CellStore {
   }
 
   private errorOf(what: string, error: unknown): CassioError {
-    // Closing the store cancels running calls, so report that.
+    // If the store is closing, that has cancelled the call. So report that it is closed.
     return this.closing === undefined ? asStorageError(what, error) : closed()
   }
 

@@ -62,9 +62,7 @@ export class JobOutput {
     }
   }
 
-  /**
-   * Returns the current value file, or a new file of up to about `bytesMax` bytes if it is full.
-   */
+  /** Returns the current value file. If that is full, starts a new one for about `bytesMax`. */
   async beginValues(bytesMax: number): Promise<ValueWriter> {
     if (this.values !== undefined && !this.values.isFull) return this.values
     await this.endValues()
@@ -149,7 +147,7 @@ export class JobOutput {
   }
 }
 
-/** Tables of tombstones are read often, so the mode 'sampled' does not compress them. */
+/** The compression mode 'sampled' leaves tombstone tables uncompressed: they are read often. */
 function settingsFor(kind: TableKind, settings: TableSettings): TableSettings {
   const isPlain = kind === TableKind.tombstones && settings.compression === 'sampled'
   return isPlain ? { ...settings, compression: 'none' } : settings

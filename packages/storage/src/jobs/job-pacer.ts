@@ -9,10 +9,10 @@ const WORK_MS_MAX = 100
 const WAIT_MS_MAX = 100
 
 /**
- * Limits the time and the disk bandwidth that a job takes. Between pieces of work it lets other
- * events run, and ends the job if it was cancelled. There are two limits: bytes read and written
- * per second, and the share of the time spent working. The second matters on machines with few
- * processors, where a job that never rests slows down every request.
+ * Limits the time and the disk bandwidth that a job takes. Between pieces of work, the pacer lets
+ * other events run, and ends the job if the job was cancelled. There are two limits: bytes read and
+ * written per second, and the share of the time spent working. The second matters on machines with
+ * few processors, where a job that never rests slows down every request.
  */
 export class JobPacer {
   private cells = 0

@@ -9,10 +9,10 @@ import type { TableInfo, TableSettings } from '../table/table-info'
 import type { ValueDirectories, ValueFileId } from '../values/value-file-id'
 
 /**
- * The jobs that the store gives to its threads, as plain data that can be sent to them. Every table
- * that a job has reported is complete and durable, its directory entry included. A job that fails
- * or is cancelled removes the tables that it has not reported, as far as it can; recovery removes
- * what a crash leaves.
+ * The jobs that the store gives to its threads, as plain data that can be sent to them. A job
+ * reports the tables that it has written, in progress messages or in its result. A reported table
+ * is complete and durable, its directory entry included. A job that fails or is cancelled removes
+ * the tables that it has not reported, as far as it can; recovery removes what a crash leaves.
  */
 export type StoreJob = FlushJob | MergeJob | PurgeJob | VerifyJob | DigestJob | DigestPageJob
 
@@ -31,7 +31,7 @@ interface WritingJob {
  */
 export interface FlushJob extends WritingJob {
   readonly type: 'flush'
-  /** The share of the time that the job may work: above 0, up to 1. Ignored when hurried. */
+  /** The share of the time that the job may work: above 0, up to 1. Ignored if `hurry` is set. */
   readonly workShare: number
   /** Shared memory. The store sets `hurry[0]` to nonzero to make the running job stop pausing. */
   readonly hurry: Uint8Array
@@ -40,7 +40,7 @@ export interface FlushJob extends WritingJob {
   readonly values?: LoggedValues | undefined
 }
 
-/** Where the log has a memtable's large cells. `MemtableImage` has only their headers and keys. */
+/** Where a memtable's large cells lie in the log. `MemtableImage` omits their values. */
 export interface LoggedValues {
   readonly directories: ValueDirectories
   readonly locations: LogLocationsImage
@@ -72,8 +72,8 @@ export interface TableRef {
  * merge only reads.
  *
  * A cell that has expired at `nowMs` becomes a tombstone with the same stamp, in a new delete
- * table. It is left out instead if a cover or another input has something newer, or if `purging`
- * allows that.
+ * table. No tombstone is written if `covers` or another input has a newer version of the key, or if
+ * the cell meets the conditions in `purging`.
  *
  * Reports `MergeProgress` after each output table, so that the store can release the inputs piece
  * by piece. The result contains the last outputs.
@@ -113,9 +113,9 @@ export interface PurgeJob extends WritingJob, PurgeConditions {
 /**
  * A tombstone or an expired cell is purged when all of this holds:
  *
- * - `proofs` says that all replicas have its partition's cells up to its stamp;
- * - its stamp is below `memtableMinStamp`;
- * - no table in `data` may hold an older cell of its key, according to the stamps and the filter.
+ * - according to `proofs`, all replicas have all cells of the partition up to this cell's stamp;
+ * - the cell's stamp is below `memtableMinStamp`;
+ * - no table in `data` may hold an older cell of the key, judging by the table's stamps and filter.
  */
 export interface PurgeConditions {
   /** All data tables that are not inputs of the job. */
@@ -151,7 +151,7 @@ export interface Purged {
   readonly purged: number
   /** The largest stamp of the purged cells (16 bytes); undefined if none was purged. */
   readonly purgedMaxStamp: Uint8Array | undefined
-  /** The slots of the purged cells' `PurgeTimes`; undefined if none was purged. */
+  /** `PurgeTimes.slots`: bounds on the purged stamps, by key. Undefined if none was purged. */
   readonly purgeTimes?: Float64Array | undefined
 }
 

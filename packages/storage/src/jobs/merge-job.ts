@@ -28,8 +28,8 @@ import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
 
 /**
- * A table is also full at this many uncompressed bytes of cells, because its writer keeps several
- * bytes for each cell in memory.
+ * Besides its limit in file size, a table has this limit on the uncompressed size of its cells,
+ * because the table's writer keeps several bytes for each cell in memory.
  */
 const TABLE_CELL_BYTES_MAX = 1024 * 1024 * 1024
 
@@ -111,7 +111,7 @@ class DataMerge {
   async run(): Promise<void> {
     const { merge, coverCount, pacer, output, values, purger } = this.parts
     const { inputs, nowMs } = this.job
-    // Covers may be much longer than the inputs, so read only the part with the inputs' partitions.
+    // Covers may span many more partitions than the inputs, so read only the inputs' range.
     const { from, lastPartition } = spanOf(inputs)
     await merge.seek(from)
     while (!merge.ended) {
@@ -120,7 +120,8 @@ class DataMerge {
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break
       } else if (isDead(buffer, at, nowMs)) {
-        // Report the full table first. A purge must be in the same report that releases its cell.
+        // Report the full table first. Otherwise that report would count this cell's purge,
+        // although the cell lies after `fullAt` and so stays in its input.
         if (this.fullAt !== undefined) await this.report(this.fullAt)
         const purges = purger?.purges(buffer, at, merge.partition) ?? false
         if (!(typeof purges === 'boolean' ? purges : await purges)) {

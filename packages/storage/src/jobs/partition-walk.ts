@@ -13,8 +13,8 @@ import { MeteredDisk } from './metered-disk'
 import { openCursors } from './open-cursors'
 
 /**
- * If the next partition is at most this many bytes ahead, the walk reaches it cell by cell.
- * Otherwise it seeks.
+ * To reach the next wanted partition, the walk steps over at most this many bytes of cells. If the
+ * partition is further ahead, the walk seeks.
  */
 const PASS_BYTES_MAX = 16 * 1024
 /** No key is empty, so (partition, NO_KEY) is below the partition's first cell. */
@@ -30,6 +30,7 @@ export class PartitionWalk {
   private hasBegun = false
   private readonly cursors: readonly StopAtDamageCursor[]
   private readonly merge: MergeIterator
+  /** The partitions that the damage met so far may affect. */
   private readonly reach: DamagedRanges
   private readonly pacer: JobPacer
 
@@ -66,12 +67,12 @@ export class PartitionWalk {
     for (const { damage } of this.cursors) if (damage !== undefined) await reach.note(damage)
   }
 
-  /** Whether damage may have hidden some cells of a partition that was visited. */
+  /** Whether damage may have made the walk miss cells of a partition that it has visited. */
   isDamaged(partition: number): boolean {
     return this.reach.hides(partition)
   }
 
-  /** Takes the last pause that the pacer requires. @returns the damage that the walk has met. */
+  /** Waits as long as the job's bandwidth limit requires. @returns the damage that was met. */
   async finish(): Promise<readonly TableDamage[]> {
     await this.pacer.pause()
     return this.reach.damages
@@ -114,7 +115,7 @@ export class PartitionWalk {
     this.resumedMs = this.context.clock.monotonicMs()
   }
 
-  /** Whether no input has met damage. After damage, the merge lacks that input's later cells. */
+  /** Whether all inputs are free of damage so far. A damaged input yields no further cells. */
   private isWhole(): boolean {
     return this.cursors.every(({ damage }) => damage === undefined)
   }

@@ -13,7 +13,7 @@ const PAGE_ENTRIES_MAX = 4_096
 const PAGE_BYTES_MIN = 4 * 1024
 const PAGE_BYTES_MAX = 512 * 1024
 const PAGE_GROWTH = 4
-/** After this many range reads and skipped tombstones (about 2 ms), other work may run. */
+/** The iterator yields to the event loop after this many reads plus skipped tombstones: 2 ms. */
 const TURN_WORK = 4_096
 
 /** How an iteration turns entries into items, and which parts of each entry that needs. */
@@ -53,12 +53,13 @@ const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
  * Iterates over the entries of a range in the order (partition, key), or in reverse.
  *
  * 1. A read copies one page of entries.
- * 2. `next` returns them one by one. From the second page on, the next page is loaded meanwhile.
+ * 2. `next` returns the entries one by one. From the second page on, the following page is loaded
+ *    in the background.
  * 3. The next read continues after the last key of the page.
  *
- * The first page comes from `readRange`, which starts quickly. Later pages come from `scan`, which
- * reads ahead and bypasses the cache. Scans only run forwards, so in reverse all pages come from
- * `readRange`.
+ * The first page comes from `CellStore.readRange`, which starts quickly. Later pages come from
+ * `CellStore.scan`, which reads ahead and bypasses the cache. Scans only run forwards, so in
+ * reverse all pages come from `readRange`.
  *
  * Between reads the iterator holds nothing in the store. If an entry is written meanwhile, either
  * its old or its new version is returned.
@@ -70,7 +71,7 @@ const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value:
  */
 export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
   private page: EntryPage
-  /** The second page, into which the next entries are loaded. */
+  /** The page into which the next entries are loaded. It then swaps with `page`. */
   private spare: EntryPage
   /** Index of the next entry in the page. */
   private index = 0
@@ -175,8 +176,8 @@ export class EntryIterator<Item> implements AsyncIterableIterator<Item> {
     this.pageBytes = Math.min(this.pageBytes * PAGE_GROWTH, PAGE_BYTES_MAX)
     this.isFull = false
     const { reverse, lower, firstPartition, lastPartition } = this.span
-    // A scan seeks in each partition only if there is a lower bound. Otherwise one scan is quicker
-    // than a range read in each of many partitions.
+    // With a lower bound, or with one partition, the first page uses range reads. Otherwise a
+    // single scan covers all partitions, which is quicker than a range read in each of them.
     const seeks = lower !== undefined || firstPartition === lastPartition
     const usesRangeReads = reverse || (this.pages === 0 && seeks)
     try {

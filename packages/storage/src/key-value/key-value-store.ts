@@ -43,9 +43,10 @@ const ALL: KeyRange = Object.freeze({})
 
 /**
  * A durable, ordered map from bytes to bytes. It uses a `CellStore`, and must be its only writer.
+ * Its helper modules:
  *
  * - `arguments` checks arguments.
- * - `cell-encoder`, `write-bytes` and `monotonic-stamps` encode them as cells.
+ * - `cell-encoder`, `write-bytes` and `monotonic-stamps` encode keys and values as cells.
  * - `pending-writes`, `pending-reads` and `multi-get` hold the promises of running calls.
  * - `key-range`, `entry-page` and `entry-iterator` implement iteration.
  *
@@ -55,8 +56,7 @@ const ALL: KeyRange = Object.freeze({})
  * Calls reject with a CassioError, whose `applied` says whether a write may have taken effect. Its
  * `code` is stable: CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, CASSIO_OVERLOADED (wait until
  * some writes are acknowledged), CASSIO_DISK_FULL, CASSIO_CORRUPT, CASSIO_STORAGE or CASSIO_CLOSED.
- * Other wrong arguments reject with a TypeError or RangeError. Methods that return no promise throw
- * these errors.
+ * Other wrong arguments reject with a TypeError or RangeError. Synchronous methods throw instead.
  */
 export class KeyValueStore {
   private readonly encoder: CellEncoder
@@ -111,14 +111,14 @@ export class KeyValueStore {
       this.encoder.restart()
       const wallMs = this.parts.clock.wallMs()
       for (let i = 0; i < operations.length; i += 1) this.encode(operations[i]!, wallMs)
-      let given = Promise.resolve()
+      let written = Promise.resolve()
       const isRemoval = operations.every(({ type }) => type === 'del')
       const give = () => {
-        if (operations.length > 0) given = this.give(operations.length)
+        if (operations.length > 0) written = this.give(operations.length)
       }
       const refusal = this.cells.group(this.encoder.end, give, isRemoval)
       if (refusal !== undefined) throw refusal
-      return given
+      return written
     } catch (error) {
       return Promise.reject(error)
     }
@@ -163,8 +163,8 @@ export class KeyValueStore {
    * the order of keys. `reverse` gives the opposite order. This is not a snapshot: if an entry is
    * written meanwhile, either its old or its new version is returned.
    *
-   * The caller owns the Buffers, but up to 512 KiB of them share memory: copy any that you keep for
-   * long.
+   * The caller owns the Buffers, but several may share one allocation of up to 512 KiB: copy any
+   * that you keep for long.
    */
   entries(range: KeyRange = ALL): EntryIterator<KeyValueEntry> {
     return this.iterate(range, ENTRIES)

@@ -54,7 +54,7 @@ export interface ManifestTable {
   readonly run: number
   /** Cells up to this position have been merged into other tables and no longer count here. */
   readonly after: Position | undefined
-  /** Whether a merge of all data has removed the values that this table's tombstones cover. */
+  /** Whether a merge of all data has removed the values that this table's tombstones delete. */
   readonly applied: boolean
 }
 
@@ -76,7 +76,7 @@ export interface ManifestState {
   readonly drops: Drops
   /** In rising order. */
   readonly valueFiles: readonly ValueFileInfo[]
-  /** A program must support this level to open the store. It never falls; absent while 0. */
+  /** The level that a program must support to open the store. It never falls; absent if 0. */
   readonly featureLevel?: number
 }
 
@@ -128,7 +128,7 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   const count = reader.uint(4)
   const plain: ManifestTable[] = []
   for (let i = 0; i < count; i += 1) plain.push(readTable(reader))
-  // The partitions of further keyspaces are numbered above the manifest's `partitions`.
+  // `partitions` counts only the first keyspace. Further keyspaces use higher numbers.
   const end = featureLevelOf(level) >= FeatureLevel.keyspaces ? PARTITIONS_MAX : partitions
   const drops = version === VERSION ? Drops.none : readDrops(reader, end)
   const { tables, valueFiles } =
@@ -137,7 +137,7 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   return { nextNumber, nextRun, logFirst, partitions, tables, drops, valueFiles, ...level }
 }
 
-/** Refuses an unknown feature level before the rest is read, since its layout may differ. */
+/** Refuses an unknown feature level, since the rest of the manifest may have another layout. */
 function readLevel(reader: Reader): number {
   const level = reader.uint(LEVEL_BYTES)
   if (level === 0) throw unreadable('it has no feature level')

@@ -4,11 +4,11 @@ import { ChunkPool } from './chunk-pool'
 /** Chunk sizes double from the first to the maximum, so that an idle store uses little memory. */
 const CHUNK_BYTES_FIRST = 64 * 1024
 const CHUNK_BYTES_MAX = 4 * 1024 * 1024
-/** The largest chunk, as a share of the expected size. The last chunk may stay almost empty. */
+/** A chunk is at most this share of the arena's expected size, as the last may stay unused. */
 const CHUNK_SHARE = 1 / 8
 const CHUNK_BYTES_MIN = 4 * 1024
 
-/** The number of chunk sizes for large cells between one power of two and the next. */
+/** A large cell gets a larger chunk, in one of this many sizes per power of two. */
 const LARGE_STEPS = 16
 
 /** Rounds a large cell's chunk up to one of a few sizes, so that the pool can reuse it. */
@@ -19,7 +19,7 @@ function sizeForLarge(bytes: number): number {
 
 /**
  * Memory for encoded cells, in chunks to which cells are only appended. A cell's address is a chunk
- * and an offset; it never moves and never changes. The arena is released as a whole, once its
+ * and an offset. A cell never moves and never changes. The arena is released as a whole, once its
  * memtable has been written to a table.
  *
  * The arena is also the write buffer of the commit log: `takeRanges` returns the bytes that were
@@ -38,7 +38,7 @@ export class Arena {
   private readonly chunkBytesMax: number
 
   /**
-   * @param bytes The expected size; it may be exceeded.
+   * @param bytes The arena's expected size; it may be exceeded.
    * @param pool Provides the memory, and takes it back after `release`.
    */
   constructor(

@@ -1,13 +1,14 @@
 /**
- * The pool keeps free memory of up to this many times a memtable's size. A memtable can outgrow its
- * size while the previous memtable is flushed, and large cells leave gaps.
+ * The pool keeps free memory of up to this many times a memtable's size. The factor exceeds 1
+ * because a memtable can outgrow its size while the previous memtable is flushed, and because large
+ * cells leave gaps.
  */
 const KEPT_SIZE_FACTOR = 1.5
 
 /**
  * Reuses the memory of released memtables for new memtables. The garbage collector would free that
- * memory late, because it sees only the small objects that refer to it. With a pool, the memory
- * that a store really uses matches the memory that it counts. Pure.
+ * memory late, because it sees only the small objects that refer to the memory. With a pool, a
+ * store's real memory use matches the store's own accounting. Pure.
  */
 export class ChunkPool {
   /** Bytes that are free for reuse. */
@@ -19,7 +20,6 @@ export class ChunkPool {
 
   private readonly bytesMax: number
 
-  /** @param memtableBytes Size of a memtable. The pool keeps about one memtable's memory. */
   constructor(memtableBytes: number) {
     this.bytesMax = memtableBytes * KEPT_SIZE_FACTOR
   }
@@ -35,16 +35,16 @@ export class ChunkPool {
   }
 
   /**
-   * Returns how much of the pool's memory lies outside the live memtables, which hold `bytes`. The
-   * result includes a flushed memtable that is not released yet.
+   * Returns how much of the pool's memory lies outside the live memtables, which hold `bytes`. That
+   * is the free memory, plus that of a memtable which is flushed but not yet released.
    */
   bytesOutside(bytes: number): number {
     return Math.max(this.bytes, this.bytes + this.usedBytes - bytes)
   }
 
   /**
-   * Lets a reader use the memory for as long as it likes. The pool does not reuse the memory before
-   * `takeBack`. Memory that is released while it is lent is left to the garbage collector.
+   * Lets a reader keep using memory that a memtable has taken. The pool does not reuse the memory
+   * before `takeBack`. If the memtable gives it back earlier, it is left to the garbage collector.
    * @returns false when the memory is not in use or not from this pool.
    */
   lend(memory: ArrayBufferLike): boolean {

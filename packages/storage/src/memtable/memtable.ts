@@ -22,8 +22,9 @@ const mix = mix32
 export const NO_SLOT = -1
 
 /**
- * A slot is one key's entry in the index. It has five 32-bit words: the key's hash (its tag), its
- * cell's address, and two links. A link is a slot's number plus one; 0 ends a list.
+ * A slot is one key's entry in the index. It has five 32-bit words: the key's hash (its tag), the
+ * chunk and the offset of its cell, and links to the next slot in its hash bucket and in its
+ * partition. A link is a slot's number plus one; 0 ends a list.
  */
 const SLOT_TAG = 0
 export const SLOT_CHUNK = 1
@@ -61,7 +62,7 @@ export class Memtable {
   tombstones = 0
   /** Bytes of the newest cells of all keys. */
   cellBytes = 0
-  /** The time of the largest stamp that was passed to `apply`; -1 when there was none. */
+  /** The time of the largest stamp of any cell added so far; -1 without cells. */
   maxStampMs = -1
   /** Addresses of the cells with the smallest and the largest stamp. */
   private minChunk = 0
@@ -73,8 +74,8 @@ export class Memtable {
   private readonly bucketPages: Uint32Array[]
   private buckets = BUCKETS_MIN
   /**
-   * Selects the low bits of a key's tag, which choose the bucket. It is 2^n − 1, with 2^n at least
-   * `buckets`. If that bucket does not exist yet, one bit less is used.
+   * Selects the low bits of a key's tag, which are the number of its bucket. The mask is 2^n − 1,
+   * with 2^n at least `buckets`. If the selected bucket does not exist yet, one bit less is used.
    */
   private bucketMask = BUCKETS_MIN * 2 - 1
   private partitionHeads = new Uint32Array(64)
@@ -148,7 +149,7 @@ export class Memtable {
       const at = (slot & PAGE_MASK) * SLOT_WORDS
       const cell = buffers[page[at + SLOT_CHUNK]!]!
       const offset = page[at + SLOT_OFFSET]!
-      // The key usually lies in the next cache line, the value of a read in the one after that.
+      // Touch the header, the key (usually in the next cache line), and the start of the value.
       seen ^= cell[offset]! ^ cell[offset + CELL_HEADER_BYTES]!
       if (offset + 2 * CACHE_LINE_BYTES < cell.length) seen ^= cell[offset + 2 * CACHE_LINE_BYTES]!
     }
@@ -166,7 +167,7 @@ export class Memtable {
       const cell = buffers[page[at + SLOT_CHUNK]!]!
       const offset = page[at + SLOT_OFFSET]!
       seen ^= cell[offset]!
-      // Most cells reach into the next cache line, or the one after that.
+      // Most cells reach into the next cache line, so load that too.
       if (offset + CACHE_LINE_BYTES < cell.length) seen ^= cell[offset + CACHE_LINE_BYTES]!
     }
     this.prefetched = seen
@@ -344,7 +345,7 @@ export class Memtable {
     bucketPage[bucket & PAGE_MASK] = slot + 1
   }
 
-  /** Adds one bucket by splitting its sibling: moves the slots that now hash to the new bucket. */
+  /** Adds one bucket, and moves into it the slots of an existing bucket that now hash there. */
   private splitBucket(): void {
     if (this.buckets > this.bucketMask) this.bucketMask = this.bucketMask * 2 + 1
     const added = this.buckets

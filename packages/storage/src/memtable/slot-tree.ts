@@ -3,22 +3,23 @@ import type { ChunkPool } from './chunk-pool'
 import { compareBytes, headOf, sharedBytes } from './key-bytes'
 import type { Memtable } from './memtable'
 
-/** No entry: a search or a walk has passed the first or the last one. */
+/** Returned by a search or a walk that has passed the tree's first or last entry. */
 export const NO_ENTRY = -1
 
 /**
- * A tree node has 64 words: a header of four, then for each entry 4 bytes of its key (the *head*),
- * then each entry's memtable slot. The constants below are offsets of words in a node.
+ * A tree node has 64 words: a header of four words, then one word per entry with 4 bytes of its key
+ * (the *head*), then one word per entry with its memtable slot. `COUNT` to `SLOTS` below are word
+ * offsets in a node, except for `ENTRIES_MAX`.
  */
 const NODE_BITS = 6
 const NODE_MASK = (1 << NODE_BITS) - 1
 const COUNT = 0
 /** The length of the prefix that all keys of the node share. */
 const SHARED = 1
-/** A leaf has the addresses of its neighbours. */
+/** In a leaf: the addresses of its neighbours. */
 const PREVIOUS = 2
 const NEXT = 3
-/** An inner node has the address of an extra node that lists its children's addresses. */
+/** In an inner node: the address of an extra node that lists the children's addresses. */
 const CHILDREN = 2
 const HEADS = 4
 const ENTRIES_MAX = 30
@@ -31,7 +32,7 @@ const PAGE_BITS = 12
 const PAGE_MASK = (1 << PAGE_BITS) - 1
 const PAGE_BYTES = 4 << PAGE_BITS
 
-/** Memory for the trees of one memtable. An address counts words over all pages. Pure. */
+/** Memory for a memtable's trees. An address is a word's index, counted over all pages. Pure. */
 export class TreePages {
   readonly pages: Int32Array[] = []
   private end = 0
@@ -58,14 +59,16 @@ export class TreePages {
 }
 
 /**
- * A B+ tree of a memtable's slots, in the order of their keys. Slots keep their keys and are never
- * removed, so the tree only grows. An inner node has the slot of the lowest key of each child.
+ * A B+ tree of a memtable's slots (one per key), in the order of their keys. A slot's key never
+ * changes and slots are never removed, so the tree only grows. For each child, an inner node stores
+ * the slot with that child's lowest key.
  *
- * The keys lie in the arena, where reading one costs two cache misses. So a node stores a *head*
- * for each entry: the 4 key bytes after the prefix that all keys of the node share. A search
- * compares heads, and reads about one key in each node.
+ * The keys lie in the memtable's arena, where reading a key costs two cache misses. So a node
+ * stores a *head* for each entry: the 4 key bytes after the prefix that all keys of the node share.
+ * A search compares heads, and reads about one key in each node.
  *
- * An *entry* is the address of a leaf plus an index in it. It is valid until `size` changes. Pure.
+ * Methods identify an *entry* by one number: its leaf's address plus its index in the leaf. That
+ * number is valid until `size` changes. Pure.
  *
  * @see Graefe, Larson, "B-tree Indexes and CPU Caches", ICDE 2001.
  */
@@ -167,8 +170,9 @@ export class SlotTree {
   }
 
   /**
-   * The number of a node's entries below the search key. The binary search assumes that the key has
-   * the node's prefix. That is checked afterwards against the entry found, which is read anyway.
+   * The number of a node's entries below the search key. The binary search assumes that the search
+   * key begins with the node's shared prefix. This assumption is checked afterwards, against the
+   * key of the entry found.
    */
   private rank(node: number): number {
     const { key, from, to, memtable, known } = this

@@ -5,7 +5,7 @@ import type { Position } from '../table/position'
  * scans: it reads ahead into its own memory and does not use the block cache.
  */
 export interface CellCursor {
-  /** True before the first cell is loaded and after the last: `buffer` and `at` are invalid. */
+  /** True when there is no current cell: before the first is loaded, and after the last. */
   readonly ended: boolean
   /** The current cell lies at `buffer[at]`, valid until the next call of any method. */
   readonly buffer: Buffer

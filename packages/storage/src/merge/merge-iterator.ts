@@ -7,14 +7,14 @@ import type { CellCursor } from './cell-cursor'
 const NO_CELL = Buffer.alloc(0)
 
 /**
- * Merges cursors into one cursor that has each key once, in its newest version (`reconcile`). If
- * several inputs have equal cells, it returns the cell of the first of these inputs.
+ * Merges cursors (the *inputs*) into one cursor that has each key once, in its newest version
+ * (`reconcile`). If several inputs have equal cells, it returns the cell of the first such input.
  *
  * The inputs are kept in a list, ordered by their current keys, with a flag where two neighbours
- * have the same key. After an input has advanced, it is compared with the next input in the list.
- * If it now comes later, it is moved by binary search. With one long input and a few short inputs
- * that is one comparison for each cell; with many similar inputs it is about log2 of their number.
- * Nothing is allocated per cell.
+ * have the same key. After an input has advanced, its key is compared with that of the next input
+ * in the list. If its key is now greater, a binary search finds the input's new place. With one
+ * long input and a few short inputs, that takes one comparison per cell. With n inputs of similar
+ * length, it takes about log2(n). Nothing is allocated per cell.
  */
 export class MergeIterator implements CellCursor {
   /**

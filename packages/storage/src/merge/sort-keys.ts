@@ -1,4 +1,4 @@
-/** Groups up to this size are sorted by insertion, comparing keys byte by byte. */
+/** Groups of up to this many keys use insertion sort, which compares keys byte by byte. */
 const INSERTION_MAX = 12
 /** Doubles represent integers of this many bits exactly. */
 const EXACT_BITS = 53
@@ -16,11 +16,11 @@ export interface KeyLocations {
  *
  * 1. Take a group of keys that begin with the same bytes. At first this is all keys.
  * 2. Skip any further bytes that they have in common.
- * 3. Pack a window of the next bytes, as many as fit, into one number for each key, together with
- *    the key's rank in the group. Sort these numbers natively.
+ * 3. For each key, pack its next few bytes (the *window*) and its index in the group (its *rank*)
+ *    into one double. Sort these numbers with `Float64Array.sort`.
  * 4. Keys with the same window form new groups. Repeat until every group has one key.
  *
- * This takes a few passes, where a sort by comparison would read each key some 20 times.
+ * This takes a few passes, whereas a sort by comparison would read each key some 20 times.
  *
  * Pure. All keys must be different.
  *
@@ -148,9 +148,9 @@ export class KeySorter {
   }
 
   /**
-   * Orders the keys in `order[from..to)`, which have the same window, ending at `depth`. Keys that
-   * end within the window differ from the others only by trailing zeros, so they come first,
-   * ordered by length. The longer keys follow, as a group for the next round.
+   * Orders the keys in `order[from..to)`, whose windows are equal and end at byte `depth`. A key
+   * that ends within the window was padded with zeros, so it is a prefix of the longer keys. Such
+   * keys come first, ordered by length. The other keys follow, as a group for the next round.
    */
   private orderTies(order: Uint32Array, from: number, to: number, depth: number): void {
     if (to - from < 2) return

@@ -2,10 +2,10 @@ import { invariant } from '@cassiopeia/protocol'
 import { FILTER_PIECE_BYTES } from './filters/filter-pieces'
 
 /**
- * A *piece* is a cached part of a table. Data blocks have the piece numbers from 0 on. This number
- * stands for a table's metadata: in table format 2 the top index (the index's upper level), in
- * format 1 the whole index with the filter or locator (the hash table that delete tables have
- * instead of a filter).
+ * A *piece* is a part of a table that is cached as one entry. Pieces are numbered, data blocks from
+ * 0 on. `META_PIECE` is the number of a table's metadata. In table format 2, the metadata is the
+ * top index (the index's upper level). In format 1, it is the whole index and the filter, or the
+ * locator (a hash table) that delete tables have instead of a filter.
  */
 export const META_PIECE = -1
 
@@ -28,15 +28,16 @@ export interface ExtraOwner {
 }
 
 /**
- * Cache entries are allocated in groups. A group's entries either share one buffer, a *slab*, of
- * which each takes an equal *frame*, or each has a buffer of its own (`single`).
+ * Cache entries are allocated in groups. In a `slab` or `smallSlab` group, the entries share one
+ * buffer, a *slab*, which is cut into equal *frames*. In a `single` group, each entry has a buffer
+ * of its own.
  */
 const GROUP_ENTRIES = 16
 const GROUP_SHIFT = 4
 const GroupUse = Object.freeze({ none: 0, slab: 1, single: 2, smallSlab: 3 })
 /**
- * A frame has 1 / TRAILER_DIVISOR of a block's size as extra space for the block's trailer. That is
- * enough for cells of 40 bytes or more.
+ * A frame has 1 / TRAILER_DIVISOR of a block's size as extra space for the block's trailer, which
+ * grows with the number of cells. The space is enough if cells have 40 bytes or more.
  */
 const TRAILER_DIVISOR = 8
 const FRAME_STEP = 64
@@ -46,7 +47,7 @@ const SLABS_MIN = 16
 const CHANCES_MAX = 3
 /** Top indexes are never evicted while they take at most this share of the initial budget. */
 const TOP_INDEX_SHARE = 1 / 4
-/** Prefix filters take at most this share of the current budget. */
+/** Extras take at most this share of the current budget. */
 const EXTRAS_SHARE = 1 / 2
 const NO_MEMORY = Buffer.alloc(0)
 
@@ -64,8 +65,10 @@ const NO_MEMORY = Buffer.alloc(0)
  */
 export class BlockCache {
   /**
-   * Allocated bytes by purpose: blocks and free frames; filters, locators and outlines (filters of
-   * key prefixes in format 2); indexes and the prefix filters of format 1.
+   * Allocated bytes, by `Purpose`:
+   * - `blockBytes`: data blocks and free frames.
+   * - `filterBytes`: filters, locators and outlines (the filters of key prefixes in format 2).
+   * - `indexBytes`: indexes and extras (the prefix filters of format 1).
    */
   blockBytes = 0
   filterBytes = 0
@@ -143,10 +146,11 @@ export class BlockCache {
   }
 
   /**
-   * Adds a block, whose payload is `bytes[base..base + length)`, and evicts others for it. The
-   * payload is copied, unless it is large and `owned`.
+   * Adds a block, whose payload is `bytes[base..base + length)`, and evicts other entries to make
+   * space. The payload is copied, unless it is larger than a frame and `owned` is true.
    *
-   * @param chances How many rounds the block may stay, 0 to 3. The owner raises `chances` on hits.
+   * @param chances How many rounds of eviction the block survives, 0 to 3. On a hit, the owner
+   * raises the entry's number in the array `chances`.
    * @param owned Whether `bytes` belongs to the cache from now on.
    * @returns the entry.
    */
@@ -212,7 +216,7 @@ export class BlockCache {
   }
 
   /**
-   * Charges the owner's extra to the budget. Only `resize` can evict it, not other entries.
+   * Charges the owner's extra to the budget. New entries never evict an extra; only `resize` does.
    *
    * @returns false if there is no room.
    */
@@ -431,8 +435,8 @@ function grown<T extends { set(from: T): void }>(from: T, to: T): T {
 
 /** The most buffers that are kept for later reads. */
 const KEPT_MAX = 16
-/** A scratch buffer exceeds a usual payload by this much, for the block's header on disk. */
-const EXTRA_BYTES = 64
+/** A scratch buffer is this much larger than a usual payload, to fit the block's header too. */
+const HEADER_ALLOWANCE_BYTES = 64
 
 /** Lends buffers for reading blocks of the usual size. Larger buffers are newly allocated. */
 class ScratchPool {
@@ -440,7 +444,7 @@ class ScratchPool {
   private readonly kept: Buffer[] = []
 
   constructor(usualBytes: number) {
-    this.pooledBytes = usualBytes + EXTRA_BYTES
+    this.pooledBytes = usualBytes + HEADER_ALLOWANCE_BYTES
   }
 
   take(bytes: number): Buffer {
@@ -454,6 +458,7 @@ class ScratchPool {
     return buffer.buffer.byteLength === this.pooledBytes
   }
 
+  /** Returns a buffer from `take` to the pool. */
   give(buffer: Buffer): void {
     if (this.isPooled(buffer) && this.kept.length < KEPT_MAX) {
       this.kept.push(Buffer.from(buffer.buffer))

@@ -2,7 +2,7 @@ import { CELL_HEADER_BYTES, cellKeyLength, readUint32 } from '@cassiopeia/protoc
 import { sameBytes, sharedBytes } from '../memtable/key-bytes'
 
 /**
- * Reads the payload of a data block, which lies at `bytes[base..base + length)`. Pure.
+ * Reads the payload of a data block, which lies at `bytes[base..base + length)`. Pure. The payload:
  *
  *   the cells, one after the other
  *   for each partition that begins in the block: u32 partition, u16 index of its first cell
@@ -10,11 +10,11 @@ import { sameBytes, sharedBytes } from '../memtable/key-bytes'
  *   for each cell: u16 offset in the payload
  *   u16 number of cells, u16 number of partitions
  *
- * A cell that is larger than a block gets a block of its own, so every offset fits.
+ * A cell that is larger than a block gets a block of its own, so every offset fits into a u16.
  * @see docs/internals/formats/table.md
  */
 const COUNTS_BYTES = 4
-/** The size of the entry for one *section*: here, the cells of one partition in a block. */
+/** The size of the entry that lists a *section*: the cells of one partition in a block. */
 const SECTION_BYTES = 6
 
 /** Makes 16 bits from a key's hash, independent of the bits that the table's filter uses. */
@@ -198,8 +198,9 @@ export class BlockReader {
   }
 
   /**
-   * Binary search in the cells `[low..high)` for `seek`; returns `high` if no cell qualifies. A
-   * prefix that the key shares with both bounds is shared by all cells between, and is skipped.
+   * Binary search in the cells `[low..high)` for `seek`; returns `high` if no cell qualifies. If
+   * the key shares a prefix with the cells at both bounds, all cells between them have that prefix
+   * too, so comparisons skip it.
    */
   private search(low: number, high: number, key: Buffer, orderMin: number): number {
     const { bytes } = this

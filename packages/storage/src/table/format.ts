@@ -31,7 +31,7 @@ import type { TableInfo, TableKind } from './table-info'
 export const HEADER_BYTES = 24
 export const FRAME_HEADER_BYTES = 16
 export const FOOTER_BYTES = 96
-/** Offsets are u32. */
+/** The largest size of a table, because offsets in the file are u32. */
 export const TABLE_BYTES_MAX = 0xffff_ffff
 
 export const BlockKind = Object.freeze({
@@ -139,7 +139,7 @@ export function frameCells(frame: Buffer, at: number): number {
   return frame.readUInt16BE(at + 14)
 }
 
-/** The block kind of a filter with `probes` hash probes. `LOCATOR_PROBES` marks a locator. */
+/** Whether a piece is a filter or a locator, given its number of hash probes per key. */
 export function pieceKind(probes: number): BlockKind {
   return probes === LOCATOR_PROBES ? BlockKind.locator : BlockKind.filter
 }
@@ -155,9 +155,7 @@ function nameOfBlock(kind: BlockKind): string {
 /** Offsets and sizes of a table's parts. The footer contains these and the `FooterInfo`. */
 export interface TableLayout {
   readonly version: TableVersion
-  /**
-   * Seeds the CRC of every block. It is the CRC of the header, which therefore need not be read.
-   */
+  /** The CRC of the header, which seeds every block's CRC. Kept here to save reading the header. */
   readonly seed: number
   /** Offset of the filter or locator. In format 2 it equals `indexAt`. */
   readonly filterAt: number
@@ -172,11 +170,12 @@ export interface TableLayout {
 export type FooterInfo = Omit<TableInfo, 'first' | 'last' | 'footerCrc' | 'values' | 'format'>
 
 /**
+ * The footer:
  *   0  4 B  magic 'CTBF'             40  u32  cells
  *   4  u16  format version           44  u48  bytes of cells as encoded
  *   6  u8   kind of table            50  16 B smallest stamp
  *   7  u8   zero                     66  16 B largest stamp
- *   8  u48  number of the table      82  u48  half expired, milliseconds since the Unix epoch; or 0
+ *   8  u48  number of the table      82  u48  when half of the cells have expired (Unix ms); or 0
  *  14  u16  zero                     88  u32  bytes of the whole file
  *  16  u32  the table's seed         92  u32  CRC-32 of bytes 0 to 91
  *  20  u32  offset of the filter or locator

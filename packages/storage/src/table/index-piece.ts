@@ -4,20 +4,21 @@ import { type CellTimes, TimesSeen } from './cell-times'
 import type { BlockIndex } from './table-index'
 
 /**
- * A piece of the index of format 2: the entries of one section's blocks. A block's *separator* is a
- * position above all cells of the previous block and not above the block's own first cell. The
- * separators' keys are stored as one shared prefix and a rest for each. Pure. The payload:
+ * A piece of the index of table format 2. It has one entry for each block of a *section*, a group
+ * of consecutive blocks. A block's *separator* is a position (partition, key) above all cells of
+ * the previous block and not above the block's own first cell. The prefix that the separators' keys
+ * share is stored once, and each key stores only its *suffix*. Pure. The payload:
  *
  *   0  u16  blocks
- *   2  u16  bytes of the prefix that all keys of separators share, except empty ones
- *   4  u8   1 if expiries follow, else 0
+ *   2  u16  bytes of the prefix that all non-empty separator keys share
+ *   4  u8   1 if the piece stores expiries, else 0
  *   5  u32  for each block: its offset in the file; then the end of the last block
  *      u32  for each block: the partition of its separator
- *      u32  for each block: the end offset of its separator's rest, within the rests
+ *      u32  for each block: the end of its separator's suffix, counted from the first suffix
  *      u48  for each block: the milliseconds of its highest stamp
- *      u48, u48  for each block, if there are any: its earliest and latest expiry
+ *      u48, u48  for each block, if the piece stores expiries: its earliest and latest expiry
  *      the prefix
- *      the rest of each key: empty for an empty key, and only then
+ *      the suffix of each key, which is empty only if the whole key is empty
  *
  * @see docs/internals/formats/table.md
  */
@@ -52,7 +53,7 @@ export class IndexPiece implements BlockIndex {
     return this.firstBlock + this.blocks
   }
 
-  /** Opens a valid payload. @param firstBlock From the top index. */
+  /** Opens a valid payload. @param firstBlock The number of the section's first block. */
   open(bytes: Buffer, base: number, firstBlock: number): this {
     this.bytes = bytes
     this.base = base
@@ -85,12 +86,12 @@ export class IndexPiece implements BlockIndex {
     }
   }
 
-  /** The last block whose separator is not above the position; the first if there is none. */
+  /** The last block whose separator is not above the position, or else `firstBlock`. */
   find(partition: number, key: Buffer, from: number, to: number): number {
     const { bytes, base, blocks } = this
     const shared = (bytes[base + 2]! << 8) | bytes[base + 3]!
     const prefixAt = base + fixedBytes(blocks, bytes[base + 4] !== 0)
-    const restsAt = prefixAt + shared
+    const suffixesAt = prefixAt + shared
     let prefixOrder: number | undefined
     // The starts of two lists of u32, with one entry for each block.
     const partitionsAt = base + HEADER_BYTES + (blocks + 1) * WORD_BYTES
@@ -101,10 +102,10 @@ export class IndexPiece implements BlockIndex {
       const middle = (low + high) >> 1
       let order = int32(bytes, partitionsAt + middle * WORD_BYTES) - partition
       if (order === 0) {
-        const at = restsAt + int32(bytes, endsAt + (middle - 1) * WORD_BYTES)
-        const end = restsAt + int32(bytes, endsAt + middle * WORD_BYTES)
+        const at = suffixesAt + int32(bytes, endsAt + (middle - 1) * WORD_BYTES)
+        const end = suffixesAt + int32(bytes, endsAt + middle * WORD_BYTES)
         if (at < end) {
-          prefixOrder ??= compareRange(bytes, prefixAt, restsAt, key, from, to)
+          prefixOrder ??= compareRange(bytes, prefixAt, suffixesAt, key, from, to)
           order = prefixOrder || compareRange(bytes, at, end, key, from + shared, to)
         }
       }
@@ -141,7 +142,6 @@ function compareRange(
   return 0
 }
 
-/** Builds the pieces of an index, one after the other. */
 export class IndexPieceBuilder {
   /** The times of all blocks of the piece. */
   readonly times: TimesSeen = new TimesSeen()
@@ -203,14 +203,14 @@ export class IndexPieceBuilder {
     for (const offset of this.offsets.view()) at = bytes.writeUInt32BE(offset, at)
     at = bytes.writeUInt32BE(end, at)
     for (const partition of this.partitions.view()) at = bytes.writeUInt32BE(partition, at)
-    const restsAt = prefixAt + copyBytes(keys, 0, shared, bytes, prefixAt)
+    const suffixesAt = prefixAt + copyBytes(keys, 0, shared, bytes, prefixAt)
     let keyAt = 0
-    let restBytes = 0
+    let suffixBytes = 0
     for (const keyEnd of this.keyEnds.view()) {
       if (keyEnd > keyAt) {
-        restBytes += copyBytes(keys, keyAt + shared, keyEnd, bytes, restsAt + restBytes)
+        suffixBytes += copyBytes(keys, keyAt + shared, keyEnd, bytes, suffixesAt + suffixBytes)
       }
-      at = bytes.writeUInt32BE(restBytes, at)
+      at = bytes.writeUInt32BE(suffixBytes, at)
       keyAt = keyEnd
     }
     const times = this.blockTimes.view()
@@ -230,7 +230,7 @@ export class IndexPieceBuilder {
     this.shared = 0
   }
 
-  /** The value of `shared` once this key is added. Each key keeps at least one byte as its rest. */
+  /** The value of `shared` once this key is added. Each key keeps a suffix of at least one byte. */
   private sharedWith(key: Buffer, from: number, to: number): number {
     if (to === from) return this.shared
     if (this.filled === 0) return to - from - 1

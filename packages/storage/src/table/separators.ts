@@ -5,20 +5,19 @@ import { headOf } from '../memtable/key-bytes'
  * in the index: a position between the previous block's last cell and its own first cell. Pure.
  *
  * The separators of one partition form a *range*. Their keys mostly share a long prefix, so a
- * search compares the key with that prefix only once. After that it compares numbers: each
- * separator has a *head*, the 4 bytes after the prefix, padded with zeros. Only where heads are
- * equal does it compare bytes.
+ * search compares the wanted key with that prefix only once. After that the search compares
+ * numbers: each separator has a *head*, the 4 bytes after the prefix, padded with zeros. The
+ * remaining bytes are compared only if the heads are equal.
  */
 export class Separators {
-  /** The head of each separator. */
   private readonly heads: Int32Array
   /** The partition of each range, in rising order. */
   private readonly rangePartitions: Uint32Array
   /** The end of each range, which is the start of the next. */
   private readonly rangeEnds: Uint32Array
   /**
-   * The length of the prefix that a range's keys share. The empty key of a block that begins the
-   * partition is ignored.
+   * For each range, the length of the prefix that its keys share. The separator of a partition's
+   * first block has an empty key, which is left out of this.
    */
   private readonly rangeShared: Uint16Array
 

@@ -23,11 +23,11 @@ interface Source {
 }
 
 /**
- * Walks over the cells of one table in order, through its own file handle. Reads chunks of blocks,
- * whose sizes `ReadAhead` chooses, and verifies each block when it reaches it. So damage is
- * reported at the first cell that it hides, not earlier.
+ * Walks over the cells of one table in order, through its own file handle. The cursor reads several
+ * blocks at a time, a *chunk*, whose size `ReadAhead` chooses. It verifies a block only when it
+ * enters the block, so all cells before a damaged block are still returned.
  *
- * Unlike other cursors, `advance` may throw CASSIO_CORRUPT too.
+ * In this cursor, CASSIO_CORRUPT may also come from `advance`, not only from `seek` and `load`.
  */
 export class TableCursor implements CellCursor {
   ended = true
@@ -46,8 +46,9 @@ export class TableCursor implements CellCursor {
   private readonly hidden: PartitionSet | undefined
 
   /**
-   * @param ref The cursor skips cells up to and including `ref.after`, and cells of the dropped
-   * partitions in `ref.hidden`. In format 2 it skips blocks with no stamp above `ref.aboveMs`.
+   * @param ref The cursor skips cells up to and including `ref.after`, and cells of *hidden*
+   * partitions, the dropped partitions in `ref.hidden`. In format 2 it also skips *old* blocks,
+   * which have no stamp above `ref.aboveMs`.
    * @param readAhead Must not be used by others until the cursor is closed.
    */
   constructor(
@@ -129,7 +130,7 @@ export class TableCursor implements CellCursor {
     const block = Math.max(0, index.find(partition, key, 0, key.length))
     if (this.isOld(block)) return this.loadFrom(block + 1)
     if (block < this.chunkFrom || block >= this.chunkTo) {
-      // Keep the read-ahead size for the first read, which may continue another cursor's walk.
+      // The first read keeps the read-ahead size, because it may continue another cursor's walk.
       if (this.chunkTo > 0) this.readAhead.restart()
       await this.readChunk(block)
     }
@@ -140,7 +141,7 @@ export class TableCursor implements CellCursor {
     }
   }
 
-  /** Moves to the first wanted block from `first` on, which may be the end of the section. */
+  /** Moves to the first wanted block from `first` on. `first` may be the section's `endBlock`. */
   private async loadFrom(first: number): Promise<void> {
     const index = this.index!
     let block = first
@@ -187,7 +188,7 @@ export class TableCursor implements CellCursor {
     return aboveMs !== undefined && top !== undefined && top.timesOf(section).newestMs <= aboveMs
   }
 
-  /** @returns false when the next block must be read first, or is hidden. */
+  /** Enters the next block. @returns false if that block must be read first, or is hidden. */
   private enterNext(): boolean {
     const next = this.block + 1
     if (next === this.ref.info.blocks) {

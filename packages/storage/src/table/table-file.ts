@@ -88,7 +88,7 @@ export function openTopIndex(frame: Buffer, layout: TableLayout): TopIndex | str
   return TopIndex.decode(frame.subarray(FRAME_HEADER_BYTES)) ?? 'the top index is malformed'
 }
 
-/** @returns what is wrong with a piece of format 2 that should lie at `at`, if anything is. */
+/** Verifies an index or filter piece of format 2. @returns what is wrong, if anything is. */
 export function pieceFault(
   frame: Buffer,
   seed: number,
@@ -101,7 +101,7 @@ export function pieceFault(
   return isValid ? undefined : 'the index is malformed'
 }
 
-/** If the file was cut short, the rest of the result is zero and fails its checksum. */
+/** Reads a frame. If the file ends early, the missing bytes are zeros, so the checksum fails. */
 export async function readFrame(file: DiskFile, at: number, bytes: number): Promise<Buffer> {
   const frame = Buffer.alloc(bytes)
   await file.read(frame, at)

@@ -3,7 +3,7 @@ import type { CellTimes } from './cell-times'
 import type { Position } from './position'
 import { Separators } from './separators'
 
-/** The entries of consecutive blocks: the index of format 1, or a piece of format 2. */
+/** The index entries of consecutive blocks: a whole index (format 1) or a piece (format 2). */
 export interface BlockIndex {
   /** The index covers the blocks from `firstBlock` to below `endBlock`. */
   readonly firstBlock: number
@@ -18,7 +18,7 @@ export interface BlockIndex {
    * is no such block, the result is at most `firstBlock`.
    */
   find(partition: number, key: Buffer, from: number, to: number): number
-  /** Only in format 2. */
+  /** The time of the block's newest stamp, and its range of expiries. Only in format 2. */
   timesOf?(block: number): CellTimes
 }
 
@@ -111,7 +111,6 @@ export class TableIndex implements BlockIndex {
   }
 }
 
-/** Builds the index while its table is written. */
 export class TableIndexBuilder {
   blocks = 0
   private offsets = new Uint32Array(64)
@@ -143,7 +142,6 @@ export class TableIndexBuilder {
     this.blocks = blocks + 1
   }
 
-  /** Removes all blocks, so that the builder can be reused. */
   clear(): void {
     this.blocks = 0
     this.keyBytes = 0

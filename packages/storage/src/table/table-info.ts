@@ -7,7 +7,7 @@ import type { Position } from './position'
 export const TableKind = Object.freeze({ data: 1, tombstones: 2 })
 export type TableKind = (typeof TableKind)[keyof typeof TableKind]
 
-/** The part of a value file that a table needs. */
+/** How much of a *value file*, which stores large values outside the tables, one table uses. */
 export interface ValueUse {
   readonly file: ValueFileId
   /** The total size of the table's cells in that file, headers and keys included. */
@@ -28,7 +28,7 @@ export interface TableInfo {
   readonly bytes: number
   readonly blocks: number
   readonly cells: number
-  /** Bytes of the cells as encoded, before compression; large values count in full. */
+  /** Bytes of the encoded cells before compression, including their values in value files. */
   readonly cellBytes: number
   readonly first: Position
   readonly last: Position
@@ -63,17 +63,17 @@ export function plainBytes(info: Pick<TableInfo, 'bytes' | 'cellBytes' | 'values
   return Math.max(info.bytes, info.cellBytes - valueBytes)
 }
 
-/** Options for the tables that a job writes. */
+/** Options for writing tables. */
 export interface TableSettings {
   /**
    * Bytes of cells in a block before compression, 512 to 32,768; a larger cell gets a block of its
    * own.
    */
   readonly blockBytes: number
-  /** Bits of Bloom filter for each cell, up to 32; 0: neither filters nor locators. */
+  /** Bloom filter bits per cell, up to 32. With 0, a table gets no filter or locator. */
   readonly filterBitsPerKey: number
   readonly compression: BlockCompression
-  /** A merge starts another table above this size. */
+  /** A merge starts a new table when the current table exceeds this size. */
   readonly tableBytes: number
   /** Absent for format 1, which ignores the next two fields. */
   readonly format?: 2 | undefined

@@ -7,9 +7,9 @@ export const NO_ENTRY = -1
 
 export interface LoadWaiter {
   /**
-   * Called when the piece of the table that `Table.find` needed is loaded, or is known to be
-   * damaged. Call `find` again immediately, before the piece can be evicted. With an error, which
-   * is the disk's own, nothing was loaded. Must not throw.
+   * Called when the *piece* (a block, or a part of the index or filter) that `Table.find` needed is
+   * loaded, or is known to be damaged. Call `find` again immediately, before the piece can be
+   * evicted. If `error` is set, the disk failed and nothing was loaded. Must not throw.
    */
   onLoaded(error: Error | undefined): void
 }
@@ -17,7 +17,7 @@ export interface LoadWaiter {
 /** What `TablePieces` needs from its `Table`. */
 export interface PieceSource {
   readonly source: { readonly file: DiskFile; readonly seed: number }
-  /** Whether `META_PIECE`, the table's top-level metadata, stays when no load needs it. */
+  /** Whether `META_PIECE`, the table's top-level metadata, stays cached even between loads. */
   readonly keepsMeta: boolean
   /** Takes the frames of `META_PIECE`, of which `filled` bytes were read. */
   takeMeta(frames: Buffer, filled: number): void
@@ -34,14 +34,14 @@ interface Wanted {
   readonly kind: BlockKind
   readonly at: number
   readonly bytes: number
-  /** Cache entries that the search has used and will need again after the load; or `NO_ENTRY`. */
+  /** Cache entries that the lookup has used and will need again after the load; or `NO_ENTRY`. */
   readonly filterEntry: number
   readonly indexEntry: number
 }
 
-/** The cache's number for the index or filter piece at `offset`. Negative, unlike a block's. */
+/** The piece number of the index or filter piece at `offset`. Negative, unlike a data block's. */
 export function pieceAt(offset: number): number {
-  // Each frame is longer than 16 bytes, so no two get the same number.
+  // Frames begin more than 16 bytes apart, so no two frames get the same number.
   return META_PIECE - 1 - (offset >>> 4)
 }
 
@@ -49,8 +49,8 @@ export function pieceAt(offset: number): number {
  * Tracks which pieces of one table (blocks, and parts of its index and filters) are in the cache,
  * and loads the missing pieces.
  *
- * A search starts over after each load. It always ends, however small the cache is: a load pins all
- * pieces that the search has used so far, until the search has been repeated.
+ * A lookup starts over after each load. It still finishes, however small the cache is, because a
+ * load pins all pieces that the lookup has used so far, until the lookup has been repeated.
  */
 export class TablePieces implements CacheOwner {
   /** The cache entry of each cached piece. A map, so that uncached pieces cost no memory. */
@@ -83,7 +83,7 @@ export class TablePieces implements CacheOwner {
     this.wanted = { piece, kind, at, bytes, filterEntry, indexEntry }
   }
 
-  /** See `Table.loadSync`. */
+  /** Loads the frame that `want` chose, and blocks the event loop meanwhile. */
   loadSync(): void {
     const wanted = this.wanted!
     const { file } = this.table.source
@@ -97,7 +97,7 @@ export class TablePieces implements CacheOwner {
     }
   }
 
-  /** See `Table.load`. */
+  /** Like `loadSync`, without blocking. Concurrent loads of one piece share a read. */
   load(waiter: LoadWaiter): void {
     const wanted = this.wanted!
     const { file } = this.table.source
@@ -165,7 +165,7 @@ export class TablePieces implements CacheOwner {
     if (piece !== META_PIECE) this.cache.scratch.give(frame)
   }
 
-  /** Keeps what was read, unless a synchronous load has done so meanwhile. */
+  /** Verifies and caches the frame that was read, unless another load has cached it meanwhile. */
   private take(wanted: Wanted, frame: Buffer, filled: number): void {
     const { table } = this
     const { piece, kind, at, bytes } = wanted
@@ -194,7 +194,7 @@ export class TablePieces implements CacheOwner {
     if (fault !== undefined) return fault
     const purpose = kind === BlockKind.index ? Purpose.index : Purpose.filter
     const payload = frame.subarray(FRAME_HEADER_BYTES)
-    // Such a piece serves many blocks, so it survives one more eviction round than a block.
+    // An index or filter piece serves many blocks, so it survives one more round of eviction.
     this.entries.set(
       piece,
       this.cache.addPiece(this, piece, this.firstChances + 1, payload, purpose),

@@ -20,7 +20,7 @@ import { Hashed, type TopIndex } from './top-index'
 
 export type { LoadWaiter } from './table-pieces'
 
-/** Results of `find` without a cell. */
+/** What `Table.find` returns when it has no cell to return. */
 export const Find = Object.freeze({
   /** The table does not hold the key. */
   absent: -1,
@@ -31,33 +31,33 @@ export const Find = Object.freeze({
 })
 
 /**
- * The most eviction rounds that a piece of a table (a block, index or filter) survives in the cache
- * without a hit; pieces of delete tables survive one more. A block gains a round with each hit, so
- * blocks that were read once are evicted before frequently read blocks.
+ * The cache evicts in rounds (CLOCK). A *piece* of a table (a block, index or filter) survives at
+ * most this many rounds without a hit, or one more in a delete table. A block gains a round with
+ * each hit, so blocks that were read once are evicted before frequently read blocks.
  */
 const CHANCES = 2
 
 /**
  * A table that is open for point reads, through the store's cache. It keeps its file open, and
- * loads everything else when a lookup needs it:
+ * loads everything else when a lookup needs it. There are two file formats. Format 2 groups the
+ * blocks into *sections*, each with its own pieces of index and filter; the *top index* lists the
+ * sections. A *locator* is the hash table that delete tables have instead of a Bloom filter. An
+ * *outline* is a Bloom filter of key prefixes, for scans. A lookup loads, in this order:
  *
- *   format 1:  filter or locator with the index, as a whole → block
+ *   format 1:  the whole index together with the filter or locator → block
  *   format 2:  top index → piece of the filter or locator → piece of the index → block
- *
- * Format 2 groups the blocks into *sections*, each with its own pieces of index and filter; the
- * *top index* lists the sections. A *locator* is the hash table that delete tables have instead of
- * a Bloom filter. An *outline* is a Bloom filter of key prefixes, for scans.
  *
  * A damaged block loses only its own cells, and a damaged index piece the cells of its section. A
  * damaged filter, locator or outline loses none. Damage to the index of format 1, the top index or
- * the footer loses the whole table. Each damaged piece is reported once and not read again.
+ * the footer loses the whole table. Each damaged piece is *quarantined*: it is reported once and
+ * not read again.
  *
  * `writer/` makes tables, and `filters/` has the structures that rule out keys without a read.
  */
 export class Table implements PieceSource {
-  /** Only in format 1. It is built after range scans have searched this table often. */
+  /** A filter of key prefixes for format 1. It is built once scans have used this table often. */
   prefixFilter: PrefixFilter | undefined
-  /** The buffer with the cell that `find` found. Valid until any table or the cache is called. */
+  /** Holds the cell that `find` found. Valid until the next call into any table or the cache. */
   block: Buffer = Buffer.alloc(0)
   private file: DiskFile | undefined
   private layout: TableLayout | undefined
@@ -106,9 +106,9 @@ export class Table implements PieceSource {
   }
 
   /**
-   * Looks up the cell of the key `key[from..to)`, which may be a tombstone or expired. The table
+   * Looks up the cell of the key `key[from..to)`. The cell may be a tombstone or expired. The table
    * must be open.
-   * @returns its offset in `block`, 0 or more, or one of `Find`.
+   * @returns the cell's offset in `block`, or a negative `Find` code.
    */
   find(partition: number, hash: number, key: Buffer, from: number, to: number): number {
     let found: number
@@ -128,7 +128,7 @@ export class Table implements PieceSource {
   }
 
   /**
-   * Loads the piece that the last call lacked, and blocks the event loop meanwhile.
+   * Loads the piece that the last lookup found missing, and blocks the event loop meanwhile.
    * @throws the disk's own errors.
    */
   loadSync(): void {
@@ -172,7 +172,7 @@ export class Table implements PieceSource {
 
   /**
    * The payload of a section's index piece, valid until the next call into any table or the cache.
-   * Returns undefined and throws as `cachedIndex` does.
+   * Like `cachedIndex`, it returns undefined if a load is needed, and throws on damage.
    */
   cachedIndexPiece(top: TopIndex, section: number): Buffer | undefined {
     const entry = this.scannedIndexEntry(top, section)
@@ -416,11 +416,11 @@ export class Table implements PieceSource {
 
   /**
    * Reads the cell that the locator names, if its block is cached.
-   * @returns the cell's offset if it has the key.
+   * @returns the cell's offset if it has the key, else `Find.absent`.
    *
-   * Otherwise `find` goes on with the index, so only the key determines which block `find` loads.
-   * If `find` loaded the locator's block first and then the index's block, the two could evict each
-   * other for ever in a small cache.
+   * After `Find.absent`, `find` goes on with the index, so only the key determines which block
+   * `find` loads. If `find` loaded the locator's block first and then the index's block, the two
+   * could evict each other for ever in a small cache.
    */
   private findLocated(
     firstBlock: number,
@@ -513,7 +513,7 @@ export class Table implements PieceSource {
 
   private missBlock(index: BlockIndex, block: number, filter: number, piece: number): number {
     const found = this.wantBlock(index, block, filter, piece)
-    // The lookup will be repeated, and its second attempt should not count as a hit.
+    // The repeated lookup will count a hit, although this was a miss. Cancel that hit now.
     if (found === Find.load) this.cache.hits -= 1
     return found
   }

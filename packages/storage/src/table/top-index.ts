@@ -6,13 +6,16 @@ import type { Position } from './position'
 import { TableIndex, TableIndexBuilder } from './table-index'
 
 /**
- * The top index of format 2, with one entry for each section. A *section* is some consecutive
- * blocks, followed by their piece of the index, the pieces of their filter or locator, and the
- * pieces of their outline (a Bloom filter of key prefixes, which are called *beginnings*). Pure.
- * The payload:
+ * The top index of table format 2, with one entry for each section. A *section* consists of:
+ *
+ * - some consecutive blocks, and their piece of the index;
+ * - the pieces of their Bloom filter, or of their *locator* (a hash table, in delete tables);
+ * - the pieces of their *outline*, a Bloom filter of selected key prefixes (*beginnings*).
+ *
+ * Pure. The payload:
  *
  *   0  u32  size of the next field
- *   4  an index as in format 1, with the offset and the separator of each section
+ *   4  an index as in format 1, with the offset and the separator (lower bound) of each section
  *      a record for each section
  *      the lowest key of any partition, then the highest: u16 length, key
  *      the rules by which the outlines' beginnings were chosen
@@ -21,7 +24,7 @@ import { TableIndex, TableIndexBuilder } from './table-index'
  *
  *   0  u32  number of the first block      20  u8   probes of the filter; 0: it is a locator
  *   4  u32  offset of the index piece      21  u8   probes of the outline
- *   8  u32  bytes of its frame             22  u8   depth of the outline
+ *   8  u32  bytes of its frame             22  u8   depth of the outline (beginnings per key)
  *  12  u16  pieces of the filter           23  u8   zero
  *  14  u16  bytes of each payload          24  u48  milliseconds of the highest stamp
  *  16  u16  pieces of the outline          30  u48  earliest expiry
@@ -68,7 +71,7 @@ export class TopIndex {
       new DataView(payload.buffer, payload.byteOffset + recordsAt, lowestAt - recordsAt),
       payload.subarray(lowestAt + 2, highestAt),
       payload.subarray(highestAt + 2, rulesAt),
-      // Unknown rules become no rules. Then no prefix has beginnings, and outlines are not used.
+      // Rules of an unknown version are dropped. Without rules, scans do not use the outlines.
       decodeRules(payload.subarray(rulesAt)) ?? [],
     )
   }
@@ -93,7 +96,7 @@ export class TopIndex {
     return low
   }
 
-  /** Offset of the section's piece of the index, which is the end of its last block. */
+  /** Offset of the section's index piece, which directly follows the section's last block. */
   indexAt(section: number): number {
     return this.records.getUint32(section * RECORD_BYTES + 4)
   }
@@ -164,7 +167,6 @@ export interface TableBounds {
   readonly rules: readonly BeginningRule[]
 }
 
-/** Builds the top index while its table is written. */
 export class TopIndexBuilder {
   /** The writer adds the offset and the separator of each section here, when the section begins. */
   readonly sections: TableIndexBuilder = new TableIndexBuilder()

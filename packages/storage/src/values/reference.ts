@@ -21,14 +21,16 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * A reference stands in a table for a cell whose large value lies in a value file. It has the
- * cell's header and key, and then, instead of the value, the location of the whole cell. Pure.
- * @see docs/internals/formats/table.md
+ * A large value may be stored in a separate *value file*, as a whole cell. The table then holds a
+ * *reference* in its place: a cell with the same header and key, whose value is replaced by the
+ * location of the whole cell. Pure. The location:
  *
  *   0  u48  the file: `ValueFileId`
  *   6  u32  offset of the cell in it
  *  10  u32  size of the cell
  *  14  u32  CRC-32 of the cell
+ *
+ * @see docs/internals/formats/table.md
  */
 export const REFERENCE_BYTES = 18
 /** The cell flag that marks a reference. Only cells from tables can have it. */
@@ -48,8 +50,8 @@ export function valueBytesOf(cell: Buffer, at: number): number {
 }
 
 /**
- * Whether a cell's value may be stored in a value file. It may not when the client gave the stamp:
- * two cells may then have the same stamp, and their values decide which cell wins.
+ * Whether a cell's value may be stored in a value file. A cell whose stamp was given by the client
+ * keeps its value: another cell may have the same stamp, and then the values decide which wins.
  *
  * @param bytesMin The size from which values go to value files; 0: never.
  */
@@ -66,10 +68,10 @@ export function isReference(cell: Buffer, at: number): boolean {
 }
 
 /**
- * Like `reconcile`, for cells that may be references, whose values cannot be compared. A cell with
- * a client-given stamp that equals a reference's stamp is a *repeat* of the same write. The repeat
- * wins, unless the reference comes from an atomic (SERIAL) operation. The outcome is the same as
- * against the whole cell.
+ * Like `reconcile`, which decides which of two versions wins, but the cells may be references,
+ * whose values cannot be compared. A cell with a client-given stamp that equals a reference's stamp
+ * is a *repeat* of the same write. The repeat wins, unless the reference comes from an atomic
+ * (SERIAL) operation. The outcome is the same as if the reference were the whole cell.
  */
 export function reconcileStored(a: Buffer, aAt: number, b: Buffer, bAt: number): number {
   const byStamp = compareStamps(a, aAt + CELL_STAMP_AT, b, bAt + CELL_STAMP_AT)

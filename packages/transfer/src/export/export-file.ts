@@ -12,7 +12,7 @@ export interface ExportCheckpoint {
   /** The number of keys written so far, and the checksum of all lines so far. */
   readonly keys: number
   readonly crc: number
-  /** The last key in Base64, or a position in a backup. Absent before the first key. */
+  /** The last key in Base64 or, if the source is a backup, a position in it. Absent at first. */
   readonly afterKey?: string
   /** Bytes of keys and values so far. */
   readonly bytes: number
@@ -30,7 +30,7 @@ export interface ExportTarget {
 
 interface SavedState {
   readonly version: 1
-  /** The export's options, which a run that resumes it must share. */
+  /** The export's options. A run that resumes the export must have the same options. */
   readonly terms: string
   readonly fileBytes: number
   /** The checkpoint. `mark` is its name in the saved JSON. */
@@ -43,8 +43,8 @@ type Pack = (bytes: Buffer) => Promise<Buffer>
 
 /**
  * An export file that gets its name only when it is complete. Until then it grows as FILE.part, and
- * FILE.part.json records how much of that is valid. Each block is compressed separately, as gzip
- * and zstd allow, so that a resumed run can truncate the file after any block.
+ * FILE.part.json records how much of that is valid. Each block is compressed separately, so that a
+ * resumed run can truncate the file after any block. Both gzip and zstd allow such concatenation.
  */
 export class ExportFile implements ExportTarget {
   private readonly pack: Pack
@@ -87,7 +87,7 @@ export class ExportFile implements ExportTarget {
       const state = isResumed ? await readState(path, terms) : undefined
       if (state === undefined) {
         // Unlink rather than truncate: another export may still be writing the old file. That
-        // export keeps its own file, and notices the replacement in `finish`.
+        // export then writes on to the unlinked file, and notices the replacement in `finish`.
         await removeFile(part)
         await removeFile(`${part}.json`)
       }
@@ -107,7 +107,7 @@ export class ExportFile implements ExportTarget {
   async write(lines: Buffer, checkpoint: ExportCheckpoint): Promise<void> {
     await this.pending
     this.pending = this.store(lines, checkpoint)
-    // The error is thrown by the next call, which awaits it.
+    // If the write fails, the next `write` or `finish` throws the error.
     this.pending.catch(() => {})
   }
 
@@ -134,7 +134,7 @@ export class ExportFile implements ExportTarget {
   async suspend(): Promise<void> {
     await this.pending.catch(() => {})
     try {
-      // Drop any half-written block first: on a full disk, the state may need its space.
+      // Drop any half-written block first: on a full disk, that frees space for the saved state.
       await this.file.truncate(this.fileBytes)
       await this.save()
     } finally {

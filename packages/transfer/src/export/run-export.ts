@@ -24,13 +24,14 @@ const PROGRESS_EVERY = 64
 interface RunOptions {
   readonly header: ExportHeader
   readonly prefix: string | Buffer | undefined
-  /** The state of an earlier run, if it is continued. */
+  /** Where an earlier run stopped, if this run resumes it. */
   readonly checkpoint: ExportCheckpoint | undefined
   readonly signal: AbortSignal
   readonly onProgress: (progress: () => Progress) => void
 }
 
 export interface ExportOptions extends RunOptions {
+  /** Takes a cut (a cluster-wide snapshot), or says why none can be taken. */
   readonly cutter: Cutter
   readonly request: TransferRequest
   readonly clock: RetryClock
@@ -42,7 +43,7 @@ export interface PointExportOptions extends RunOptions {
   readonly keyspaceId?: number | undefined
   /** Values that have expired by this time are left out. Default: the time of the backup. */
   readonly nowMs?: number | undefined
-  /** Called for each collection that is left out as damaged. Default: the export fails. */
+  /** Called for each damaged collection, which is then left out. Without it, the export fails. */
   readonly onDamaged?: (key: Buffer) => void
 }
 
@@ -64,7 +65,7 @@ export interface ClusterExportTotals extends ExportTotals {
 
 /**
  * Copies all keys, or those with a prefix, to `target`. After a transient error it retries from the
- * last key. If `signal` aborts or the errors persist, a later run can resume the target.
+ * last key. If `signal` aborts or the errors persist, a later run can resume the export.
  */
 export async function runExport(
   client: TransferClient,
@@ -199,7 +200,8 @@ class ExportRun {
 
   private addBatch({ entries, after, share }: ExportBatch): void {
     const { stamps } = this.options.header
-    // Format all lines first: if one fails, none may be written, as a retry repeats the batch.
+    // Format all lines before adding any. If one fails, a retry repeats the whole batch, and lines
+    // that were already added would be written twice.
     const lines = entries.map((entry) => formatEntry(entry, stamps))
     for (const [i, entry] of entries.entries()) this.add(entry, lines[i]!)
     this.after = after ?? this.after

@@ -14,7 +14,7 @@ import {
 } from '../formats/table-notation'
 import type { ExportTarget } from './export-file'
 
-/** The most columns for objects' fields. An object that needs more becomes one cell of JSON. */
+/** The most columns for object fields. An object that needs more is written as JSON in one cell. */
 const FIELDS_MAX = 250
 /** Text is written in blocks of this size. */
 const BLOCK_LENGTH = 1024 * 1024
@@ -31,7 +31,7 @@ export interface TableTotals {
   readonly rows: number
   /** The length of the longest cell, in characters. */
   readonly longestCell: number
-  /** The number of cells that got a leading apostrophe, so that spreadsheets see no formula. */
+  /** Cells that got a leading apostrophe, so that spreadsheets do not take them for formulas. */
   readonly apostrophes: number
   /** The number of collections left out because they are too large for one value. */
   readonly omitted: number
@@ -91,7 +91,7 @@ export async function writeTable(
   return { ...totals, complete: true }
 }
 
-/** Determines the columns that the entries need. */
+/** Determines the columns that the entries need. `add` all entries before any other call. */
 class TableLayout {
   rows = 0
   /** The number of entries that have each field. */
@@ -120,7 +120,7 @@ class TableLayout {
     }
   }
 
-  /** Whether a `$types` column is needed. Use this and the methods below after the last `add`. */
+  /** Whether the table needs a `$types` column, which says how to read cells that are not text. */
   get needsTypes(): boolean {
     return this.layout.needsTypes
   }
@@ -151,7 +151,7 @@ class TableLayout {
 
   private make(): Layout {
     const names = [...this.fields.keys()]
-    // A single field `value` would look like a value that is not an object.
+    // With only a field named `value`, the columns would look like those for non-object values.
     const hasFields = names.length > 1 || (names[0] ?? VALUE).toLowerCase() !== VALUE
     const isMixed = this.objects < this.rows
     const isSparse = [...this.fields.values()].some((count) => count < this.rows)
@@ -175,7 +175,7 @@ export function lineOf(cells: readonly string[], separator: string): string {
   return `${cells.map((cell) => quoted(cell, separator)).join(separator)}\r\n`
 }
 
-/** Quotes a cell if it contains any common separator, since readers guess which is in use. */
+/** Quotes a cell if it contains any common separator, since programs guess the file's separator. */
 function quoted(cell: string, separator: string): string {
   const isPlain = !/[",;|\t\r\n]|^\s|\s$/.test(cell) && !cell.includes(separator)
   return isPlain ? cell : `"${cell.replaceAll('"', '""')}"`

@@ -24,7 +24,7 @@ interface SplitRow {
   readonly separator: string
 }
 
-/** Limits the search for the column names. Reports have only a few lines above their table. */
+/** The most rows that are searched for the column names. Titles above a table are short. */
 const TITLE_ROWS_MAX = 50
 const LINE_END = /\r\n|\n|\r/g
 /**
@@ -37,9 +37,9 @@ const ROW = /(?:"(?<=(?:^|[,;\t|] *)")(?:[^"]|"")*"(?= *(?:[,;\t|]|$))|[^\r\n])*
  * Finds the row of column names in a CSV file. Usually that is the first row. If `isHeader` rejects
  * the first row and accepts exactly one later row, the lines above are skipped as a title. Pure.
  *
- * Those lines are not skipped if they look like the start of a table themselves. In that case the
- * user has asked for a column that does not exist, and `isHeader` has merely found its name in a
- * value.
+ * Those lines are not skipped if they look like the start of a table themselves. `isHeader` looks
+ * for a column that the user has named. So in that case the table lacks this column, and the later
+ * row merely has the column's name as a value.
  *
  * @param head The beginning of the text.
  * @param given The separator, if the user has named it.

@@ -13,7 +13,7 @@ type CommentState = 'json' | 'text' | 'escape' | 'slash' | 'line' | 'block' | 's
 
 /**
  * Replaces comments in JSON by spaces: from // or # to the end of the line, and from slash-star to
- * star-slash. Valid JSON has these characters only inside strings, so it is unchanged.
+ * star-slash. Strings are left alone, so valid JSON passes through unchanged.
  */
 export class CommentFilter {
   private state: CommentState = 'json'
@@ -37,7 +37,7 @@ export class CommentFilter {
       } else if (state === 'line' && (byte === NEWLINE || byte === RETURN)) state = 'json'
       else {
         const isStray = state === 'slash' && byte !== SLASH && byte !== STAR
-        state = isStray ? 'json' : within(state, byte)
+        state = isStray ? 'json' : nextInComment(state, byte)
         // A slash that begins no comment stays, so that the parser reports it.
         bytes[i] = isStray ? SLASH : SPACE
       }
@@ -47,8 +47,7 @@ export class CommentFilter {
   }
 }
 
-/** Returns the next state after a byte inside a comment. */
-function within(state: CommentState, byte: number): CommentState {
+function nextInComment(state: CommentState, byte: number): CommentState {
   if (state === 'slash') return byte === SLASH ? 'line' : 'block'
   if (state === 'line') return 'line'
   if (state === 'star' && byte === SLASH) return 'json'
@@ -59,10 +58,10 @@ const OPENING: ReadonlySet<number> = new Set([0x7b, 0x5b])
 const CLOSING: ReadonlySet<number> = new Set([0x7d, 0x5d])
 const COMMA = 0x2c
 
-/** How many field names to collect: one more than a plain line of an export can have. */
+/** How many field names to collect: one more than `LINE_FIELDS`, the fields of an export line. */
 const NAMES_MAX = 5
 
-/** Scans the first JSON object for its first field names, and for whether anything follows. */
+/** Scans a file's first object: collects its first field names, and notes if anything follows. */
 export class ObjectScanner {
   /** Names as written in the file, with escapes. */
   readonly names: string[] = []
@@ -121,20 +120,21 @@ export class ObjectScanner {
   }
 }
 
-/** The largest JSON element: a value of 16 MiB with every character escaped, plus the rest. */
+/** The largest JSON element: a fully escaped value of 16 MiB, plus space for the other fields. */
 export const ELEMENT_BYTES_MAX = 112 * 1024 * 1024
 
 export type JsonKind = 'array' | 'object' | 'lines'
 
 /** The fields that a line of an export may have. */
-const LINE: ReadonlySet<string> = new Set(['key', 'value', 'expiresatms', 'stamp'])
+const LINE_FIELDS: ReadonlySet<string> = new Set(['key', 'value', 'expiresatms', 'stamp'])
 
 /**
  * Finds out whether a file that begins with `{` is a sequence of objects, or a single object whose
- * field names are the keys. Only the text after the first object shows this, so the file is read
- * that far, up to `ELEMENT_BYTES_MAX`.
+ * field names are the keys. Only the text after the first object shows which it is, so the file is
+ * read that far, up to `ELEMENT_BYTES_MAX`.
  *
- * @returns the kind, and the whole text including the part that was read.
+ * @returns the kind; `hasKey`, whether `key` is among the first field names; and `chunks`, the
+ * whole text including the part that was read.
  */
 export async function kindOfObjects(
   chunks: AsyncGenerator<Buffer>,
@@ -151,7 +151,8 @@ export async function kindOfObjects(
     isKnown = scanner.push(next.value)
   }
   const names = scanner.names.map((name) => name.toLowerCase())
-  const isLine = names.includes('key') && names.length > 1 && names.every((name) => LINE.has(name))
+  const isLine =
+    names.includes('key') && names.length > 1 && names.every((name) => LINE_FIELDS.has(name))
   const whole = async function* (): AsyncGenerator<Buffer> {
     while (read.length > 0) yield read.shift()!
     yield* chunks

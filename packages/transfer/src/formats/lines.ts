@@ -19,8 +19,8 @@ import { readNotation, toNotation } from './notation'
 
 export const FORMAT = 'cassiopeia-export'
 /**
- * The version in the header. It stays 1, so that old releases can read any export that has no pages
- * of collections and no fencing tokens.
+ * The version in the header. Newer features raise only the version of the lines that use them, so
+ * old releases can read any export without collection pages and fencing tokens.
  */
 export const VERSION = 1
 /** The version written in each line that has a fencing token or a page of a collection. */
@@ -35,7 +35,7 @@ export interface ExportHeader {
   readonly clusterId: string
   /** The name of the exported keyspace; absent for the default keyspace. */
   readonly keyspace?: string
-  /** The export contains only keys with this prefix. Written like the `key` of a line. */
+  /** The export contains only keys with this prefix, which is encoded like a line's `key`. */
   readonly prefix?: unknown
   /** Whether each line contains its stamp. */
   readonly stamps: boolean
@@ -75,7 +75,7 @@ export interface StoredEntry extends TransferEntry {
   readonly value: StoredValue
 }
 
-/** Counts keys and checksums lines. Each line end counts as \n, so CRLF gives the same sum. */
+/** The key count and checksum for the last line. CRLF is summed as \n, so it changes nothing. */
 export class LineSum {
   constructor(
     public keys = 0,
@@ -109,7 +109,7 @@ export function formatEntry(entry: StoredEntry, withStamp: boolean): string {
 }
 
 const FIELDS = new Set(['key', 'value', 'expiresAtMs', 'stamp'])
-const LATER_FIELDS = new Set([...FIELDS, 'version', 'fence', 'page', 'last', 'changing'])
+const VERSION_2_FIELDS = new Set([...FIELDS, 'version', 'fence', 'page', 'last', 'changing'])
 
 /** @throws RangeError or TypeError that says what is wrong with the line. */
 export function readEntryLine(line: Readonly<Record<string, unknown>>): TransferEntry {
@@ -117,7 +117,7 @@ export function readEntryLine(line: Readonly<Record<string, unknown>>): Transfer
   if (version !== undefined && version !== LINE_VERSION) {
     throw new RangeError(`it has version ${abbreviate(version)}, which needs a newer cassio`)
   }
-  const fields = version === undefined ? FIELDS : LATER_FIELDS
+  const fields = version === undefined ? FIELDS : VERSION_2_FIELDS
   for (const name in line)
     if (!fields.has(name)) throw new RangeError(`unknown field ${abbreviate(name)}`)
   if (line.value === undefined) throw new RangeError('the line has no value')

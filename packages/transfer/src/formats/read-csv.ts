@@ -6,7 +6,7 @@ import type { RecordBatches } from './lines'
 import { entryOfRow, type RowShape } from './rows'
 import { entryOfExportedRow, isExportedTable } from './table-notation'
 
-/** The longest row: a value of 16 MiB with its quotes doubled, and space for the rest. */
+/** The longest row: a value of 16 MiB with its quotes doubled, plus space for the other cells. */
 const ROW_LENGTH_MAX = 40 * 1024 * 1024
 const BATCH_ROWS = 512
 
@@ -86,7 +86,7 @@ export async function* readTable(
     // A table that was pasted together from several files may contain all three line ends.
     record_delimiter: ['\r\n', '\n', '\r'],
     relax_column_count: true,
-    // Stray quotes are accepted here, and repaired by `withoutStrayQuotes`.
+    // Accept quotes that are not doubled inside a cell. `withoutStrayQuotes` repairs such cells.
     relax_quotes: true,
     trim: reading.trim === true,
     skip_empty_lines: true,
@@ -152,12 +152,13 @@ function isAlike(cells: readonly string[], names: readonly string[]): boolean {
 }
 
 /**
- * Computes the line on which each row begins. The parser reports the line on which a row ends, and
- * counts \r\n within a cell twice.
+ * Computes the line on which each row begins. The parser's own count will not do: it gives the line
+ * on which a row ends, and it counts \r\n within a cell as two lines.
  */
 class LineCounter {
   /** The line where the last row ended. */
   last: number
+  /** The parser's line count minus the true line number. */
   private surplus: number
 
   /** @param skipped The number of lines above the table, which the parser never sees. */
@@ -179,7 +180,7 @@ class LineCounter {
   }
 }
 
-/** @param line The line where the unreadable row begins. */
+/** Turns a parser's error into one for the user. @param line Where the unreadable row begins. */
 function explained(error: unknown, line: number): unknown {
   const { CsvError } = require('csv-parse') as typeof import('csv-parse')
   if (!(error instanceof CsvError)) return error
@@ -242,7 +243,7 @@ class Columns {
     return Object.fromEntries(row)
   }
 
-  /** Accepts a value in an unnamed column (usually row numbers) if no other column is unnamed. */
+  /** Accepts a value in a nameless column (usually row numbers), unless there are several. */
   private unnamed(cell: string, i: number, location: string): [name: string, cell: string] {
     if (this.names.indexOf('') === this.names.lastIndexOf('')) return ['', cell]
     throw invalid(
@@ -272,7 +273,7 @@ function withoutStrayQuotes(
   if (!isStray.includes(true)) return cells
   return cells.map((cell, i) => {
     if (!isStray[i]) {
-      // This cell may be the rest of the previous cell, as in `"5" nail, 7" pipe"`.
+      // A separator inside stray quotes may have split one cell in two: `"5" nail, 7" pipe"`.
       if (!cell.endsWith('"') || isQuoted(cell, raw)) return cell
       throw unclear(location)
     }

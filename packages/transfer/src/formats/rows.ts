@@ -7,7 +7,7 @@ import { notationOrPlain } from './notation'
 export interface RowShape {
   readonly keyColumn: string | undefined
   readonly valueColumn: string | undefined
-  /** Converts a value that is text in the file. Throws if the text is not of the wanted type. */
+  /** Converts a text value to the type that the user asked for. Throws if that is impossible. */
   readonly parseValue: ((text: string) => unknown) | undefined
   /** Whether to trim the spaces around a row's key and its text values. */
   readonly trim: boolean
@@ -19,7 +19,8 @@ export type Row = Readonly<Record<string, unknown>>
 
 /**
  * Turns a row into an entry. The value is the column named by --value, or else the whole row
- * without its key. A table with only the columns `key` and `value` needs no options. Pure.
+ * without its key. If a row has only the columns `key` and `value`, and no option names a column,
+ * the value is the column `value`. Pure.
  *
  * @param location The row's location, for errors.
  * @throws CassioError CASSIO_INVALID naming the location, the value and what to do.
@@ -45,7 +46,7 @@ const LINE_NAMES: ReadonlySet<string> = new Set(['key', 'value', 'expiresAtMs', 
 const STAMP = /^\d+-\d+-[0-9a-f]{16}$/
 
 /**
- * Reads an object that has only `LINE_NAMES` as an entry. Returns undefined for other objects.
+ * Turns an object whose fields are all in `LINE_NAMES` into an entry; else returns undefined.
  *
  * @throws CassioError CASSIO_INVALID for a key that was listed without its value.
  */
@@ -76,7 +77,7 @@ export function entryOfLine(
   }
 }
 
-/** Whether a line has only the size of a large collection in place of a value. */
+/** Whether a line stands for a large collection, and gives only its size instead of its value. */
 function isOmitted({ collection, ...rest }: Row): boolean {
   if (typeof collection !== 'object' || collection === null || 'value' in rest) return false
   const isSize = Object.keys(collection).join() === 'type,count,bytes'

@@ -5,22 +5,23 @@ import { entryOfRow, keyOf, type RowShape } from './rows'
 
 /**
  * Writes keys and values as CSV rows that spreadsheets can show and `cassio import` can read back.
- * Pure.
+ * The values arrive in the JSON *notation* of exports, where a date is `{"$date":…}`. Pure.
  *
  * Each field of an object has a column; any other value has one cell. Cells contain plain text. If
  * plain text would lose information, the table gets a column `$types`, and these rules apply:
  *
  * - Text gets a leading apostrophe if it looks like a formula, or begins with an apostrophe.
- * - If a row's `$types` is empty, all its cells are text. Otherwise `$types` lists the columns that
- *   contain JSON or a date, or is `$none`. In such a row, an empty cell means that the object lacks
- *   the field, and a single apostrophe means an empty text.
+ * - If a row's `$types` is empty, all its cells are text.
+ * - Otherwise `$types` lists the columns that contain JSON or a date, or is `$none` if no column
+ *   does. Then an empty cell means that the object lacks the field, and a single apostrophe means
+ *   an empty text.
  * - `$untyped` in the list means that a Redis client has written the value.
  *
  * @see docs/internals/formats/csv.md
  */
 
 export const KEY = 'key'
-/** The column for non-object values. If objects' fields have columns, `MIXED_VALUE` is used. */
+/** The column for non-object values. It is named `MIXED_VALUE` if fields have columns too. */
 export const VALUE = 'value'
 export const MIXED_VALUE = '$value'
 export const TYPES = '$types'
@@ -38,7 +39,7 @@ export interface EntryInNotation {
   readonly key: unknown
   readonly value: unknown
   readonly expiresAtMs?: number | undefined
-  /** See `TransferEntry`. */
+  /** Set if the value is one page of a large collection; see `TransferEntry`. */
   readonly page?: number | undefined
   readonly last?: boolean | undefined
 }
@@ -52,7 +53,7 @@ export function fieldsOf(value: unknown): [name: string, notation: unknown][] | 
   return fields.length > 0 && fields.every(([name]) => isColumnName(name)) ? fields : undefined
 }
 
-/** Whether a field's name survives being written in the header and in a `$types` list. */
+/** Whether a field's name can be written in the header and in `$types`, and read back unchanged. */
 function isColumnName(name: string): boolean {
   const isPlain = name !== '' && name.trim() === name && !/[,"\p{Cc}]/u.test(name)
   return isPlain && name !== KEY && !/^['$]/.test(name) && !FORMULA.test(name)
@@ -107,23 +108,23 @@ export function typedCells(
 }
 
 /**
- * Formats a date as plain ISO 8601. The trailing Z stops LibreOffice from converting it, which
- * would round it to 10 ms. A year of more than four digits begins with a sign, like a formula, so
- * such a date stays JSON.
+ * Formats a date as plain ISO 8601. The trailing Z keeps LibreOffice from converting the text to a
+ * date, which it would round to 10 ms. Returns undefined for a year of more than four digits: that
+ * year begins with a sign and would look like a formula, so the date is written as JSON.
  */
 function dateCell(notation: unknown): string | undefined {
   const date = textNamed('$date', notation)
   return date !== undefined && DATE.test(date) ? date : undefined
 }
 
-/** Returns the text of `{[name]: text}`; undefined if it has more fields, as user data may. */
+/** The text in `{[name]: text}`. Undefined if there are more fields, as then it is user data. */
 function textNamed(name: string, notation: unknown): string | undefined {
   const fields = (notation ?? {}) as Readonly<Record<string, unknown>>
   const text = fields[name]
   return typeof text === 'string' && Object.keys(fields).length === 1 ? text : undefined
 }
 
-/** Matches a date cell, which is never valid JSON. Dates added by hand may lack the time. */
+/** Matches a date cell, which cannot be mistaken for JSON. Hand-typed dates may lack the time. */
 const DATE = /^\d{4}-\d\d-\d\d(?:T\d\d:\d\d(?::\d\d(?:\.\d+)?)?Z)?$/
 
 /** Whether the columns include `$types`, which only our own exports have. */
@@ -189,7 +190,7 @@ function jsonOf(cell: string, name: string, location: string): unknown {
   const isNumber = /^-?\d+,\d+(?:e[+-]?\d+)?$/i.test(cell)
   const json = isWord ? cell.toLowerCase() : isNumber ? cell.replace(',', '.') : cell
   try {
-    // No digits are lost here, as exports write large integers in a notation of their own.
+    // `JSON.parse` loses no digits, because exports do not write large integers as JSON numbers.
     return JSON.parse(json)
   } catch {
     throw invalid(

@@ -11,7 +11,7 @@ export interface ImportCheckpoint {
   readonly done: number
   /** The checksum of those entries; absent in checkpoints of older releases. */
   readonly crc?: number
-  /** For an SQL import: its random and other choices, which a resumed run must repeat. */
+  /** For an SQL import: its random seed, start time and first id, which a resumed run reuses. */
   readonly origin?: object
 }
 
@@ -19,8 +19,8 @@ export interface ImportCheckpoint {
 const KEEP_EVERY = 64
 
 /**
- * Computes a running checksum of an import's entries as they are read, and keeps the values that
- * `checkpointAt` may need. Pure.
+ * Computes a running checksum of an import's entries as they are read. Writing lags behind reading,
+ * so it also keeps earlier checksums, until `checkpointAt` has passed them. Pure.
  */
 export class ImportChecksums {
   private crc = 0
@@ -38,7 +38,8 @@ export class ImportChecksums {
 
   /**
    * Adds a page of a collection. A collection counts as one entry, so no checkpoint lies between
-   * its pages. A checkpoint follows its last page, because importing it again may take long.
+   * its pages. A checkpoint always follows the last page, because importing a whole collection
+   * again may take long.
    */
   addPage(key: string | Buffer, page: StoredValue, isLast: boolean): void {
     this.crc = crc32(page.bytes, crc32(toBuffer(key), this.crc))
@@ -68,8 +69,9 @@ function toBuffer(text: string | Buffer): Buffer {
 const SAVE_EVERY_MS = 1_000
 
 interface SavedState extends ImportCheckpoint {
-  /** Version 1 has no checksum. Instead it adds the file's size and mtime to the options. */
+  /** Version 1 has no checksum. To detect changes, its `terms` have the file's size and mtime. */
   readonly version: 1 | 2
+  /** The import's options. A run that resumes the import must have the same options. */
   readonly terms: string
 }
 
@@ -79,14 +81,13 @@ interface SavedState extends ImportCheckpoint {
  */
 export class CheckpointFile {
   private savedMs: number
-  /** -1 until a checkpoint was saved or loaded. */
+  /** The `done` of the checkpoint that was last saved or loaded; -1 if there is none. */
   private savedDone = -1
   /** Whether the last save failed for all of `paths`. */
   private isLost = false
 
   constructor(
     private readonly paths: readonly string[],
-    /** The import's options, which a run that resumes it must share. */
     private readonly terms: string,
     private readonly termsOfVersion1: string,
     private readonly nowMs: () => number,

@@ -25,7 +25,7 @@ export interface ImportOptions {
   readonly ignoresDefaultTtl?: (() => boolean) | undefined
   /** A prefix that is added to every key. */
   readonly prefix: string
-  /** When the source was exported, if it is an export. Called for keys with a fencing token. */
+  /** Returns when the source was exported, if it is an export. Needed only for fencing tokens. */
   readonly exportedAtMs?: (() => number | undefined) | undefined
   /** Where the import saves its checkpoints. */
   readonly state: CheckpointFile | undefined
@@ -44,7 +44,7 @@ export interface ImportTotals {
   repeated: number
   /** Entries that had expired and were not written. */
   expired: number
-  /** Entries for which the cluster had a newer version; only with stamps. */
+  /** Entries for which the cluster had a newer version. Only counted if `withStamps` is set. */
   superseded: number
   /** Entries that an earlier run had imported. */
   skipped: number
@@ -73,8 +73,8 @@ export class PartialImportError extends Error {
  * checkpoint in `state` says how many leading entries are safely in the cluster.
  *
  * @param client Undefined for a dry run, which reads everything and writes nothing.
- * @throws CassioError naming the entry that cannot be read or written; as the cause of a
- * PartialImportError if other entries are already in the cluster.
+ * @throws CassioError naming the entry that cannot be read or written. If other entries are already
+ * in the cluster, that error is wrapped in a PartialImportError.
  */
 export async function runImport(
   client: TransferClient | undefined,
@@ -108,8 +108,9 @@ class ImportRun {
   private plain: TransferWrite | undefined
   private readonly sums: ImportChecksums | undefined
   private seen: KeySet | undefined
-  /** The last entry of each key in the batch, until it is written. Undefined for unique keys. */
+  /** Each key's last entry in the batch, until it is written. Undefined if all keys are unique. */
   private latest: Map<string, TransferRecord> | undefined
+  /** The number of entries read so far. */
   private number = 0
   private readonly sequence = new PageSequence()
   /** The collection whose pages are being written. */
@@ -174,8 +175,8 @@ class ImportRun {
   }
 
   /**
-   * Finds each key's last entry in a batch; only that entry is written. Writes to one key wait for
-   * each other, so a --key column with few values would otherwise cost a round trip per row.
+   * Finds each key's last entry in a batch; only that entry is written. Writes to the same key run
+   * one after another, so a file that repeats a few keys would otherwise cost a round trip per row.
    */
   private latestOf(records: readonly TransferRecord[]): Map<string, TransferRecord> {
     const { prefix } = this.options
@@ -237,7 +238,7 @@ class ImportRun {
     return undefined
   }
 
-  /** Writes one page of a collection, in sequence. A resumed run starts again at page 0. */
+  /** Writes the next page of a collection. A resumed run restarts the collection at page 0. */
   private async takePage(record: TransferRecord): Promise<void> {
     const { client, totals, sums, retryPolicy } = this
     const { skip, prefix, request, withStamps } = this.options
@@ -314,9 +315,10 @@ class ImportRun {
   }
 
   /**
-   * Returns the writer for keys with fencing tokens, once the cluster's clock has passed the time
-   * of the export. Tokens grow with that clock. So new tokens then exceed all tokens issued before
-   * the export, even those that the file lacks because their holders had not written yet.
+   * Returns the writer for keys with fencing tokens, after waiting until the cluster's clock has
+   * passed the time of the export. Tokens grow with that clock, so new tokens then exceed all
+   * tokens issued before the export. That includes tokens that are not in the file, because their
+   * holders had not written with them yet.
    */
   private async fences(): Promise<FenceWriter> {
     const { clock, exportedAtMs } = this.options

@@ -30,14 +30,14 @@ export interface VerifyOptions {
   readonly request: TransferRequest
   readonly withStamps: boolean
   /**
-   * Whether every key occurs only once. If not, only a key's last entry is compared. Like
-   * `knowsExpiry`, this is called once the first entries have been read.
+   * Whether every key occurs only once. If not, only a key's last entry is compared. This function
+   * and `knowsExpiry` are called only after the first entries have been read.
    */
   readonly hasUniqueKeys: () => boolean
-  /** Whether an entry without an expiry must have none in the cluster either. */
+  /** Whether the source records expiries, so that an entry without one must not expire. */
   readonly knowsExpiry: () => boolean
   readonly prefix: string
-  /** If set, also report keys with this prefix that only the cluster has. */
+  /** If set, also report keys with this prefix that the cluster has and the file lacks. */
   readonly extra: { readonly prefix: () => string | Buffer } | undefined
   readonly signal: AbortSignal
   readonly clock: RetryClock
@@ -74,7 +74,7 @@ class VerifyRun {
   private readonly retryPolicy: RetryPolicy
   private readonly inFlight: InFlightCalls
   private seen: KeySet | undefined
-  /** Differences by key, held back because a later entry for the key may replace them. */
+  /** Differences by key, reported only at the end: a later entry for the key may still match. */
   private held: Map<string, Difference> | undefined
   private number = 0
   private readonly sequence = new PageSequence()
@@ -106,7 +106,8 @@ class VerifyRun {
         if (record.page !== undefined && !this.addPage(record)) continue
         const key = keyOf(record)
         const id = keyId(key)
-        // Compare only a key's last entry in the batch, as requests for one key run in sequence.
+        // Compare only a key's last entry in the batch. Each other entry would cost a round trip,
+        // because requests for the same key run one after another.
         if (latest !== undefined && latest.get(id) !== record) continue
         const isRepeated = this.seen !== undefined && this.seen.add(key) === undefined
         if (record.expiresAtMs !== undefined && record.expiresAtMs <= wallMs()) {
@@ -182,7 +183,7 @@ class VerifyRun {
       return this.report({ kind: 'value', key, file, cluster: 'a large collection' })
     }
     const found = entry.value as StoredValue
-    // A source other than an export may order an object's fields differently.
+    // Unique keys mean a database dump. Other sources may order an object's fields differently.
     const isSame = hasUniqueKeys() ? isSameStored : isSameValue
     if (!isSame(found, expected)) {
       const { kind, bytes } = found
@@ -193,7 +194,7 @@ class VerifyRun {
     }
   }
 
-  /** Compares a collection's items, but not its stamp, which a paged import cannot preserve. */
+  /** Compares a collection's items and expiry. An import in pages cannot preserve the stamp. */
   private async compareItems(
     key: string | Buffer,
     expected: CollectionDigest,
@@ -205,7 +206,7 @@ class VerifyRun {
     else this.report({ kind: 'value', key, file: expected.text, cluster: found.digest.text })
   }
 
-  /** @returns whether the times agree. */
+  /** Reports a difference if the expiry times differ. @returns whether they agree. */
   private compareExpiry(
     key: string | Buffer,
     foundMs: number | undefined,
@@ -240,8 +241,8 @@ function timeText(ms: number | undefined): string {
 }
 
 /**
- * Compares stamps. Old exports may have stamps with a node tag of zeros. A node replaces that tag
- * when it writes, so it matches any tag.
+ * Whether the cluster's stamp matches the file's. A stamp ends with the *tag* of a node. Old
+ * exports may have a tag of zeros, which the import's node replaces, so zeros match any tag.
  */
 function isStampOf(stored: string, given: string | undefined): boolean {
   const time = given?.replace(/-0{16}$/, '-')

@@ -22,20 +22,20 @@ import {
 } from './source'
 
 /**
- * Copies a Redis into the cluster while clients keep writing to Redis.
+ * Copies the keys of a Redis server into the cluster while clients keep writing to Redis.
  *
  * 1. Before anything is read, Redis is asked to report which keys change (`ChangeFeed`).
- * 2. A pass lists all keys with SCAN, and copies each.
- * 3. A key that changes is copied again. Two copies of one key never overlap in time, so its last
- *    state wins (`KeyQueue`).
+ * 2. A *pass* lists all keys with SCAN, and copies each.
+ * 3. A key that changes is copied again. The same key is never copied twice at the same time, so
+ *    its last state wins (`KeyQueue`).
  *
  * Reports of changes may be lost when a connection breaks, or while no import runs. Another pass
- * then compares all keys with the cluster. To find deletions, that pass also asks Redis for each
- * key that was copied earlier (`CopiedKeys`). If Redis cannot report changes at all, passes are
- * repeated.
+ * then compares all keys with the cluster. To find deletions, that pass also asks Redis whether
+ * each key that was copied earlier (`CopiedKeys`) still exists. If Redis cannot report changes at
+ * all, passes are repeated.
  *
- * A large collection is read in pages, which are not a snapshot. If it changes meanwhile, step 3
- * copies it again, so the copy is exact once clients have stopped writing to Redis.
+ * A large collection is read in pages, which are not a snapshot. If the collection changes
+ * meanwhile, step 3 copies it again, so the copy is exact once clients have stopped writing.
  */
 export interface RedisCopyOptions {
   readonly login: Login
@@ -101,13 +101,14 @@ export class RedisCopy {
   private reportsChanges = true
   /** Whether keys may differ from Redis without a reported change, so that a pass is due. */
   private needsPass = true
-  /** An earlier pass or run may already have copied the listed keys. */
+  /** Whether an earlier pass or run may already have copied the keys that SCAN lists. */
   private mayHaveCopies: boolean
-  /** The user has asked to end; changes that Redis acknowledged before are still being copied. */
+  /** Whether the user has asked to end, and the import is copying the last changes. */
   private isFinishing = false
+  /** How many keys this pass has listed so far, out of the `size` keys in Redis. */
   private listed = 0
   private size = 0
-  /** The size of the pages of collections that are still being copied. */
+  /** Bytes written so far for collections that are still being copied page by page. */
   private pagedBytes = 0
 
   constructor(
@@ -226,8 +227,8 @@ export class RedisCopy {
   private readonly isCancelled = (): boolean => this.options.signal.aborted && !this.isFinishing
 
   /**
-   * Queues all keys. Returns false if cancelled, or after a reconnect: a restarted Redis would not
-   * know the SCAN cursor.
+   * Queues all keys. Returns false if cancelled, or after a reconnect: Redis may have restarted,
+   * and then the SCAN cursor is invalid.
    */
   private async list(): Promise<boolean> {
     const { onProgress } = this.options
@@ -247,7 +248,7 @@ export class RedisCopy {
     }
   }
 
-  /** Deletes keys that were copied and that Redis no longer has. */
+  /** Deletes from the cluster the keys that were copied and that Redis no longer has. */
   private async followDeletions(): Promise<void> {
     const { copied, prefix, onNote } = this.options
     if (copied.size === 0) return
@@ -261,8 +262,9 @@ export class RedisCopy {
       onNote(
         `Redis no longer has ${gone} of the ${all} keys that were copied. They stay in the cluster; --verify --extra lists them.`,
       )
-      // Forget all copied keys, so that the missing ones are never deleted from the cluster.
-      // Another pass records the keys that Redis still has.
+      // Redis was probably emptied, so the cluster may have the only copy. Forget all copied keys,
+      // so that the missing ones are never deleted. Another pass records the keys that Redis still
+      // has.
       copied.forget()
       this.needsPass = true
       return
@@ -286,7 +288,7 @@ export class RedisCopy {
     const wasCopied = copied.has(key)
     if (found === undefined || 'left' in found) {
       this.left.note(key, found?.left)
-      // A key that has moved or is denied to us may still exist unchanged, so keep its copy.
+      // A key that Redis reports as MOVED or NOPERM may still exist unchanged, so keep its copy.
       const isHidden = found?.left.what === 'moved' || found?.left.what === 'denied'
       if (wasCopied && !isHidden) await this.remove(name)
       return
@@ -377,7 +379,7 @@ export function takesPages(target: CopyTarget): boolean {
   return featureLevelOf(target.clusterMap()) >= FeatureLevel.largeCollections
 }
 
-/** Limits the restarts for a key that keeps being replaced while its pages are read. */
+/** The most attempts to copy a key that keeps being replaced while its pages are read. */
 const REPLACEMENTS_MAX = 16
 
 /** Runs `work` again if it fails because its key was replaced in Redis meanwhile. */

@@ -2,17 +2,17 @@ import { KeyMap } from '@cassiopeia/protocol'
 
 /** How many keys are processed concurrently. */
 const RUNNING_MAX = 1_024
-/** Listing keys pauses while this many are waiting. Changed keys are always accepted. */
+/** `untilBelowLimit` blocks while this many keys are waiting. `add` itself never refuses a key. */
 const WAITING_MAX = 4_096
-/** Limits the total size of the values in memory. A larger value may run alone. */
+/** Limits the total size of the values in memory. A larger value is let in only by itself. */
 const BYTES_MAX = 32 * 1024 * 1024
 
 interface Job {
   readonly key: Buffer
-  /** Whether the key was added because it has changed. */
+  /** Whether the key was added because it changed in Redis, not because a scan listed it. */
   readonly isChange: boolean
   readonly epoch: number
-  /** The next job, if the key was added again while this job ran and may have read stale data. */
+  /** Set if the key was added again while this job ran: this job may have read a stale value. */
   again: Job | undefined
 }
 
@@ -20,8 +20,9 @@ export type Work = (
   key: Buffer,
   isChange: boolean,
   /**
-   * Waits until this many bytes fit within the limit. They are released when the work ends. Only
-   * the first call reserves, because a retry could otherwise wait for ever for its own bytes.
+   * Reserves memory: waits until this many bytes fit within `BYTES_MAX`. They are released when the
+   * work ends. Later calls by the same job do nothing, because a retry could otherwise wait for
+   * ever for the bytes that the job already holds.
    */
   reserve: (bytes: number) => Promise<void> | undefined,
 ) => Promise<void>
@@ -39,10 +40,10 @@ interface Barrier {
  */
 export class KeyQueue {
   private waiting = new KeyMap<Job>()
-  /** One iterator is kept, because each new one would have to skip all deleted entries. */
+  /** Yields the oldest waiting job. Reused, as a new iterator must pass all deleted entries. */
   private queue: Iterator<[string, Job]> = this.waiting.entries()
   private readonly running = new KeyMap<Job>()
-  /** The number of unfinished jobs in each epoch. An epoch lasts from one `done` to the next. */
+  /** Unfinished jobs, counted by *epoch*: the time between two calls of `done`. */
   private readonly open = new Map<number, number>()
   private epoch = 0
   private barriers: Barrier[] = []
@@ -70,7 +71,7 @@ export class KeyQueue {
     return this.waiting.size + this.running.size
   }
 
-  /** Resolves when more keys should be listed. @throws the error of earlier work. */
+  /** Resolves when the queue has space for more keys. @throws the error of a failed job. */
   async untilBelowLimit(): Promise<void> {
     while (this.waiting.size >= WAITING_MAX && !this.isStopped) {
       await new Promise<void>((resolve) => this.waiters.push(resolve))
@@ -80,7 +81,7 @@ export class KeyQueue {
 
   /**
    * Resolves when all keys added so far are done, or after `stop`.
-   * @throws the error of earlier work.
+   * @throws the error of a failed job.
    */
   async done(): Promise<void> {
     this.check()

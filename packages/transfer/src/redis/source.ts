@@ -14,7 +14,7 @@ export interface SourceValue {
 
 /** A collection that is too large for one value. It has not been read yet. */
 export interface SourceCollection extends Pick<SourceValue, 'expiresAtMs'> {
-  /** @throws RedisErrorReply; see `isReplaced`. */
+  /** @throws RedisErrorReply, for example if the key is replaced meanwhile (`isReplaced`). */
   pages(): AsyncIterable<Buffer>
 }
 
@@ -25,27 +25,28 @@ export interface Unreadable {
 
 export interface SourcePage {
   readonly keys: readonly Buffer[]
-  /** '0' after the last page. */
+  /** The SCAN cursor for the next page; '0' after the last page. */
   readonly next: string
 }
 
 export const SCAN_START = '0'
 const PAGE_KEYS = '1000'
 /**
- * No key with a larger MEMORY USAGE is read whole. This is above the limit for values, because
- * small items take many times their size in Redis.
+ * A key whose MEMORY USAGE exceeds this is never read whole. The bound is far above the cluster's
+ * limit for a value, because in Redis small items take many times their own size.
  */
 const READ_BYTES_MAX = 16 * VALUE_BYTES_MAX
-/** A collection with a larger MEMORY USAGE is read in pages, if the cluster supports that. */
+/** A collection whose MEMORY USAGE exceeds this is read in pages, if the cluster accepts pages. */
 const WHOLE_BYTES_MAX = 4 * DATA_TYPE_BYTES_MAX
 /** The assumed memory per item, if Redis does not support MEMORY USAGE. */
 const ITEM_BYTES = 128
-/** Ignore it if Redis's clock is off by less than this: measuring it may take as long. */
+/** A smaller change in the offset of Redis's clock is ignored: it may be a measuring error. */
 const SAME_CLOCK_MS = 1_000
 
 /**
- * Reads the keys of a Redis with ordinary commands. Each value is converted to what the cluster
- * would have stored for a Redis client. After a lost connection the next command opens a new one.
+ * Reads the keys of a Redis server with ordinary commands. Each value is converted to what the
+ * cluster would have stored if a Redis client had written it. If the connection is lost, the next
+ * command opens a new one.
  */
 export class RedisSource {
   /** Counts connections. After a reconnect Redis may have restarted, which voids SCAN cursors. */
@@ -78,7 +79,7 @@ export class RedisSource {
     return (await this.call('EXISTS', key).catch(ifRefused(1))) !== 0
   }
 
-  /** The fields of a section of INFO; empty if this user may not read it. */
+  /** The fields of a section of INFO; empty if Redis refuses the command. */
   async info(section: string): Promise<ReadonlyMap<string, string>> {
     const text = await this.call('INFO', section).catch(ifRefused(''))
     const lines = String(text).split(/\r?\n/)
@@ -221,7 +222,7 @@ export class RedisSource {
   }
 }
 
-/** Whether a command has failed because its key or consumer group has just been replaced. */
+/** Whether a command failed because a client has just replaced its key or consumer group. */
 export function isReplaced(error: unknown): boolean {
   if (!(error instanceof RedisErrorReply)) return false
   return ['WRONGTYPE', 'NOGROUP'].includes(error.word) || error.message.includes('no such key')
@@ -240,7 +241,7 @@ export function isUnknown(error: unknown): boolean {
   )
 }
 
-/** Makes an error handler for an optional command. It returns `instead` if Redis refuses. */
+/** Makes an error handler that returns `instead` if Redis answers with an error reply. */
 export function ifRefused<Value>(instead: Value): (error: unknown) => Value {
   return (error) => {
     if (error instanceof RedisErrorReply) return instead

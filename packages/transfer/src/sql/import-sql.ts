@@ -41,7 +41,7 @@ export interface SqlImportTotals {
   readonly tables: readonly Pick<TablePlan, 'name' | 'rows' | 'isNew'>[]
   /** The rows that this run has inserted. */
   readonly imported: number
-  /** The rows that the cluster had already, from an earlier run or with the same values. */
+  /** The rows that the cluster already had: imported by an earlier run, or equal to the file's. */
   readonly present: number
   /** The change of the schema; undefined if it needed none. */
   readonly schema: SqlSchemaPlan | undefined
@@ -52,8 +52,10 @@ export interface SqlImportTotals {
 const WRITES_IN_FLIGHT = 4
 
 /**
- * Imports a file. Errors in the file are found before the first write.
- * @throws CassioError. After the first write it has `applied: 'unknown'`, and `state` is saved.
+ * Imports a file into SQL tables. The file is first loaded into an in-memory *staging* database, so
+ * errors in the file are found before the first write.
+ * @throws CassioError. After the first write the error has `applied: 'unknown'`, and a checkpoint
+ * is saved in `options.state`.
  */
 export function importSql(
   sql: ClientSql,
@@ -68,7 +70,7 @@ class SqlImport {
   private readonly retryPolicy: RetryPolicy
   private readonly inFlight: InFlightCalls
   private readonly remarks: string[] = []
-  /** The number of rows passed so far, across all tables. Checkpoints refer to this count. */
+  /** Rows sent or skipped so far, across all tables. Checkpoints refer to this count. */
   private position = 0
   private imported = 0
   private present = 0
@@ -87,8 +89,8 @@ class SqlImport {
   async run(): Promise<SqlImportTotals> {
     const { sql, request, options } = this
     const { state, isPlan } = options
-    // Load the checkpoint even without --resume: a rerun must generate the same primary keys, or it
-    // would add the rows twice.
+    // Load the checkpoint even without --resume, for its `origin` (random seed and time). With it,
+    // a rerun generates the same primary keys. Otherwise it would add the rows twice.
     const resumed = await state?.load().catch((error: unknown) => {
       if (options.resumes) throw error
       return undefined
@@ -121,7 +123,7 @@ class SqlImport {
     }
   }
 
-  /** Finds a table's next id by a trial INSERT, as AUTOINCREMENT skips the ids of deleted rows. */
+  /** Finds a table's next id by a trial INSERT, as AUTOINCREMENT may be past the highest id. */
   private async nextId(
     table: string,
     insert: string,
@@ -164,7 +166,7 @@ class SqlImport {
     }
   }
 
-  /** @param done The rows that an earlier run has imported. */
+  /** @param done How many rows an earlier run has imported. */
   private async copyAll(staging: Staging, { tables }: ImportPlan, done: number): Promise<void> {
     const { inFlight, options } = this
     const total = tables.reduce((sum, { rows }) => sum + rows, 0)
@@ -216,13 +218,13 @@ class SqlImport {
       this.checkSignal()
       let isRepeated = false
       inFlight.start(String(first), first, 0, async () => {
-        // On a retry, rows found present may be from the first attempt, so count them as imported.
-        const counts = !isRepeated
+        // A retry may find rows that the first attempt wrote, so it counts all rows as imported.
+        const isFirstAttempt = !isRepeated
         isRepeated = true
         const found = await copier.copy(rows)
         this.retryPolicy.succeeded()
-        this.present += counts ? found : 0
-        this.imported += rows.length - (counts ? found : 0)
+        this.present += isFirstAttempt ? found : 0
+        this.imported += rows.length - (isFirstAttempt ? found : 0)
         this.bytes += rows.reduce((sum, row) => sum + sizeOf(row), 0)
       })
       inFlight.skip(this.position)
@@ -231,6 +233,9 @@ class SqlImport {
     statement.free()
   }
 
+  /**
+   * Advances AUTOINCREMENT past `lastId`, so that ids of the file's deleted rows are not reused.
+   */
   private async skipIds(
     copier: RowCopier,
     { name, isNew, lastId }: TablePlan,

@@ -25,11 +25,13 @@ const THOUSANDS = /^\s*[+-]?[1-9]\d{0,2}\.\d{3}\s*$/
 const BYTES = /^x'((?:[0-9a-f]{2})*)'$/i
 
 /**
- * Loads CSV rows into the staging database. Cells are passed as text, and SQLite converts them by
- * column type. An empty cell is NULL, or empty text in a text column that is NOT NULL.
+ * Loads CSV rows into the staging database, an in-memory SQLite from which they are later copied to
+ * the cluster. Cells are passed as text, and SQLite converts them by column type. An empty cell is
+ * NULL, or empty text in a text column that is NOT NULL.
  *
- * Rows without a value for their INTEGER PRIMARY KEY are numbered here, beginning where the cluster
- * would. If the cluster numbered them, a batch whose answer was lost could not be sent again.
+ * Rows without a value for their INTEGER PRIMARY KEY are numbered here, from the id that the
+ * cluster would assign next. If the cluster numbered them, sending a batch again after a lost
+ * answer would insert its rows twice.
  *
  * @throws CassioError CASSIO_INVALID naming the line.
  */
@@ -101,7 +103,7 @@ class RowLoader {
   private readonly statement: Statement
   /** The position of the INTEGER PRIMARY KEY among the values; -1 if there is none. */
   private readonly idAt: number
-  /** The highest key so far. */
+  /** The highest value of the INTEGER PRIMARY KEY so far. */
   private highestId: bigint | undefined
   /** The first and last id given to rows that had no key. */
   private numbered: [first: bigint, last: bigint] | undefined
@@ -155,7 +157,7 @@ class RowLoader {
     )
   }
 
-  /** Gives a row without a key an id above those in the cluster and earlier in the file. */
+  /** If the row has no id, gives it one above all ids in the cluster and in earlier rows. */
   private async number(values: SqlValue[]): Promise<void> {
     const { idAt, highestId } = this
     const given = values[idAt] ?? null

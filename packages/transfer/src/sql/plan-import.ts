@@ -17,19 +17,18 @@ import { definitionsIn } from './statements'
 export interface TablePlan {
   readonly name: string
   readonly isNew: boolean
-  /** The columns that are copied. */
   readonly columns: readonly string[]
   /** The indexes in `columns` of the primary key's columns. */
   readonly key: readonly number[]
   /**
-   * A query that returns each row's parameters for `values`: first the row's values, then flags
-   * that say which of them are of type REAL.
+   * A query on the staging database. For each row it returns the parameters of `values`: first the
+   * row's values, then flags that say which of them are of type REAL.
    */
   readonly select: string
-  /** The expression for each column, made of numbered parameters. */
+  /** For each column, its SQL expression in the INSERT, with numbered parameters such as `?1`. */
   readonly values: readonly string[]
   readonly rows: number
-  /** The size of all values. */
+  /** The estimated size of all rows, in bytes. */
   readonly bytes: number
   /** The last id that AUTOINCREMENT gave out, if its row has been deleted; otherwise null. */
   readonly lastId: SqlValue
@@ -46,9 +45,9 @@ export interface ImportPlan {
 /** The column that becomes the primary key of a table that has none. */
 const ROW_ID = 'rowid'
 const TABLE_CONSTRAINTS = ['CONSTRAINT', 'UNIQUE', 'CHECK', 'FOREIGN']
-/** The size limit of one write, less space for its statement and column names. */
+/** The largest row: the size limit of one write, minus space for the statement's text. */
 const ROW_BYTES_MAX = 1_000 * 1024
-/** What a row costs, besides its values, in the *view*: a node's SQLite copy of the tables. */
+/** A row's overhead in a node's *view*, the SQLite database with its copy of the tables. */
 const ROW_OVERHEAD_BYTES = 300
 
 /**
@@ -119,7 +118,8 @@ function planTable(staging: Staging, name: string, target: SqlTableInfo | undefi
 
   const selected = columns.map(quoted)
   const values = columns.map((_, i) => `?${i + 1}`)
-  // A parameter cannot tell 1.0 from 1, but TEXT and BLOB columns do. So pass a flag for reals.
+  // A JavaScript number cannot tell 1.0 from 1, but TEXT and BLOB columns store them differently.
+  // So pass a flag that says whether the value is a REAL.
   for (const [i, column] of staged.entries()) {
     const stored = target?.columns[positionOf(target.columns.map(nameOf), column.name)] ?? column
     const keepsApart = /TEXT|BLOB/.test(affinityOf(asciiUpper(stored.type)))
@@ -184,7 +184,7 @@ function checkColumns(columns: readonly string[], target: SqlTableInfo): void {
   }
 }
 
-/** Counts the rows, and refuses those that no write could store. */
+/** Counts the rows and their bytes. Throws for a row that is too large or has NULL in its key. */
 function measure(
   { db }: Staging,
   name: string,

@@ -3,7 +3,10 @@ import { asciiUpper, invalid, sqlNameOf, tokenizeSql } from '@cassiopeia/protoco
 import { type Database, DatabaseError, openLocalDatabase, quoted } from '@cassiopeia/sql'
 import { constraintsOf } from './statements'
 
-/** The inputs of staging besides the file. A resumed import reuses them to get the same rows. */
+/**
+ * *Staging* is the first step of an SQL import: the file is loaded into an in-memory database.
+ * These are its inputs besides the file. A resumed import reuses them to get the same rows.
+ */
 export interface StagingOrigin {
   /** Seeds `random()`. */
   readonly seed: string
@@ -31,7 +34,7 @@ export interface StagedObject {
 
 export type Affinity = 'INTEGER' | 'TEXT' | 'BLOB' | 'REAL' | 'NUMERIC'
 
-/** For each module of virtual tables: the name suffixes of the shadow tables with their data. */
+/** SQLite keeps a virtual table's data in *shadow tables*. These are their suffixes, by module. */
 const SHADOW_ENDINGS: readonly (readonly [module: RegExp, endings: readonly string[]])[] = [
   [/^FTS[34]$/, ['CONTENT', 'SEGMENTS', 'SEGDIR', 'DOCSIZE', 'STAT']],
   [/^FTS5$/, ['CONTENT', 'DATA', 'IDX', 'DOCSIZE', 'CONFIG']],
@@ -41,9 +44,9 @@ const SHADOW_ENDINGS: readonly (readonly [module: RegExp, endings: readonly stri
 /** An in-memory SQLite database that holds the imported file until its rows are copied. */
 export class Staging {
   readonly db: Database
-  /** The CREATE statements of virtual tables, by name. A dump only declares them. */
+  /** The CREATE statements of virtual tables, by name. These tables are not imported. */
   readonly virtualTables = new Map<string, string>()
-  /** The upper-case names of the tables that `borrow` has created. */
+  /** The upper-case names of the tables that `borrow` has created from the cluster's schema. */
   readonly borrowed = new Set<string>()
   /** By upper-case table name: the columns to copy, if the file has only some of them. */
   readonly givenColumns = new Map<string, ReadonlySet<string>>()
@@ -57,13 +60,13 @@ export class Staging {
     })
   }
 
-  /** Creates an empty copy of a table in the cluster's `schema`, with the same constraints. */
+  /** Creates an empty table that is defined as in the cluster's `schema`, with all constraints. */
   borrow(schema: string, table: string): void {
     this.borrowed.add(asciiUpper(table))
     for (const sql of constraintsOf(schema, table)) this.db.run(sql)
   }
 
-  /** All objects in the order of their creation, except internal and virtual tables. */
+  /** All objects in the order of their creation, except internal, virtual and shadow tables. */
   objects(): StagedObject[] {
     const rows = this.db.run(
       "SELECT type, name, tbl_name, sql, rootpage FROM sqlite_schema WHERE sql NOTNULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' ORDER BY rowid",
@@ -89,7 +92,7 @@ export class Staging {
       }))
   }
 
-  /** The table's INTEGER PRIMARY KEY, which gets a number if a row gives none. */
+  /** The name of the table's INTEGER PRIMARY KEY column, which SQLite can number automatically. */
   idColumn(table: string): string | undefined {
     const [first, second] = this.columns(table).filter(({ keyPosition }) => keyPosition > 0)
     return second === undefined && first?.type === 'INTEGER' ? first.name : undefined

@@ -25,15 +25,18 @@ export interface ImportSource {
   records(): RecordBatches
   /** The fraction that has been read, from 0 to 1; undefined if the size is unknown. */
   share(): number | undefined
-  /** The checkpoint file for an import into this cluster; undefined if the import cannot resume. */
+  /** The file that records how far the import got. Undefined if the import cannot be resumed. */
   state(clusterId: string): Promise<CheckpointFile | undefined>
-  /** The prefix of all keys in the source. It and `isCopy` are known only after reading begins. */
+  /** The prefix that all keys in the source share. Known only after reading has begun. */
   scope(): string | Buffer
-  /** Whether the source is a database dump: keys are unique, and a missing expiry means "never". */
+  /**
+   * Whether the source is a database dump: its keys are unique, and an entry without an expiry
+   * never expires. Known only after reading has begun.
+   */
   isCopy(): boolean
   /** When the export was made. Undefined if the source is not an export. */
   exportedAtMs(): number | undefined
-  /** Notes for the user about the data, in whole sentences. Complete once all is read. */
+  /** Notes for the user about the data, as sentences. The list is complete after the last entry. */
   remarks(): readonly string[]
 }
 
@@ -102,8 +105,8 @@ export class FileSource implements ImportSource {
     const { format, separator, encoding, keyColumn, valueColumn, trim, columns } = this.reading
     const as = input.choice('as', VALUE_TYPES)
     const how: unknown[] = [format, separator, encoding, keyColumn, valueColumn, as]
-    // These two options are added only if given, so that checkpoints from older releases still
-    // match.
+    // A checkpoint is used only if it was written with the same options. `trim` and `columns` are
+    // added only if given, so that checkpoints from older releases still match.
     if (trim || columns !== undefined) how.push(trim, columns)
     const prefix = input.text('prefix') ?? ''
     const withStamps = input.flag('stamps')

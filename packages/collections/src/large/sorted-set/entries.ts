@@ -3,8 +3,9 @@ import type { ScoredMember } from '../../scored-items'
 import { inconsistent } from '../collection'
 
 /**
- * A member with its score in the order tree, or a pending addition or removal of a member. The
- * member is `bytes[from, to)`: a Buffer view per entry would cost more than reading the page.
+ * A member of a sorted set with its score, as stored in the order tree (`order-tree.ts`). An entry
+ * may also be a buffered change, which adds or removes the member. The member is `bytes[from, to)`,
+ * because creating a Buffer view per entry would cost more than reading the page.
  *
  * Stored as: float64 score; one byte with the member's length and the `REMOVED` bit; the length as
  * u32 if that byte says `LONG`; the member.
@@ -28,7 +29,7 @@ export const NOTHING: Buffer = Buffer.alloc(0)
 export const LOWEST: Entry = entryOf(Number.NEGATIVE_INFINITY, NOTHING)
 
 export function entryOf(score: number, member: Buffer, sign = 1): Entry {
-  // Adding 0 turns -0 into 0, as in the small form.
+  // Adding 0 turns -0 into 0. Small sorted sets do the same.
   return { score: score + 0, bytes: member, from: 0, to: member.length, sign }
 }
 
@@ -56,7 +57,7 @@ function commonLength(a: Entry, b: Entry): number {
   return same
 }
 
-/** Returns the entry with the shortest member such that `below` < entry <= `above`. */
+/** Returns a separator: `below` < result <= `above`, with the shortest possible member. */
 export function separatorOf(below: Entry, above: Entry): Entry {
   const length = below.score === above.score ? commonLength(below, above) + 1 : 0
   return entryOf(above.score, above.bytes.subarray(above.from, above.from + length))
@@ -64,7 +65,8 @@ export function separatorOf(below: Entry, above: Entry): Entry {
 
 /**
  * Applies changes to sorted entries. An entry is only added if it is absent, and only removed if it
- * is present. So its signs add up to 1 if it remains and to 0 if not, in any order.
+ * is present. So the order of the changes does not matter: the `sign`s of a stored entry and of its
+ * changes add up to 1 if the entry remains, and to 0 if not.
  * @param changes Is sorted in place.
  */
 export function applied(entries: Entry[], changes: Entry[]): Entry[] {

@@ -17,15 +17,15 @@ import { OrderWriter } from './order-writer'
 import { pickMembers } from './picks'
 import { storeSummary, summaryOf } from './summary'
 
-/** Reading or removing a range beyond these sizes takes a slower path: a `scan`, or a trim. */
+/** A longer range is read with `Collection.scan`, and removed by a trim (see the class). */
 const SHORT_MEMBERS_MAX = 256
 const SHORT_BYTES_MAX = 256 * 1024
 /** A scan looks up this many members in the score-ordered tree before it lets other work run. */
 const SEARCHES_MAX = 512
 /**
- * `tidy` cleans up after the removal of a long range. A command runs one step of it per this many
- * bytes that it adds, up to `TIDIES_MAX` steps. A step can free a whole leaf, which is larger, so a
- * set that is used as a sliding window does not grow.
+ * `tidy` cleans up in steps after the removal of a long range. A command runs one step for every
+ * `TIDY_EVERY_BYTES` that it adds, up to `TIDIES_MAX` steps. A step can free a whole tree leaf,
+ * which is more than that many bytes. So a set that is used as a sliding window does not grow.
  */
 const TIDY_EVERY_BYTES = 1_024
 const TIDIES_MAX = 4
@@ -95,11 +95,10 @@ export class LargeSortedSet implements SortedMembers {
       compareEntries(entry, entryOf(score, bound)) < Number(isEqualBefore)
     const { score } = runNow(this.reader.at(0))
     if (score === runNow(this.reader.at(count - 1)).score) {
-      // All members have `score`. The tree's separators may have others, so their scores are
-      // ignored.
+      // All members have `score`. Separator keys in the tree may have other scores: ignore those.
       return runNow(this.reader.search((entry) => isBefore(entry, score))).count
     }
-    // Redis leaves mixed scores unspecified. This mirrors the small form's binary search.
+    // With mixed scores, Redis leaves the result unspecified. Search as a small sorted set does.
     const newReader = () => this.newReader()
     return this.collection.scan(['bisect', bound, isEqualBefore], function* () {
       const reader = newReader()
@@ -264,7 +263,7 @@ export class LargeSortedSet implements SortedMembers {
 }
 
 interface StoredState extends MemberState {
-  /** The member's data in the table. A trimmed member may still have data, but no score. */
+  /** The member's encoded score in the table. A trimmed member may still have a stale one. */
   readonly stored: Buffer | undefined
 }
 

@@ -6,7 +6,7 @@ import { entriesIn, type Part, pageName, partOf, partsIn, type Subtree } from '.
 
 /** A reader keeps this many decoded pages: enough for a few paths from the root to a leaf. */
 const KEPT_PAGES_MAX = 32
-/** A branch's leaves are fetched in one read if their members total at most this size. */
+/** A branch's leaves are fetched in one read if their entries total at most this size. */
 const TOGETHER_BYTES_MAX = 256 * 1024
 /** A scan gives way to other work after this many entries. */
 const STEP_ENTRIES = 1_024
@@ -19,13 +19,14 @@ export interface Prefix {
 }
 
 /**
- * Reads one version of a sorted set's tree. A reader caches pages, which may be outdated guesses
- * (see `Collection`), so each scan needs its own reader.
+ * Reads one version of a sorted set's tree. A read of a page may return a guess from the local
+ * replica, which may be outdated (see `Collection`). A reader caches its pages, so each scan needs
+ * its own reader.
  */
 export class OrderReader {
   private readonly root: Part
   private readonly kept = new Map<number, Part[] | Entry[]>()
-  /** The entries that `visitSpan` has visited since its last pause. */
+  /** How many entries `visitSpan` has visited since its last pause. */
   private visited = 0
 
   constructor(
@@ -131,7 +132,7 @@ export class OrderReader {
   }
 }
 
-/** Runs steps that read few elements, without the cost of `Collection.scan`. */
+/** Runs a scan's generator synchronously. For few reads, this is cheaper than a real scan. */
 export function runNow<Result>(steps: Steps<Result>): Result {
   for (let step = steps.next(); ; ) {
     if (step.done) return step.value

@@ -16,13 +16,13 @@ import {
 } from './entries'
 
 /**
- * Keeps the members of a large sorted set in order. It is a B-tree with counts, in which changes
- * are buffered at each level on their way down (a Bε-tree). Each page is one element, named by a
- * number.
+ * The order tree keeps the members of a large sorted set in order. It is a B-tree with counts, in
+ * which changes are buffered at each level on their way down (a Bε-tree). Each page is one element
+ * of the collection, named by a number. The levels hold:
  *
- *     summary     root: count, pending changes
- *     branches    up to 24 subtrees: separator, count, pending changes
- *     leaves      up to 4 KiB of entries, sorted
+ *     header      the root subtree: count, pending (buffered) changes
+ *     branches    up to 24 subtrees, each with: separator, count, pending changes
+ *     leaves      up to 4 KiB of entries (score and member), sorted
  *
  * A command appends its changes to the root's pending changes. When a subtree has too many pending
  * changes, they all move down into its page. So about thirty commands share the cost of reading and
@@ -33,9 +33,10 @@ import {
  * No stored subtree has the count 0.
  *
  * Rejected: one element per entry, with counts for blocks of entries. Each change would write a
- * count on every level. Range reads would have to skip the tombstones of removed members, and
- * bounds in the summary help only at the ends: one old job would keep a queue's lower bound in
- * place. And an element's name cannot hold a long member, so long members would lose their order.
+ * count on every level. Range reads would have to skip the tombstones of removed members. Storing
+ * the lowest and highest entry would help only at the ends: in a job queue, one old job would stay
+ * the lowest entry while tombstones pile up after it. And an element's name cannot hold a long
+ * member, so long members would lose their order.
  *
  * @see Brodal and Fagerberg, "Lower bounds for external memory dictionaries", SODA 2003
  * @see docs/internals/formats/collections.md
@@ -60,8 +61,8 @@ export interface OrderTree {
   /** The highest number that a page ever had. */
   readonly lastPage: number
   /**
-   * Removing a long range (a trim) cuts off whole subtrees. They wait on a stack of pages until
-   * they are deleted. This is the top page; 0 if the stack is empty.
+   * The number of the top page of a stack, or 0 if the stack is empty. The stack holds the subtrees
+   * that were cut off by removing a long range (a trim), until they are deleted.
    */
   readonly trimmed: number
 }

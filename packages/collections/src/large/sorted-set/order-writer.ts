@@ -25,7 +25,7 @@ import {
   withPending,
 } from './order-tree'
 
-/** Limits the changes that a subtree buffers. The root's buffer is rewritten by every command. */
+/** Limits a subtree's buffer. It is small because every command rewrites the root's buffer. */
 const PENDING_BYTES_MAX = 768
 /** The size limit of a leaf with more than one entry. A full leaf decodes in a few microseconds. */
 const LEAF_BYTES_MAX = 4_096
@@ -54,14 +54,15 @@ export class OrderWriter {
     return this.finish(this.push(partOf(this.root, changes)))
   }
 
-  /** Removes a span of any length. It rewrites only the pages at its two ends. */
+  /** Removes a span of any length. Only the pages at the span's two ends are rewritten. */
   trim(span: Span): OrderTree {
     return this.finish(this.cut(partOf(this.root), span))
   }
 
   /**
    * Takes up to `limit` entries that `trim` has cut off, and deletes their pages. Cut-off subtrees
-   * are kept in a stack of branch pages, whose first subtree only links to the next page.
+   * are kept in a stack of branch pages. In each of these pages, the first subtree is only a link
+   * to the next page.
    */
   takeTrimmed(limit: number): { readonly tree: OrderTree; readonly entries: Entry[] } {
     const name = pageName(this.trimmed)
@@ -111,9 +112,9 @@ export class OrderWriter {
   }
 
   /**
-   * Pushes each part. A page that is not fetched yet looks missing, which aborts the command so
-   * that it runs again. The error is thrown only after all parts were tried, so that all missing
-   * pages of a level are fetched in one round trip.
+   * Pushes each part. A page that is not fetched yet looks missing, so `push` throws. The page is
+   * then fetched, and the command runs again. The error is rethrown only after all parts were
+   * tried, so that all missing pages of a level are fetched in one round trip.
    */
   private pushEach(parts: readonly Part[]): Subtree[][] {
     let missing: unknown
@@ -141,7 +142,7 @@ export class OrderWriter {
     return this.writeBranches(this.pushAll(parts), left.low, left.page)
   }
 
-  /** @param span Relative to the part. It may reach beyond both ends. */
+  /** Removes a span from a part. The span counts from the part's start, and may overhang it. */
   private cut(part: Part, { from, to }: Span): Subtree[] {
     const { height, low, page } = part.subtree
     const stored = this.read(page)

@@ -21,20 +21,20 @@ export interface FileSystemSize {
 }
 
 /**
- * A `bsize` up to this value is surely the block size. A file system that reports a buffer size as
- * `bsize` instead reports 64 KiB or more.
+ * A `bsize` up to this value is surely the block size. Some file systems put a buffer size into
+ * `bsize` instead, but that is always 64 KiB or more.
  */
-const UNIT_BYTES_SURE = 4_096
+const TRUSTED_BSIZE_MAX = 4_096
 const DF_MS_MAX = 5_000
 
 /**
  * Computes free space in bytes. File systems count it in blocks of `frsize`, which Node.js does not
  * return before version 26. Using `bsize` instead would be wrong by a factor of 256 for folders
- * that Docker shares with its host through FUSE or virtiofs. So where the two may differ, this runs
- * `df` once, which knows the size of a block.
+ * that Docker shares with its host through FUSE or virtiofs. So where the two sizes may differ,
+ * this class runs `df` once, and derives the block size from its output.
  *
- * Without `df` it has to use `bsize`. The free space may then seem larger than it is, and a full
- * disk is noticed only when a write fails.
+ * Without `df`, the class has to use `bsize`. The free space may then seem larger than it is, and a
+ * full disk is noticed only when a write fails.
  */
 export class FreeSpace {
   private readonly unitByPath = new Map<string, Promise<number>>()
@@ -57,7 +57,7 @@ export class FreeSpace {
   private unitBytes(path: string, size: FileSystemSize): number | Promise<number> {
     const { bsize, frsize } = size
     if (frsize !== undefined && frsize > 0) return frsize
-    if (bsize <= UNIT_BYTES_SURE || IS_WINDOWS) return bsize
+    if (bsize <= TRUSTED_BSIZE_MAX || IS_WINDOWS) return bsize
     let unit = this.unitByPath.get(path)
     if (unit === undefined) {
       unit = this.df(path).then(

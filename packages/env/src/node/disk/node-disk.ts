@@ -68,7 +68,7 @@ const ZEROS_MAX = 64
 const NO_DIRECTORY_SYNC: readonly unknown[] = ['EINVAL', 'ENOTSUP']
 
 export class NodeDisk implements Disk {
-  /** These guards stop writes once a directory's lock is lost. `ThreadWorkers` passes them on. */
+  /** Stops writes once a directory's lock is lost. `ThreadWorkers` shares it with its threads. */
   readonly guards = new LockGuards()
   private readonly freeSpace = new FreeSpace()
   private hasWarned = false
@@ -118,17 +118,17 @@ export class NodeDisk implements Disk {
 
   async makeDirectory(path: string): Promise<void> {
     const target = resolve(path)
-    const first = makePrivateDirectory(target)
-    // A new entry becomes durable when the directory that contains it is synced. If nothing was
-    // created, an earlier process may have died between creating and syncing the directory, so its
-    // entry is synced again.
-    const top = dirname(first === undefined ? target : resolve(first))
+    const firstCreated = makePrivateDirectory(target)
+    // A new directory is durable once its parent is synced. The parent is synced even if nothing
+    // was created: an earlier process may have died between creating the directory and that sync.
+    const top = dirname(firstCreated === undefined ? target : resolve(firstCreated))
     for (let parent = dirname(target); ; parent = dirname(parent)) {
       try {
         await this.syncDirectory(parent)
       } catch (error) {
-        // A parent that existed before and that we may not open need not be synced.
-        if (first !== undefined || (error as NodeJS.ErrnoException).code !== 'EACCES') throw error
+        // If nothing was created, a parent that we may not open need not be synced.
+        if (firstCreated !== undefined || (error as NodeJS.ErrnoException).code !== 'EACCES')
+          throw error
       }
       if (parent === top) return
     }
@@ -136,7 +136,7 @@ export class NodeDisk implements Disk {
 
   rename(from: string, to: string): Promise<void> {
     const guard = this.guards.of(to)
-    // Each attempt is guarded, because the lock may be lost in a pause between two of them.
+    // Each retry checks the guard, because the lock may be lost in the pause before it.
     return patiently(() => guarded(guard, () => promises.rename(from, to)))
   }
 
@@ -325,9 +325,9 @@ class NodeDiskFile implements DiskFile {
 const OTHERS_MODE = 0o007
 
 /**
- * Makes a file private if all users have access to it, as they had in earlier releases. If only its
- * group has access, that was set on purpose, so the file is left alone. Files of other users are
- * left alone too.
+ * Makes a file private if all users have access to it, as they had in earlier releases. If only the
+ * owner and the group have access, that was set on purpose, so the file is left alone. Files of
+ * other users are left alone too.
  */
 async function makePrivate(descriptor: number, { mode, uid }: Stats): Promise<void> {
   if ((mode & OTHERS_MODE) === 0 || uid !== process.getuid?.()) return
@@ -335,7 +335,7 @@ async function makePrivate(descriptor: number, { mode, uid }: Stats): Promise<vo
   await fs.fchmod(descriptor, PRIVATE_FILE).catch(() => {})
 }
 
-/** Returns buffers with `length` zeros in all, or as many as one call can write. */
+/** Returns buffers of zeros that total `length` bytes, or less if one write cannot take all. */
 function zeros(length: number): Buffer[] {
   const buffers: Buffer[] = []
   for (let left = length; left > 0 && buffers.length < ZEROS_MAX; left -= ZEROS.length) {

@@ -1,11 +1,11 @@
 /**
- * An operating-system lock for macOS and Windows: a file that a process keeps open exclusively. The
- * lock ends when the process dies, but not when it is merely paused.
+ * An operating-system lock for macOS and Windows. The lock's owner, a process, keeps an *exclusive
+ * file* open. The lock ends when the process dies, but not when it is merely paused.
  *
- * The file accompanies the process's *sign*, the heartbeat file of `lock-heartbeat.ts`. It is a
- * separate, empty file, because on Windows no other process can read a locked file. The sign keeps
- * its heartbeat counter for processes that cannot see this lock: earlier releases, containers and
- * other hosts.
+ * The exclusive file accompanies the process's *sign*, the heartbeat file of `lock-heartbeat.ts`.
+ * The exclusive file is separate and empty, because on Windows no other process can read a locked
+ * file. The sign still holds a heartbeat counter, for processes that cannot see this lock: those of
+ * earlier releases, in containers or on other hosts.
  */
 
 import { close, constants, open, promises } from 'node:fs'
@@ -43,8 +43,8 @@ const BY_SYSTEM: Readonly<Partial<Record<NodeJS.Platform, ExclusiveOpen>>> = Obj
 })
 
 /**
- * The exclusive file's extension on a disk that other hosts may share, since they do not see the
- * lock. On the machine's own disk, the extension is the owner's platform, such as 'darwin'.
+ * The exclusive file's extension on a disk that may be shared with other hosts. Those hosts do not
+ * see the lock. On the machine's own disk, the extension is the platform, such as 'darwin'.
  */
 const ANY_DISK = 'held'
 const ENDINGS: readonly string[] = Object.freeze([ANY_DISK, ...Object.keys(BY_SYSTEM)])
@@ -64,7 +64,7 @@ export async function holdExclusively(sign: string): Promise<(() => Promise<void
     if (descriptor !== undefined) await fs.close(descriptor)
     await removeIfExists(path)
   }
-  // A file system or runtime may ignore the flag, so trust the lock only if it blocks our probe.
+  // A file system or runtime may ignore the lock flag, so test that the lock blocks our probe.
   if (descriptor !== undefined && (await isHeld(path, system)) === true) return release
   await release().catch(() => {})
   return undefined
@@ -102,7 +102,7 @@ async function isHeld(path: string, system: ExclusiveOpen): Promise<boolean | un
   }
 }
 
-/** Compares with the temporary directory's device, as file system type numbers vary here. */
+/** Whether the sign is on the same device as `tmpdir()`. File system type ids are unreliable. */
 async function isOnOwnDisk(sign: string): Promise<boolean> {
   try {
     const [there, own] = await Promise.all([promises.stat(dirname(sign)), promises.stat(tmpdir())])

@@ -1,20 +1,21 @@
 /**
  * A lock between processes, which is freed when its owner dies. It uses two files. The *lock file*
- * contains the owner's *claim*, a line that identifies the process (`lock-claim.ts`). The owner's
- * *sign* is a file that shows that the process is alive, even to other containers and hosts
- * (`lock-heartbeat.ts`). Owners of earlier releases have no sign; only their pid is checked.
+ * contains the owner's *claim*, a line that identifies the process (`lock-claim.ts`). Each process
+ * also has a *sign*, a heartbeat file that shows that the process is alive, even to other
+ * containers and hosts (`lock-heartbeat.ts`). Processes of earlier releases have no sign; only
+ * their pid is checked.
  *
  * The lock file always appears complete: the claim is written to a draft file, which is then linked
  * to the lock's path, or renamed to replace a dead owner's file. Replacing a dead owner's file
  * needs a second lock of the same kind, the *takeover lock*. So if several processes find the same
  * dead owner, one of them replaces it and the others are refused.
  *
- * A cleanup job may delete the lock file of a live owner. So a process acquires the lock in four
- * steps:
+ * An outside cleanup job may delete the lock file of a live owner, so the lock file alone is not
+ * enough. A process therefore acquires the lock in four steps:
  *
  * 1. Put its claim into the lock file.
- * 2. Look for the sign of another live owner. If there is such a sign, give up.
- * 3. Mark its own sign as that of the owner.
+ * 2. Look for the sign of another live process that is marked as the owner. If found, give up.
+ * 3. Mark itself as the owner, in its own sign.
  * 4. Check that the lock file still contains its claim.
  *
  * Only one process can pass all steps. Suppose that process A passes step 4 before process B. If B
@@ -23,7 +24,7 @@
  * that A made in step 3.
  *
  * An owner checks both files regularly, and restores them if they were deleted. An owner that was
- * paused for long restores nothing: another process may have used the directory and left again.
+ * paused for long restores nothing: another process may have held and released the lock meanwhile.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -58,20 +59,20 @@ const attemptsMax = 16
 /** How long to wait for a claim to be complete. Without hard links, it can appear half written. */
 const wholeAfterMs = 100
 /**
- * A file that is still empty after this time belongs to a process that was killed before it could
- * write its claim.
+ * A claim's file that is still empty after this time belongs to a process that was killed before it
+ * could write the claim.
  */
 const unwrittenMsMax = 60_000
 /**
- * How many heartbeats to wait for an owner to restore its lock file. Earlier releases never restore
- * it.
+ * A process that finds a live owner but no lock file waits this many heartbeats for the owner to
+ * restore the file. Owners of earlier releases never restore it.
  */
 const beatsToRestore = 2
 
 export interface FileLock extends DiskLock {
   /**
-   * Call it before and after each change of the files that the lock protects: see `LockLease`.
-   * Undefined if a paused owner cannot lose the lock.
+   * Checks that this process still has the lock (see `LockLease`). Call it before and after each
+   * change of the files that the lock protects. Undefined if a paused owner cannot lose the lock.
    * @throws Error with code 'ELOCKED' once another process may have taken the lock.
    */
   readonly guard: (() => void) | undefined
@@ -86,7 +87,7 @@ export interface LockFiles {
 }
 
 /**
- * Does the job of `FileLock.guard` in the owner's other threads. They have no lease, and keep
+ * Does the job of `FileLock.guard` in the owner's other threads. They have no `LockLease`, and keep
  * running while the main thread is stopped in a debugger. The lock is lost only if both the claim
  * and the sign are gone: a new owner removes both before it uses any file, while a cleanup job may
  * have deleted just one of them.
@@ -170,8 +171,8 @@ class LockFile implements FileLock {
   private async end(): Promise<void> {
     clearInterval(this.timer)
     await this.checking
-    // A process that finds no lock file must not find an owner's sign either, so the sign is
-    // changed first.
+    // Unmark the sign first. Otherwise a process could find no lock file, yet be refused because
+    // our sign still names us as the owner.
     await this.sign.setOwner(false).catch(() => {})
     await this.claimant.removeClaim(this.path).finally(() => this.sign.end())
   }
@@ -193,13 +194,13 @@ class LockFile implements FileLock {
   private async restoreFiles(): Promise<void> {
     const isSignGone = await this.sign.isGone()
     const isHeld = await this.claimant.holds(this.path)
-    // This check must follow the reads, because the process may have been paused between them.
+    // Check the lease only after the reads, because the process may have been paused between them.
     this.checkLease()
     if (isHeld && !isSignGone) return
     const other = isHeld ? undefined : await readClaim(this.path)
     // Another process has written its claim. If our sign was deleted, that process may have
-    // acquired the lock. If our sign exists, step 2 stops all processes except those of earlier
-    // releases.
+    // acquired the lock. If our sign exists, that process gives up at step 2 (see the top of the
+    // file), unless it is of an earlier release.
     if (other !== undefined && (isSignGone || (await this.claimant.isOwner(this.path, other)))) {
       this.lose()
       return
@@ -210,7 +211,7 @@ class LockFile implements FileLock {
   }
 }
 
-/** A process that tries to acquire a lock, including the further locks that this may need. */
+/** Acquires a lock for this process, and any takeover locks that this needs. */
 class Claimant {
   /** The signs whose heartbeat has stopped, so that rechecking a dead owner does not wait again. */
   private readonly stopped = new Map<string, string>()
@@ -221,7 +222,7 @@ class Claimant {
     private readonly times: BeatTimes,
   ) {}
 
-  /** @throws ELOCKED */
+  /** Puts our claim at `path`, replacing that of a dead owner. @throws ELOCKED */
   async take(path: string, depth = 0): Promise<void> {
     const draft = `${path}.${randomUUID()}`
     try {
@@ -267,7 +268,7 @@ class Claimant {
   }
 
   /**
-   * Gives up the lock if a live owner exists whose lock file was deleted.
+   * Step 2: withdraws our claim if the lock has a live owner whose lock file was deleted.
    * @throws ELOCKED
    */
   async refuseSecond(path: string): Promise<void> {
@@ -342,8 +343,8 @@ class Claimant {
     const takeover = takeoverPath(path)
     await this.take(takeover, depth + 1)
     try {
-      // Only the holder of `takeover` replaces a dead owner's file, so what we read now cannot
-      // change.
+      // Only the holder of `takeover` may replace a dead owner's file. So if the owner is still
+      // dead now, its file stays until we replace it.
       const owner = await readClaim(path)
       if (owner === undefined || (await this.isAlive(path, owner))) return false
       await renameFile(draft, path)
@@ -363,8 +364,8 @@ class Claimant {
     const isLocal = await isInPidScope(owner)
     if (isLocal && !runsHere(owner)) return false
     if (owner.id === undefined) return true
-    // A running process with this pid is not enough: this directory may be a copy of the one that
-    // the process uses.
+    // A running process with this pid is no proof: this directory, with its lock file, may be a
+    // copy of the directory that the process has locked. So check the sign too.
     return (await showsLife(dirname(path), owner.id, this.times, this.stopped)) ?? isLocal
   }
 }

@@ -1,14 +1,15 @@
 /**
  * Shows that the owner of a lock is alive, even to processes in other containers or on other hosts,
- * which cannot look up its pid. The *sign* is a file `owner-LOCK-ID` next to the lock file. It
- * works in one of two ways:
+ * which cannot look up its pid. The owner does so with its *sign* (of life), a file `owner-LOCK-ID`
+ * next to the lock file. A sign works in one of two ways:
  *
  * - If flock applies to all processes that can see the file, the owner holds a flock on the sign.
- *   That lock ends when the owner dies, but not when it is merely paused.
- * - Otherwise the sign holds a counter that the owner raises at every *beat*, and that others watch
- *   for a while. A paused owner then seems dead, so it checks its lease before it relies on a write
- *   (`lock-lease.ts`). On macOS and Windows the owner also holds an operating-system lock
- *   (`exclusive-file.ts`); processes that can see that lock need not wait for the counter.
+ *   That flock ends when the owner dies, but not when it is merely paused.
+ * - Otherwise the sign holds a counter that the owner raises at every heartbeat (*beat*), and that
+ *   others watch for a while. A paused owner then seems dead, so it checks its lease before it
+ *   relies on a write (`lock-lease.ts`). On macOS and Windows the owner also holds an
+ *   operating-system lock (`exclusive-file.ts`); processes that can see that lock need not wait for
+ *   the counter.
  *
  * A process creates its sign before it tries to acquire the lock. The sign's text says whether the
  * process already owns the lock, so the owner is found even if its lock file was deleted.
@@ -48,7 +49,7 @@ export interface BeatTimes {
   readonly silenceMs: number
 }
 
-/** A disk or network that stalls for some seconds must not make the owner seem dead. */
+/** `silenceMs` is long, so that a short stall of disk or network does not look like a death. */
 export const BEAT_TIMES: BeatTimes = Object.freeze({ beatMs: 1_000, silenceMs: 10_000 })
 
 /**
@@ -59,8 +60,8 @@ export const BEAT_TIMES: BeatTimes = Object.freeze({ beatMs: 1_000, silenceMs: 1
 const LOCKED_OWNER = 'flock\n'
 const LOCKED_ASKER = 'asker\n'
 /**
- * In a sign without flock, the counter has this many characters. The text of the process's lock
- * file follows it. The counter of an asker begins with the letter `ASKER`.
+ * In a sign without flock, the counter has this many characters. The process's *claim*, the text of
+ * its lock file, follows the counter. The counter of an asker begins with the letter `ASKER`.
  */
 const COUNTER_LENGTH = 16
 const ASKER = 'a'
@@ -186,8 +187,8 @@ export class LockHeartbeat {
       if (systemCode(error) === 'ENOENT') return true
       throw error
     }
-    // Another file may have replaced ours, so check our link count. It is reliable where flock
-    // is.
+    // Another file may have replaced ours, so check our file's link count. That count is reliable
+    // on the file systems where we use flock.
     return this.isLocked && (await fs.fstat(this.descriptor)).nlink === 0
   }
 
@@ -232,8 +233,8 @@ export class LockHeartbeat {
     if (this.isLocked) return
     const start = this.lease.beginBeat()
     this.count += 1
-    // Overwritten in place, so that it needs no space on a full disk. Other hosts see the change
-    // once the file is closed.
+    // Overwrite the sign in place, which needs no space on a full disk. Reopen it for each beat,
+    // because other hosts see the change once the file is closed.
     const descriptor = await fs.open(this.path, 'r+')
     await fs.write(descriptor, this.text, 0).finally(() => fs.close(descriptor))
     this.lease.endBeat(start)
@@ -287,7 +288,7 @@ function isFlockText(text: string): boolean {
   return text === LOCKED_OWNER || text === LOCKED_ASKER
 }
 
-/** Whether the process that raises a counter has ended. False if it cannot be looked up here. */
+/** Whether the process named in a sign's text has ended. False if its pid is not visible here. */
 async function hasEnded(text: string): Promise<boolean> {
   // Earlier releases wrote only the counter.
   const claim = parseClaim(text.slice(COUNTER_LENGTH))

@@ -7,7 +7,7 @@ export const STANDARD_ERROR = 2
 const QUEUED_BYTES_MAX = 256 * 1024
 /** How often to try again to write the queued lines. */
 const RETRY_MS = 100
-/** How long a write may block before its line is queued. The reader may only lack CPU time. */
+/** How long a write may block before its line is queued. The reader may just be short of CPU. */
 const PATIENCE_MS = 5
 /** How long the process waits at its end for the queued lines to be read. */
 const EXIT_WAIT_MS = 200
@@ -81,7 +81,7 @@ export class UnreadOutput {
       try {
         bytes = bytes.subarray(writeSync(this.file, bytes))
       } catch (error) {
-        // The reader has closed its end, so the lines are discarded.
+        // Any error but EAGAIN is taken to mean that the reader is gone. Discard the lines.
         if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') return bytes.subarray(bytes.length)
         if (waitedMs >= patienceMs) return bytes
         waitedMs += 1
@@ -93,16 +93,16 @@ export class UnreadOutput {
 }
 
 /**
- * Standard error in non-blocking mode, if the system supports this. Undefined for a file, which
- * never blocks.
+ * Returns a descriptor for standard error, in non-blocking mode if the system supports that.
+ * Returns undefined if standard error is a regular file, which never blocks.
  */
 export function nonBlockingStandardError(): number | undefined {
   if (fstatSync(STANDARD_ERROR).isFile()) return undefined
   // On Windows the path below would name a file on the current drive.
   if (IS_WINDOWS) return process.stderr.fd
   try {
-    // Opened again, so that the mode does not change for other processes that write there. This
-    // works only on Linux, and not for sockets.
+    // Open it again, so that non-blocking mode does not affect other processes that share the
+    // descriptor. This works only on Linux, and not for sockets.
     const { O_WRONLY, O_NONBLOCK, O_NOCTTY } = constants
     return openSync(`/proc/self/fd/${STANDARD_ERROR}`, O_WRONLY | O_NONBLOCK | O_NOCTTY)
   } catch {

@@ -24,10 +24,10 @@ export class TcpConnection implements Connection {
   private linger: Linger | undefined
 
   /**
-   * Wraps an accepted socket. Node.js can read into a given buffer only for dialled sockets,
-   * although accepted ones have the same kind of handle. So this creates a new socket for the
-   * handle, as `node:net` does when it dials. If a future Node.js has a different handle, the
-   * socket is used as it is, and reading costs a seventh more.
+   * Wraps an accepted socket. Node.js can read into a given buffer only for outgoing sockets,
+   * although accepted sockets have the same kind of handle. So this method moves the handle to a
+   * new socket, created as for an outgoing connection. If a future Node.js has a different handle,
+   * the accepted socket is used as it is, and reading costs a seventh more.
    */
   static accepted(socket: Socket): TcpConnection {
     const remote = remoteOf(socket)
@@ -69,7 +69,7 @@ export class TcpConnection implements Connection {
       process.nextTick(() => handlers.onClose(this.failure))
       return
     }
-    // Before the connection is open, 'drain' only means that the system has accepted early writes.
+    // Only 'connect' shows that the socket is open. 'drain' may come earlier, for early writes.
     socket.on('connect', () => handlers.onOpen?.())
     socket.on('drain', () => this.handlers?.onDrain?.())
     // Only for sockets that do not read into `received`.
@@ -88,7 +88,7 @@ export class TcpConnection implements Connection {
 
   private deliver(chunk: Buffer): void {
     noteSocketRead(chunk.length)
-    // A paused connection that is ending still reads, to see the peer's end, but delivers nothing.
+    // After `end`, even a paused connection reads, to see the peer close. It delivers nothing.
     if (!this.paused) this.handlers?.onData(chunk)
   }
 
@@ -151,7 +151,7 @@ export class TcpConnection implements Connection {
     if (this.ending || this.closed) return
     this.ending = true
     // Closing a socket with unread bytes would reset the connection, and the peer might lose what
-    // was just sent. So this waits some time for the peer to close.
+    // was just sent. So `Linger` gives the peer some time to close first.
     const linger = new Linger(this)
     this.linger = linger
     this.socket.end(() => linger.onSent())

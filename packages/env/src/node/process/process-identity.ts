@@ -1,10 +1,10 @@
 /**
  * Recognizes and stops a process that an earlier command has started. The pid is not enough, since
- * another program may have reused it. So an identity also has:
+ * another program may have reused it. So a process's identity also includes:
  *
  * - on Linux, the boot id and the start time from /proc;
  * - on macOS and other Unix systems, the start time that `ps` prints;
- * - on Windows, the name of the process's stop pipe (`stop-pipe.ts`).
+ * - on Windows, the name of the pipe on which the process takes stop requests (`stop-pipe.ts`).
  */
 import type { ChildProcess, SpawnOptions } from 'node:child_process'
 import { systemCode } from '../../system-error'
@@ -30,7 +30,7 @@ export interface IdentifiedChild {
   readonly identity: ProcessIdentity
 }
 
-/** Prefixes a start time from `ps`. Releases up to 0.4.0 stored local time, unprefixed. */
+/** The prefix of a start time from `ps`. Releases up to 0.4.0 stored local time without it. */
 const IN_UTC = 'UTC '
 
 /**
@@ -56,7 +56,7 @@ export async function startIdentified(
   return { child, identity: { pid: child.pid!, startedAs: pipe } }
 }
 
-/** Identifies a process by its pid. On Windows that is impossible: it will count as ended. */
+/** Identifies a process by its pid. On Windows this fails: the process will count as ended. */
 export function identityOf(pid: number): ProcessIdentity {
   return { pid, startedAs: (IS_WINDOWS ? undefined : startedAs(pid)) ?? null }
 }
@@ -107,7 +107,7 @@ function startedAs(pid: number, isLocal = false): string | undefined {
   return process.platform === 'linux' ? startOf(pid) : startFromPs(pid, isLocal)
 }
 
-/** @param isLocal Uses the user's time zone and language, which may change, instead of UTC. */
+/** @param isLocal Whether to use the user's time zone and language, as old releases did. */
 function startFromPs(pid: number, isLocal: boolean): string | undefined {
   const { spawnSync } = require('node:child_process') as typeof import('node:child_process')
   const env = { ...process.env, ...(!isLocal && { TZ: 'UTC0', LC_ALL: 'C' }) }

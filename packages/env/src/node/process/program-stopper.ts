@@ -17,9 +17,9 @@ const TIMER_MS_MAX = 2 ** 31 - 1
 
 /**
  * Stops a program and its descendants: first with a signal that they can handle, then with SIGKILL.
- * If the program has its own process group, the whole group is signalled. If it shares our group,
- * the descendants are recognized by the pipe that they inherit from the program as descriptor 3.
- * Only Linux can list them.
+ * If the program has its own process group, the whole group is signalled. If the program shares our
+ * group, its descendants are recognized by the pipe that they inherit from it as descriptor 3. This
+ * works only on Linux; elsewhere only the program itself gets the signal.
  *
  * Windows has no signal that a program can handle, so there the first signal kills.
  */
@@ -42,8 +42,8 @@ export class ProgramStopper {
     if (signal !== undefined) this.send(signal)
     const { killAfterMs, onKill } = this.options
     if (this.timer !== undefined || killAfterMs > TIMER_MS_MAX) return
-    // If we exit early, as on a second signal, kill the program. It must not keep running
-    // without the lock that we hold for it.
+    // If we exit early, as on a second signal, kill the program. We may be holding a lock on its
+    // behalf, and it must not keep running without that lock.
     process.once('exit', this.kill)
     this.timer = setTimeout(() => {
       this.kill()
@@ -52,8 +52,8 @@ export class ProgramStopper {
   }
 
   /**
-   * Call it when the program has exited. It waits for the rest of the group only if a SIGKILL is
-   * scheduled. Otherwise a daemon that ignores the signal would keep us waiting forever.
+   * Waits for the rest of the process group. Call it when the program has exited. Without a
+   * scheduled SIGKILL it does not wait, since a daemon that ignores the signal would never end.
    */
   async finish(): Promise<void> {
     while (this.timer && !this.wasKilled && this.isGroupAlive()) await sleep(POLL_MS)
@@ -105,7 +105,7 @@ function groupOf(pid: number | 'self'): number | undefined {
   return facts?.hasEnded === false ? facts.group : undefined
 }
 
-/** Names a process's descriptor 3. All processes that have inherited it give the same name. */
+/** Identifies the pipe at a process's descriptor 3. Inherited copies have the same name. */
 function pipeOf(pid: number | undefined): string | undefined {
   try {
     const name = readlinkSync(`/proc/${pid}/fd/3`)

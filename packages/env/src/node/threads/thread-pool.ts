@@ -11,12 +11,12 @@ import { findThreadsLeft, type ReadText, readText } from '../process/control-gro
 
 const USUAL_THREADS = 4
 const THREADS_MAX = 1_024
-/** A node's pool size. Reads get 48 threads: 960 reads a second if each takes 50 ms. */
+/** The pool size of a database node. 48 threads are for reads: 960 a second at 50 ms each. */
 const NODE_THREADS = 64
-/** libuv aborts if it cannot start a thread, so the pool takes this share of the thread limit. */
+/** The pool's share of the threads that the system allows. libuv aborts if one cannot start. */
 const ALLOWED_SHARE = 1 / 4
 
-/** Sets the pool's size for a node, unless the user has set it. Call it before the first use. */
+/** Sets the pool's size for a node, unless the user has set it. Call before the pool starts. */
 export function enlargeThreadPool(): void {
   // On Windows, libuv does not see changes of the environment.
   if (IS_WINDOWS) return
@@ -26,9 +26,9 @@ export function enlargeThreadPool(): void {
 /** How many threads a node's pool can have within the limits of this process. */
 export function nodeThreads(read: ReadText, hasWideAddresses: boolean): number {
   const limits = read('/proc/self/limits') ?? ''
-  // Each thread's stack reserves 8 MiB of address space, so keep few if that space is limited.
+  // Each thread's stack reserves 8 MiB of address space. If that is limited, use few threads.
   if (!hasWideAddresses || /^Max (address space|data size)\s+\d/m.test(limits)) return USUAL_THREADS
-  // This limit counts the threads of all the user's processes.
+  // "Max processes" counts the threads of all the user's processes.
   const ofUser = Number(/^Max processes\s+(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY)
   const allowed = Math.floor(Math.min(findThreadsLeft(read), ofUser / 4) * ALLOWED_SHARE)
   return Math.max(USUAL_THREADS, Math.min(NODE_THREADS, allowed))
@@ -38,7 +38,7 @@ export function nodeThreads(read: ReadText, hasWideAddresses: boolean): number {
 export function poolSize(given: string | undefined, read: ReadText): number {
   if (given === undefined) return USUAL_THREADS
   const size = Math.min(THREADS_MAX, Math.max(1, Number.parseInt(given, 10) || 1))
-  // The variable is ignored if it was set after the pool's first use, so count the threads.
+  // libuv ignores UV_THREADPOOL_SIZE if it was set after the pool started. So count the threads.
   const threads = /^Threads:\s+(\d+)/m.exec(read('/proc/self/status') ?? '')?.[1]
   return Number(threads) <= size ? Math.min(size, USUAL_THREADS) : size
 }
@@ -70,7 +70,7 @@ export async function readInPool<Result>(
   }
 }
 
-/** Runs a password hash in the reads' share of the pool, ahead of the waiting reads. */
+/** Hashes a password in the pool. The hash counts as a read, but overtakes waiting reads. */
 export async function hashInPool<Result>(hash: () => Promise<Result>): Promise<Result> {
   await share.enter(1, true)
   const startedMs = performance.now()

@@ -1,11 +1,10 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { describeNonPem } from './non-pem'
 
-/** Reads PEM however people have saved it. Unlike OpenSSL, it says what is wrong with a file. */
+/** Reads PEM files in any text encoding or layout. Unlike OpenSSL, it explains their flaws. */
 
 type Pem = string | Uint8Array
 
-/** A certificate in a file. */
 export interface CertificateBlock {
   readonly certificate: X509Certificate
   /** OpenSSL's trust settings, as DER. Only a "TRUSTED CERTIFICATE" can have them. */
@@ -25,9 +24,9 @@ export function pemText(given: Pem): string {
 }
 
 /**
- * Reads all certificates in a text; there must be at least one. It throws if a block labelled just
- * "CERTIFICATE" is cut off, because the file may be half written. Other flaws are only warnings,
- * provided that there is a good certificate.
+ * Reads all certificates in a text; there must be at least one. Throws if a block with the plain
+ * label "CERTIFICATE" is damaged or cut off, because the file may be half written. Other flaws are
+ * only warnings, provided that there is a good certificate.
  * @param what How messages refer to the text, such as its path.
  */
 export function readCertificateBlocks(
@@ -88,7 +87,8 @@ export function readPrivateKey(given: Pem, what: string): KeyObject {
 }
 
 /**
- * Reads a key, its certificate, and the certificates of CAs, which may be in any order.
+ * Reads a private key, and finds its certificate in `cert`. `cert` may also contain the
+ * certificates of CAs, in any order.
  * @param names How error messages refer to `cert` and `key`.
  */
 export function readCertifiedKey(
@@ -124,7 +124,7 @@ export function pemBlock(label: string, bytes: Buffer): string {
   return `-----BEGIN ${label}-----\n${lines}-----END ${label}-----\n`
 }
 
-/** Finds PEM blocks. Line ends may be missing or escaped, as is common in variables and JSON. */
+/** Finds PEM blocks. Line ends may be missing or escaped, as in JSON or environment variables. */
 function blocksIn(text: string): { label: string; bytes: Buffer }[] {
   const blocks = text.matchAll(/-----BEGIN ([A-Z\d ]{1,40})-----([^-]*)-----END \1-----/g)
   return [...blocks].map(([, label, body]) => {

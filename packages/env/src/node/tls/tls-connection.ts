@@ -14,10 +14,11 @@ const PLAIN_ANSWER = /wrong version number|packet length too long/
 /**
  * A connection with TLS on a TCP socket.
  *
- * Callers may reuse their buffers only while `bufferedBytes` is 0. But Node.js never reports an
- * encrypted write as complete before the end of the event-loop turn, although it encrypts the bytes
- * immediately and usually passes them to the kernel too. So this class has its own queue, and gives
- * Node.js one batch at a time. That batch counts as buffered only until the kernel has accepted it.
+ * Callers may reuse their buffers only while `bufferedBytes` is 0, so it should drop to 0 early.
+ * Node.js encrypts a write immediately, and usually passes it to the kernel too. But it never
+ * reports the write as complete before the end of the event-loop turn. So this class has its own
+ * queue, and gives Node.js one batch at a time. That batch counts as buffered only until the kernel
+ * has accepted it.
  */
 export class TlsConnection implements Connection {
   channel: Channel | undefined
@@ -112,7 +113,7 @@ export class TlsConnection implements Connection {
   get bufferedBytes(): number {
     if (this.closed) return 0
     if (this.batchBytes === 0) return this.queuedBytes
-    // A flushed socket is not enough: TLS may still hold the batch behind a record of its own.
+    // An empty TCP buffer is no proof: the batch may still wait in TLS, behind a protocol record.
     const isSent = isFlushed(this.socket) && this.sentBytes - this.batchStart > this.batchBytes
     return this.queuedBytes + (isSent ? 0 : this.batchBytes)
   }
@@ -137,7 +138,7 @@ export class TlsConnection implements Connection {
     this.ending = true
     this.linger = new Linger(this)
     this.sendBatch()
-    // The peer's end must be read, even if the owner has paused.
+    // Read even while paused, or we would never see the peer close its side.
     this.secure?.resume()
   }
 
@@ -166,7 +167,7 @@ export class TlsConnection implements Connection {
   }
 
   private onHandshake(secure: TLSSocket, channel: Channel): void {
-    // Node.js reports the handshake from within OpenSSL, where a write would be postponed.
+    // Node.js calls this from within OpenSSL, where a write would be postponed. So wait a tick.
     process.nextTick(() => {
       if (!secure.destroyed && !this.socket.destroyed) this.open(secure, channel)
     })

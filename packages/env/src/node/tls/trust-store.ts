@@ -4,14 +4,15 @@ import { childrenOf, element, objectId, sequence, Tag } from './der'
 import { nameOf, pemBlock, readCertificateBlocks } from './pem'
 
 /**
- * Holds the CAs of a bundle, and finds the *path* of issuers from a certificate to one of them.
+ * Holds a bundle of trusted CAs, and finds the *path* of issuers from a certificate to one of them.
+ * The CA at which a path ends is its *anchor*.
  *
  * OpenSSL ends a path only at a self-signed CA, or at a CA with *trust settings*: data attached to
- * its certificate that says whether to trust it for servers or clients. Node's
- * `allowPartialTrustChain` would lift that rule, but servers ignore it, and Node.js 20.3 lacks it.
- * So we add such settings to an intermediate CA whose issuer is not in the bundle. OpenSSL then
- * checks neither that CA's extended key usage nor its dates. To make up for that, the settings name
- * only the uses that the CA allows, and `channelOf` checks the dates.
+ * the CA's certificate that says whether to trust it for servers or clients. Node's
+ * `allowPartialTrustChain` would lift that rule, but servers ignore the option, and Node.js 20.3
+ * lacks it. So we add trust settings to an intermediate CA whose issuer is not in the bundle.
+ * OpenSSL then checks neither that CA's extended key usage nor its dates. To make up for that, the
+ * settings name only the uses that the CA allows, and `channelOf` checks the dates.
  *
  * Only OpenSSL grants trust, in a handshake. `pathOf` ignores name constraints and path length
  * limits, so it serves only to withdraw trust later, or to explain a refusal.
@@ -24,18 +25,18 @@ const USE_IDS: Readonly<Record<CertificateUse, string>> = {
 const ANY_USE_ID = '2.5.29.37.0'
 const USES: readonly CertificateUse[] = ['server', 'client']
 
-/** Caches the fingerprint of each certificate's signer, so that a reload rechecks no signature. */
+/** Caches the fingerprint of each certificate's signer, so each signature is checked once. */
 const SIGNERS = new WeakMap<X509Certificate, string>()
 
 interface Authority {
   readonly certificate: X509Certificate
   /** Whether paths end at this CA. Otherwise they go on to its issuer in the same bundle. */
   readonly isAnchor: boolean
-  /** The uses of the certificates that it may vouch for. */
+  /** Whether this CA may vouch for servers, for clients, or for both. */
   readonly uses: readonly CertificateUse[]
 }
 
-/** The ids of the uses that `openssl x509 -addtrust` and `-addreject` have listed. */
+/** The uses, as object ids, that were set with `openssl x509 -addtrust` and `-addreject`. */
 interface TrustSettings {
   readonly trusted: readonly Buffer[] | undefined
   readonly rejected: readonly Buffer[] | undefined
@@ -103,8 +104,8 @@ export class TrustStore {
   }
 
   /**
-   * Follows the issuers of a certificate as OpenSSL does: the bundle's CAs come before those that
-   * were presented. Dates are not checked.
+   * Follows the issuers of a certificate as OpenSSL does: it looks for each issuer first in the
+   * bundle, and then among the presented CAs. Dates are not checked.
    * @param presented The certificate, followed by CAs in any order.
    * @returns the certificate and its CAs up to an anchor; undefined if there is no such path.
    */
@@ -146,7 +147,7 @@ export function usesOf({ keyUsage }: X509Certificate): CertificateUse[] {
   return USES.filter((use) => keyUsage?.includes(USE_IDS[use]) ?? true)
 }
 
-/** Returns the CA that signed the last link of `path`. Of several, the one that expires last. */
+/** Of the CAs that signed the last certificate in `path`, returns the one that expires last. */
 function issuerAmong(
   cas: readonly X509Certificate[],
   path: readonly X509Certificate[],

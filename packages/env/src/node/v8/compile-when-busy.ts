@@ -10,29 +10,29 @@ import { letSmallHeapGrow } from './let-small-heap-grow'
  * soon as the compilers are enabled. Any of these signs of work enables them for good:
  *
  * - READS_BUSY socket reads, or BYTES_BUSY bytes, within READS_WITHIN_MS: there are clients;
- * - FILE_BYTES_BUSY read from files at startup, or between two checks: there is data to recover;
+ * - FILE_BYTES_BUSY read from files at startup, or within CHECK_EVERY_MS: there is data to recover;
  * - the first Lua script: scripts arrive in few reads, but each runs dozens of commands;
  * - START_BUSY_MS of processor time at startup;
- * - later, BUSY_SHARE of a processor between two checks.
+ * - later, BUSY_SHARE of a processor during CHECK_EVERY_MS.
  *
- * From then on the process also trades memory for fewer collections: see `letSmallHeapGrow`.
+ * From then on the process also trades memory for fewer garbage collections (`letSmallHeapGrow`).
  *
  * Rejected: `--max-optimized-bytecode-size=0`, because V8 never retries a function that it has once
  * declined to compile.
  */
 
-/** An idle node makes fewer socket reads. A busy client causes this many in about 10 ms. */
+/** This many socket reads mean work. A busy client causes them in about 10 ms. */
 const READS_BUSY = 20
-/** A busy replica may make few reads, because each read brings the changes of many keys. */
+/** This many bytes mean work too. A busy replica may get many keys' changes in few reads. */
 const BYTES_BUSY = 256 * 1024
 const READS_WITHIN_MS = 100
 const FILE_BYTES_BUSY = 4 * 1024 * 1024
-/** The start of an empty node takes 200 to 400 ms. */
+/** More processor time than this at startup means work. An empty node needs 200 to 400 ms. */
 const START_BUSY_MS = 700
 const CHECK_AT_START_MS = 100
 const CHECKS_AT_START = 20
 const CHECK_EVERY_MS = 1_000
-/** An idle node needs a hundredth of a processor. */
+/** Using more than this share of a processor means work. An idle node needs a hundredth. */
 const BUSY_SHARE = 0.3
 
 class Compilers {

@@ -1,7 +1,7 @@
 /** A node's report of its clocks. */
 export interface ClockReading {
   readonly wallMs: number
-  /** The time by which the node issues stamps and checks other nodes' stamps: see `StampTime`. */
+  /** The node's stamp time, by which it issues and checks stamps. Usually equal to `wallMs`. */
   readonly stampTimeMs: number
 }
 
@@ -15,7 +15,7 @@ export function parseClocks(message: unknown): ClockReading | undefined {
   return { wallMs: wallMs!, stampTimeMs: stampTimeMs! }
 }
 
-/** The interval in which a peer has read its clocks, by this node's monotonic clock. */
+/** A peer read its clocks somewhere in this interval, measured on this node's monotonic clock. */
 export interface ReadBetween {
   readonly earliestMs: number
   readonly latestMs: number
@@ -43,8 +43,8 @@ export interface ClockVerdict {
    */
   readonly aheadMs: number
   /**
-   * False if as many clocks agree with this one as disagree. The clock that is ahead then counts as
-   * wrong.
+   * False if as many clocks agree with this node's clock as disagree. In such a tie, the clock that
+   * is ahead counts as wrong.
    */
   readonly isCertain: boolean
 }
@@ -52,8 +52,9 @@ export interface ClockVerdict {
 /**
  * Compares this node's clocks with those that the other nodes report. Pure.
  *
- * A clock that is ahead of most others counts as wrong, even if it shows the real time. Other
- * replicas would refuse its stamps, while the node that has issued them would keep the cells.
+ * A clock that is ahead of most others counts as wrong, even if it shows the real time. The other
+ * replicas would refuse cells with stamps from that clock, while the node that issued the stamps
+ * would keep the cells. The replicas would then differ.
  */
 export class ClockWatch {
   /**
@@ -84,7 +85,7 @@ export class ClockWatch {
     this.expect(peers)
   }
 
-  /** @param peers The current number of other nodes. */
+  /** Sets the number of other nodes from which reports are expected. */
   expect(peers: number): void {
     this.others = Math.max(0, peers)
   }
@@ -145,7 +146,7 @@ export class ClockWatch {
     return timed < (this.others - unset) / 2
   }
 
-  /** Whether a peer's clock is wrong, as far as this node knows. Such a peer serves nothing. */
+  /** Whether a peer's clock is wrong, as far as this node knows. Such a peer refuses requests. */
   isWrong(peer: string): boolean {
     const report = this.peers.get(peer)
     if (report === undefined) return false
@@ -162,12 +163,14 @@ export class ClockWatch {
   }
 
   /**
-   * Whether this node must advance its stamp time to the peer's, because it would otherwise refuse
-   * the peer's stamps. There are two cases:
+   * Whether this node must follow the peer, that is, advance its own stamp time to the peer's.
+   * Otherwise it would refuse the peer's stamps. There are two cases:
    *
-   * - The peer's clock was ahead. The peer issues no stamps until the others have followed its
-   *   stamp time. So they must follow well before they would refuse its stamps.
-   * - This node's clock is behind. It serves nothing then, but must still take writes as a replica.
+   * - The peer's wall clock was ahead and has been corrected, but its stamp time is still ahead.
+   *   The peer issues no stamps until the other nodes have followed. So they must follow even if
+   *   its lead is well below the tolerance.
+   * - This node's clock is behind. The node then serves no clients, but must still accept writes as
+   *   a replica.
    */
   private mustFollow(theirs: ClockReading, own: ClockReading): boolean {
     const leastMs = this.toleranceMs / 4
@@ -178,7 +181,7 @@ export class ClockWatch {
     )
   }
 
-  /** Whether a wall clock `wallAheadMs` ahead of this node's is not far above the median. */
+  /** Whether a peer's wall clock, given as an offset from ours, is not far above the median. */
   private isRight(wallAheadMs: number): boolean {
     return wallAheadMs - this.middle().lowerMs <= this.toleranceMs / 2
   }

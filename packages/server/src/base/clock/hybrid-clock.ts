@@ -10,9 +10,9 @@ import {
  * A hybrid logical clock. It issues stamps that always rise on this node, whatever the wall clock
  * does, and that are above every stamp that the node has seen. Pure.
  *
- * No stamp is issued beyond a reserved time. `Stamper` writes a reservation to disk before it calls
- * `grant`, and a restarted node begins above the last reservation. So no stamp is issued twice,
- * even if the clock was set back meanwhile.
+ * Stamps are issued only up to a time that is called the reservation. `Stamper` writes each
+ * reservation to disk before it calls `grant`, and a restarted node begins above the last
+ * reservation. So no stamp is issued twice, even if the wall clock was set back meanwhile.
  *
  * @see Kulkarni et al., "Logical Physical Clocks", OPODIS 2014. The reservation is as in
  * Percolator's timestamp oracle (Peng and Dabek, OSDI 2010).

@@ -28,6 +28,7 @@ const CRC_AT = 12
 export class ReservedTime {
   private entries: DiskFile | undefined
   private entriesLeft = 0
+  /** The creation of the latest file of entries, which may still be in progress. */
   private beginning: Promise<void> | undefined
 
   private constructor(
@@ -73,12 +74,12 @@ export class ReservedTime {
     await syncFile(entries)
   }
 
-  /** Sets the reservation, even to an earlier time. Nothing can be reserved afterwards. */
+  /** Stores the final reservation, which may be earlier than the last. Do not `extend` after it. */
   async end(ms: number): Promise<void> {
     await this.release()
     await this.replace(ms)
-    // The entries must be removed last: until the record is replaced, it may be older than they
-    // are.
+    // The file of entries must be removed last. Until the record is replaced, only the entries may
+    // have the latest reservation.
     await removeIfThere(this.disk, entriesPath(this.path))
   }
 
@@ -129,7 +130,7 @@ function entriesPath(path: string): string {
   return `${path}.entries`
 }
 
-/** Returns the highest intact entry, or 0. No stamp was issued under a torn entry. */
+/** Returns the highest intact entry, or 0. A torn entry was never synced, and so never used. */
 async function readLatest(disk: Disk, path: string): Promise<number> {
   const entries = (await unlessMissing(disk.readFile(path))) ?? Buffer.alloc(0)
   let latestMs = 0

@@ -21,9 +21,7 @@ export class StampTime {
   /** Whether the stamp time may be ahead of the wall clock. Then `at` needs both clocks. */
   isAhead = false
 
-  /**
-   * @param wallMs The time on the wall clock. @param monotonicMs Not used unless `isAhead` is set.
-   */
+  /** Returns the stamp time. `monotonicMs` is used only if `isAhead` is set. */
   at(wallMs: number, monotonicMs: number): number {
     const ownMs = this.isAhead ? this.fromMs + (monotonicMs - this.sinceMs) * SPEED : 0
     return Math.floor(Math.min(Math.max(wallMs, ownMs), STAMP_TIME_MS_MAX))

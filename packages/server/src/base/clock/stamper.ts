@@ -18,11 +18,11 @@ export interface StamperPorts {
 export interface StamperOptions {
   /** The 8 bytes that identify this node in its stamps. */
   readonly tag: Buffer
-  /** Stamps stay below a time that is reserved on disk, this far in advance. */
+  /** How far in advance the node reserves time on disk. Stamps never exceed the reserved time. */
   readonly reserveAheadMs: number
   /**
-   * After this time without a stamp, no more time is reserved, so that the disk can rest. The next
-   * stamp then waits for one sync. Default: never.
+   * After this time without a stamp the node *rests*: it stops reserving time, so that the disk can
+   * be idle. The next stamp then waits for one sync. Default: never.
    */
   readonly restAfterMs?: number | undefined
   /** Stamps that are further ahead than this are refused. */
@@ -43,26 +43,29 @@ export interface StamperOptions {
  */
 const JUMP_MS = 500
 
-/** A node that has heard from too few peers trusts its own clock this long after its start. */
+/** This long after its start, a node trusts its own clock even if too few peers have reported. */
 const ALONE_MS = 10_000
 
 /**
  * Issues this node's stamps, the timestamps of its writes. The parts of the folder:
  *
  * - `HybridClock` makes the stamps, up to a time that `ReservedTime` has written to disk in
- *   advance. If a stamp must wait for that reservation, as after a jump of the wall clock, it waits
- *   some milliseconds, in order.
+ *   advance: the reservation. If the reservation is used up, as after a jump of the wall clock,
+ *   writes wait some milliseconds for the next one, and keep their order.
  * - `StampTime` is the time that goes into stamps: the wall clock, except that it never falls
  *   behind the stamps.
  * - `ClockWatch` and `ClockCheck` find out from other nodes' reports whether the wall clock is
  *   wrong.
  *
  * **Clocks that were ahead.** While a node's clock is ahead of most others, the node issues no
- * stamps, and other nodes refuse those that it has issued. Once the clock is corrected, its earlier
- * stamps count like any others, and must stay below those of later writes. So the node's stamp time
- * continues from there, the node reports this, and the others follow. Nodes refuse stamps that are
- * far ahead of this common time, not of real time. So a single client or node with a wrong clock
- * cannot move the others, however far ahead the common time already is.
+ * stamps, and other nodes refuse the stamps that it has already issued. Once the clock is
+ * corrected, those stamps count like any others, and later writes need higher stamps. So the node's
+ * stamp time continues from its latest stamp. The node reports this stamp time, and the other nodes
+ * follow: they advance their own to match.
+ *
+ * A node refuses stamps that are far ahead of the stamp time that all nodes share, even if that
+ * time is itself ahead of real time. So a single client or node with a wrong clock cannot move the
+ * shared time forward.
  */
 export class Stamper {
   private readonly time = new StampTime()
@@ -155,13 +158,14 @@ export class Stamper {
   }
 
   /**
-   * Returns why this node must not give stamps now, if there is a reason:
+   * Returns why this node must not issue stamps now, if there is a reason:
    *
    * - its clock is wrong;
-   * - its stamps are ahead of most other nodes' by more than half of what these tolerate;
+   * - its stamps are ahead of most other nodes' by more than half of `clockAheadMaxMs`;
    * - its clock has just jumped, and no other node has reported since.
    *
-   * In each case others would refuse its stamps, while its own store would keep them.
+   * In each case other nodes would refuse its stamps, while its own store would keep them. A disk
+   * that is too full to store the reservation is a reason too.
    */
   refusal(): CassioError | undefined {
     this.compareClocks()
@@ -261,11 +265,11 @@ export class Stamper {
   }
 
   /**
-   * Advances the stamp time past `ms`, unless it is there already. It adds a quarter of
+   * Advances the stamp time past `ms`, unless it is there already. It goes further by a quarter of
    * `clockAheadMaxMs`, because nodes that only follow the others' reports may lag by that much.
    */
   skipTo(ms: number): void {
-    // The caller relies on this time, so it must be reserved. That ends a rest.
+    // The caller relies on the new time, so it must be reserved. Setting `askedMs` ends a rest.
     this.askedMs = this.ports.clock.wallMs()
     if (ms < this.hybridMs) return
     const toMs = ms + Math.ceil(this.options.clockAheadMaxMs / 4) + 1
@@ -282,11 +286,12 @@ export class Stamper {
   }
 
   /**
-   * Like `isTooFarAhead`, but for stamps from users other than root. The limit is only half of
-   * `clockAheadMaxMs`, because this node may be ahead of most others by the other half. If the two
-   * leads together exceeded `clockAheadMaxMs`, `compareClocks` would continue the stamp time from
-   * the user's stamp, and all nodes would follow. A user could then move the cluster's time forward
-   * again and again. A stamp below the latest that this node has seen moves nothing.
+   * Like `isTooFarAhead`, but for stamps from users other than root. Such a stamp may be ahead of
+   * this node by only half of `clockAheadMaxMs`, because this node may be ahead of most others by
+   * the other half. If the two leads together exceeded `clockAheadMaxMs`, `compareClocks` would
+   * continue the stamp time from the user's stamp, and all nodes would follow. A user could then
+   * move the cluster's time forward again and again. A stamp below the latest one that this node
+   * has seen is always accepted, because it cannot move the time.
    */
   isTooFarForUser(stamps: Buffer, at: number): boolean {
     const ms = stampMs(stamps, at)
@@ -322,7 +327,7 @@ export class Stamper {
   async abandon(): Promise<void> {
     this.closed = true
     this.timer?.cancel()
-    // Only then may another process use the directory.
+    // Another process may use the data directory only after the last write has ended.
     await this.writing?.catch(() => {})
     await this.reserved.release()
   }
@@ -470,6 +475,7 @@ export class Stamper {
     this.release()
   }
 
+  /** Calls the callbacks that `whenReady` has queued. */
   private release(): void {
     const ready = this.waiting
     this.waiting = []
@@ -491,7 +497,7 @@ export class Stamper {
   }
 }
 
-/** If two consecutive readings of the monotonic clock differ by more, the process was stalled. */
+/** A longer gap between two readings of the monotonic clock means that the process stalled. */
 const STALL_MS = 20
 const ATTEMPTS_MAX = 4
 

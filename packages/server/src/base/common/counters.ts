@@ -14,13 +14,14 @@ export class Counters {
   sliceMismatches = 0
   /** How often a partition was marked for repair, because reads had passed many tombstones. */
   tombstonePiles = 0
-  /** Cells that this node has taken as a replica. */
+  /** Cells that this node has accepted as a replica. */
   cellsTaken = 0
   readRepairs = 0
   /** Reads at QUORUM in the background, which check some of the reads at lower levels. */
   backgroundReads = 0
+  /** Writes that needed a new stamp, above that of a newer version. */
   restamps = 0
-  /** Plain writes and reads that met a SERIAL operation, and so were redone at SERIAL. */
+  /** Plain writes and reads that collided with a SERIAL operation, and were redone at SERIAL. */
   serialWrites = 0
   serialReads = 0
   /** Atomic operations and transactions that were forwarded to a node in a home datacenter. */
@@ -29,7 +30,7 @@ export class Counters {
   entriesSqueezed = 0
   /** Large collections that were found deleted, replaced or expired. */
   generationsEnded = 0
-  /** Cells removed from such collections, and collections removed completely. */
+  /** Cells removed from such dead collections, and dead collections removed completely. */
   elementsRemoved = 0
   generationsRemoved = 0
   timeouts = 0
@@ -50,13 +51,13 @@ export class Counters {
   /** Repair writes that were ignored, because all replicas had already agreed on data this old. */
   settledRepairs = 0
   /**
-   * Comparisons of replicas that this node has led, and the partitions that they found equal or
-   * different.
+   * Comparisons of replicas that this node has led, and the partitions whose replicas were proven
+   * equal (verified) or found to differ.
    */
   repairSessions = 0
   partitionsVerified = 0
   partitionsDiffered = 0
-  /** Verified partitions in which only cells since the last proof of equality were compared. */
+  /** Those of `partitionsVerified` in which only cells newer than the last proof were compared. */
   partitionsVerifiedPartially = 0
   /** Keys that were copied because only some replicas had a cell above a comparison's cutoff. */
   keysOvertaken = 0
@@ -66,8 +67,8 @@ export class Counters {
   cellsRepaired = 0
   bytesRepaired = 0
   /**
-   * Bytes that this node has copied from others to join the replicas of partitions, and how often
-   * it has joined and left them.
+   * Bytes that this node has copied from other nodes to become a replica of a partition, and the
+   * partitions of which it has become, or ceased to be, a replica.
    */
   bytesMoved = 0
   partitionsJoined = 0
@@ -88,7 +89,7 @@ export class Counters {
   hintsDropped = 0
   /** How often a part of a hint file could not be read. The number of hints in it is unknown. */
   hintsLost = 0
-  /** Spans of traces that the collector has taken, and those that it will never get. */
+  /** Spans of traces that the trace collector has accepted, and spans that it will never get. */
   spansExported = 0
   spansDropped = 0
 

@@ -6,19 +6,20 @@ import { formatBytes, invariant, sumOf } from '@cassiopeia/protocol'
  * budget is the memory limit of one part of the node; it has a least size, a full size and a
  * weight.
  *
- * 1. The total is an option, or follows from the container's limit or the machine's memory.
- * 2. A part stays outside the budgets, for the program, its threads and garbage.
- * 3. Budgets that an option sets keep that size. All others get their least size.
- * 4. These grow in proportion to their weights, until each has its full size.
- * 5. The store gets the rest, up to half of the total. The system's file cache can use what
- *    remains.
+ * 1. The total is given by an option, or follows from the container's or the machine's memory.
+ * 2. Some of the total stays outside the budgets, for the program, its threads and garbage.
+ * 3. A budget whose size is given by an option is fixed. All others start at their least size.
+ * 4. Those others grow in proportion to their weights, until each has its full size.
+ * 5. The store gets the rest, up to half of the total. The operating system's file cache can use
+ *    what remains.
  *
- * If the budgets that options set cannot fit, the others keep the sizes that they have without
- * those options. Shrinking them would not make the plan fit, and a high limit is often never
- * reached.
+ * If the fixed budgets are too large for the plan to fit, the other budgets get the sizes that they
+ * would have if no budget were fixed. Shrinking them would not make the plan fit, and a fixed
+ * budget with a high limit often never fills.
  *
  * Only the store grows with a large machine. Longer queues would serve no more requests, and
- * several budgets lie in V8's heap, which has a limit of its own and pauses the node to collect it.
+ * several budgets lie in V8's heap, which has its own limit and whose garbage collection pauses the
+ * node.
  *
  * Rejected: one pool from which all parts take. Subscriptions that last for days could then starve
  * requests, and a refusal would depend on what other clients do.
@@ -47,7 +48,7 @@ interface Budget {
   readonly least: number
   readonly full: number
   readonly weight: number
-  /** How many times the node may hold this size. Default 1. */
+  /** The node may really use this multiple of the size, so the plan counts that. Default 1. */
   readonly copies?: number
   /** The option that sets it. */
   readonly option?: Exclude<keyof MemoryOptions, 'movesFiles'>
@@ -58,7 +59,7 @@ interface Budget {
  * budgets derive from it.
  */
 export const STORE_BYTES: number = 256 * MIB
-/** The memtable's size stays at this when the store grows, so that log replay gets no longer. */
+/** The memtable's size if the store exceeds `STORE_BYTES`. More would prolong log replay. */
 export const MEMTABLE_BYTES: number = STORE_BYTES / 8
 
 /** Memory for moving files to a bucket: 1.25 times an object's size, plus the chunks read. */
@@ -90,7 +91,7 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
     }),
     /** Large requests that are arriving. */
     input: budget(4 * MIB, requests, 3),
-    /** Calls of the SDK. One client may take half. A call counts both encoded and decoded. */
+    /** Calls of the SDK. One client may take half. A call counts encoded plus decoded size. */
     calls: budget(Math.max(18 * MIB, 4 * cell), requests, 2),
     httpBodies: budget(2 * MIB, 64 * MIB, 1),
     /** Some answers are counted after they were made, and may fill the budget a second time. */
@@ -137,7 +138,7 @@ export interface MemoryPlan {
   readonly source: 'option' | MemoryLimit['source']
   /** The limit of each budget. Only a node that moves files has `bucket`. */
   readonly limits: Readonly<Omit<Sizes, 'bucket'> & Partial<Sizes>>
-  /** The part of the total that each budget takes, and that of the `program`. */
+  /** The bytes that each budget takes of the total, with its `copies`, and the program's. */
   readonly shares: Readonly<Sizes & { program: number }>
   /** The budgets that are below their full size. Only a higher total would raise them. */
   readonly reduced: readonly BudgetName[]
@@ -154,8 +155,9 @@ const GARBAGE_BYTES_MAX = 512 * MIB
 const MACHINE_SHARE_MAX = 3 / 4
 /** The share of a large machine that a node takes. The file cache serves reads nearly as well. */
 const MACHINE_SHARE = 1 / 4
-/** With a large total, the store's full size is the first share, and its limit the second. */
+/** With a large total, the store's full size is this share of the total. */
 const STORE_SHARE = 1 / 4
+/** With memory that no other budget needs, the store may grow to this share of the total. */
 const STORE_SHARE_MAX = 1 / 2
 /** The highest `memoryBytesMax`. */
 const STORE_BYTES_MAX = 65_536 * MIB
@@ -196,7 +198,9 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
     shares: { program, ...shares },
     reduced: budgets.filter(({ name, full }) => limits[name] < full).map(({ name }) => name),
     problem:
-      neededBytes > mayTake ? shortage(options, budgets, source, mayTake, neededBytes) : undefined,
+      neededBytes > mayTake
+        ? shortageMessage(options, budgets, source, mayTake, neededBytes)
+        : undefined,
   }
 }
 
@@ -222,7 +226,7 @@ function defaultTotal(options: MemoryOptions, { bytes, source, isDedicated }: Me
   const storeGrows = isDedicated && options.memoryBytesMax === undefined
   const enough = totalFor(fullBytes, storeGrows ? STORE_SHARE : 0)
   const wanted = Math.max(enough, storeGrows ? ownBytes * MACHINE_SHARE : 0)
-  // Options that take most of the machine must not leave the other budgets at their least sizes.
+  // Fixed budgets that take most of the machine must not leave the others at their least sizes.
   const givenBytes = sumOf(
     budgets.filter(isGivenIn(options)),
     ({ full, copies = 1 }) => full * copies,
@@ -265,7 +269,7 @@ function totalFor(budgetBytes: number, storeShare = 0): number {
   return Math.ceil(totalBytes / MIB) * MIB
 }
 
-function shortage(
+function shortageMessage(
   options: MemoryOptions,
   budgets: readonly Entry[],
   source: MemoryPlan['source'],
@@ -313,7 +317,7 @@ function inMib(bytes: number): string {
   return bytes < MIB ? `${Math.floor(bytes)} bytes` : formatBytes(bytes, ['MiB'], Math.floor)
 }
 
-/** The option that a refusal should advise to raise: `usual`, unless the total limits the budget. */
+/** The option to raise when `budget` is full: `usual`, unless the total has reduced it. */
 export function optionToRaise(plan: MemoryPlan, budget: BudgetName, usual: string): string {
   return plan.reduced.includes(budget) ? 'totalMemoryBytes' : usual
 }

@@ -28,11 +28,11 @@ import { type TraceOptions, traceViolations } from './trace-options'
 export const DEFAULT_DATACENTER = 'dc1'
 export const DEFAULT_RACK = 'rack1'
 
-/** How to run one node. It needs `dataDirectory`, and `members`, `join`, both, or `found`. */
+/** Options of one node. Give `dataDirectory`, and either `found` or `members` and/or `join`. */
 export interface NodeOptions {
   /**
-   * Address to listen on, HOST:PORT. Beyond loopback a `secret` is required. A node that joins may
-   * leave this out: it then takes the address by which it reaches the others, and port 9000.
+   * Address to listen on, HOST:PORT. Beyond loopback a `secret` is required. A joining node may
+   * omit it, and then uses the local address of its connection to the others, and port 9000.
    */
   readonly listen?: string | undefined
   /**
@@ -41,8 +41,8 @@ export interface NodeOptions {
    */
   readonly members?: readonly string[] | undefined
   /**
-   * Nodes of the cluster to join, HOST:PORT. A name may stand for several nodes. The node founds a
-   * cluster only if `members` names it and it has seen no cluster for 10 s.
+   * Nodes of the cluster to join, HOST:PORT. A host name may stand for several nodes. This node
+   * founds a cluster instead only if it is in `members` and has seen no cluster for 10 s.
    */
   readonly join?: readonly string[] | undefined
   /**
@@ -51,8 +51,8 @@ export interface NodeOptions {
    */
   readonly rejoin?: boolean | undefined
   /**
-   * Renames the keys with a reserved prefix that versions up to 0.3.0 have stored on this node:
-   * their second byte becomes 01. Default false.
+   * Versions up to 0.3.0 could store keys whose prefix is now reserved. This renames such keys on
+   * this node: their second byte becomes 01. Default false.
    */
   readonly renameReservedKeys?: boolean | undefined
   /** Founds a cluster with this node alone, which others can join. Default false. */
@@ -69,9 +69,9 @@ export interface NodeOptions {
    */
   readonly recover?: boolean | number | undefined
   /**
-   * The highest feature level that this node announces. The cluster rises to the lowest level that
-   * its members announce, and earlier versions can then neither join it nor open its data. From 0
-   * to the highest level of this release, which is the default.
+   * The highest feature level that this node announces. The cluster rises to the lowest announced
+   * level. Versions without that level can then neither join it nor open its data. From 0 to the
+   * highest level of this release, which is the default.
    */
   readonly featureLevelMax?: number | undefined
   /** Directory for everything that must survive a restart. Created when missing. */
@@ -118,7 +118,7 @@ export interface NodeOptions {
   readonly auditLog?: string | undefined
   /** Reads and writes of keys with these prefixes go to the audit log, too. */
   readonly auditPrefixes?: readonly string[] | undefined
-  /** Shortcuts that the node does not use, by their names in docs/internals/architecture.md. */
+  /** Optimisations to switch off, by their names in docs/internals/architecture.md. */
   readonly shortcutsOff?: readonly string[] | undefined
   /**
    * Whether connections are encrypted: see docs/operating/tls.md. 'auto', 'off', 'optional',
@@ -152,7 +152,7 @@ export interface NodeOptions {
   readonly valueFileBytesMin?: number | undefined
   /**
    * Bytes of memory for the whole node. All budgets that no other option sets are shares of it: see
-   * docs/reference/limits.md. About 384 MiB to 1 TiB; default 0: by the container or machine.
+   * docs/reference/limits.md. About 384 MiB to 1 TiB; default 0: fit the container or machine.
    */
   readonly totalMemoryBytes?: number | undefined
   /**
@@ -162,7 +162,7 @@ export interface NodeOptions {
   readonly nodesOnMachine?: number | undefined
   /**
    * Bytes of memory for memtables, caches, filters and indexes together. 1 MiB to 64 GiB; default
-   * 256 MiB, or less or more by `totalMemoryBytes`.
+   * 256 MiB, scaled up or down with `totalMemoryBytes`.
    */
   readonly memoryBytesMax?: number | undefined
   /**
@@ -261,8 +261,8 @@ export interface NodeOptions {
    */
   readonly hedgeMinMs?: number | undefined
   /**
-   * The longest wait before a read asks another replica, in milliseconds. A distant replica gets
-   * longer: twice its usual time. 1 to 60,000; default 100.
+   * The longest wait before a read asks another replica, in milliseconds. For a distant replica the
+   * wait may be longer: twice its usual response time. 1 to 60,000; default 100.
    */
   readonly hedgeMaxMs?: number | undefined
   /** Percentage of reads below QUORUM that are compared in the background. 0 to 100; default 10. */
@@ -292,16 +292,16 @@ export interface NodeOptions {
    */
   readonly outputPauseBytes?: number | undefined
   /**
-   * The node drops a connection with more unread output. In bytes, 1 KiB to 4 GiB; default 64 MiB,
-   * on a small node less for peers and subscribers.
+   * The node drops a connection with more unread output than this. In bytes, 1 KiB to 4 GiB;
+   * default 64 MiB, but less for peers and subscribers on a small node.
    */
   readonly outputBytesMax?: number | undefined
   /** @deprecated The former name of `outputBytesMax`. */
   readonly outputMaxBytes?: number | undefined
   /**
    * The limit for answers that clients have not read yet, over all connections, in bytes. 0 to 64
-   * GiB; default 0: half of a given `memoryBytesMax` and at least 32 MiB, otherwise 128 MiB; less on
-   * a small node.
+   * GiB. The default, 0, means 128 MiB, or half of `memoryBytesMax` (at least 32 MiB) if that is
+   * given; less on a small node.
    */
   readonly answerBytesMax?: number | undefined
   /** Milliseconds for a handshake, once it has begun. 10 to 600,000; default 5,000. */
@@ -833,9 +833,9 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     (settings) => check(settings, options),
   )
   const { advertise, join = [] } = parsed
-  const listen = parsed.listen === undefined ? UNKNOWN_ADDRESS : normal(parsed.listen)
-  const own = normal(advertise ?? listen)
-  const listed = parsed.found ? [own] : (parsed.members ?? []).map(normal)
+  const listen = parsed.listen === undefined ? UNKNOWN_ADDRESS : normalise(parsed.listen)
+  const own = normalise(advertise ?? listen)
+  const listed = parsed.found ? [own] : (parsed.members ?? []).map(normalise)
   // All nodes may share one set of options. A node that `members` does not name only joins.
   const members = listed.includes(own) ? listed : []
   return {
@@ -843,7 +843,7 @@ export function parseNodeOptions(options: NodeOptions): NodeSettings {
     listen,
     advertise: own,
     members: members.sort(),
-    join: join.map(normal),
+    join: join.map(normalise),
     secretsAlso: parsed.secretsAlso ?? [],
     auditPrefixes: parsed.auditPrefixes ?? [],
     shortcutsOff: parsed.shortcutsOff ?? [],
@@ -908,12 +908,12 @@ function memoryViolations(parsed: NodeSettings, options: NodeOptions): string[] 
 /** Returns the settings of a node that joins, with the address by which it reaches the others. */
 export function withOwnAddress(settings: NodeSettings, address: string): NodeSettings {
   const isKnown = settings.listen !== UNKNOWN_ADDRESS
-  const listen = isKnown ? settings.listen : normal(address)
+  const listen = isKnown ? settings.listen : normalise(address)
   const violation = secretViolation(settings.secret, listen)
   if (violation !== undefined) throw wrongOptions('node', [violation])
   const { host } = parseAddress(settings.advertise)
   if (host !== '0.0.0.0' && host !== '::') return { ...settings, listen }
-  // If a node listens on all addresses, others reach it at the one that they see.
+  // A node that listens on all addresses advertises the one at which the others see it.
   const { port } = parseAddress(listen)
   return {
     ...settings,
@@ -922,7 +922,7 @@ export function withOwnAddress(settings: NodeSettings, address: string): NodeSet
   }
 }
 
-/** A node that joins listens on this address until it knows its own. */
+/** A placeholder for `listen`, until a joining node has found out its own address. */
 const UNKNOWN_ADDRESS = '0.0.0.0:0'
 /** The port of a node that joins, unless its options name one. */
 export const DEFAULT_PORT = 9000
@@ -933,7 +933,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const address = (name: string, text: unknown): string | undefined => {
     if (typeof text !== 'string' || text === '') return undefined
     try {
-      return normal(text)
+      return normalise(text)
     } catch (error) {
       violations.push(`${name}: ${(error as Error).message}`)
       return undefined
@@ -1017,7 +1017,7 @@ function secretViolation(secret: string | undefined, listen: string): string | u
   )
 }
 
-function normal(address: string): string {
+function normalise(address: string): string {
   return formatAddress(parseAddress(address))
 }
 

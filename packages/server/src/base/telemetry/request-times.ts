@@ -29,15 +29,16 @@ export const Outcome = Object.freeze({
 export type Outcome = (typeof Outcome)[keyof typeof Outcome]
 export const OUTCOMES = Object.freeze(Object.keys(Outcome)) as readonly (keyof typeof Outcome)[]
 
-/** A consistency level, or 0 for requests that a majority decides on. */
+/** A consistency level, or 0 (`SERIAL`) for requests that a majority decides on. */
 export type LevelCode = 0 | ConsistencyCode
 export const SERIAL = 0
 export const LEVELS: readonly string[] = Object.freeze(['SERIAL', ...CONSISTENCY_LEVELS])
 
+/** The number of series. A series is a combination of verb, consistency level and outcome. */
 const SERIES = VERBS.length * LEVELS.length * OUTCOMES.length
-/** Ended requests are counted in batches. A batch holds at most this many groups of them. */
+/** Ended requests are counted in batches. A batch has at most this many entries. */
 const ENDED_MAX = 512
-/** The estimated round trip to another datacenter counts for at most this share of a request. */
+/** The round trip to another datacenter explains at most this share of a request's duration. */
 const DISTANCE_SHARE_MAX = 0.99
 
 const OUTCOME_OF: Readonly<Partial<Record<ErrorCode, Outcome>>> = Object.freeze({
@@ -65,7 +66,7 @@ export interface RequestSeries {
   readonly outcome: keyof typeof Outcome
   readonly count: number
   readonly sumMs: number
-  /** The counts by time bucket. The array is valid until the next request. */
+  /** A histogram of the durations. The array is valid until the next request. */
   readonly counts: Float64Array
 }
 
@@ -99,13 +100,13 @@ export class RequestTimes {
 
   /**
    * Counts a request that has ended. @param startedMs By the node's monotonic clock.
-   * @param distanceMs The round trip to another datacenter that the request has waited for.
-   * `onAnswered` gets the time without it, because it would look like overload.
+   * @param distanceMs The round trip to another datacenter that the request has waited for. It is
+   * left out of the duration that `onAnswered` sees, where it would look like overload.
    */
   end(verb: Verb, level: LevelCode, outcome: Outcome, startedMs: number, distanceMs = 0): void {
     const { ended: at, endedSeries, endedStartsMs, endedCounts } = this
     const series = (verb * LEVELS.length + level) * OUTCOMES.length + outcome
-    // The requests of a pipeline begin together, and often end together.
+    // The requests of a pipeline begin together and often end together. They then share an entry.
     if (at > 0 && endedSeries[at - 1] === series && endedStartsMs[at - 1] === startedMs) {
       endedCounts[at - 1] = endedCounts[at - 1]! + 1
       return
@@ -175,13 +176,13 @@ export class RequestTimes {
     }).filter(({ count }) => count > 0)
   }
 
-  /** Rises whenever there are new requests to count. */
+  /** A counter that rises whenever more requests have been counted. */
   get changes(): number {
     this.settle()
     return this.settled
   }
 
-  /** Adds the requests that succeeded or timed out to `sums`, by time bucket. */
+  /** Adds the durations of requests that succeeded or timed out to the histogram `sums`. */
   addWaits(verbs: readonly Verb[], sums: Float64Array): void {
     this.settle()
     for (const verb of verbs) {

@@ -3,15 +3,16 @@ import type { ReadSink, WriteSink } from '@cassiopeia/storage'
 
 /**
  * The hooks by which a node's parts report to its traces. This file has only types. The code is in
- * `services/traces`, and a node without a collector neither loads it nor has a `Tracing`.
+ * `services/traces`. A node without a trace collector does not load that code, and has no
+ * `Tracing`.
  *
  * Hooks only observe. They add no wait and choose no path, so a traced request is served exactly
- * like any other. A request's span is found again in two ways:
+ * like any other. A hook finds the span of its request in one of two ways:
  *
- * - A plain read or write has a requester and a token: `Requester.spanOf`.
- * - Everything else has a key, whose buffer belongs to one request and is passed down through all
- *   layers and waits. The buffer *carries* the span: `Span.carry` and `Tracing.spanOf`. A copy of
- *   the key carries nothing, so the worst outcome is a missing span.
+ * - A plain read or write is identified by its requester and a token: see `Requester.spanOf`.
+ * - Every other request has a key, whose buffer belongs to that request alone and is passed down
+ *   through all layers and waits. The buffer *carries* the span: see `Span.carry` and
+ *   `Tracing.spanOf`. A copy of the key carries nothing, so the worst outcome is a missing span.
  *
  * Rejected: `AsyncLocalStorage`. It slows every promise of the process. And when one round of
  * messages serves many requests, it would attribute the round only to the request that began it.
@@ -26,7 +27,7 @@ export interface Span extends TraceContext {
   child(name: string, attributes?: SpanAttributes): Span | undefined
   /** Attaches this span to an object for `Tracing.spanOf`, unless the object already has a span. */
   carry(carrier: object): void
-  /** Only the first call counts. */
+  /** Ends the span. Only the first call counts. */
   end(attributes?: SpanAttributes): void
   /** Ends the span as failed. @param type A code, such as CASSIO_TIMEOUT. */
   fail(type: string): void
@@ -71,18 +72,20 @@ export interface Tracing {
     tracestate: string | undefined,
     attributes: SpanAttributes,
   ): Span | undefined
-  /** Reads the monotonic clock, without the effects of `LoopTime.refresh`. */
+  /** Reads the monotonic clock, but does not update the time that `LoopTime` caches. */
   nowMs(): number
-  /** The span that an object carries. If that has ended, its nearest ancestor that has not. */
+  /** The span that an object carries, or its nearest open ancestor if that span has ended. */
   spanOf(carrier: object): Span | undefined
   /**
-   * Begins a child span in each request whose span one of these keys carries. The keys carry the
-   * child spans until the step ends. @returns undefined if no request is traced.
+   * Begins a step. Each span that one of the keys carries gets a child span, and the keys carry
+   * these children until the step ends.
+   * @returns undefined if none of the keys belongs to a traced request.
    */
   step(name: string, keys: Iterable<Buffer>): TracedStep | undefined
   /**
-   * Records a step that a request has shared with others, and that has just ended.
-   * @param lead The span that has the step's children, if any.
+   * Records a step that a request has shared with other requests, and that has just ended.
+   * @param lead The span under which the step's details are recorded, if any. The new span links to
+   * it.
    */
   shared(
     parent: Span,

@@ -20,7 +20,7 @@ import { type Protocol, protocolOf } from './protocol-of'
 import type { TransportPorts } from './transport-ports'
 
 export interface AcceptorOwner extends InboundConnectionOwner {
-  /** Takes over a connection that is neither native nor HTTP, and serves it as a Redis client. */
+  /** Serves a connection as a Redis client, if it speaks neither our native protocol nor HTTP. */
   adoptText(connection: Connection): InboundConnection
   /**
    * @param askAdmission Call it before the caller gets any data. Returns whether one more client
@@ -57,19 +57,21 @@ const CONNECTIONS_OF_PEER = 2
 const CONNECTIONS_OF_PROBES = 2
 
 /**
- * When TLS becomes required, plaintext connections stay open this long. A request that is in flight
- * then gets an error that says what to do, instead of a closed connection.
+ * When TLS becomes required, plaintext connections stay open this long. So a request in flight gets
+ * an error that says what to do, instead of finding its connection closed.
  */
 const PLAIN_GRACE_MS = 3_000
 
 /**
  * The node's listening port. It accepts connections within limits, recognises each protocol by the
- * first bytes, and hands over a native connection once its handshake is done.
+ * first bytes, and hands each connection to the `AcceptorOwner`. A connection of the native
+ * protocol is handed over only once its handshake is done.
  *
- * A caller is unknown until it has sent something. So the node accepts more connections than its
- * limit for clients, and keeps the extra ones for peers and for HTTP. A caller that turns out to be
- * a client beyond the limit is refused with an error. Clients may be silent for as long as they
- * like. If connections run out, the oldest one that has sent nothing yet is closed.
+ * Until a caller has sent something, the node cannot tell a client from a peer or a health check.
+ * So the node accepts more connections than its limit for clients, and keeps the extra ones for
+ * peers and health checks. A caller that turns out to be a client beyond the limit is refused with
+ * an error. Clients may be silent for as long as they like. If connections run out, the oldest one
+ * that has sent nothing yet is closed.
  */
 export class Acceptor {
   /** The connections without TLS. They are counted only if the node has TLS. */
@@ -232,7 +234,7 @@ export class Acceptor {
         this.notePlain(visitor, hello.role === 'peer' ? 'peers' : 'sdk')
         return this.owner.adopt(link, hello, login)
       },
-      // A wrong password waits a second for its refusal, and must not hold a slot that peers need.
+      // A wrong password is refused after a second, and must not keep peers out meanwhile.
       logIn: (claim) => {
         this.dispensable.add(visitor)
         return this.owner.logIn(claim, connection)
@@ -278,7 +280,7 @@ export class Acceptor {
   private admitClient(visitor: Visitor): boolean {
     if (this.clients >= this.clientsMax) {
       this.complain(visitor.connection)
-      // Its connection may take some time to close.
+      // The refused connection may take some time to close, and must not block a slot meanwhile.
       this.dispensable.add(visitor)
       return false
     }
@@ -315,6 +317,7 @@ export class Visitor {
     connection.setHandlers(this.handlers())
   }
 
+  /** TLS has become required: new requests get an error. `dismiss` later ends the connection. */
   retire(): void {
     this.inbound?.retire?.()
   }
@@ -399,8 +402,8 @@ export class Visitor {
       return
     }
     this.received = received === chunk ? Buffer.from(chunk) : received
-    // If the bytes stay ambiguous this long, a person is typing a Redis command: an HTTP client
-    // would have sent more.
+    // If the protocol is still ambiguous after this timeout, a person is typing a Redis command: an
+    // HTTP client would have sent more.
     this.patience ??= ports.timers.after(options.handshakeTimeoutMs, () =>
       this.introduce('redis', this.received),
     )

@@ -41,7 +41,8 @@ export interface InboundConnection {
   dismiss?(): void
   /**
    * The caller's certificate has expired, or its CA was withdrawn. A protocol with one login per
-   * connection needs no such handler, because the connection ends when that login does.
+   * connection needs no such handler: the login ends with the certificate, and the connection ends
+   * with the login.
    */
   distrust?(problem: string): void
 }
@@ -69,7 +70,7 @@ export interface InboundConnectionOwner {
 
 /** The limits for a handshake message, whose sender is unknown. */
 const HANDSHAKE_LIMITS = { elementsMax: 64, depthMax: 4 }
-/** The limit for unread output during the handshake. PINGs are answered even then. */
+/** The limit for unread output during the handshake, when PONGs could otherwise pile up. */
 const HANDSHAKE_OUTPUT_BYTES_MAX = 64 * 1024
 
 /**
@@ -229,7 +230,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
     const { options, ports, link, connection } = this
     if (hello.role === 'peer') ports.tls?.checkPeer(connection.channel, hello)
     const welcome = this.owner.welcome(hello, login)
-    // A peer may pass on a value that was written while the limit was higher.
+    // A peer may pass on a value that was written while `valueBytesMax` was higher.
     const valueBytes =
       hello.role === 'peer'
         ? VALUE_BYTES_MAX
@@ -262,7 +263,7 @@ export class NativeInboundConnection implements InboundConnection, LinkOwner {
       remote: this.link.remote,
     })
     this.link.destroy()
-    // If the link has ended before, its connection is still open.
+    // `link.destroy` does nothing if the link has already ended, so close the connection too.
     this.connection.destroy()
     this.onLinkClosed(new Error('it does not read its answers'))
   }

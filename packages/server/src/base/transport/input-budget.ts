@@ -9,18 +9,19 @@ export interface InputHolder {
   onInputRefused(error: CassioError): void
 }
 
-/** A connection may hold this much of its requests without being counted. Most are smaller. */
+/** A connection's requests are counted only if they exceed this size. Most are smaller. */
 export const INPUT_FREE_BYTES: number = 64 * 1024
 /** A request waits at most this long for memory. HTTP bodies have the same limit. */
 const WAIT_MS_MAX = 5_000
 
 /**
- * Limits the memory of large requests that are arriving or in progress, over all connections.
+ * Limits the memory of large requests over all connections. A request is partial while it arrives,
+ * and then complete until it is answered.
  *
- * Above the limit, the node stops reading from connections that are in the middle of a large
- * request. Each of them could then wait for ever for the memory that the others hold. So one
- * connection at a time may finish its request, unless the complete requests alone exceed the limit.
- * Connections with small requests never wait.
+ * Above the limit, the node stops reading from connections that have a large partial request. Each
+ * of them could then wait for ever for the memory that the others hold. So one connection at a time
+ * may finish receiving its request. This exception is not made while the complete requests alone
+ * exceed the limit. Connections with small requests never wait.
  */
 export class InputBudget {
   bytes = 0
@@ -28,7 +29,7 @@ export class InputBudget {
   private completeBytes = 0
   /** The one connection that may keep reading above the limit. */
   private exempt: InputShare | undefined
-  /** The connections that do not read, the oldest first, each with its time limit. */
+  /** The connections on which reading is paused, the oldest first, each with its timeout. */
   private readonly waiting = new Map<InputShare, Timer>()
 
   /** @param option The node's option that raises `bytesMax`, for errors. */

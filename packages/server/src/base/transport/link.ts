@@ -19,8 +19,8 @@ import type { Traffic } from './peer-traffic'
 import type { Progress } from './progress-watch'
 
 /**
- * Values may fill this share of the output. The rest is kept free, so that a refusal can always be
- * sent.
+ * Messages with values may fill this share of `outputBytesMax`. The rest is kept free, so that a
+ * refusal can always be sent.
  */
 const VALUES_SHARE = 7 / 8
 
@@ -114,7 +114,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     return this.pausedForOutput || this.isAwaitingMemory
   }
 
-  /** Whether part of a frame has arrived. `messages` counts the whole ones before it. */
+  /** Whether a frame has arrived only in part. `messages` counts the whole frames before it. */
   get assembling(): boolean {
     return this.reader.assembling
   }
@@ -137,9 +137,9 @@ export class Link implements InputHolder, OutputHolder, Progress {
 
   /**
    * Whether `bytes` more of output fit. A client's link asks the budget that all clients share. Any
-   * other link must stay below the limit at which it is dropped, but a single message always fits.
-   * Ask this before each answer, because a turn may collect any number of answers before they are
-   * written.
+   * other link must stay below `outputBytesMax`, but a message of any size fits if no output is
+   * waiting. Ask this before each answer, because a turn may collect any number of answers before
+   * they are written.
    */
   hasBudgetFor(bytes: number): boolean {
     const waiting = this.outputBytes
@@ -164,7 +164,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
   }
 
   /**
-   * Begins a frame. The caller must fill its whole body.
+   * Begins a message. The caller must fill its whole body.
    * @returns the offset in `writer.buffer` at which the body begins.
    */
   begin(type: number, bodyBytes: number): number {
@@ -194,8 +194,8 @@ export class Link implements InputHolder, OutputHolder, Progress {
       this.owner.onLinkClosed(this.abandon('it does not read its answers'))
       return
     }
-    const isShort = waiting >= drainHighWaterBytes && this.share?.isOverdrawn === true
-    if ((isShort || waiting > this.limits.outputPauseBytes) && !this.pausedForOutput) {
+    const isMemoryShort = waiting >= drainHighWaterBytes && this.share?.isOverdrawn === true
+    if ((isMemoryShort || waiting > this.limits.outputPauseBytes) && !this.pausedForOutput) {
       this.pausedForOutput = true
       this.updateReading()
     }
@@ -209,11 +209,13 @@ export class Link implements InputHolder, OutputHolder, Progress {
     if (this.isAwaitingMemory) this.requestFlush()
   }
 
+  /** Gives the memory of answers that have been sent back to the shared budget. */
   trim(): void {
     invariant(this.heldBytes >= 0, 'answers return the bytes that they held')
     this.share?.trim(this.outputBytes + this.heldBytes)
   }
 
+  /** Called by the shared budget when memory may have become free for a waiting answer. */
   goOn(): void {
     this.requestFlush()
   }
@@ -235,7 +237,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
     this.share?.close()
   }
 
-  /** Stops or resumes reading, depending on how many requests the sender has in flight. */
+  /** Stops or resumes reading. The owner stops it while too many requests are in flight. */
   holdInput(hold: boolean): void {
     if (this.pausedForInput === hold || this.closed) return
     this.pausedForInput = hold
@@ -244,7 +246,7 @@ export class Link implements InputHolder, OutputHolder, Progress {
 
   /**
    * Stops reading while some answers wait for memory. The owner's `onBudgetFreed` is called when
-   * there may be some.
+   * memory may have become free.
    */
   holdForBudget(isAwaitingMemory: boolean): void {
     if (this.isAwaitingMemory === isAwaitingMemory || this.closed) return

@@ -31,20 +31,21 @@ import {
 } from './reload-check'
 
 const DAY_MS = 24 * 3_600_000
-/** The life of a certificate that the node makes itself, and the age at which it makes another. */
+/** A certificate that the node makes itself is valid this long. */
 const VALID_MS = 90 * DAY_MS
+/** The node replaces such a certificate at this age. */
 const RENEWAL_MS = 60 * DAY_MS
 /** Such a certificate is backdated by this much, so that clocks that are a day behind accept it. */
 const BACKDATED_MS = DAY_MS + 3_600_000
-/** If the clock is now this far behind the certificate's creation, it was wrong at that time. */
+/** If the clock is this far behind the certificate's creation, the clock was wrong then. */
 const SET_BACK_MS = 60_000
 /** Files are polled at this interval. A file watch would miss Kubernetes' swaps of symlinks. */
 const RELOAD_MS = 60_000
-/** A new certificate must have the names that clients have asked for within this time. */
+/** A new certificate must cover each host name that clients have asked for within this time. */
 const NAME_KEPT_MS = DAY_MS
-/** How many such names are remembered. Only a wildcard certificate can match more. */
+/** How many such names are remembered. Only a wildcard certificate can match more names. */
 const NAMES_KEPT_MAX = 256
-/** Offered by ALPN. The SDK, nodes and Redis clients ask for none; `curl -0` needs http/1.0. */
+/** Offered by ALPN. Only HTTP clients ask for a protocol; `curl -0` needs http/1.0. */
 const PROTOCOLS = ['h2', 'http/1.1', 'http/1.0']
 
 /** The result of reading a node's TLS files again. */
@@ -63,7 +64,7 @@ type TlsPorts = Pick<Ports, 'clock' | 'logger' | 'network'>
  * @see docs/operating/tls.md
  */
 export class NodeTls {
-  /** For accepted connections. Without files, it has a certificate only after `certify`. */
+  /** For accepted connections. A certificate made from the secret is added only by `certify`. */
   context: TlsContext
   /** Why the latest attempt to replace the certificate has failed; undefined if it has not. */
   failure: string | undefined
@@ -268,7 +269,8 @@ export class NodeTls {
     const cas = (await tls.readFiles({ ca }).catch(note)) ?? earlier
     const isOwnNew = this.needsRenewal || own.cert !== earlier.cert || own.key !== earlier.key
     const areCasNew = cas.ca !== earlier.ca
-    // A bad certificate must not delay the withdrawal of a CA, nor a bad CA file a renewal.
+    // If both changes together fail, try each alone. A bad certificate must not delay the
+    // withdrawal of a CA, and a bad CA file must not delay a new certificate.
     const candidates = [
       ...(isOwnNew && areCasNew ? [{ ...own, ca: cas.ca }] : []),
       ...(areCasNew ? [{ ...earlier, ca: cas.ca }] : []),

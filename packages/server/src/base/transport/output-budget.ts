@@ -23,11 +23,11 @@ const FREE_BYTES = 8 * 1024
 /** A connection's part of the budget grows in steps of this size. */
 const STEP_BYTES = 64 * 1024
 /**
- * A connection's limit is an equal share of the budget among the connections that hold answers,
- * divided by this factor. The rest is left for further connections.
+ * A connection's own limit is the budget divided by the number of connections that hold answers,
+ * and then by this factor. The rest is left for further connections.
  */
 const CROWD_FACTOR = 16
-/** Answers that are counted only once they exist may fill the budget this many times. */
+/** Some answers are counted only after they were made. They may use this multiple of the budget. */
 const OVERDRAFT_FACTOR = 2
 /** While a connection waits for memory, those that hold some are checked at this interval. */
 const CHECK_INTERVAL_MS = 500
@@ -40,7 +40,7 @@ const STALLED_CHECKS_MAX = 6
  * there is no memory is not kept: its value is read again when memory is free.
  */
 export class OutputBudget {
-  /** Leased by all connections, beyond what each may use without a lease. */
+  /** The bytes that all connections have leased, not counting the `FREE_BYTES` of each. */
   bytes = 0
   private readonly holders = new Set<OutputShare>()
   private readonly waiting = new Set<OutputShare>()
@@ -63,8 +63,9 @@ export class OutputBudget {
 
   /**
    * Leases more memory, if there is some.
-   * @param isSendable False if other answers must be sent before this one. Such answers get half of
-   * the memory at most. If they could take all of it, the answers before them could not be sent.
+   * @param isSendable False if earlier answers must be sent before this one. Answers that must wait
+   * get at most half of the memory. If they could take all of it, none would be left for the
+   * earlier answers.
    */
   extend(share: OutputShare, neededBytes: number, isSendable: boolean): boolean {
     const more = neededBytes - share.lease
@@ -106,7 +107,7 @@ export class OutputBudget {
     this.watchHolders()
   }
 
-  /** Drops the connections that read nothing, for as long as memory is short. */
+  /** Begins the checks that drop connections which read nothing. They run while memory is short. */
   watchHolders(): void {
     if (this.timer !== undefined) return
     this.arm()
@@ -152,8 +153,9 @@ export class OutputBudget {
   }
 
   /**
-   * If no client has anything to read, the memory is held by answers that wait for earlier answers,
-   * which in turn wait for memory. One of the earlier answers may then exceed the limit.
+   * Resolves a deadlock. If no client has anything to read, all memory is held by answers that wait
+   * for earlier answers, which in turn wait for memory. One of the earlier answers may then exceed
+   * the limit.
    */
   private endDeadlock(): void {
     const holders = [...this.holders]
@@ -184,8 +186,8 @@ export class OutputShare {
 
   /**
    * Whether the other connections hold far more than the budget. That can happen because some
-   * answers are counted only after they were made. While it is true, such answers must be dropped
-   * if they are large.
+   * answers are counted only after they were made. While the budget is overdrawn, the caller must
+   * drop such answers if they are large.
    */
   get isOverdrawn(): boolean {
     return this.budget.bytes - this.lease > OVERDRAFT_FACTOR * this.budget.bytesMax
@@ -199,11 +201,11 @@ export class OutputShare {
    * @param sendableBytes How many of these are sent before the answer.
    */
   admits(neededBytes: number, sendableBytes: number): boolean {
-    // Output after the end is discarded.
+    // A closed connection needs no memory, because its output is discarded.
     if (neededBytes <= this.lease || this.isClosed) return true
     const { budget } = this
-    // The connection's own limit applies only above the high-water mark. Below it, no drain event
-    // would make the caller try again.
+    // The connection's own limit applies only above the socket's high-water mark. Below that mark,
+    // no drain event would come to make the caller try again.
     if (sendableBytes >= drainHighWaterBytes && neededBytes > budget.ownBytesMax(this)) return false
     if (budget.extend(this, neededBytes, true)) return true
     budget.await(this, neededBytes - this.lease)
@@ -211,8 +213,8 @@ export class OutputShare {
   }
 
   /**
-   * Like `admits`, for an answer that must wait for others. The caller is not notified when there
-   * is memory for it.
+   * Like `admits`, for an answer that must wait until earlier answers are sent. If there is no
+   * memory, `goOn` is not called later.
    */
   admitsEarly(neededBytes: number): boolean {
     if (neededBytes <= FREE_BYTES || this.isClosed) return true

@@ -79,7 +79,7 @@ export class PeerLink implements LinkOwner {
   open = false
   /** The connection was closed for being idle. True until the next dial succeeds or fails. */
   isResting = false
-  /** The link must stay open until this monotonic time: its last use or latest request deadline. */
+  /** Stay open until this monotonic time: the last use, or the latest request deadline. */
   neededUntilMs = 0
   readonly pace: PingPace
   readonly tracing: Tracing | undefined
@@ -117,8 +117,8 @@ export class PeerLink implements LinkOwner {
   /** Why the latest attempt has failed, for errors and status. */
   lastError: CassioError | undefined
   /**
-   * Times the answers to reads, and to pings if there are no reads. Pings keep the estimate current
-   * for a slow peer that no longer gets reads.
+   * Measures how long the peer takes to answer reads, or pings if there are no reads. Pings keep
+   * the estimate current for a slow peer that no longer gets reads.
    */
   private answers = new LatencyEstimate()
   readonly clock = new RemoteClock()
@@ -135,7 +135,7 @@ export class PeerLink implements LinkOwner {
   private stopped = false
   /** Once the peer has used TLS, a later claim that it has no TLS is treated as an attack. */
   private hasHadTls = false
-  /** The number of the present attempt, from 0. */
+  /** The number of the current attempt to connect, from 0. */
   private attempt = -1
   private readonly backoff: Backoff
   private readonly held: HeldMessages
@@ -368,7 +368,7 @@ export class PeerLink implements LinkOwner {
     if (channel === undefined && this.ports.tls !== undefined) {
       const refusal = this.plainRefusal()
       if (refusal !== undefined) throw refusal
-      // The peer has gained TLS since the attempt just before. The next one will be encrypted.
+      // The peer had no TLS at the last dial, but has it now. Fail, so that the next dial uses TLS.
       if (handshake.hasMissedTls) throw new Error('it has TLS, but has just answered in plain text')
     }
     this.link!.sendPacked(MessageType.PROOF, proof)
@@ -399,7 +399,7 @@ export class PeerLink implements LinkOwner {
       this.ports.tls?.checkPeer(channel, { ...welcome, address: this.name })
     }
     if (channel !== undefined) this.hasHadTls = true
-    // Held messages were meant for the node that had this address before.
+    // Another node now has this address, so the held messages, meant for the old one, are lost.
     if (this.isResting && welcome.nodeId !== this.nodeId) this.reportLoss()
     this.timer?.cancel()
     this.pace.reset()

@@ -66,9 +66,9 @@ export async function objectionToCertificate(
 }
 
 /**
- * A new CA file may shut some nodes out, since that is how their certificates are revoked. But it
- * must not shut this node out, or leave this node in a minority. Nor may a CA be lost through a
- * flaw in the file, since the logins that rely on that CA would end.
+ * Checks a new CA file. It may shut some nodes out, since that is how their certificates are
+ * revoked. But it must not shut this node out, or leave this node in a minority. Nor may it lose a
+ * CA because part of the file is unusable, since the logins that rely on that CA would end.
  * @returns why the node should keep its earlier CAs; undefined if there is no reason.
  */
 export function objectionToCas(
@@ -137,7 +137,8 @@ function lostIntermediate(
 async function refusalByPeers(earlier: TlsContext, next: TlsContext, terms: ReloadTerms) {
   const { tls, peers, path } = terms
   if (peers === undefined) return undefined
-  // A node's own CAs need not include its issuer: each node may list only those of the others.
+  // Try a handshake with ourselves only if our CA file had our own issuer. It need not have: a node
+  // may list only the CAs of the other nodes.
   if (earlier.knowsCaOf(earlier.chainText)) {
     const { server, client } = await tls.rehearse(next, next)
     const problem = server.problem ?? client?.problem
@@ -149,7 +150,7 @@ async function refusalByPeers(earlier: TlsContext, next: TlsContext, terms: Relo
   return `${refusers.join(', ')} would refuse ${path}: add the CA "${issuer}" to --tls-ca there`
 }
 
-/** Tries the new chain as a client would, with each set of CAs that accepted the earlier one. */
+/** Tries the new chain as a client would, with each set of CAs that accepted the old chain. */
 async function refusalByClients(earlier: LoadedFiles, next: LoadedFiles, terms: ReloadTerms) {
   const { tls, earlierCa, path } = terms
   const own = earlierCa === undefined ? [] : [{ ca: `${earlierCa}\n${next.material.ca}` }]

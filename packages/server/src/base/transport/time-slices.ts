@@ -3,16 +3,16 @@
  * between. `await` alone does not do that: a read that this node answers from memory resolves in
  * the same turn.
  *
- * Each piece of long work is a *job*. The jobs of one protocol share one slice of time in each
- * turn, and the oldest job goes first. Each waiting job is woken by a separate `timers.soon`
- * callback. So the job's promises have run, and their time is counted, before the next job is
- * considered.
+ * Each piece of long work is a *job*. In each turn, the jobs of one protocol may together run for a
+ * limited time, called a *slice*. The oldest job goes first. Each waiting job is woken by a
+ * separate `timers.soon` callback. So the job's promises have run, and their time is counted,
+ * before the next job is considered.
  *
  * Rejected:
  * - A slice for each job: a hundred jobs would take a hundred slices in one turn.
  * - Waking only one job in each turn: cheap jobs would queue on a busy node.
  * - Round robin: partial answers would fill the memory for answers before any was complete.
- * - One queue for all protocols: a WATCH would become overdue behind the pages of HTTP lists.
+ * - One queue for all protocols: a Redis WATCH would wait too long behind HTTP listings.
  */
 
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
@@ -47,7 +47,7 @@ export class TimeSlices {
     return this.jobs
   }
 
-  /** Whether the job must `wait`, because an older job waits or the slice is used up. */
+  /** Whether the job must `wait`, because an older job is waiting or the slice is used up. */
   mustWait(job: number): boolean {
     return (this.waiting[0]?.job ?? job) < job || !this.enterSlice()
   }

@@ -3,9 +3,10 @@
  * lists, large calls, Paxos rounds and transactions share one `TurnClock` per node, but each kind
  * of work keeps its own queue.
  *
- * Work gets a whole slice of time (`SLICE_MS`). Once some work has used up a slice, later work in
- * the same turn gets a quarter of a slice. The clock learns of a used-up slice only from `isOver`.
- * So short work only pays for reading the time, and work that never calls `isOver` is not counted.
+ * Work may run for `SLICE_MS`, which is called a slice. Once some work has used up a slice, later
+ * work in the same turn gets a quarter of a slice. The clock learns of a used-up slice only from
+ * `isOver`. So for short work the only cost is reading the time, and work that never calls `isOver`
+ * is not counted.
  *
  * Rejected: to give later work no time at all. The same queue would come first in every turn, so
  * the other queues would starve.

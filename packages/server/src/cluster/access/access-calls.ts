@@ -123,13 +123,13 @@ export class AccessCalls {
     }
     const isOwn = edit.do === 'revoke-token' && need === 'login'
     const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), editId }
-    // The caller may have lost the permission while it waited for the hashes.
+    // Check again: the caller may have lost the permission while the passwords were hashed.
     login.check(need, edit.do)
     const decided = await audited(login, describeEdit(edit), this.parts.decide(hashed, deadlineMs))
     return { ...decided, pending: await this.membersWithout(decided.epoch) }
   }
 
-  /** Returns the edit's id, or makes one up: this node may have to resend it to the leader. */
+  /** Returns the edit's id, or makes one up. The id makes it safe to resend the edit. */
   private idOf(params: unknown): Buffer {
     const { editId = this.parts.random.bytes(EDIT_ID_BYTES) } = params as Partial<EditId>
     if (editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES) return Buffer.from(editId)
@@ -152,7 +152,7 @@ export class AccessCalls {
     return { ...edit, rules: await Promise.all(edit.rules.map(hashed)) }
   }
 
-  /** Waits for all members to use a map. @returns the addresses of those that do not confirm it. */
+  /** Waits for all members to have this epoch's map. Returns those that do not confirm it. */
   private async membersWithout(epoch: number): Promise<string[]> {
     const answers = await this.askAll('has-map', { epoch }, CONFIRM_MS, () => this.hasMap(epoch))
     return answers.filter(({ answer }) => answer !== true).map(({ address }) => address)
@@ -212,8 +212,8 @@ function namesBackup(rule: UserRule<DigestedPassword>): boolean {
 }
 
 /**
- * Returns the permission that an edit needs. Any user may revoke all of its own tokens, unless it
- * has logged in with a token.
+ * Returns the permission that an edit needs. A user needs only 'login' to revoke all of its own
+ * tokens, unless the user has logged in with a token.
  */
 function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
   const { user, principal } = login
@@ -230,8 +230,9 @@ function needOf(edit: AccessEdit<DigestedPassword>, login: Login): Need {
 
 /**
  * Whether the caller revokes this token or session as its owner, and not as an administrator. A
- * token may revoke itself only if it has no caveats (restrictions added to a copy), because such a
- * copy shares its id with the original.
+ * caller that has logged in with a token may revoke that token only if it has no caveats. Caveats
+ * are restrictions added to a copy of a token, and the copy shares its id with the original. So
+ * revoking the copy would revoke the original too.
  */
 function revokesOwn(id: string, login: Login): boolean {
   const { user, principal, permissions } = login

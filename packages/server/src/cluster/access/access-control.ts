@@ -47,9 +47,9 @@ import { PasswordHasher } from './password-hasher'
 import { UserQuotas } from './user-quotas'
 
 /**
- * The proof that a caller presents. `password` is a user's password, a token or the secret; for the
- * last two `user` may be absent or 'default'. 'certificate' uses the client certificate of the
- * connection.
+ * The proof that a caller presents. `password` is a user's password, a token or the secret. With a
+ * token or the secret, `user` may be absent or 'default'. 'certificate' uses the client certificate
+ * of the connection.
  */
 export type Credentials =
   | {
@@ -73,7 +73,7 @@ export interface AccessParts {
 
 /**
  * Tokens expire by the time of the node's stamps, which may be ahead of the wall clock. The error
- * for an expired token mentions this lead only if it exceeds this value.
+ * for an expired token mentions the difference only if it is larger than this.
  */
 const LEAD_SHOWN_MS = 10_000
 const WRONG_SECRET = 'the shared secret is missing or wrong'
@@ -145,10 +145,10 @@ export class AccessControl implements LoginOwner {
   }
 
   /**
-   * Logs a caller in. It returns a promise for wrong credentials, which are refused after a second,
-   * and for a right password that must wait in `PasswordGuard` or for its hash.
+   * Logs a caller in. The result is a promise if the caller must wait: wrong credentials are
+   * refused only after a second, and a right password may wait in `PasswordGuard` or for its hash.
    * @throws CassioError CASSIO_UNAUTHORIZED; CASSIO_UNAVAILABLE while the node has no cluster map,
-   *   or cannot judge a token because its clock is wrong; CASSIO_OVERLOADED.
+   * or cannot judge a token because its clock is wrong; CASSIO_OVERLOADED.
    */
   logIn(credentials: Credentials, origin: Origin): Login | Promise<Login> {
     if (!this.hasSecret) throw unauthorized('this cluster has no secret, and so it has no users')
@@ -160,7 +160,7 @@ export class AccessControl implements LoginOwner {
     if (user === ROOT_USER && origin.protocol === 'http' && isHttpToken(text)) {
       return this.logInByHttpToken(text, origin)
     }
-    // A secret may begin like a token.
+    // The secret may happen to begin with the prefix of tokens.
     if (
       text.startsWith(TOKEN_PREFIX) &&
       !(user === ROOT_USER && this.isSecretLikeToken(password))
@@ -202,7 +202,7 @@ export class AccessControl implements LoginOwner {
     return error
   }
 
-  /** Refuses a caller that has not proven the secret in the handshake, like a wrong password. */
+  /** Refuses a wrong proof of the secret in a handshake, after the delay for a wrong password. */
   refuseProof(origin: Origin): Promise<never> {
     return this.guard.refuse(this.fail(ROOT_USER, 'secret', origin, WRONG_SECRET))
   }
@@ -220,7 +220,8 @@ export class AccessControl implements LoginOwner {
 
   /**
    * Issues a token for the user `name`. A token for another user needs the permission 'users'. A
-   * caller with a token is refused, since the new token would escape its caveats and revocation.
+   * caller that has logged in with a token is refused: the new token would not have the old token's
+   * restrictions, and would survive its revocation.
    * @throws CassioError CASSIO_FORBIDDEN, CASSIO_INVALID, CASSIO_REFUSED, CASSIO_UNAVAILABLE.
    */
   issueToken(caller: Login, name: string, ttlMs: number): TokenAnswer {
@@ -260,7 +261,7 @@ export class AccessControl implements LoginOwner {
     return keyspaceById(this.directory, id)?.name
   }
 
-  /** Call it with each cluster map, once that is durable. */
+  /** Call it with each cluster map, once the map is durable. */
   setMap({ clusterId, keyspaces, access = NO_USERS }: ClusterMap): void {
     if (this.clusterId === undefined) {
       this.tokenKeys = this.secrets.map((secret) => tokenKey(secret, clusterId))
@@ -350,8 +351,8 @@ export class AccessControl implements LoginOwner {
 
   /**
    * A token's proof has 256 bits and cannot be guessed, so tokens skip the limit on guesses. A
-   * forged token is delayed like a wrong password. An expired or revoked token is refused
-   * immediately.
+   * forged token is refused after the same delay as a wrong password. An expired or revoked token
+   * is refused immediately.
    */
   private logInByToken(name: string, text: string, origin: Origin): Login | Promise<never> {
     if (this.clusterId === undefined) throw this.parts.notFormed()
@@ -389,7 +390,7 @@ export class AccessControl implements LoginOwner {
     }
     const fixed = isBrowserToken(text) ? BROWSER_PERMISSIONS : HTTP_TOKEN_PERMISSIONS[rights]
     const sessionId = sessionOfHttpToken(text)
-    // Only the map shows whether the browser has logged out.
+    // Only the cluster map shows whether the browser has logged out, so a node needs its map.
     if (sessionId !== undefined && this.clusterId === undefined) throw this.parts.notFormed()
     return this.admit({ method: 'http-token', user: ROOT_USER, fixed, sessionId }, origin)
   }

@@ -13,9 +13,9 @@ export type AuditEvent = Omit<AuditEntry, 'atMs' | 'firstMs' | 'count' | 'node'>
 
 /** How many refusals `ACL LOG` and the console show. */
 export const REFUSALS_KEPT = 128
-/** Repetitions of an event within this time are merged into one further line. */
+/** Repetitions of an event within this window are merged into one further line of the log. */
 const WINDOW_MS = 60_000
-/** How many distinct events of one kind are tracked within `WINDOW_MS`. */
+/** How many distinct events of one kind, such as failed logins, are tracked in one window. */
 const COUNTED_MAX = 1_024
 
 export interface AuditOptions {
@@ -26,12 +26,13 @@ export interface AuditOptions {
 }
 
 /**
- * Records who did what. It keeps the latest refusals in memory, and writes everything to a file if
+ * Records who did what. It keeps the latest refusals in memory, and writes all events to a file if
  * there is one. The first of identical events is written immediately. Repetitions from the same
  * host are counted, and written as one line at the end of the minute.
  *
- * Everything that was permitted gets a line. When there are too many distinct refusals or failed
- * logins, further ones are only counted, because an attacker could fill the disk with them.
+ * A permitted action is never left out of the file. But beyond `COUNTED_MAX` distinct refusals or
+ * failed logins in a minute, further ones are only counted, because an attacker could fill the disk
+ * with them.
  */
 export class AuditLog {
   readonly prefixes: PrefixSet

@@ -27,13 +27,13 @@ import { keyText } from './key-text'
  */
 export const USERS_MAX = 1_000
 export const ACCESS_BYTES_MAX = 256 * 1024
-/** Limits a user's grants with a prefix, since a scan asks the replicas once for each prefix. */
+/** How many grants with a prefix a user may have. A scan asks the replicas once per prefix. */
 export const GRANTS_MAX = 64
 export const PASSWORDS_MAX = 8
 /**
- * A user can revoke its own tokens, or log out, only while the revoked ids are below these limits:
- * the first per user, the second in total. That leaves most of `ACCESS_BYTES_MAX` to
- * administrators.
+ * The cluster map lists the ids of revoked tokens and ended sessions. A user can revoke its own
+ * tokens, or log out, only while that list is below these limits: the first for the user's ids, the
+ * second for all ids. That leaves most of `ACCESS_BYTES_MAX` to administrators.
  */
 export const OWN_REVOKED_MAX = 256
 export const ALL_REVOKED_MAX = 4_096
@@ -125,9 +125,9 @@ function apply(access: ClusterAccess, edit: AccessEdit<HashedPassword>, epoch: n
 }
 
 /**
- * Restores users from a backup, but not their saved `sinceEpoch` and `tokenEpoch`. An existing user
- * keeps its own values, so it stays logged in and its revoked tokens do not return. The revoked ids
- * and the TLS mode stay as they are.
+ * Restores users from a backup, but not their saved `sinceEpoch` and `tokenEpoch`, against which
+ * logins and tokens are checked. An existing user keeps its current epochs, so it stays logged in
+ * and its revoked tokens do not return. The revoked ids and the TLS mode stay as they are.
  */
 function restoreUsers(
   access: ClusterAccess,
@@ -181,8 +181,8 @@ function editUser(
   const start = isAdded ? blank : (known ?? blank)
   const ruled = rules.reduce((each, rule) => applyRule(each, rule, epoch), start)
   const granted = rules.flatMap((rule) => (rule.do === 'grant' ? [rule as Grant] : []))
-  const user = edit.do === 'change-user' ? withEffect(ruled, granted) : ruled
-  // If the same user is added again, the first answer was probably lost.
+  const user = edit.do === 'change-user' ? withNeededCategories(ruled, granted) : ruled
+  // Adding an identical user again is no error: the first answer was probably lost.
   if (known !== undefined && isSameUser(known, user)) return { access, changed: 0 }
   if (known !== undefined && isAdded) {
     throw refused(`the user ${name} exists already`, '`cassio users` shows its grants.')
@@ -205,11 +205,11 @@ const CATEGORIES_OF: Readonly<Partial<Record<GrantKind, readonly Category[]>>> =
 })
 
 /**
- * A grant has no effect while `ACL SETUSER` withholds a Redis ACL category that it needs. This
- * allows the categories that the new grants need.
- * @throws CassioError CASSIO_REFUSED if that would also activate an earlier grant.
+ * Returns the user with the Redis ACL categories allowed that the new grants need. A grant has no
+ * effect while `ACL SETUSER` withholds such a category.
+ * @throws CassioError CASSIO_REFUSED if allowing a category would also activate an earlier grant.
  */
-function withEffect(user: User, granted: readonly Grant[]): User {
+function withNeededCategories(user: User, granted: readonly Grant[]): User {
   const needs = ({ kind }: Grant, category: Category) => CATEGORIES_OF[kind]?.includes(category)
   const lifted = user.withheld.filter((category) => granted.some((each) => needs(each, category)))
   const earlier = user.grants.filter((each) => !granted.some((grant) => isSameGrant(grant, each)))

@@ -9,12 +9,12 @@ import { type EditContext, type EditResult, editAccess, type HashedPassword } fr
  * back after its revocation was confirmed. So the cluster map keeps the ids of the latest edits. An
  * edit is answered only once the map has its id, and every later attempt finds the id there.
  *
- * An unanswered edit may have no id in the map. So the leader proposes an edit only until the
- * caller's deadline.
+ * If an edit was never answered, the map may lack its id. The caller may still go on to its next
+ * edit once its deadline has passed. So the leader does not propose an edit after that deadline.
  *
  * An edit that changes nothing is recorded too, since another attempt of it could change something
- * later. The exception is a map that has no `access` field yet. Such an edit does not add the
- * field, so that earlier releases can still read the map.
+ * later. There is one exception: if the map has no `access` field yet, such an edit does not add
+ * the field, so that earlier releases can still read the map.
  */
 
 /** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */

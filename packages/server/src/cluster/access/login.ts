@@ -81,8 +81,8 @@ export class Login {
     const { principal, user } = this
     if (!('token' in principal)) return 'fixed' in principal ? principal.sessionId : undefined
     const ids = principal.token.caveats.flatMap((each) => ('id' in each ? [each.id] : []))
-    // A token's holder can add any caveat (restriction) to it, even one with the id of another
-    // user's token. So only this user's session ids count.
+    // The session id is in a caveat (restriction) of the token. But a token's holder can add any
+    // caveat, even one with the id of another user's token. So only this user's session ids count.
     return ids.find((id) => isIdOf(id, 'session', user))
   }
 
@@ -100,7 +100,7 @@ export class Login {
     return this.owner.follow(this, onChange)
   }
 
-  /** Applies a result of `UserDirectory.judge`. A string ends the login for good. */
+  /** Applies a result of `UserDirectory.judge`: permissions, or a reason that ends the login. */
   update(verdict: Permissions | string): void {
     if (typeof verdict === 'string') this.ended ??= unauthorized(verdict)
     this.permissions = this.ended === undefined ? (verdict as Permissions) : Permissions.NONE

@@ -6,31 +6,33 @@ import type { PasswordHasher } from './password-hasher'
 /**
  * Ensures that passwords cannot be guessed faster than the node computes hashes.
  *
- * Delaying refusals is not enough. A login has two shortcuts: a remembered password is accepted
- * without a hash, and a login may share a hash that is already pending. Suppose that a right
- * password were always accepted immediately. An attacker who has no answer after a millisecond
- * would then know that the guess is wrong, and try the next on another connection. So the shortcuts
- * are allowed only in two cases:
+ * Delaying refusals is not enough, because a login has two shortcuts. A password that was right
+ * before is remembered, and accepted without a hash. And a login may share a hash that is already
+ * being computed. Suppose that the shortcuts were always allowed, so that a right password were
+ * accepted immediately. An attacker who has no answer after a millisecond would then know that the
+ * guess is wrong, and try the next on another connection. So the shortcuts are allowed only in two
+ * cases:
  *
  * 1. No other password is being checked for the user name. A wrong password counts as being checked
- *    until it is refused, so this allows one guess a second.
- * 2. The host or connection has sent the right password for the name, and no other since. This
- *    allows one guess for each login that has waited in the hasher's queue.
+ *    until it is refused, a second later. So this allows one guess a second.
+ * 2. The host or connection has sent the right password for the name, and no other since. After a
+ *    wrong guess it must log in through the hasher's queue again. So this allows one guess for each
+ *    such login.
  *
- * Every other attempt waits in the hasher's queue before anything is compared. A remembered
- * password then leaves the hasher immediately; a wrong one occupies it for a hash. Nothing here
- * depends on whether the user exists.
+ * Every other attempt waits in the hasher's queue before anything is compared. When its turn comes,
+ * a remembered password is accepted immediately, and any other is hashed. Nothing here depends on
+ * whether the user exists.
  *
  * Rejected: to lock a name or a host after some failures, which lets a stranger lock a user out.
- * With this design, guesses delay a user only once, by one hash for each guessing host. A guesser
- * on the user's own host can add more delay, but only by opening connections faster than the node
- * hashes: connections that have failed before have a separate queue, and each queue serves
- * newcomers early.
+ * With the queue, guesses delay a user only once, by one hash for each guessing host. A guesser on
+ * the user's own host can add more delay, but only by opening connections faster than the node
+ * hashes. That is because connections that have failed before wait in a separate queue, and each
+ * queue alternates between its newest and its oldest waiter.
  */
 
 /** A wrong password, secret or token is refused after this time, whether or not the user exists. */
 const REFUSAL_MS = 1_000
-/** How many callers `PasswordGuard` remembers as proven, and as refused. The oldest go first. */
+/** The limit for each of `PasswordGuard`'s sets `proven` and `refused`. The oldest go first. */
 const CALLERS_MAX = 8_192
 
 export interface PasswordAttempt {
@@ -60,7 +62,7 @@ interface SameAttempts {
 
 /** Decides when a password may be compared. The secret counts as the root user's password. */
 export class PasswordGuard {
-  /** By user name, then by password. */
+  /** The attempts that are being checked, by user name and then by password. */
   private readonly inProgress = new Map<string, Map<string, SameAttempts>>()
   /** The hosts and connections that have sent the right password, per user name (case 2). */
   private readonly proven = new BoundedMap<true>({ entriesMax: CALLERS_MAX })

@@ -8,9 +8,9 @@ import {
   SCRYPT_COST,
 } from '@cassiopeia/protocol'
 
-/** Hashes share the thread pool with disk I/O, which must keep some of the threads. */
+/** How many hashes run at a time. They share the thread pool with disk I/O, so only a few. */
 const RUNNING_MAX = 2
-/** How many hashes may wait for one host. Beyond this the oldest is refused. */
+/** How many hashes one host may have waiting. Beyond this the oldest is refused. */
 const WAITING_MAX = 256
 const HOSTS_MAX = 1_024
 /** How many hashes are remembered: enough for all passwords of all users. The oldest go first. */
@@ -26,10 +26,11 @@ interface Line {
 }
 
 /**
- * Computes the slow hashes of passwords. A correct password is hashed only once: the result is
- * remembered, and found again by a fast keyed hash of the password. Callers that ask for the same
- * hash share the work. Hosts take turns, so one host that guesses passwords delays the others by
- * one hash at most. `PasswordGuard` decides which logins may use `recall` and the shared work.
+ * Computes the slow hashes of passwords. A password is given as its `digest`, a fast SHA-256. A
+ * correct password is hashed only once: the result is remembered, and found again by a fast keyed
+ * hash of the digest. Callers that ask for the same hash share the work. Hosts take turns, so one
+ * host that guesses passwords delays the others by one hash at most. `PasswordGuard` decides which
+ * logins may use `recall` and the shared work.
  */
 export class PasswordHasher {
   private readonly known = new BoundedMap<Buffer>({ entriesMax: KNOWN_MAX })

@@ -11,10 +11,10 @@ import {
 import { PhiAccrual } from './phi-accrual'
 
 /**
- * Clusters whose feature level is below `seatGossip` exchange heartbeats in three messages. `syn`
- * lists the versions of the node states that the sender knows. The receiver answers with `ack`,
- * which has the states that the sender lacks, and asks for those that the receiver lacks. `ack2`
- * delivers these.
+ * A gossip message of a cluster whose feature level is below `seatGossip`. Each node has a state,
+ * whose version rises with each heartbeat. Nodes exchange these states in three messages. Node A
+ * sends `syn`, which lists the versions that A knows. Node B answers with `ack`, which has the
+ * states that A lacks, and asks for those that B lacks. A delivers these in `ack2`.
  *
  * In a small cluster, each node instead sends its own state to all others. With every fifth
  * heartbeat it sends all states that it knows. Such a message is an `ack2` without a preceding
@@ -46,8 +46,8 @@ export interface GossipOptions {
 }
 
 /**
- * Every fifth heartbeat also contains the states of other nodes, for nodes that cannot reach each
- * other.
+ * In a small cluster, every fifth heartbeat also contains the states of other nodes. So two nodes
+ * that cannot reach each other still get each other's states.
  */
 const BEATS_TO_FULL = 5
 

@@ -34,17 +34,17 @@ import { UnchangedShares } from './unchanged-shares'
 const REPORTED_PEERS_MAX = 8
 /** With more than `REPORTED_PEERS_MAX` peers, every heartbeat goes to this many of them. */
 const FANOUT = 3
-/** Every fifth heartbeat also carries the sender's `EndpointState`, besides the counters. */
+/** Every fifth heartbeat also carries the sender's state (`EndpointState`). */
 const BEATS_TO_STATE = 5
 /** A node passes on the states of at most this many members that are down. */
 const RELAYED_STATES_MAX = 8
 /**
- * After a stall of this many intervals the next heartbeat goes to all peers, which may be about to
- * suspect this node.
+ * If this node has sent no heartbeat for this many intervals, the next one goes to all peers,
+ * because they may be about to suspect this node.
  */
 const STALL_INTERVALS = 5
 
-/** The failure detector ignores heartbeat gaps of more than this many intervals, as outages. */
+/** The failure detector treats a gap of more heartbeat intervals than this as an outage. */
 const GAP_MAX_INTERVALS = 2
 /** How many gaps between heartbeats the failure detector remembers. */
 const PHI_WINDOW = 100
@@ -71,7 +71,7 @@ export interface GossipSender {
   readonly address: string
   readonly nodeId: string
   readonly generation: number
-  /** When this node accepted the peer, by its monotonic clock. No message is older. */
+  /** When this node accepted the peer (monotonic clock). All its messages were sent later. */
   readonly sinceMs: number
   /** Whether the peer has sent other messages than gossip since its last gossip. */
   hasAsked?: boolean
@@ -156,7 +156,7 @@ export class GossipService {
   start(): void {
     this.timer = this.parts.ports.regular.add({
       intervalMs: () => {
-        // No other node waits for these heartbeats, so they are less frequent.
+        // Without peers, no node waits for heartbeats, so they can be less frequent.
         const isAlone = this.parts.membership.peers.length === 0
         return isAlone ? Math.max(this.parts.intervalMs, LOAD_EVERY_MS) : this.parts.intervalMs
       },
@@ -185,9 +185,9 @@ export class GossipService {
     const isHeard = (seat: number) => seat !== view.ownIndex && !view.peers[seat]?.isResting
     const addresses = view.everyone.filter(isHeard).map((seat) => view.addressOf(seat))
     const { partners } = this.links
-    // The clock check waits only for reports from this datacenter, so that the datacenter can
-    // confirm its clocks when it is cut off. A node that is alone in its datacenter still needs one
-    // report.
+    // The clock check waits for only as many reports as this datacenter can supply, so that the
+    // nodes here can confirm their clocks when the datacenter is cut off. A node that is alone in
+    // its datacenter still needs one report.
     const regular = view.everyone.filter((seat) => partners?.has(seat) ?? isHeard(seat))
     const near = regular.filter((seat) => !view.isRemote(seat)).length
     this.parts.clocks.setPeers(new Set(addresses), Math.min(regular.length, Math.max(1, near)))
@@ -242,8 +242,9 @@ export class GossipService {
 
   private onSeatHeartbeat(nodeId: string, heartbeat: Required<SeatHeartbeat>): void {
     const { core, membership, ports } = this.parts
-    // The sender's map is at `seatGossip`, so all members can read seat heartbeats. This node must
-    // send them too, even if it cannot store that map, because the others relay no other kind.
+    // The sender's map has reached `seatGossip`, so all members can read seat counters. This node
+    // must send them too, even if it cannot store that map, because no member relays the old
+    // format.
     this.usesSeats ||= (membership.view?.seatOf(nodeId) ?? -1) >= 0
     takeSeatHeartbeat({ core, counters: this.counters }, nodeId, heartbeat, ports.time.nowMs)
     this.links.onUnused(heartbeat.unused)
@@ -251,15 +252,15 @@ export class GossipService {
 
   /**
    * Estimates when a heartbeat was sent. A heartbeat can wait for seconds behind other data, or in
-   * the socket of a starved process, and its sender's clock would seem to be slow by that time.
+   * the socket of a starved process. Its sender's clock would then seem behind by that wait.
    *
-   * @param sentMs By the sender's monotonic clock; undefined from earlier releases.
+   * @param sentMs By the sender's monotonic clock; undefined if the sender's release omits it.
    */
   private sentAt(sender: GossipSender, sentMs: unknown): ReadBetween | undefined {
     if (typeof sentMs !== 'number' || !Number.isFinite(sentMs)) return undefined
     const { address, nodeId, generation, sinceMs } = sender
     const peer = this.parts.membership.peerAt(address)
-    // A monotonic time can be converted only while the link to that same process is open.
+    // The sender's time can be converted to ours only while a link to that very process is open.
     if (peer?.open !== true || peer.nodeId !== nodeId || peer.generation !== generation) {
       return { earliestMs: sinceMs, latestMs: Number.POSITIVE_INFINITY }
     }
@@ -327,7 +328,7 @@ export class GossipService {
     return { counters, ...(unused.length > 0 && { unused }), ...(states && { states }) }
   }
 
-  /** The seats of the members that this node does not count as live, and sends no requests. */
+  /** The seats of the members that this node does not count as live. They get no requests. */
   private unusedSeats(): number[] {
     const { view } = this.parts.membership
     return view?.everyone.filter((seat) => !view.isLive(seat)) ?? []

@@ -1,8 +1,8 @@
 import type { ClusterView } from '../topology/cluster-view'
 
 /**
- * How long a node waits for the others once it knows the cluster map. A longer wait means that a
- * link between two nodes is broken, so the node then serves requests through the remaining nodes.
+ * How long a starting node that has the cluster map waits for the other members. A longer wait
+ * means that a link is broken, so the node then serves requests through the nodes that it reaches.
  */
 const PATIENCE_MS = 60_000
 
@@ -12,11 +12,12 @@ type UsesSeat = (seat: number) => boolean
  * Decides when a node that has just started is ready. A node "uses" a member if it considers the
  * member live and sends it requests; every heartbeat lists the members that its sender uses. Pure.
  *
- * A starting node reaches the others before all of them reach it. If an operator stops a second
- * node at that moment, a third node has too few replicas. So a started node becomes ready only when
- * it uses every live member, and every live member uses it. Once this condition is met, it is never
- * checked again. Otherwise a broken link between two nodes would make both unready, although both
- * can serve requests through the third.
+ * A starting node reaches the others before all of them reach it. If it reported ready at that
+ * moment, a rolling restart would stop the next node, and a member that does not use the started
+ * node yet would have too few replicas. So a started node becomes ready only when it uses every
+ * live member, and every live member uses it. Once this condition is met, it is never checked
+ * again. Otherwise a broken link between two nodes would make both unready, although both can serve
+ * requests through a third.
  */
 export class PeerReadiness {
   /** By node id: which members that node uses; undefined if its release does not report that. */

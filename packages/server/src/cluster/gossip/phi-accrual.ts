@@ -1,4 +1,4 @@
-/** A relayed heartbeat that is over this many intervals late was sent late by its node. */
+/** Relaying delays a heartbeat by at most this many intervals. Later ones were sent late. */
 const DELAY_MAX_INTERVALS = 5
 /** The gap between a peer's heartbeats may grow by this factor from one heartbeat to the next. */
 const SLOWING = 1.05
@@ -53,12 +53,12 @@ export class PhiAccrual {
   }
 
   /**
-   * Notes a heartbeat that other nodes have relayed, which adds a random delay of up to a few
-   * intervals. It is dated back to when it was due. Otherwise each node would notice a dead peer at
-   * a different time, and later in a larger cluster.
+   * Notes a heartbeat that other nodes have relayed. Relaying adds a random delay of up to a few
+   * intervals, so the heartbeat is dated back to when it was due. Otherwise each node would notice
+   * a dead peer at a different time, and the larger the cluster, the later.
    *
    * @see Chen et al., "On the Quality of Service of Failure Detectors", IEEE Transactions on
-   * Computers 51(5), 2002, which also estimates arrivals from the numbers of heartbeats.
+   * Computers 51(5), 2002, which also estimates arrivals from the sequence numbers of heartbeats.
    */
   relayed(nowMs: number, beats: number): void {
     const dueMs = this.lastMs + beats * this.meanMs * SLOWING

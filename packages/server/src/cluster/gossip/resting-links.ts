@@ -3,28 +3,30 @@ import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import type { ClusterView } from '../topology/cluster-view'
 import { partnersOf } from './partners'
 
-/** A link rests (closes) after being idle this long. Reopening it so rarely costs little. */
+/** A link rests (closes) after being idle this long. This keeps reopening rare and cheap. */
 const IDLE_MS = 600_000
 /** With at most this many peers, all links stay open, and ping at the usual pace. */
 const MESH_PEERS_MAX = 8
 /**
- * How many resting links are woken at a time, to check whether their members are down. A node that
- * has just started, or was stalled, doubts nearly all members, and must not cause a storm of
- * handshakes.
+ * How many resting links are woken (reopened) at a time, to check whether their members are down. A
+ * node that has just started, or was stalled, counts nearly all members as down, and must not cause
+ * a storm of handshakes.
  */
 const CHECKS_MAX = 4
 
 /**
  * Decides which links rest: they close their connection until it is needed again. From
- * `FeatureLevel.seatGossip` on, a link rests if it has long been idle, and goes to a live member
- * that is not one of this node's partners (see `partnersOf`).
+ * `FeatureLevel.seatGossip` on, a link rests if it has long been idle and its member is live. Links
+ * to this node's partners never rest. Partners are the members that share a partition with this
+ * node, and a few more that spread heartbeats (see `partnersOf`).
  *
  * - A node that starts dials all members, and they dial back. So a link rests only after it has
  *   been open, and what the peer said in the handshake stays true: a restart reopens the link.
  * - A member that does not count as live is dialled until it answers, like a partner.
  *   `FoundingGuard` relies on this.
- * - The two links between two nodes rest together, because use of either counts for both. So a node
- *   gets heartbeats from the members that it talks to, with their clocks and shutdown notices.
+ * - Two nodes have one link in each direction. Both links rest together, because use of either
+ *   counts for both. So a node gets heartbeats from the members that it talks to, with their clocks
+ *   and shutdown notices.
  */
 export class RestingLinks {
   /** The seats of the members whose links always stay open. Undefined while no link may rest. */
@@ -73,8 +75,8 @@ export class RestingLinks {
   }
 
   /**
-   * Wakes the links to members that a peer reports as down. A process that ends closes its
-   * connections, which its partners notice seconds before its heartbeats are missed.
+   * Wakes the links to members that a peer reports as down. Such a report comes early: when a
+   * process ends, its partners see its connections close seconds before its heartbeats are missed.
    */
   onUnused(seats: readonly number[]): void {
     const resting = seats.map((seat) => this.view?.peers[seat]).filter((peer) => peer?.isResting)

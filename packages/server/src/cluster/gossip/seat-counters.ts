@@ -12,18 +12,19 @@ function isAhead(counter: number, other: number): boolean {
 /**
  * A 16-bit heartbeat counter for each member, indexed by seat (its number in the cluster map). A
  * node raises its own counter with each heartbeat, and sends all counters to a few peers, which
- * keep the later value of each. A rising counter shows that its node runs, by whatever path it
- * came.
+ * keep the later value of each. A rising counter shows that its node runs, no matter which nodes
+ * have relayed the value.
  *
  * - **Maps of different epochs.** Seats are only appended and never reused, so the counters that
- *   two nodes have in common belong to the same members. Further counters are ignored.
+ *   two nodes have in common belong to the same members. Counters of unknown seats are ignored.
  * - **Restarts and wraps.** Counters are not stored, and wrap after 3.6 hours. So after a restart,
- *   or a network partition of half that time, others may hold a value that seems ahead of the true
- *   one. Such a value spreads like any other until it reaches its node, which continues from there.
- *   That takes far less time than it takes to suspect the node.
+ *   or a network partition of 1.8 hours, other nodes may hold a value that seems ahead of the true
+ *   one. Such a value spreads like any other until it reaches the counter's owner, which continues
+ *   from that value. This happens long before the owner would be suspected.
  *
- * Rejected: a generation beside each counter, which doubles the message. Also rejected: ages
- * instead of counters, because each hop would make them seem younger by its delay.
+ * Rejected: a restart count (generation) beside each counter, which doubles the message. Also
+ * rejected: sending each heartbeat's age instead of a counter, because the age would miss the time
+ * in transit at every hop.
  *
  * @see van Renesse et al., "A Gossip-Style Failure Detection Service", Middleware 1998. Pure.
  */
@@ -36,7 +37,7 @@ export class SeatCounters {
   /** @param seats The node ids of the cluster map, by seat. */
   setSeats(seats: readonly string[], ownSeat: number): void {
     const counters = Buffer.alloc(seats.length * COUNTER_BYTES)
-    // After `--recover`, a seat may belong to a different node than before. It starts afresh.
+    // After `--recover`, a seat may belong to a different node. Its counter is then reset.
     seats.forEach((id, seat) => {
       if (this.seats[seat] === id) counters.writeUInt16BE(this.at(seat), seat * COUNTER_BYTES)
     })

@@ -20,7 +20,7 @@ import { type Finding, findOwnProblems, findTlsProblems } from './own-problems'
 import type { PartitionWatch } from './partition-states'
 import { silentDatacenters } from './silent-datacenters'
 
-/** Refused joins are remembered up to this number and length, as callers choose the texts. */
+/** Limits on the refused joins that are remembered, because other nodes supply the texts. */
 const JOINS_MAX = 256
 const JOIN_CHARACTERS_MAX = 8 * 1024
 
@@ -35,6 +35,7 @@ export interface HealthParts {
   readonly move: () => MoveProgress | null
   /** This node's problems with the S3 bucket that stores files. */
   readonly bucket: () => { findings(nowMs: number): readonly Finding[] }
+  /** Problems with keys that an old release stored under a prefix that is now reserved. */
   readonly leftovers: () => readonly Finding[]
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
 }
@@ -48,9 +49,9 @@ interface Refused {
 }
 
 /**
- * Collects the problems that an operator should know: those of this node, which it also sends with
- * its heartbeats, those that other nodes have sent, and those of the cluster. Each has a kind, a
- * duration and advice.
+ * Collects the problems that an operator should know about: this node's own problems, which its
+ * heartbeats also carry, the problems that other nodes have sent, and those of the whole cluster.
+ * Each problem has a kind, a duration and advice.
  */
 export class NodeHealth {
   private readonly own: ProblemWatch
@@ -158,7 +159,7 @@ export class NodeHealth {
   }
 }
 
-/** Shorter problems are not logged, or each restart would fill the logs of all other nodes. */
+/** A problem is logged only after this long, or each restart would fill all nodes' logs. */
 const LOGGED_AFTER_MS = 10_000
 
 interface Known {

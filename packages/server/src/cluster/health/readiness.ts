@@ -5,7 +5,7 @@ import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 import { GoalRows, placementTableOf } from '../topology/goal-rows'
 
 /**
- * Returns why a load balancer should send requests at this consistency level to another node;
+ * Returns why a load balancer should not send this node requests at this consistency level;
  * undefined if this node can serve them. Problems that all nodes may have at the same time, such as
  * full disks, are no reason: reads still work, and some node must serve them.
  *
@@ -25,9 +25,9 @@ export function unreadiness(
 }
 
 /**
- * Returns why a node that has lost its disk and joined again is not ready; undefined once it has
- * the data of the former member at its address. If the node were ready without that data, a rolling
- * restart would go on and stop the next node.
+ * Returns why this node is not ready, if it has lost its disk and joined again as a new member.
+ * Returns undefined once it has the data of the former member at its address. If the node were
+ * ready without that data, a rolling restart would go on and stop the next node.
  */
 export function replacementReason(view: ClusterView): string | undefined {
   const { members, removed, seats, rows, before } = view.map
@@ -42,7 +42,8 @@ export function replacementReason(view: ClusterView): string | undefined {
       former.some((id) => placementTableOf(placement).memberIds.includes(id)),
     )
   const holder = members.find((each) => isFormer(each) && each.phase !== 'joined')
-  // This node has a share of the data, but the map does not say at which address it got it.
+  // This node already has a share of the data. It may have got that share at another address, but
+  // the map does not record that.
   if (holder !== undefined && phase !== 'joined') {
     return (
       'the former member at this address is still a member, and this node lacks its data: ' +
@@ -80,8 +81,8 @@ function clockReason(stamper: Pick<Stamper, 'refusal'>): string | undefined {
 }
 
 /**
- * Whether at least one key can be read. That is enough: if only some keys cannot be read, other
- * nodes would have the same problem.
+ * Whether at least one key can be read. That is enough to be ready: if only some keys cannot be
+ * read, other nodes could not read them either.
  */
 function canRead(view: ClusterView, level: ConsistencyLevel): boolean {
   const isReadable = (row: Row) =>

@@ -14,7 +14,7 @@ export interface DatacenterObservation {
   readonly live: readonly string[]
   /** The shortest usual round trip to a live member; absent if none has been measured. */
   readonly roundTripMs?: number
-  /** The time since a heartbeat arrived from it; absent if none has since this node started. */
+  /** The time since one of its members' heartbeats arrived; absent if none has arrived yet. */
   readonly silentMs?: number
 }
 
@@ -30,7 +30,7 @@ export interface SurveyAnswer {
   readonly datacenter: string
   readonly isLeader: boolean
   readonly sightings: readonly DatacenterObservation[]
-  /** Seats that claim a takeover at this epoch. The sender lists itself only during its own. */
+  /** Seats that claim a takeover at this epoch. The sender is listed only while taking over. */
   readonly candidates: readonly number[]
 }
 
@@ -65,8 +65,8 @@ export interface SurveyParts {
  */
 export class DatacenterSurvey implements SurveyPeer {
   /**
-   * By seat: when a heartbeat last arrived. It is noted only while the member is live, because the
-   * old states of dead members are passed on too.
+   * By seat: when a heartbeat last arrived. It is noted only while the member is live, because
+   * gossip also relays old states of dead members, which must not count as heartbeats.
    */
   private readonly heardMs: number[] = []
   /** By seat: the epoch of the member's last `TakeoverClaim`. */

@@ -6,22 +6,23 @@ import { datacentersBySeat } from './plan/replications'
 import { majoritiesOf, nextHolders, replicasOf } from './rebalance/row-moves'
 
 /**
- * Decides whether a node that has left its cluster may delete its data. It may if the cluster has
- * every write that this node acknowledged at QUORUM, which is so in two cases:
+ * The decision whether a node that has left its cluster may delete its data. It may if the cluster
+ * has every write that this node acknowledged at QUORUM, which is so in two cases:
  *
  * 1. The node has handed its data over: in a committed map, it is a replica of no partition. A
  *    partition drops a replica that is still a member only after the new replicas have the data.
  *    The node gets no new data without a newer map.
- * 2. It was removed as dead, but for each partition of its last map, the replicas that are still
- *    members intersect every quorum. So each such write was on one of them. Those members may have
- *    lost their disks too, so the cluster must also have rebuilt the partitions from them.
+ * 2. The node was removed as dead, but for each partition of its last map, the replicas that are
+ *    still members intersect every quorum. So each acknowledged write was on one of these members.
+ *    They may have lost their disks too, so the node also waits until the cluster has rebuilt the
+ *    partitions from them.
  *
- * The node may also delete its data if its whole datacenter was given up, as by `--lost`, and
- * another has kept each of its partitions. The operator has then accepted losing the last writes.
+ * The node may also delete its data if its whole datacenter was given up, as by `--lost`, and each
+ * of its partitions survives in another datacenter. The operator has then accepted losing the last
+ * writes.
  *
- * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and this directory may
- * hold the only copy of some writes. The map does not record that, so the data is kept.
- *
+ * Otherwise the cluster may have gone on by `--accept-loss` or `--recover`, and the node may hold
+ * the only copy of some writes. The map does not record whether that happened, so the data is kept.
  * Pure.
  */
 export type Verdict =
@@ -34,7 +35,7 @@ export interface FormerMember {
   readonly nodeId: string
   /** The last map that the node has stored. */
   readonly map: ClusterMap
-  /** Whether the node has seen a committed map for which `holdsNothing` was true. */
+  /** Whether the node has seen a committed map that gives it no data (`holdsNothing`). */
   readonly hasHandedOver: boolean
 }
 

@@ -15,13 +15,13 @@ import { PeerInterface } from '../topology/peer-interface'
 
 /** The calls that a member serves for the node that raises the feature level. */
 export interface LevelPeer {
-  /** Writes the level into the member's manifest. @returns the level that is stored then. */
+  /** Stores the feature level in the member's manifest. @returns the level now stored. */
   store(call: { readonly level: number }): Promise<number>
   /** @throws CassioError CASSIO_REFUSED if the member has keys with a newly reserved prefix. */
   check(call: { readonly level: number }): Promise<null>
 }
 
-/** A member writes and syncs one small file, perhaps after another change of its manifest. */
+/** Enough for a member to write and sync its manifest, even behind another such write. */
 const TIMEOUT_MS = 5_000
 
 export const LEVEL_PEERS = new PeerInterface<LevelPeer>({
@@ -51,13 +51,13 @@ export interface LevelRaiserParts {
  * Raises the cluster's feature level: performs the steps that `LevelCore` decides, both on the Raft
  * leader and on each member.
  *
- * Before a level that reserves key prefixes, all members check that they hold no such keys. That is
- * a separate round: once a member has stored the level, it cannot go back to a release that reads
- * these keys.
+ * Some levels reserve key prefixes for internal use. Before such a level is stored, all members
+ * check that they hold no keys with these prefixes. The check is a separate round, because a member
+ * that has stored the level cannot go back to a release that can read those keys.
  */
 export class LevelRaiser implements LevelPeer {
   private readonly core = new LevelCore()
-  /** By member: why it has not confirmed. Attempts are repeated, but a reason is logged once. */
+  /** By member: the error code of its last failure, so that repeated attempts log it once. */
   private readonly failures = new Map<string, string>()
 
   constructor(private readonly parts: LevelRaiserParts) {}
@@ -88,8 +88,8 @@ export class LevelRaiser implements LevelPeer {
   /**
    * Returns the feature level for the map that `--recover` makes. This node may have stored a
    * higher level than its map has. The lost voters may then have committed that level, and nodes
-   * may have used it. So the higher level is kept, unless a live member does not support it or
-   * cannot store it, which proves that it was never committed.
+   * may have used it. So the higher level is kept. The exception is if a live member does not
+   * support the level or cannot store it: that proves that the level was never committed.
    *
    * @throws CassioError if a member's answer is lost.
    */
@@ -117,8 +117,8 @@ export class LevelRaiser implements LevelPeer {
       try {
         await this.memberWith(id).check({ level })
       } catch (error) {
-        // Older nodes do not know the call `check`, which counts as consent. Nodes of release 0.4.0
-        // refuse it because it has no epoch.
+        // Older nodes refuse `check`, and that counts as passing. They either do not know the call,
+        // or (in release 0.4.0) refuse it because the call carries no epoch.
         const { code } = error as CassioError
         if (code === 'CASSIO_INVALID' || code === 'CASSIO_STALE_MAP') return true
         this.onFailed(id, level, error as Error)

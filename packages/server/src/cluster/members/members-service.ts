@@ -57,11 +57,11 @@ import { successorOf, Takeover } from './takeover'
 /** A Raft voter that has been silent for this long is replaced by another member. */
 const VOTER_SILENCE_MS = 300_000
 const RETRY_MS = 300
-/** A call is forwarded to the leader, and once more if the leader has changed meanwhile. */
+/** A call is forwarded to the Raft leader, and once more if the leader changes meanwhile. */
 const HOPS_MAX = 2
 /** A change that conflicts with another one is computed again, at most this many times. */
 const ATTEMPTS = 20
-/** These calls are safe to repeat: a refusal is final even if an earlier attempt got no answer. */
+/** Calls that are safe to repeat. A refusal is final even if an earlier answer was lost. */
 const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
   'access',
   'keyspace-edit',
@@ -70,8 +70,8 @@ const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
   'tombstone-hold',
 ])
 /**
- * The leader proposes these changes only until their caller's deadline. After that the caller may
- * have made the opposite change: a late grant would undo a confirmed revocation.
+ * The leader proposes these changes only until their caller's deadline. After the deadline, the
+ * caller may have made the opposite change: a late grant would undo a confirmed revocation.
  */
 const TIMELY: ReadonlySet<LeaderMethod> = new Set(['access', 'keyspace-edit', 'members'])
 /** When the disk is low, tombstones kept for backups may take this share of the free space. */
@@ -100,7 +100,7 @@ export interface MembersServiceParts {
 interface Passed {
   readonly from: string
   readonly hops: number
-  /** Set for the methods of `TIMELY`. */
+  /** The caller's deadline. Set only for the methods in `TIMELY`. */
   readonly deadlineMs?: number
   /**
    * The connection to a leader broke before its answer arrived, so the change may have been made.
@@ -169,8 +169,8 @@ export class MembersService {
     from: string,
     deadlineMs: number,
   ): Promise<unknown> {
-    // Only nodes may set `hops` and `by`. Otherwise a client could make the voters forward a call
-    // for ever.
+    // Only nodes may set `hops` and `by` (the node that first asked). Otherwise a client could make
+    // the voters forward a call for ever.
     const forwarded = (from === '' ? undefined : params) as { hops?: number; by?: string } | null
     const { hops = 0, by = from } = forwarded ?? {}
     const { isRepeat = false, action } = (params ?? {}) as Partial<MembersParams>
@@ -182,7 +182,8 @@ export class MembersService {
         return await this.toLeader(method, params, passed)
       } catch (error) {
         const { code, message, applied } = error as CassioError
-        if (code === 'CASSIO_REFUSED' && passed.isUnclear && mayChange) throw doneBefore(message)
+        if (code === 'CASSIO_REFUSED' && passed.isUnclear && mayChange)
+          throw unknownOutcome(message)
         passed.isUnclear ||= applied === 'unknown'
         const isTimeUp = this.parts.time.refresh() + RETRY_MS >= deadlineMs
         if (code !== 'CASSIO_UNAVAILABLE' || hops > 0 || isTimeUp) throw error
@@ -200,7 +201,7 @@ export class MembersService {
 
   /**
    * Asks the leader to rebuild partitions from their other replicas, because this node's store has
-   * lost data of them.
+   * lost some of their data.
    */
   private async rebuild(partitions: readonly number[]): Promise<void> {
     const { membership, identity, logger } = this.parts
@@ -406,7 +407,7 @@ export class MembersService {
     return { epoch }
   }
 
-  /** Ends expired holds, which keep tombstones for backups; all holds if the disk is low. */
+  /** Ends expired tombstone holds (kept for backups). If the disk is low, ends all holds. */
   private tendHolds(map: ClusterMap): void {
     const { membership, store, stamper, identity, logger } = this.parts
     if (this.isEndingHolds) return
@@ -468,7 +469,7 @@ export class MembersService {
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
   }
 
-  /** Plans or makes the removal of lost datacenters that had most voters, so no node leads. */
+  /** Without a leader, plans or commits the removal of lost datacenters: see `Takeover`. */
   private async giveUp(
     view: ClusterView,
     { action, wish }: MembersParams,
@@ -644,7 +645,7 @@ function needsSpaceOfTombstones(store: CellStore): boolean {
 }
 
 /** The error for a resent change that was refused, although its first attempt may have worked. */
-function doneBefore(refusal: string): CassioError {
+function unknownOutcome(refusal: string): CassioError {
   const message = `the members may have changed as asked, but the connection to the leader was lost: check them (${refusal})`
   return new CassioError('CASSIO_REFUSED', message, { applied: 'unknown' })
 }

@@ -12,7 +12,7 @@ import { endHoldsAfterLoss } from './backups/tombstone-holds'
 import type { LevelRaiser } from './feature-level-raiser'
 import { acceptLossCommand, describePastLosses } from './plan/losses'
 
-/** Recovery waits this long after the start, so that other nodes can answer with a newer map. */
+/** Recovery (`--recover`) waits this long after the start, in case a peer has a newer map. */
 const RECOVER_AFTER_MS = 10_000
 /** If several nodes have `--recover`, each waits this much longer than the node before it. */
 const TURN_MS = 2_000
@@ -28,13 +28,11 @@ export interface RecoveryParts {
   readonly logger: Logger
 }
 
-/** The used values of the option `recover`. A use counts even if nothing was recovered. */
+/** Records which values of `--recover` have been used, even if nothing was recovered. */
 export interface UsedRecovery {
   /** `--recover` without an epoch (the value `true`) has been used. This is never reset. */
   readonly bare: boolean
-  /**
-   * The epoch that was last used as the value; 0 for none. A start without the option resets it.
-   */
+  /** The epoch last given to `--recover`; 0 for none. A start without the option resets it. */
   readonly epoch: number
 }
 
@@ -55,12 +53,13 @@ export function isUsed(used: UsedRecovery, recover: boolean | number): boolean {
 }
 
 /**
- * The option `recover`. When most voters are lost for good, members cannot change, so the lost
- * nodes cannot be replaced either. The node that is started with this option removes the lost
- * voters, and is the only voter from then on.
+ * Implements the option `recover`. When most Raft voters are lost for good, members cannot change,
+ * so the lost nodes cannot be replaced either. The node that is started with this option removes
+ * the lost voters, and is the only voter from then on.
  *
- * The node cannot distinguish lost nodes from nodes that start a little later. So each value of the
- * option works only once, and is recorded on disk as used before the node changes anything.
+ * The node cannot distinguish lost nodes from nodes that start a little later, so an option left in
+ * the settings would be dangerous. Therefore each value of the option works only once, and is
+ * recorded on disk as used before the node changes anything.
  */
 export class VoterRecovery {
   /** The next step; undefined while a step runs, and after the last one. */

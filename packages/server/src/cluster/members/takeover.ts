@@ -10,15 +10,15 @@ import type { PlannedChange } from './plan/plan'
 import { refuse } from './plan/plan-input'
 
 /**
- * A takeover from lost voters skips this many keyspace ids. The lost voters may have created
- * keyspaces that the survivors do not know, and clients or tokens may have their ids.
+ * A `Takeover` skips this many keyspace ids. The lost Raft voters may have created keyspaces that
+ * the survivors do not know, and clients or tokens may still refer to those ids.
  */
 const SKIPPED_KEYSPACES = 10_000
 
 /**
- * Returns the member that gives up the `lost` datacenters if the surviving voters cannot elect a
- * leader. It is the live survivor with the lowest seat (number in the cluster map). Returns
- * undefined if the voters can elect a leader. Pure.
+ * Returns the successor: the member that removes the `lost` datacenters if the surviving voters
+ * cannot elect a leader. It is the live survivor with the lowest seat (number in the cluster map).
+ * Returns undefined if the voters can elect a leader. Pure.
  */
 export function successorOf(view: ClusterView, lost: readonly string[]): number | undefined {
   if (lost.length === 0) return undefined
@@ -42,19 +42,21 @@ export interface TakeoverParts {
 }
 
 /**
- * Gives up datacenters that held the majority of the voters. No Raft leader can commit that change,
- * so one survivor (`successorOf`) makes it alone, and is the only voter afterwards, as with the
- * option `recover`. It then chooses further voters as any leader does.
+ * Removes lost datacenters that held the majority of the voters. No Raft leader can commit that
+ * change, so one survivor (`successorOf`) makes it alone, and is the only voter afterwards, as with
+ * the option `recover`. That successor then chooses further voters as any leader does.
  *
  * This replaces a vote, so it is done only if all of these hold:
  *
  * 1. The voters outside the lost datacenters are no majority, so they have no leader.
- * 2. No member that answers reaches a node of those datacenters: see `refuseAnswering`.
+ * 2. No member that answers reaches a node of the lost datacenters: see `refuseAnswering`.
  * 3. Most surviving members answer, so two groups of survivors cannot both take over.
- * 4. No survivor has a newer map, or is the leader: this map may not list the latest voters yet.
- * 5. No other member may have taken over already. If it crashed just afterwards, only it would have
- *    the new map, and it would return as a second leader. So a successor first announces itself to
- *    most survivors. They remember that until they restart, and any two majorities overlap.
+ * 4. No survivor has a newer map or is the leader. Otherwise the successor's map might not list the
+ *    latest voters.
+ * 5. It is certain that no other member has taken over already. If that member crashed just
+ *    afterwards, only it would have the new map, and it would return as a second leader. So a
+ *    successor first announces itself to most survivors, which remember the announcement until they
+ *    restart. Any two majorities overlap, so a later successor learns of it.
  *
  * That the lost nodes have stopped cannot be checked; the operator confirms it. The new map bans
  * their ids, so they stop as soon as they reach a survivor.

@@ -38,7 +38,7 @@ const ENTRY_BYTES_MAX = 256 * 1024
 /** After a write failed on a full disk, it is tried again after this many ticks. */
 const RETRY_TICKS = 25
 
-/** `recover` adds this to term and index: more than either grows between two recoveries. */
+/** `recover` adds this to the term and index. Neither grows this much between recoveries. */
 const RECOVERY_STEP = 1_000_000
 
 type RaftState = State<Buffer, Buffer>
@@ -92,7 +92,7 @@ export class Authority {
   /** The latest committed map that this voter knows. */
   map: ClusterMap | undefined
   private raft: Raft<Buffer, Buffer> | undefined
-  /** Pending proposals, by the identity of the command's buffer, which the log also holds. */
+  /** Pending proposals, keyed by their encoded command. Raft's log holds the same buffer. */
   private readonly proposals = new Map<Buffer, Proposal>()
   private readonly events: Event<Buffer, Buffer>[] = []
   private isStepping = false
@@ -224,8 +224,8 @@ export class Authority {
    * lost for good. Surviving voters follow this node, because its term and its log are ahead of
    * theirs. The lost voters must not be members of `map`.
    *
-   * The record is durable before the map is used. Otherwise a crash could leave a map whose only
-   * voter still waits for the lost ones.
+   * The new Raft state is durable before the map is used. Otherwise a crash could leave this node
+   * as the map's only voter, with a Raft state that still waits for the lost voters.
    *
    * @throws the disk's error; then nothing has changed.
    */
@@ -401,14 +401,14 @@ export class Authority {
 
 /**
  * Returns a term or index above that of every other voter. This node's value (`own`) may be 0, or
- * predate earlier recoveries. But each recovery removed a node, so there were at most
- * `removed.length` of them.
+ * may predate earlier recoveries, which have raised the other voters' values. But each recovery
+ * removed a node, so there were at most `removed.length` recoveries.
  */
 function aheadOfVoters(own: number, { removed }: ClusterMap): number {
   return Math.max(own + RECOVERY_STEP, 2 * RECOVERY_STEP * removed.length)
 }
 
-/** Applies a command to the map. An invalid change has no effect, on every voter alike. */
+/** Applies a command to the map. Every voter ignores an invalid change in the same way. */
 function changed(map: ClusterMap, command: Buffer): { map: ClusterMap; change?: MapChange } {
   try {
     const change = decodeMapChange(command, map)

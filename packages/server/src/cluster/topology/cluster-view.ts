@@ -26,14 +26,14 @@ export interface Row {
   readonly holders: readonly number[]
   /** The same nodes, but this node comes first if it is one of them. Reads ask these. */
   readonly readReplicas: readonly number[]
-  /** The nodes that receive writes: the read replicas, then the joining node. */
+  /** The nodes that receive writes: `readReplicas`, then the node that `move` adds, if any. */
   readonly targets: readonly number[]
   /** The replication factor from which quorums of the read replicas are computed. */
   readonly factor: number
   /** The factor in each datacenter that quorums use; undefined if datacenters are ignored. */
   readonly scheme?: Scheme | undefined
   readonly sites?: Sites
-  /** Usually undefined, because the partition does not move. */
+  /** The move of a replica that is under way; usually undefined. */
   readonly move: RowMove | undefined
   /** By consistency level; filled by `quorumOf`. */
   readonly quorums: (RowQuorum | undefined)[]
@@ -53,7 +53,8 @@ export function quorumOf(row: Row, level: ConsistencyCode): RowQuorum {
 
 /**
  * A cluster map as one node uses it: the members by seat (their fixed number), the link to each,
- * and each partition's replicas. Only the links change, when a member turns up at another address.
+ * and each partition's replicas. A view is immutable, except that a link is reassigned when a
+ * member turns up at another address, and that `suspected` is updated.
  */
 export class ClusterView {
   /** The placement table; with one table per datacenter, that of the first home datacenter. */
@@ -63,12 +64,14 @@ export class ClusterView {
   /** Whether replicas are set by datacenter. Until they are, no node counts as remote. */
   readonly hasDatacenters: boolean
   readonly ownDatacenter: string
+  /** This node's seat. */
   readonly ownIndex: number
   /** The epoch at which this node last saw the members or their addresses change. */
   readonly membersEpoch: number
+  /** The seats of all members, including this node. */
   readonly everyone: readonly number[]
   /**
-   * Whether the cluster's feature level guarantees that all members have the abilities of 0.3.0.
+   * Whether the cluster's feature level guarantees that all members can do what release 0.3.0 can.
    * Then it no longer matters what each peer has announced in its handshake.
    */
   readonly hasBaseline: boolean
@@ -200,7 +203,7 @@ export class ClusterView {
     return this.latestVersion
   }
 
-  /** Also works for former members. */
+  /** The datacenter of a member, or of a former member. */
   datacenterOf(seat: number): string | undefined {
     return this.sites.of(seat)
   }
@@ -339,7 +342,7 @@ export class ClusterView {
     return this.members[seat] === undefined ? -1 : seat
   }
 
-  /** Also works for former members. */
+  /** The address of a member, or of a former member. */
   addressOf(member: number): string {
     const id = this.map.seats[member]!
     const known = this.members[member] ?? this.map.removed.find((each) => each.id === id)

@@ -16,9 +16,9 @@ import { type Announced, blockersOf, reservesKeys } from './feature-level-core'
  *   features.require(FeatureLevel.keyspaces, 'keyspaces')   // where a client asks for it
  *   if (features.has(FeatureLevel.partialRepair)) …         // where there is another way
  *
- * Check only where a use begins. **Never check when another node sends a call or a cell:** that
- * node may have got the map first. Accepting is safe, because every member has stored the level
- * before any map has it.
+ * Check only on the node that starts using the feature. **Never check when another node sends a
+ * call or a cell:** that node may already have a cluster map with a higher level. Accepting is
+ * safe, because every member has stored a level on disk before any map has that level.
  */
 export class FeatureGate {
   /** Returns the addresses of members whose old keys use a prefix that this release reserves. */
@@ -96,7 +96,7 @@ export class FeatureGate {
   }
 }
 
-/** Why a node that announces this level cannot be a member; undefined if it can. Pure. */
+/** Why a node that supports only level `announced` cannot join; undefined if it can. Pure. */
 export function levelRefusal(
   map: Pick<ClusterMap, 'featureLevel'> | undefined,
   address: string,

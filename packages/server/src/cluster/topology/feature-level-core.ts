@@ -19,20 +19,22 @@ export interface LevelRequest {
 }
 
 /**
- * Decides when the cluster's feature level rises. The Raft leader runs it. Pure.
+ * Decides when the cluster's feature level rises. The Raft leader runs it. Each member *announces*
+ * the highest level that it supports. Pure.
  *
  *   idle ── all members announce more ──> asking ── all have confirmed ──> a change of the map
  *    ^──────────── any has failed ──────────┘
  *
  * 1. The leader asks each member to write the level into its store's manifest, and to confirm. From
  *    then on no release without that level starts on the member's directory.
- * 2. The leader proposes the level, for the epoch of the cluster map in which it has asked.
+ * 2. The leader proposes the level as a change of the cluster map. The change takes effect only if
+ *    the map still has the epoch that it had in step 1.
  *
- * Invariant: when the voters commit a level, every member of that map has it on its disk. The
- * change takes effect only at the epoch of step 1, so the members are those that have confirmed,
- * and a stored level never falls. Nodes that join later must support the level, and store it before
- * their first map. So no member can misread a feature, even if its own map is still old. In
- * particular, no voter is so old that it would drop the level from the change.
+ * Invariant: when the voters commit a level, every member of that map has the level on its disk.
+ * The epoch is unchanged, so the members are those that have confirmed, and a stored level never
+ * falls. Nodes that join later must support the level, and store it before their first map. So no
+ * member can misread a feature, even if its own map is still old. In particular, no voter runs a
+ * release so old that it would ignore the level in the change.
  *
  * Nothing here is durable. A new leader begins again, and members confirm again.
  *
@@ -75,7 +77,7 @@ interface Attempt {
   hasFailed: boolean
 }
 
-/** Whether this rise reserves key prefixes that clients could use in releases up to 0.3.0. */
+/** Whether a rise between these levels reserves key prefixes that were free up to 0.3.0. */
 export function reservesKeys(from: number, to: number): boolean {
   return from < FeatureLevel.keyspaces && to >= FeatureLevel.colocatedKeys && from < to
 }

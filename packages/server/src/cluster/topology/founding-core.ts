@@ -10,10 +10,10 @@ export interface Founder {
   readonly featureLevel?: number
 }
 
-/** One founding member's view of all founders: by address, a `Founder` as canonical JSON. */
+/** One founding member's view: each founder's description (`encodeFounder`), by address. */
 export type FoundingView = Readonly<Record<string, string>>
 
-/** Releases before 0.3.0 ignore a text with a `featureLevel`, so they never agree to found. */
+/** Releases before 0.3.0 ignore a description with a `featureLevel`, so they never found. */
 export function encodeFounder({ id, rack, datacenter, weight, featureLevel }: Founder): string {
   return JSON.stringify([id, rack, datacenter, weight, ...(featureLevel ? [featureLevel] : [])])
 }
@@ -56,7 +56,7 @@ export interface FoundingMessage {
  * member has the same, complete view of the members. Then all of them compute the same map.
  *
  * 1. Once a founder has reached all others, it sends them its own description.
- * 2. When it has all descriptions, it sends the digest of that view to all.
+ * 2. When it has all descriptions, its view is complete, and it sends the view's digest to all.
  * 3. When all digests equal its own, the founders have agreed.
  *
  * The members of a complete view never change, because another member may already have formed the
@@ -64,15 +64,15 @@ export interface FoundingMessage {
  *
  * Each description includes a feature level, so the founders agree on the level of the first map. A
  * founder may restart with another level. So all describe themselves with the lowest level that
- * they have seen, and levels may fall even in a complete view. That cannot give two maps, since a
- * second map needs a lower level from every founder. A founder that has formed the cluster reports
- * no other view afterwards, nor did it report a lower level before: its level never rises.
+ * they have seen, and levels may fall even in a complete view.
+ *
+ * Falling levels cannot lead to two different maps. Suppose that one founder has formed the
+ * cluster. A second map would need every founder to report a lower level. But this founder reports
+ * no other view afterwards. Nor did it report a lower level before, because its level never rises.
  *
  * Rejected: founding at level 0 and raising the level afterwards, because every new cluster would
  * wait for an election first. Also rejected: sending the view whenever it changes, which takes N³
- * messages.
- *
- * Pure.
+ * messages. Pure.
  */
 export class FoundingCore {
   private readonly founders = new Map<string, string>()
@@ -96,8 +96,8 @@ export class FoundingCore {
   }
 
   /**
-   * Sets this node's own description. There is none until it reaches all founders, because the
-   * feature level in it depends on theirs.
+   * Sets this node's own description. It is undefined until this node has reached all founders,
+   * because the feature level in the description depends on their levels.
    * @returns whether the description has changed.
    */
   describe(own: Founder | undefined): boolean {

@@ -4,12 +4,13 @@ import type { NodeSettings } from '../../base/common/options'
 
 /**
  * How long a node waits before it founds a cluster, if a member of an existing cluster has dialled
- * it or the option `join` is set. This also outlasts a host name's stale address of some seconds.
+ * it or the option `join` is set. The wait also covers the few seconds in which a host name may
+ * still resolve to an old address.
  */
 const LONG_WAIT_MS = 10_000
-/** The time that a member needs to dial this node and shake hands, after its back-off. */
+/** The time that a member needs to dial this node and shake hands, once its back-off ends. */
 const CALL_MS = 500
-/** The wait on one machine, in heartbeats: `Membership.tick` redials there with each one. */
+/** The wait on a loopback address, in heartbeats. Members redial those with every beat. */
 const LOOPBACK_BEATS = 3
 /** The wait is counted in steps, so that time in which this process stalls does not count. */
 const STEP_MS = 100
@@ -22,13 +23,14 @@ type GuardSettings = Pick<
 /**
  * Keeps founding members that have lost their disks from founding a second, empty cluster.
  *
- * An empty founder cannot tell its first start from a start after a loss. But the members of a
- * cluster never stop dialling each other's addresses, and each handshake names the cluster. So the
- * founder first listens for as long as a member's back-off may last, and each such handshake starts
- * a longer wait. While it waits, it does not describe itself to the other founders. Founding needs
- * all of them, so one handshake with one founder stops it.
+ * A founder without data cannot tell its first start from a start after losing its disk. But the
+ * members of a cluster never stop dialling each other's addresses, and each handshake names the
+ * cluster. So the founder first listens for as long as a member may pause between two dials (its
+ * back-off). Each handshake from a member starts a longer wait. While the founder waits, it sends
+ * the other founders nothing. Founding needs all founders, so one handshake with one of them
+ * prevents it.
  *
- * Members that are down or cut off for the whole wait cannot be heard.
+ * The guard cannot detect members that are down or cut off for the whole wait.
  *
  * Rejected: a long wait for all, which every new cluster would pay for. Also rejected: stopping a
  * cluster that is dialled by another one, because one forgotten node could then stop any cluster.
@@ -71,7 +73,7 @@ export class FoundingGuard {
     })
   }
 
-  /** Resolves when the first wait is over, or a cluster has called. Only one caller may wait. */
+  /** Resolves when the first wait ends, or a cluster's member dials. Await it only once. */
   async untilDecided(): Promise<void> {
     if (this.timer === undefined || this.caller !== undefined) return
     await new Promise<void>((resolve) => {
@@ -87,7 +89,7 @@ export class FoundingGuard {
     this.onDecided?.()
   }
 
-  /** This node has found a cluster to join, and will never found one. */
+  /** Forbids founding for good. Call it when this node has discovered a cluster to join. */
   forbid(): void {
     this.isForbidden = true
   }

@@ -15,11 +15,11 @@ import { foundCluster } from './found-cluster'
 import { FoundingCore, type FoundingMessage } from './founding-core'
 import { FoundingGuard } from './founding-guard'
 
-/** With each heartbeat, a founder repeats its message to this many others. */
+/** With each heartbeat, a founder repeats its FOUNDING message to this many others. */
 const REPEATS_PER_BEAT = 8
 /**
- * Above this many founders, they take turns to compute the map, because that can take seconds.
- * Usually the first founder has sent the map to all before it is the second one's turn.
+ * With more founders than this, they take turns to compute the first cluster map, because that can
+ * take seconds. Usually the first founder has sent the map to all before the second one's turn.
  */
 const SIMULTANEOUS_FOUNDERS_MAX = 9
 const BEATS_PER_TURN = 5
@@ -36,9 +36,10 @@ export interface FoundingOwner {
 }
 
 /**
- * Forms a new cluster. Founding members listen for a cluster that exists already (`FoundingGuard`),
- * and exchange their views until all have the same one (`FoundingCore`). Then they compute the map.
- * A founder that was away meanwhile gets the map from the others.
+ * Forms a new cluster. Founding members first listen for a cluster that exists already
+ * (`FoundingGuard`). They then exchange their views of who the founders are, until all views are
+ * the same (`FoundingCore`). Then they compute the map. A founder that was away meanwhile gets the
+ * map from the others.
  */
 export class Founding {
   readonly guard: FoundingGuard
@@ -46,7 +47,7 @@ export class Founding {
   private readonly repeats: Rotation<PeerLink>
   /** The `FoundingCore.version` that was last sent to all peers. */
   private sentVersion = 0
-  /** Once the founders have agreed: how many heartbeats this node waits to compute the map. */
+  /** How many heartbeats after the founders' agreement it is this node's turn to make the map. */
   private beatsToTurn: number
   /** The attempt to found the cluster that followed the guard's wait. */
   private founded: Promise<void> | undefined
@@ -107,7 +108,7 @@ export class Founding {
     void this.foundIfAgreed()
   }
 
-  /** Call it with each heartbeat. Repeats the message, so that a peer with a map sends the map. */
+  /** Call it with each heartbeat. Repeats the message; a peer that has the map then sends it. */
   tick(): void {
     if (this.isOver) return
     this.send(this.repeats.next(this.owner.peers, REPEATS_PER_BEAT))

@@ -30,7 +30,7 @@ const UNUSED_ROW: ReplicaRow = Object.freeze({ holders: Object.freeze([]), facto
  * share the tables: a keyspace with factor N uses the first N nodes of each partition.
  */
 export class GoalRows {
-  /** The only table, or that of the first home datacenter. */
+  /** The only table; with one per datacenter, that of the first home (QUORUM) datacenter. */
   readonly table: PlacementTable
   /** The ids of the members in all tables. */
   readonly memberIds: readonly string[]
@@ -77,7 +77,7 @@ export class GoalRows {
     return { holders, factor, scheme }
   }
 
-  /** Adds to each seat how many partitions of the default keyspace it should hold. */
+  /** Adds to `loads`, by seat, how many default-keyspace partitions each node should hold. */
   addLoads(loads: Uint32Array): void {
     const { replicationFactor, scheme } = this.blocks[0]!
     const { table, seats } = this.whole

@@ -78,8 +78,9 @@ const SKIPPED_EPOCHS = 100_000
 /**
  * Applies a change that removes lost voters, and that one node makes alone. The lost voters may
  * have gone on changing the map, and clients may have seen those maps. So the new map skips epochs
- * to be newer than any of them. A watch's cursor may come from such a map, so the removals and
- * `factorEpoch` also get the new epoch. Pure.
+ * to be newer than any of them. A watch's cursor may come from such a map too, and must seem older
+ * than the changes made here. So the removed members and `factorEpoch` (when a factor or scheme
+ * last changed) also get the new epoch. Pure.
  */
 export function afterLostVoters(map: ClusterMap, change: MapChange): ClusterMap {
   const next = applyChange(map, change)
@@ -103,7 +104,7 @@ function goalAfter(map: ClusterMap, change: MapChange): Goal {
   }
 }
 
-/** Whether a change sets a partition's factor or scheme itself, not merely that of its move. */
+/** Whether a change alters a row's present factor or scheme. Those of its move do not count. */
 function changesFactor(map: ClusterMap, { rows = [] }: MapChange): boolean {
   let placed: GoalRows | undefined
   const placedRow = (partition: number): ReplicaRow => {
@@ -138,7 +139,7 @@ function keptRows(map: ClusterMap, target: Goal, goal: GoalRows): Map<number, Re
 
 /**
  * All rows of a keyspace get a new version when it is created, dropped, restored or purged. So its
- * replicas refuse the requests of coordinators that do not know of that.
+ * replicas refuse requests from coordinators whose map predates that event.
  */
 function versionsAfter(map: ClusterMap, target: Goal, epoch: number): Uint32Array {
   if (target.keyspaces === map.keyspaces) return map.versions.slice()

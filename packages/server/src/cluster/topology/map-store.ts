@@ -21,8 +21,8 @@ export interface MapStoreOwner {
 
 /**
  * This node's cluster map. A new map is written to disk before it is used, and only newer maps
- * replace it. The map's feature level is written to the store's manifest first. Existing members
- * stored it when the level rose, but a node that founds or joins a cluster has not stored it yet.
+ * replace it. Before the map, its feature level is written to the cell store's manifest. Existing
+ * members stored the level when it rose, but a node that founds or joins a cluster has not yet.
  */
 export class MapStore {
   /** The map in use. */
@@ -83,7 +83,7 @@ export class MapStore {
       } catch (error) {
         this.next = undefined
         this.writing = undefined
-        // The node continues with the map in use. A node with a newer map sends it again.
+        // On a full disk, the node keeps the map in use. A peer will send the newer map again.
         const { code, cause } = error as CassioError
         const reason = code === 'CASSIO_DISK_FULL' ? cause : error
         if (isDiskFull(reason) && this.map !== undefined) return

@@ -69,7 +69,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   private readonly foundingText: string
   /** The last logged reason why each peer is away. The node never stops dialling a peer. */
   private readonly complaints = new Map<PeerLink, string>()
-  /** Callers of `reach`. */
+  /** The calls of `reach` that wait for a newer map. */
   private readonly waiting = new Set<(map: ClusterMap) => void>()
   readonly changes: MapExchange
   private lonelyBeats = 0
@@ -117,7 +117,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     return this.view === undefined ? this.founding.missing() : []
   }
 
-  /** Whether the cluster cannot form until a founding member comes, or an operator acts. */
+  /** Whether the cluster cannot form until a founding member starts, or an operator acts. */
   get isBlocked(): boolean {
     if (this.founding.guard.caller !== undefined) return this.settings.join.length === 0
     return this.peers.some(({ open, lastError }) => !open && lastError !== undefined)
@@ -204,7 +204,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.ports.logger.info('feature level stored', { featureLevel: level })
   }
 
-  /** This node has found a cluster to join. */
+  /** Call it when this node has discovered an existing cluster to join. */
   forbidFounding(): void {
     this.founding.guard.forbid()
   }
@@ -217,7 +217,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     for (const peer of this.peers) peer.close()
   }
 
-  /** Checks a peer that dials this node. @throws CassioError, which tells a non-member why. */
+  /** Checks a peer that dials this node. @throws CassioError that tells why it is refused. */
   admit(hello: Hello): void {
     const { nodeId, address, clusterId, founding, epoch = 0 } = hello
     const who = { nodeId: nodeId!, address: address!, clusterId: clusterId!, epoch }
@@ -245,8 +245,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   /**
-   * Refuses a connected node that has been removed, although its own map does not say so yet. No
-   * member dials it any more, so it would not learn of its removal otherwise.
+   * Refuses a connected peer that has been removed, although the peer's own map does not say so
+   * yet. No member dials that peer any more, so it would not learn of its removal otherwise.
    * @throws CassioError CASSIO_REFUSED.
    */
   refuseRemoved(nodeId: string): void {
@@ -336,8 +336,9 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.changes.authority.tick()
     if (this.view === undefined) this.founding.tick()
     else this.lookForSeeds()
-    // Dialling a closed local port is cheap, so it skips the back-off. A founder that restarts
-    // there without its data soon learns of the cluster, so `FoundingGuard` need not wait long.
+    // Dialling a closed local port is cheap, so such links skip the back-off. A founder that
+    // restarts on that port without its data is then dialled soon, so `FoundingGuard` need not wait
+    // long.
     for (const peer of this.byAddress.values()) {
       if (this.view !== undefined && isClosedLocalPort(peer)) peer.hurry()
     }
@@ -386,8 +387,8 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     const hasRisen = !isFirst && level > this.features.level
     this.founding.close()
     const known = new Set(this.byAddress.values())
-    // This node may have moved, and another member may have its address in the map now. So that
-    // address gets a link too: `addLink` skips only this node's real address.
+    // This node may have moved, so the address that the map lists for it may now belong to another
+    // member. That address gets a link too: `addLink` skips only this node's real address.
     for (const { address } of map.members) if (!this.byAddress.has(address)) this.addLink(address)
     this.view = new ClusterView(map, this.identity.nodeId, this.byAddress, this.view)
     // The links must start after `view` is set, because they send the epoch of this map. A peer
@@ -424,7 +425,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     }
   }
 
-  /** A peer may have been downgraded while the voters decided on a map that it cannot read. */
+  /** Refuses peers too old for this map. They may have been downgraded during the vote on it. */
   private refuseEarlierVersions(map: ClusterMap): void {
     for (const peer of this.peers) {
       try {

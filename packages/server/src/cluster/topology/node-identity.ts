@@ -90,7 +90,7 @@ const GENERATION_FILE = /^identity\.generation-(\d{1,15})$/
 
 /**
  * On a full disk, the generation is stored in the name of an empty file, which usually still fits.
- * The node must be able to start and serve reads then, but never with a generation it used before.
+ * The node must be able to start and serve reads even then, but it must never reuse a generation.
  */
 function generationPath(dataDirectory: string, generation: number): string {
   return `${dataDirectory}/identity.generation-${generation}`
@@ -122,7 +122,7 @@ function refuseOtherFounding(
     compare('the member list', known.members.join(','), given.members.join(','))
     compare("this node's address", known.address, given.address)
   }
-  // The factor may be just the default: the number of founding members, if at most three.
+  // Skip a factor that may just be the default: the number of founders, up to three.
   const isByDefault = map !== undefined && given.replicationFactor === given.members.length
   if (!isByDefault && !isJoining && map?.replicationFactor !== given.replicationFactor) {
     compare('the replication factor', known.replicationFactor, given.replicationFactor)
@@ -136,8 +136,8 @@ function refuseOtherFounding(
 }
 
 /**
- * Refuses another datacenter or rack once replicas are set by datacenter. Such a node may have been
- * moved, or have the wrong disk, and its replicas would not be where quorums assume them.
+ * Refuses a changed datacenter or rack once replicas are set by datacenter. The node may have been
+ * moved, or have the wrong disk, so its replicas would not be where quorums assume them to be.
  */
 function refuseOtherPlace(map: ClusterMap, nodeId: string, given: GivenPlace): void {
   const own = map.members.find(({ id }) => id === nodeId)

@@ -8,22 +8,22 @@ export type Fields = Readonly<Record<string, unknown>>
 
 /** One method of an interface between nodes. */
 export interface PeerMethod<Call, Answer> {
-  /** Its name in messages. */
+  /** The method's name on the wire. */
   readonly method: ControlMethod
   readonly timeoutMs: number | ((call: Call) => number)
   /**
-   * Validates another node's call; `serve` has already checked its partitions. Absent if the method
-   * checks its own parameters, so that its error can name the mistake.
+   * Validates another node's call, except for the partitions, which `PeerInterface.serve` checks.
+   * Absent if the method checks its own parameters, so that its error can name the mistake.
    */
   readonly isCall?: (call: Fields) => boolean
   /** Checks another node's answer. Absent if the answer has no content. */
   readonly isAnswer?: (answer: unknown, call: Call) => boolean
-  /** For peers of an earlier release that lack this method: `answer` stands in for their reply. */
+  /** For peers of an earlier release that lack this method: `answer` is used as their reply. */
   readonly earlier?: {
     readonly isEarlier: (peer: PeerLink | undefined) => boolean
     readonly answer: Answer
   }
-  /** True if the method also serves callers whose map has outdated replicas for the partition. */
+  /** True if the method is served even if the replicas have changed since the caller's epoch. */
   readonly anyEpoch?: boolean
 }
 
@@ -51,7 +51,7 @@ type Methods = Readonly<Record<string, Serve>>
  * local implementation, and `serve` answers only for partitions that this node holds.
  */
 export class PeerInterface<Peer extends object> {
-  /** From a method's name in messages to its name in `Peer`. */
+  /** From a method's name on the wire to its name in `Peer`. */
   private readonly names = new Map<string, string>()
   private readonly Remote: new (
     calls: Pick<PeerCalls, 'call'>,
@@ -113,7 +113,7 @@ export class PeerInterface<Peer extends object> {
     return new this.Current(own, view)
   }
 
-  /** Whether a method, by its name in messages, belongs to this interface. */
+  /** Whether the method with this name on the wire belongs to this interface. */
   has(method: string): boolean {
     return this.names.has(method)
   }

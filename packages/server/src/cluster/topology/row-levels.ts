@@ -9,8 +9,9 @@ import { type ClusterView, quorumOf, type Row } from './cluster-view'
 
 /**
  * Compares consistency levels on one partition's replicas (a `Row`), and groups the replicas by
- * datacenter. The *home* is the datacenters that decide on QUORUM and Paxos. Counts alone do not
- * say which level is stronger: THREE may ask more replicas than QUORUM, but none in the home. Pure.
+ * datacenter. The *home* is the set of datacenters that decide on QUORUM and Paxos. The number of
+ * replicas alone does not say which level is stronger: THREE may need more replicas than QUORUM,
+ * yet all three may be outside the home. Pure.
  */
 
 /** Whether every set of replicas that meets `level` also meets `other`. */
@@ -24,7 +25,7 @@ export function isMajority(row: Row, level: ConsistencyCode): boolean {
   return implies(row, level, QUORUM) && implies(row, QUORUM, level)
 }
 
-/** Whether a level is *weak*: a read at it may miss a write acknowledged at the same level. */
+/** Whether a level is *weak*: a read may miss a write, even if both use this level. */
 export function isWeak(row: Row, level: ConsistencyCode): boolean {
   if (row.scheme === undefined) return isBelowQuorum(level, row.factor)
   const { QUORUM, LOCAL_QUORUM } = ConsistencyLevel
@@ -44,8 +45,8 @@ export function avoidsHome(row: Row, level: ConsistencyCode): boolean {
 }
 
 /**
- * Whether a read may ignore a transaction's lock, and return the value from before. It may at a
- * weak level, and outside the home, where most keys show no lock anyway.
+ * Whether a read may ignore a transaction's lock, and return the value from before the transaction.
+ * That is allowed at a weak level, and outside the home, where most locks are not visible anyway.
  */
 export function mayPassLocks(row: Row, level: ConsistencyCode): boolean {
   return isWeak(row, level) || (row.scheme !== undefined && avoidsHome(row, level))
@@ -65,7 +66,7 @@ export interface RemoteReplicas {
 
 const REMOTE_REPLICAS = new WeakMap<Row, RemoteReplicas>()
 
-/** Call it only if `view.hasDatacenters`: then datacenters are fixed, so results are cached. */
+/** Requires `view.hasDatacenters`. No node changes its datacenter then, so caching is safe. */
 export function remoteReplicasOf(view: ClusterView, row: Row): RemoteReplicas {
   const known = REMOTE_REPLICAS.get(row)
   if (known !== undefined) return known
@@ -104,6 +105,6 @@ export function describeLack(
     const where = names.length === 0 ? '' : ` in datacenter${plural} ${names.join(' and ')}`
     return `${count} of ${seats.length} replicas${where} are live, ${required} are required`
   })
-  // While replicas change, the present and the next group may have the same numbers.
+  // During a move, the present and the next replicas may yield the same text.
   return [...new Set(lacks)].join('; ')
 }

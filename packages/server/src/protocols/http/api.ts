@@ -20,7 +20,7 @@ import { Router } from './router'
 
 /** How many requests of one connection may wait. Browsers and proxies send one at a time. */
 const EXCHANGES_MAX = 64
-/** The paths whose requests queue at the coordinator's `RequestGate`. All accept `timeout`. */
+/** Requests to these paths queue at the `RequestGate` under load. All accept `timeout`. */
 const GATED_PATHS: ReadonlySet<string> = new Set([
   '/v1/keys/{key...}',
   '/v1/counters/{key...}',
@@ -37,8 +37,8 @@ export interface Gate {
 }
 
 /**
- * Checks requests and passes them to their routes: framing, login, permissions, parameters and the
- * order of a connection's requests.
+ * Checks each request's framing, login, permissions and parameters, and passes the request to its
+ * route. The requests of one connection run in order.
  */
 export class Api {
   private readonly router: Router
@@ -77,7 +77,7 @@ export class Api {
       const name = this.names.get(route)!
       const need = needOfRoute(name)
       if (need !== 'anyone' || isChange) checkOrigin(request.headers)
-      // Checked before the login: requests may queue behind a wrong password, which takes a second.
+      // Checked before the login, because a wrong password takes a second and requests queue up.
       refuseTooManyWaiting(session)
       if (need !== 'anyone') {
         if (!this.gate.isOpen) await this.passGate(exchange)
@@ -211,7 +211,7 @@ function checkIfMatchSupported({ headers }: Route, ifMatch: string | undefined):
   throw new HttpProblem(412, 'this path does not support If-Match, because it has no ETag')
 }
 
-/** Whether the answer is a stream of events: the client accepts them, and the route has them. */
+/** Whether the answer is a stream of events: the client accepts one, and the route has one. */
 export function hasEvents({ answers }: Route, accept: string | undefined): boolean {
   return answers[200]?.content?.[EVENTS] !== undefined && (accept?.includes(EVENTS) ?? false)
 }

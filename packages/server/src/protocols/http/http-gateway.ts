@@ -21,8 +21,8 @@ import type { Http2Gateway, Http2Session } from './http2-gateway'
 /** The limit for a request's headers. Browsers and proxies send less than this. */
 const HEADER_BYTES_MAX = 16 * 1024
 /**
- * Limits anonymous connections: those that have not requested data yet. Probes and load balancers
- * need a few. Above the limit, the oldest one is closed.
+ * Limits anonymous connections: those that have so far sent only health probes, or no request that
+ * was accepted. Load balancers need a few. Above the limit, the oldest one is closed.
  */
 const ANONYMOUS_MAX = 256
 
@@ -37,7 +37,7 @@ const ANONYMOUS_MAX = 256
 export class HttpGateway {
   private readonly server: HttpServer
   private readonly sessions = new Map<HttpStream, HttpSession>()
-  /** HTTP/1 and HTTP/2 connections that have not requested data yet, the oldest first. */
+  /** The anonymous connections, of HTTP/1 and HTTP/2, the oldest first. */
   private readonly anonymous = new Set<HttpSession | Http2Session>()
   private readonly anonymousOutput = new AnonymousOutput()
   /** The sessions that each stand for a single HTTP/2 request, and not for a connection. */
@@ -64,7 +64,7 @@ export class HttpGateway {
     )
   }
 
-  /** The number of connections that have requested data. */
+  /** The number of connections that are no longer anonymous. */
   get clients(): number {
     return this.size - this.anonymous.size
   }
@@ -81,7 +81,7 @@ export class HttpGateway {
     return count
   }
 
-  /** Ends answers that would never end by themselves, because the node stops. */
+  /** Called when the node stops. Ends the answers that would never end by themselves. */
   endStreams(): void {
     for (const session of this.http2?.sessions ?? []) session.goAway()
     for (const { exchanges } of this.sessions.values()) {
@@ -112,7 +112,7 @@ export class HttpGateway {
     return this.adoptWith((admit) => this.http2!.adopt(connection, admit), askAdmission)
   }
 
-  /** Counts a new connection among the anonymous ones, until it is admitted. */
+  /** Opens a session, which is anonymous until `askAdmission` has accepted it as a client. */
   private adoptWith<Session extends HttpSession | Http2Session>(
     open: (admit: () => boolean) => Session,
     askAdmission: () => boolean,
@@ -133,7 +133,7 @@ export class HttpGateway {
     return session
   }
 
-  /** @param sharedSlot For an HTTP/2 request: the slot of its connection. */
+  /** @param sharedSlot For an HTTP/2 request: its connection's slot in the user's quota. */
   private serve(
     connection: Connection,
     askAdmission: () => boolean,
@@ -171,7 +171,7 @@ export class HttpGateway {
     if (session === undefined) return
     // HTTP/2 has frames instead of chunks.
     if (this.http2Requests.has(session)) response.removeHeader('Transfer-Encoding')
-    // Clients send absolute URLs to proxies.
+    // A client that is set up for a proxy sends an absolute URL. Its scheme and host are dropped.
     request.url = (request.url ?? '').replace(/^https?:\/\/[^/?]*\/?/i, '/')
     const [path = ''] = request.url.split('?', 1)
     if (!isHealthPath(path)) {
@@ -209,8 +209,9 @@ export class HttpGateway {
 const HOST = /^([\w.-]+|\[[\da-f:.]+\])(:\d{1,5})?$/i
 
 /**
- * Answers a request in plain text while TLS is required. A GET without credentials is redirected.
- * Any other request is refused: if it worked, its sender would go on revealing secrets and values.
+ * Answers a request that came unencrypted while TLS is required. A GET without credentials is
+ * redirected. Any other request is refused: if a redirect made it work, its sender would go on
+ * revealing secrets and values.
  */
 export function refusePlaintext(
   { method, url, headers }: HttpRequest,
@@ -220,7 +221,7 @@ export function refusePlaintext(
   const isHarmless = (method === 'GET' || method === 'HEAD') && !authorization && !cookie && !secret
   const isRedirected = isHarmless && HOST.test(host) && /^\/[!-~]*$/.test(url ?? '')
   const text = isRedirected ? '' : `${JSON.stringify(problemDocument(tlsRequired()))}\n`
-  // HTTPS uses the same port, even if that is HTTP's default.
+  // HTTPS is served on the same port as HTTP, so the URL must name even port 80.
   const location = `https://${/:\d+$/.test(host) ? host : `${host}:80`}${url}`
   response.writeHead(isRedirected ? 308 : 403, {
     ...(isRedirected ? { Location: location } : { 'Content-Type': PROBLEM_TYPE }),

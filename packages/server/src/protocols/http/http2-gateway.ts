@@ -7,8 +7,8 @@ import type { AnonymousOutput, AnonymousReader } from './exchange/anonymous-outp
 import type { HttpSession } from './exchange/http-session'
 
 /**
- * Open requests per connection. Some clients put all their subscriptions on one connection, as the
- * Rust client of Corrosion (a replicated SQLite) does.
+ * The limit for open requests per connection. Some clients put all their subscriptions on one
+ * connection, as the Rust client of Corrosion (a replicated SQLite) does.
  */
 const STREAMS_MAX = 1_000
 /**
@@ -34,7 +34,7 @@ export interface Http2Owner {
 export class Http2Gateway {
   readonly sessions = new Set<Http2Session>()
   private readonly server: Http2Server
-  /** Requests that have not been admitted, the oldest first. */
+  /** The requests without a completed login, the oldest first. */
   private readonly anonymous = new Set<Connection>()
   private readonly admitted = new Set<Connection>()
 
@@ -83,10 +83,11 @@ export class Http2Gateway {
 }
 
 /**
- * One connection with HTTP/2. It counts as one client from its first request for data on.
+ * One HTTP/2 connection. It counts as one client once it has requested data.
  *
  * Each request counts its own unread answer against the output budget. But output that was passed
- * to the socket stays there after its request was reset, so the connection counts that too.
+ * to the socket stays there after its request was reset, so the connection counts the socket's
+ * output too.
  */
 export class Http2Session implements InboundConnection, OutputHolder, AnonymousReader {
   isClient = false

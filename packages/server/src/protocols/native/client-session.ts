@@ -73,13 +73,13 @@ import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
 /** The longest timeout, as in the client's options. A more distant deadline is cut to it. */
 const REQUEST_MS_MAX = 600_000
-/** The limit for control calls in flight on one connection. Each may hold a page of a scan. */
+/** The most calls (not GET or PUT) in flight per connection. Each may hold a page of a scan. */
 const CALLS_MAX = 256
 /** A call up to this size is not charged to the memory budget: `CALLS_MAX` bounds such calls. */
 const SMALL_CALL_BYTES = 256
-/** A larger call may take milliseconds to decode, so a burst of them is spread over turns. */
+/** Calls above this size may take milliseconds to decode, so they are spread over turns. */
 const SLOW_CALL_BYTES = 16 * 1024
-/** A call is copied out of a frame above this size, so that the frame can be freed. */
+/** If a call's frame exceeds this size, the call is copied so that the frame can be freed. */
 const KEPT_FRAME_BYTES_MAX = 16 * 1024
 /**
  * The map `ClientSession.requests` packs each request's size and consistency level into one number.
@@ -87,14 +87,14 @@ const KEPT_FRAME_BYTES_MAX = 16 * 1024
  */
 const LEVEL_BITS = 4
 
-/** Calls besides scans whose answer may be as large as a page. */
+/** The methods, other than scans, whose answer may be as large as a page of a scan. */
 const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
 
 const NOTHING = Buffer.alloc(0)
 
 /**
  * A read-only node delays its refusal of writes until the client has been connected for this long.
- * By then the client knows other nodes, to which it can send the write.
+ * By then the client has discovered other nodes, to which it can send the write.
  */
 const DISCOVERY_MS = 100
 
@@ -108,7 +108,6 @@ interface Postponed {
 
 /** One client's native connection. It decodes requests and encodes answers. */
 export class ClientSession implements LinkOwner, Requester {
-  /** The total size of the requests in flight. */
   private bytesInFlight = 0
   private readonly requests = new Map<number, number>()
   private calls = 0
@@ -118,8 +117,8 @@ export class ClientSession implements LinkOwner, Requester {
   /** The id of the postponed request that is being served again; -1 if there is none. */
   private servedAgain = -1
   /**
-   * The latest deadline of all requests so far. After that time the client has given up on all of
-   * them, so postponed GETs use it as their deadline.
+   * The latest deadline of all GETs so far. After that time the client has given up on all of them,
+   * so postponed GETs use it as their deadline.
    */
   private lastDeadlineMs = 0
 
@@ -133,7 +132,7 @@ export class ClientSession implements LinkOwner, Requester {
   private readonly gate: RequestGate
   private readonly waiting: WaitingRequests
   private readonly connectedAtMs: number
-  /** The `membersEpoch` for which the client was last told to fetch the map. */
+  /** The last change of members (`membersEpoch`) that was announced to the client. */
   private announcedEpoch = 0
   private readonly unfollow: () => void
   private readonly slot: ConnectionSlot
@@ -261,7 +260,7 @@ export class ClientSession implements LinkOwner, Requester {
     else this.onPut(buffer, from, to)
   }
 
-  /** Counts a GET or PUT of a user with limits. @returns whether it has been refused. */
+  /** Counts a GET or PUT against its user's rate limit. @returns true if it was refused. */
   private isAboveRate(buffer: Buffer, from: number, to: number): boolean {
     if (to - from < Request.rest) return false
     const refusal = this.login.quota!.admitRequest(this.login)
@@ -335,8 +334,9 @@ export class ClientSession implements LinkOwner, Requester {
     let found: FoundValue | undefined
     try {
       found = await collections.assemble(key, header, this.levelOf(id), this.lastDeadlineMs)
-      // An older SDK gets an error if the collection is too large to send. But a mirror (the SDK's
-      // local copy of some keys) would retry for ever, so watched keys cause no error.
+      // An older SDK gets an error if the collection is too large to send. Watched keys are exempt:
+      // the read may come from a mirror (the SDK's local copy of some keys), which would retry for
+      // ever.
       const mayBeMirror = mayHaveMirrors(this) && watches.isFollowed(key)
       if (found && !this.knowsOmitted && !mayBeMirror) checkNotOmitted(found.kind, found.bytes)
     } catch (error) {
@@ -417,8 +417,9 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Makes a time to live absolute, unless it is already. Checks the stamp that the client has
-   * given, or the time that the new stamp must exceed.
+   * Converts the cell's time to live to an absolute expiry, unless `isAbsolute`. Also checks that
+   * the cell's stamp is not too far ahead. That field holds either the client's own stamp, or a
+   * time that the new stamp must exceed.
    * @returns false if the request has been refused.
    */
   private fixTimes(id: number, buffer: Buffer, cellAt: number, isAbsolute: boolean): boolean {
@@ -473,9 +474,9 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Whether to refuse a request so that its client fetches the cluster map. An old map only costs
-   * one more hop. But the client must learn of each change of members, or it would be stranded when
-   * the last node that it knows leaves.
+   * Whether to refuse a request so that its client fetches the cluster map. An old map usually
+   * costs only one more hop. But the client must learn of each change of members, or it would be
+   * stranded once all the nodes that it knows have left.
    */
   private needsNewMap(epoch: number): boolean {
     const { membersEpoch } = this.node
@@ -526,7 +527,7 @@ export class ClientSession implements LinkOwner, Requester {
     }
   }
 
-  /** @param isAdmitted Whether the call has passed `admitCall`, and was then postponed. */
+  /** @param isAdmitted True for a postponed call, which has already passed `admitCall`. */
   private async serveCall(id: number, body: Buffer, isAdmitted = false): Promise<void> {
     const { link } = this
     let takenBytes = 0
@@ -545,8 +546,8 @@ export class ClientSession implements LinkOwner, Requester {
       if (method === 'touch' && this.node.settings.readOnly) await this.untilPeersDiscovered()
       const admission = isAdmitted ? undefined : this.admitCall(method, params, deadlineMs)
       const refusal = admission instanceof Promise ? await admission : admission
-      // A page's size is unknown until it is read. Its memory is taken only after the wait, or a
-      // queue of calls would hold the memory that all other answers need.
+      // A page's size is unknown until it is read, so the maximum is reserved. That happens only
+      // after admission, or queued calls would hold the memory that all other answers need.
       const isScan = method === 'scan' || method === 'scan-by-key'
       const bytes = isScan || PAGE_METHODS.has(method) ? PAGE_BYTES_MAX : 0
       if (refusal !== undefined) this.refuseWith(id, refusal)
@@ -575,8 +576,8 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Charges a call's decoded parameters to the budget, and its body, which is kept with them.
-   * @returns the bytes that it has taken.
+   * Charges a call's body and its decoded parameters to the memory budget.
+   * @returns the number of bytes charged.
    * @throws CassioError CASSIO_OVERLOADED
    */
   private takeFor(params: unknown, body: Buffer): number {
@@ -586,8 +587,8 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Counts a call for its user's rate, and lets the call wait at the `RequestGate` if it must.
-   * @returns the refusal, if there is one. It is a promise only if the call waits.
+   * Counts a call against its user's rate limit, and queues it at the `RequestGate` if needed.
+   * @returns the refusal, if there is one. The result is a promise only if the call waits.
    */
   private admitCall(
     method: string,
@@ -608,8 +609,8 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /**
-   * Resolves when the client has had time to reach other nodes. A refused client tries those
-   * immediately, and gives up if it knows none.
+   * Resolves when the client has had time to discover other nodes. A refused client tries the other
+   * nodes immediately, and gives up if it knows none.
    */
   private untilPeersDiscovered(): Promise<void> {
     const leftMs = this.connectedAtMs + DISCOVERY_MS - this.node.nowMs()
@@ -617,7 +618,7 @@ export class ClientSession implements LinkOwner, Requester {
     return sleep(this.node.transport.timers, leftMs)
   }
 
-  /** Returns a request's deadline. Clients may send any number, even infinity. */
+  /** Returns a request's deadline, capped: clients may send any number, even infinity. */
   private deadlineOf(bytes: Buffer, at: number): number {
     return Math.min(bytes.readDoubleBE(at), this.node.nowMs() + REQUEST_MS_MAX)
   }
@@ -686,7 +687,7 @@ function takeAbsoluteFlag(buffer: Buffer, cellAt: number): boolean {
   return isAbsolute
 }
 
-/** Relabels Redis data types as bytes in a scan page, in place, for clients that lack them. */
+/** For clients without Redis data types: relabels a scan page's values as bytes, in place. */
 function withKnownKinds(page: unknown): unknown {
   const { cells } = page as PackedScanPage | ScanPage
   for (const each of Buffer.isBuffer(cells) ? [cells] : cells)

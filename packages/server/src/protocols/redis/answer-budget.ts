@@ -6,11 +6,10 @@ import {
 } from '../../base/transport/output-budget'
 import type { ReplyOrder } from './protocol/reply-order'
 
-/** The connection whose unsent answers an AnswerBudget counts. */
 export interface AnswerBudgetOwner extends Omit<OutputHolder, 'trim'> {
   /** How many bytes of answers were written and are waiting for the client. */
   readonly outputBytes: number
-  /** The part of `outputBytes` that is not counted among the shared messages of subscribers. */
+  /** `outputBytes` without the pub/sub messages, which are shared and counted elsewhere. */
   unsharedBytes(): number
 }
 
@@ -20,9 +19,9 @@ interface PostponedRead {
   readonly bytes: number
 }
 
-/** The memory taken by parts of answers that are not complete yet. */
+/** The memory taken by the values collected so far for answers that are not complete yet. */
 interface Gathering {
-  /** These parts belong to requests whose numbers are below this one. */
+  /** The values belong to requests numbered below this. Requests are numbered in order. */
   readonly until: number
   bytes: number
 }
@@ -104,15 +103,16 @@ export class AnswerBudget implements OutputHolder {
   }
 
   /**
-   * Counts an answer that was written without asking `admits`. This cannot wait for the next flush:
-   * by then its command's reserved memory (`ValueBudget`) may have gone to another command.
+   * Counts an answer that was written without a call of `admits`. Counting cannot wait for the next
+   * flush: by then the memory that the command had reserved (`ValueBudget`) may have gone to
+   * another command.
    */
   count(): void {
     const needed = this.owner.outputBytes + this.order.bytes + this.gatheredBytes
     if (needed > this.share.lease) this.share.trim(needed)
   }
 
-  /** Returns memory to the node that this connection no longer needs. */
+  /** Gives the memory that this connection no longer needs back to the node. */
   trim(): void {
     const { order, gatherings, owner } = this
     while (gatherings.length > 0 && gatherings[0]!.until <= order.head) {

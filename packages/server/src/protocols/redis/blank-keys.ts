@@ -4,14 +4,15 @@
  * EXEC detects a change by comparing versions. But a blank key that is created and deleted is blank
  * again once its tombstone is purged, so EXEC could miss the change. Only the blank version can
  * recur like this. A tombstone stays for at least `repairLagMs`. So blank keys are read repeatedly:
- * if two reads within half of that time find a key blank, it did not change between them. The other
- * half is a margin for EXEC itself and for clock skew.
+ * if two reads within half of that time find a key blank, the key did not change between them. The
+ * other half is a margin for EXEC itself and for clock skew.
  *
- * `RereadKeys` bounds these reads. If it stops a connection's reads, that connection still has half
- * of `repairLagMs` for its EXEC. A later EXEC answers null.
+ * `RereadKeys` limits how many keys a node rereads. If it stops a connection's reads, that
+ * connection still has half of `repairLagMs` for its EXEC. A later EXEC answers null.
  *
- * Rejected: to write a tombstone at WATCH, which must remain a read; and to refuse every late EXEC,
- * because a slow client would never succeed.
+ * Rejected:
+ * - Writing a tombstone at WATCH: WATCH must remain a read.
+ * - Refusing every late EXEC: a slow client would never succeed.
  */
 import type { Timer, Timers } from '@cassiopeia/env'
 import { invariant, KeyMap, NO_STAMP } from '@cassiopeia/protocol'
@@ -20,27 +21,27 @@ import { versionIn } from '../../services/keys/key-operation'
 export const BLANK_VERSION = versionIn({ value: undefined, changed: NO_STAMP })
 
 /**
- * The gap allowed between two reads is at least this: half of the default `repairLagMs`. With less,
- * ordinary delays would make EXEC fail.
+ * Two reads of a key may be half of `repairLagMs` apart. This is a floor for that allowed gap, and
+ * half of the default `repairLagMs`. With a smaller gap, ordinary delays would make EXEC fail.
  */
 const GAP_MS_MIN = 5_000
-/** A key is read this many times within the gap, so that some reads may fail. */
+/** A key is read this many times per allowed gap, so that a few failed reads do no harm. */
 const READS_PER_GAP = 4
 
 /** A node rereads at most this many keys. On three nodes that costs about 1/3 of a core. */
 export const REREAD_KEYS_MAX = 10_000
 
 /**
- * Counts the keys that a node reads repeatedly, by watcher: a connection's `BlankKeys`. A watcher
- * may have half of the limit. The oldest watchers give way to new ones, because an abandoned WATCH
- * never gets its EXEC. Pure.
+ * Counts the keys that a node rereads, for each watcher (the `BlankKeys` of one connection). One
+ * watcher may use half of `REREAD_KEYS_MAX`. At the limit, the oldest watchers are closed first,
+ * because they may be abandoned WATCHes that never get an EXEC. Pure.
  */
 export class RereadKeys {
   /** How many keys each watcher has, the oldest first. */
   private readonly counts = new Map<BlankKeys, number>()
   private total = 0
 
-  /** Call it before each round of reads. It closes the watchers that do not fit, even this one. */
+  /** Call it before each round of reads. Closes watchers over the limit, maybe `watcher` too. */
   count(watcher: BlankKeys, keys: number): void {
     this.total += keys - (this.counts.get(watcher) ?? 0)
     this.counts.set(watcher, keys)
@@ -81,7 +82,7 @@ export class BlankKeys {
     this.timer = this.planReads()
   }
 
-  /** @param readMs When the read began that found the key blank. */
+  /** @param readMs The start time of the read that found the key blank. */
   add(name: string, readMs: number): void {
     this.readMs.set(name, readMs)
   }
@@ -109,7 +110,7 @@ export class BlankKeys {
   private async readAll(): Promise<void> {
     this.parts.rereadKeys.count(this, this.readMs.size)
     if (this.isClosed) return
-    // A key whose read fails keeps its time, and is overdue unless a later read succeeds.
+    // A failed read leaves `readMs` as it is, so the key gets overdue unless a later read works.
     await this.parts.forEach([...this.readMs.keys()], (name) => this.read(name)).catch(() => {})
     if (this.isClosed || this.mayHaveChanged()) this.close()
     else this.timer = this.planReads()

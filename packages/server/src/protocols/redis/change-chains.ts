@@ -14,16 +14,17 @@ import type { RespSession } from './resp-session'
  *    the open chain of its key, unless that would hide a change from a watch or a blocked client.
  *    All other requests for that key wait, as `ReplyOrder` says.
  * 2. Then the chain runs, on this node, or on the node to which a contended key is forwarded.
- * 3. The operation may end early, because of its time or the size of its replies. The rest of the
- *    chain runs when all earlier answers are written and the client reads them.
+ * 3. The operation may end early, if it takes too long or its replies get too large. The rest of
+ *    the chain runs when all earlier answers are written and the client reads them.
  * 4. If the operation fails, all commands that have no answer yet fail with it.
  *
  * A connection never has two operations on one key in progress. So its commands keep their order
- * whatever happens to a round. Rejected: an operation for each command, in the key's queue. That
- * queue lets an operation overtake one that waits for a lock, a later ballot or memory.
+ * whatever happens to a round. Rejected: queueing a separate operation for each command. The key's
+ * queue would reorder them: it lets an operation overtake another that waits for a lock, a later
+ * ballot or memory.
  */
 
-/** Commands that remove elements. Pops are recognised by `mayBeIdle`, but these lack it. */
+/** Commands that remove elements but lack `mayBeIdle`, by which `mayJoin` recognises pops. */
 const STREAM_REMOVALS: ReadonlySet<string> = new Set(['xdel', 'xtrim'])
 
 /** One command of a chain. */
@@ -55,7 +56,7 @@ export class ChangeChains {
     return this.cut.length > 0
   }
 
-  /** Returns the chain that a request may join; undefined if it needs one of its own. */
+  /** Returns the chain that a request may join; undefined if the request needs a new chain. */
   find(
     spec: CommandSpec,
     hash: number,
@@ -71,7 +72,7 @@ export class ChangeChains {
   }
 
   /**
-   * Adds a command that has `update`. It is answered through the session's writer.
+   * Adds a command to a chain. Its spec must have `update`. The session's writer answers it.
    * @param found The result of `find`.
    * @throws ReplyError for wrong arguments.
    */
@@ -94,7 +95,7 @@ export class ChangeChains {
     if (next >= 0) this.resume(cut.splice(next, 1)[0]!)
   }
 
-  /** The rest of a chain has waited for its client, so its keyspace is checked again. */
+  /** Runs the rest of a chain. Checks that its keyspace was not dropped during the wait. */
   private resume(chain: Chain): void {
     try {
       this.session.keyspace.check()
@@ -109,7 +110,7 @@ export class ChangeChains {
     const { chainBytesMax, keyService, waiters } = this.session.gateway
     // A chain stores only its last value, so a watch would get one event for all its commands.
     if (bytes >= chainBytesMax || keyService.isFollowed(key)) return false
-    // A command must not remove an element for which a blocked client has waited.
+    // A blocked client must get its chance at a new element before the chain removes it again.
     const mayRemove = update!.mayBeIdle === true || STREAM_REMOVALS.has(name)
     return !(mayRemove && waiters.has(key))
   }

@@ -12,7 +12,7 @@ import type { PlanContext } from './resp-gateway'
 import type { RespSession } from './resp-session'
 import type { Subcommands } from './subcommands'
 
-/** The key hash of requests that need not wait for others. NaN equals no hash, not even itself. */
+/** Stands for the key hash of a request that waits for no other. NaN never equals a hash. */
 export const NO_KEY = Number.NaN
 
 /** The client for which a command runs. It may be connected to another node. */
@@ -85,12 +85,12 @@ export interface CommandSpec {
   /**
    * Rewrites the arguments for a keyspace, if prefixing the keys is not enough (`whole-keys.ts`).
    * The result must be self-contained, because the command may run later or on another node.
-   * @param args Their keys have the keyspace's prefix already.
+   * @param args The arguments, in which the keys already have the keyspace's prefix.
    */
   readonly withKeyspace?: (keyspace: ClientKeyspace, args: Buffer[]) => Buffer[]
   /**
-   * Whether the command waits until all earlier requests of the connection are answered, and later
-   * ones wait for it.
+   * Whether the command waits until all earlier requests of the connection are answered. Later
+   * requests then wait for the command.
    */
   readonly alone?: boolean
   /**
@@ -129,28 +129,27 @@ export interface CommandSpec {
   /** Called between MULTI and EXEC. May return a command that EXEC runs in place of this one. */
   readonly whenQueued?: (session: RespSession, args: readonly Buffer[]) => Command | undefined
   /**
-   * Called before an error is answered, also if `run` was not reached. For commands on whose effect
-   * the client's next requests rely.
+   * Called before the command is answered with an error, even if `run` was not reached. It is for
+   * commands such as WATCH, whose failure must affect the client's next requests.
    */
   readonly onFailed?: (session: RespSession) => void
   /** For commands on one key: returns the command's effect as a function of the key's value. */
   readonly plan?: KeyPlan
   /**
-   * Set if `run` does nothing but change the key by `plan`, with these options. The command may
-   * then run as a part of a chain instead: see `change-chains.ts`.
+   * Set if `run` does nothing but apply `plan` to the key, with these options. The command may then
+   * be batched with other changes of that key instead: see `change-chains.ts`.
    */
   readonly update?: Pick<UpdateOptions, 'mayBeIdle'> | undefined
   /**
    * @param args The arguments without the name. The command may keep and change the array.
-   * @param keyspace For commands on all keys, if a script has selected a different keyspace.
+   * @param keyspace The keyspace that a script has selected. Used by commands on all keys.
    * @throws ReplyError, CassioError
    */
   run(session: RespSession, args: Buffer[], keyspace?: ClientKeyspace): Reply | Promise<Reply>
 }
 
 /**
- * Returns the plan of a command that concerns only its first argument; undefined for other
- * commands.
+ * Returns the command's `plan` if its first argument is its only key; otherwise undefined.
  * @param args The arguments, including the key.
  */
 export function planOn({ plan, keys }: CommandSpec, args: readonly Buffer[]): KeyPlan | undefined {
@@ -162,14 +161,16 @@ export class Command {
   constructor(readonly spec: CommandSpec) {
     const { keysIn, alone, isTransaction, multiKey } = spec
     if (keysIn === undefined) return
-    // `hashOf` and `Transaction` do not see the keys of `keysIn`, so the command waits for all.
+    // `hashOf` and `Transaction` cannot see keys that only `keysIn` finds ("movable keys"), so such
+    // a command must wait for all earlier requests.
     invariant(alone === true || isTransaction === true, 'a command with movable keys waits for all')
     invariant(multiKey !== undefined, 'a command with movable keys can be part of a transaction')
   }
 
   /**
-   * Returns the hash of the request's only key, by which requests are ordered. Otherwise returns
-   * `NO_KEY`, `EVERY_KEY` or `IN_ORDER`, which say which other requests it waits for.
+   * Returns the hash of the request's key. Requests with the same hash run in order. A request that
+   * has no single key to be ordered by gets `NO_KEY` (waits for nothing), `EVERY_KEY` (runs alone)
+   * or `IN_ORDER` (a transaction).
    */
   hashOf(request: RequestReader, { id, prefix }: ClientKeyspace): number {
     const { keys, alone, isTransaction } = this.spec
@@ -182,7 +183,7 @@ export class Command {
     const isSingle = keys.last === keys.first || count <= keys.first + keys.step
     if (!isSingle) return EVERY_KEY
     if (id === 0) return keyHash(source, starts[keys.first]!, ends[keys.first]!)
-    // Hashed with the keyspace's prefix, as `KeyRequests` does for its requests on this key.
+    // The hash includes the keyspace's prefix, so that it matches the hash in `KeyRequests`.
     const key = Buffer.concat([prefix, source.subarray(starts[keys.first], ends[keys.first])])
     return keyHash(key, 0, key.length)
   }

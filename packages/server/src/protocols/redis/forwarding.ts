@@ -13,8 +13,10 @@ import { FORWARDED_BYTES_MAX } from './resp-gateway'
 
 /**
  * Forwards Redis commands to another node, which runs them in `commands/forwarded-commands.ts`.
- * When several nodes keep changing the same keys, their atomic operations interrupt each other, so
- * one node executes them all. A node outside the keys' home datacenters forwards all changes.
+ * There are two reasons to forward:
+ * - When several nodes keep changing the same keys, their atomic operations interrupt each other.
+ *   So one node executes all these operations.
+ * - A node outside the keys' home datacenters forwards all changes.
  *
  * The client must not notice the forwarding. So the other node only changes the keys, and returns
  * all other effects: the replies, the messages that scripts have published, and which keys have
@@ -32,8 +34,8 @@ export interface ForwardedCommands {
   /** The watched keys, each with the version that it had at WATCH. */
   readonly watched: readonly (readonly [Buffer, string])[]
   /**
-   * Whether the commands were queued by MULTI. If the node refuses one, none may take effect. Nodes
-   * of earlier releases neither send nor read this field.
+   * Whether the commands were queued by MULTI. If so, and the receiver refuses one of them, none
+   * may take effect. Nodes of earlier releases neither send nor read this field.
    */
   readonly isTransaction?: boolean | undefined
   readonly version: 2 | 3
@@ -43,8 +45,8 @@ export interface ForwardedCommands {
    */
   readonly login?: ForwardedLogin | undefined
   /**
-   * Asks for a `ForwardedAnswer`. Nodes of earlier releases neither send nor read this: they answer
-   * with the encoded replies alone, and publish the messages themselves.
+   * If set, the receiver answers with a `ForwardedAnswer`. Nodes of earlier releases ignore this
+   * field and never send it. They answer with only the replies, and publish messages themselves.
    */
   readonly origin?: Origin | undefined
   /** The sender's map epoch, to detect a keyspace that was since dropped or renamed. */
@@ -68,7 +70,7 @@ export interface ForwardedAnswer {
   readonly changed: readonly Buffer[]
 }
 
-/** The overhead that is added to the size of each forwarded word, key or reply. */
+/** The overhead that is counted for each forwarded word, key or reply, besides its size. */
 export const PART_BYTES = 16
 const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
@@ -127,7 +129,7 @@ export function forwardedBytes(parts: readonly Buffer[]): number {
   return parts.reduce((sum, { length }) => sum + length + PART_BYTES, 0)
 }
 
-/** A false negative only costs time: the other node declines if a script publishes after all. */
+/** Guesses whether a script publishes. A miss only costs time: the other node declines. */
 function mayPublish([name, source]: Words): boolean {
   return name!.includes('eval') && PUBLISHES.test(source!.toString('latin1'))
 }

@@ -25,22 +25,22 @@ import { valueText } from './value-text'
 export interface KeyCommandSpec extends Omit<CommandSpec, 'run' | 'keys'> {
   readonly plan: KeyPlan
   /**
-   * Whether the command tolerates another change between its read and its write. That is harmless
-   * if the command keeps, replaces or deletes the whole value. Such a command also works in a
-   * cluster with nodes of an earlier release, which have no atomic operations.
+   * Whether another client may change the key between this command's read and its write. Such a
+   * race is harmless if the command keeps, replaces or deletes the whole value. These commands also
+   * work in a cluster with nodes of an earlier release, which have no atomic operations.
    */
   readonly mayRace?: boolean
   /** Whether the command often changes nothing, like a pop from an empty list. */
   readonly mayBeIdle?: boolean
 }
 
-/** After a read of a larger value, which may be slow, the key's next request waits a turn. */
+/** Reading a value above this size may be slow, so the key's next request waits a turn. */
 const QUICK_BYTES_MAX = 2 * 1024
 const ONE_KEY = Object.freeze({ first: 1, last: 1, step: 1 })
 
 /**
  * Defines a command on one key, its first argument. A command with the flag 'write' changes the
- * value atomically; others only read it.
+ * value atomically; other commands only read the value.
  */
 export function keyCommand(spec: KeyCommandSpec): CommandSpec {
   const { plan, mayRace = false, mayBeIdle = false, arguments: args = [] } = spec
@@ -128,9 +128,9 @@ function readKey(
   operation: KeyOperation<Reply>,
 ): Reply | Promise<Reply> {
   const { keyService, knownReplies } = gateway
-  /** The reply's key in the `knownReplies` cache. Set only for large collections. */
+  /** The reply's key in the `knownReplies` cache. Set only for large (multi-cell) collections. */
   let name: string | undefined
-  /** If the latest call of `answer` below found a large collection: that collection's header. */
+  /** The header, if the latest call of `answer` (below) found a large collection. */
   let header: FoundValue | undefined
   /** A reply that needs no further reads, and so can be returned synchronously. */
   let final: Encoded | undefined
@@ -143,10 +143,10 @@ function readKey(
   const answer = (borrowed: FoundValue | undefined) => {
     header = borrowed?.kind === HEADER_KIND ? borrowed : undefined
     const { reply } = operation(borrowed)
-    // A large collection's elements stay valid, so the writer can encode a long reply later.
+    // A large collection's elements outlive this call, so a long reply can be encoded later.
     if (borrowed === undefined || (header !== undefined && isLong(reply))) return reply
-    // The reply may point into the borrowed bytes, which are valid only during this call. Encoding
-    // it now avoids copying the whole value, of which the reply is usually a small part.
+    // The reply may point into the borrowed bytes, which are valid only during this call. So it is
+    // encoded now. The alternative is to copy the whole value, which is usually much larger.
     const encoded = new Encoded(writer.encode(reply))
     if (header === undefined && borrowed.bytes.length <= QUICK_BYTES_MAX) final = encoded
     return encoded
@@ -162,7 +162,7 @@ function readKey(
   })
 }
 
-/** Whether a read at this level may return stale elements. Its reply must not be cached. */
+/** Whether a read at this level may return stale elements. If so, its reply is not cached. */
 function mayMissElements({ node }: RespGateway, level: ConsistencyCode): boolean {
   const { ONE, LOCAL_ONE, QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
   if (node.coordinator.shared.view?.hasDatacenters !== true)

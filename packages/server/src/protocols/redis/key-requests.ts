@@ -63,7 +63,7 @@ export class KeyRequests {
     if (!this.order.admits(hash, gathered.count)) return BeginResult.later
     const partition = partitionOfKeyAt(source, from, to, hash, shared.view!.table.partitionBits)
     if (!reads.isLocalRead(partition, level)) {
-      // The gathered GETs came first, so they must get their request numbers first.
+      // `get` gathers local reads into a batch. Those came first, so they must be numbered first.
       this.readGathered(level)
       this.read(level, source, from, to, partition, hash)
       return BeginResult.yes
@@ -74,7 +74,7 @@ export class KeyRequests {
     return BeginResult.yes
   }
 
-  /** Executes the GETs that `get` has batched. Call it before any other request or yield. */
+  /** Executes the GETs that `get` has gathered. Call it before other requests and yielding. */
   readGathered(level: ConsistencyCode): void {
     const { gathered, node } = this.gateway
     const { source, from, to, partitions, hashes, count } = gathered
@@ -130,8 +130,8 @@ export class KeyRequests {
   }
 
   /**
-   * Repeats the GETs that were postponed for lack of memory for their answers, in request order, as
-   * long as `answers` allows.
+   * Repeats the GETs that were postponed because there was no memory for their answers. They run in
+   * request order, as long as the budget `answers` has memory.
    * @param keyspace The connection's keyspace. It may have been dropped while the reads waited.
    */
   readPostponed(level: ConsistencyCode, answers: AnswerBudget, keyspace: ClientKeyspace): void {

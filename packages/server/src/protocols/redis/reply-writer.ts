@@ -28,7 +28,7 @@ import type { RespGateway } from './resp-gateway'
 import { valueText } from './value-text'
 
 const OK_BYTES = encodeReply(OK, 2)
-/** A larger answer is charged to the memory budget now, a smaller one at the next flush. */
+/** An answer above this size is charged to the budget now, others at the next flush. */
 const COUNTED_BYTES_MIN = 4 * 1024
 /**
  * Pending answers of this size are sent without waiting for the end of the event loop turn. Their
@@ -40,7 +40,8 @@ export const EARLY_BYTES = 48 * 1024
 const SMALL_BYTES = 64 * 1024
 /**
  * The pages of the output buffer can be reused only once the client has read all output, which may
- * never happen. After this many bytes without that, the pages are left to the garbage collector.
+ * never happen. If this many bytes are sent and the client never catches up, the pages are left to
+ * the garbage collector.
  */
 const BEHIND_BYTES_MAX = 16 * 1024 * 1024
 /** Limits the published messages that wait until a client's subscription is confirmed. */
@@ -62,8 +63,8 @@ export interface ReplyWriterOwner {
 }
 
 /**
- * Sends the answers of one connection in the order of the requests, whose numbers come from
- * `order`. An answer that is ready early is parked until those before it are written.
+ * Sends the answers of one connection in the order of the requests. `order` numbers the requests.
+ * An answer that is ready early is parked until the answers before it are written.
  */
 export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   readonly order = new ReplyOrder()
@@ -122,7 +123,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     } else this.park(number, OK_BYTES)
   }
 
-  /** Answers a GET. If the value does not fit into the budget, it is read again later. */
+  /** Answers a GET. A value that does not fit into the budget is dropped and read again later. */
   answerValue(number: number, cell: Buffer, at: number): void {
     if (this.owner.closed) return
     const to = at + cellSize(cell, at)
@@ -150,7 +151,8 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
   }
 
   answer(number: number, reply: Reply): void {
-    // Some clients repeat a whole pipeline if its first request fails with certain errors.
+    // Some clients repeat a whole pipeline if one request fails with an error such as TRYAGAIN. So
+    // such an error is replaced if more requests follow.
     const isOneOfMany = reply instanceof ReplyError && this.isFollowed(number)
     const sent = isOneOfMany ? unrepeatable(reply) : reply
     if (sent instanceof ReplyError) this.gateway.errors.add(sent)
@@ -192,15 +194,15 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
 
   /**
    * Holds back published messages until the answer that confirms the first subscription is sent.
-   * Above `HELD_BYTES_MAX` the oldest are dropped, as if the client had subscribed after them.
+   * Above `HELD_BYTES_MAX` the oldest are dropped, as if the client had subscribed later.
    */
   holdMessages(): void {
     this.held ??= { messages: [], bytes: 0 }
   }
 
   /**
-   * Calls `run` once all earlier single-key requests have been answered. Delayed requests start in
-   * their original order. Unlike a request that runs alone, they do not hold up later requests.
+   * Calls `run` once all earlier single-key requests have been answered. Requests that are delayed
+   * in this way start in their original order, and do not hold up later requests.
    */
   afterKeys(run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const number = this.order.lastWithKey()
@@ -256,14 +258,14 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     const { connection, out } = this
     const isBehind = connection.bufferedBytes > 0
     const bytes = out.pendingBytes
-    const isLittle = isBehind && bytes > 0 && bytes < EARLY_BYTES
+    const isSmallWriteToSlowClient = isBehind && bytes > 0 && bytes < EARLY_BYTES
     this.behindBytes += bytes
     connection.writeAll(isBehind ? out.takeCopied() : out.take())
     const waiting = connection.bufferedBytes
     if (waiting === 0) this.releaseOutput()
     // Below the high-water mark, no drain event follows that would release the pages.
     else if (waiting < drainHighWaterBytes) out.abandon()
-    else if (isLittle || this.behindBytes > BEHIND_BYTES_MAX) out.abandon()
+    else if (isSmallWriteToSlowClient || this.behindBytes > BEHIND_BYTES_MAX) out.abandon()
   }
 
   /** Called when the operating system has accepted all output. */
@@ -273,7 +275,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.answers.trim()
   }
 
-  /** Sends the answers that are ready, and then this error, if there is one. */
+  /** Sends the answers that are ready, and then `message` as an error, if it is given. */
   sendLast(message: string | undefined): void {
     this.connection.writeAll(this.out.take())
     if (message !== undefined) this.connection.write(Buffer.from(`-${message}\r\n`))
@@ -342,7 +344,7 @@ export class ReplyWriter implements AnswerBudgetOwner, MessageReader {
     this.owner.requestFlush()
   }
 
-  /** Retires the oldest request, just answered, and writes the answers parked behind it. */
+  /** Called when the oldest request has been answered. Writes the answers parked behind it. */
   private pass(): void {
     const { order, out } = this
     while (order.pass()) out.write(order.takeParked())
@@ -382,7 +384,7 @@ function encodingFailure(error: unknown): ReplyError {
   return replyErrorOf(new CassioError('CASSIO_FAILED', error.message, { applied: 'unknown' }))
 }
 
-/** Whether Redis clients get a converted form of the stored bytes. */
+/** Whether values of this kind are converted before they are sent to Redis clients. */
 function isRendered(kind: number): boolean {
   return kind === ValueKind.messagePack || kind === ValueKind.dataType || kind === HEADER_KIND
 }

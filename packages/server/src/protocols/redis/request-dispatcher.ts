@@ -37,8 +37,8 @@ const NEVER_QUEUED: ReadonlySet<string> = new Set([
 ])
 /**
  * These commands run even if the user exceeds its rate limit, because later commands of a pipeline
- * rely on them. Without MULTI those would not be atomic, without AUTH they would run as another
- * user, and without SELECT in another keyspace.
+ * rely on them. Without MULTI the later commands would not be atomic. Without AUTH they would run
+ * as another user, and without SELECT in another keyspace.
  */
 const NEVER_REFUSED: ReadonlySet<string> = new Set([
   ...NEVER_QUEUED,
@@ -55,8 +55,9 @@ interface DispatchedSession extends RespSession {
 
 /**
  * Starts the request that a connection's reader holds, and passes its result to the writer. Plain
- * GETs, SETs and MSETs take the fast path, `KeyRequests`. Any other command comes from `commands/`.
- * It runs now, is batched with other changes of its key (`ChangeChains`), or is queued until EXEC.
+ * GETs, SETs and MSETs take the fast path, `KeyRequests`. Any other command is implemented in
+ * `commands/`. Such a command runs now, is batched with other changes of its key (`ChangeChains`),
+ * or is queued until EXEC.
  */
 export class RequestDispatcher implements Requester, BudgetWaiter {
   readonly keys: KeyRequests
@@ -65,7 +66,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
   private readonly auth: SessionLogin
   private readonly writer: ReplyWriter
   private readonly admission: SessionAdmission
-  /** Whether the request that waits for admission already counts against the rate limit. */
+  /** Whether the request that waits for admission was already counted for the rate limit. */
   private isCounted = false
 
   /** @param serve Makes the session retry its requests after they have waited for admission. */
@@ -155,7 +156,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const { source, starts, ends } = request
     const from = starts[index]!
     const to = ends[index]!
-    // In keyspace 0 the node adds no prefix, so a keyspace prefix is the client's: refuse it.
+    // In keyspace 0 the request is the reader's own, and the node has added no prefix. So any
+    // keyspace prefix was sent by the client, and the general path must refuse the key.
     if (request === this.reader && isKeyspaceKey(source, from, to)) return false
     const use = name === 'get' ? 'read' : 'write'
     const { epoch } = this.session.keyspace

@@ -54,7 +54,7 @@ export class RespConnection
   private readonly input: InputShare
   private readonly dispatcher: RequestDispatcher
   private readonly watch: ProgressWatch
-  /** Whether the last request that was read must wait until others are answered. */
+  /** Whether the request that was read last could not begin yet, and waits in `reader`. */
   private isHeld = false
   private flushRequested = false
   private isEnding = false
@@ -228,22 +228,23 @@ export class RespConnection
     this.onLoginChanged()
   }
 
-  /** Restarts the login timeout, because the node may have used it up by delaying its refusal. */
+  /** Restarts the login timeout: the node's delay before the refusal may have used it up. */
   onLoginRefused(): void {
     this.gateway.observe(this)
   }
 
   /**
-   * Closes the connection if its login has ended or no longer permits a subscription, as Redis
-   * does. Requests in progress are answered first, so that the client knows which took effect.
+   * Closes the connection if its login has ended or no longer permits one of its subscriptions, as
+   * Redis does. Requests in progress are answered first, so that the client knows which of them
+   * took effect.
    */
   onLoginChanged(): void {
     const { channels } = this.gateway
     if (this.login.ended === undefined && channels.areAllowed(this)) return
     const { ended, principal } = this.login
-    // Only a subscriber with a certificate is sent the cause. Other clients would mistake an
-    // unsolicited error for the answer to their next request; they learn the cause when they
-    // reconnect.
+    // Only a subscriber that logged in with a certificate is sent the cause. Other clients would
+    // mistake an unsolicited error for the answer to their next request; they learn the cause when
+    // they reconnect.
     if (ended !== undefined && principal.method === 'certificate' && this.subscriptions > 0) {
       this.lastError = closingError(ended, false).message
     }
@@ -313,7 +314,7 @@ export class RespConnection
     const { reader, input, isHeld } = this
     const { heldBytes } = reader
     // A blocked command may wait for days, so it is charged to `account`, not the input budget.
-    // Only a few more bytes are read meanwhile, so that no large request waits behind it.
+    // Only a few more bytes are read meanwhile, so that no large request waits behind the command.
     if (this.isBlocked) {
       input.count(0, 0)
       return heldBytes < INPUT_FREE_BYTES
@@ -334,8 +335,9 @@ export class RespConnection
   }
 
   /**
-   * @returns whether to read more from the socket. Requests that cannot begin yet wait in memory up
-   *   to a limit, and beyond that in the socket.
+   * Starts requests until one must wait. Waiting requests stay in memory up to a limit, and beyond
+   * that limit in the socket.
+   * @returns whether to read more from the socket.
    */
   private serveRequests(): boolean {
     const { reader, writer, dispatcher, gateway } = this

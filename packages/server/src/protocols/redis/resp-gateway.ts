@@ -42,7 +42,7 @@ export interface PlanContext {
   readonly valueBytesMax: number
   /** Returns a random number from a uniform distribution, 0 <= n < 1. */
   readonly unit: () => number
-  /** Whether all nodes support consumer groups. Older nodes refuse streams that have any. */
+  /** Whether all nodes support consumer groups. Older nodes refuse streams with groups. */
   readonly canGroup: boolean
   /** Whether a collection may be split into a cell per element, and so has no size limit. */
   readonly canBeLarge: boolean
@@ -66,7 +66,7 @@ export interface ConnectedClient extends ClientState, Pick<Subscriber, 'login' |
 
 /**
  * Limits the size of a chain: a batch of pipelined commands that change one key. The limit exists
- * because a large collection's header must list all changes of the batch.
+ * for large collections, whose header cell must list all element changes of the batch.
  */
 const CHAIN_BYTES_MAX = 256 * 1024
 /** Limits forwarded commands and their answers, because each must fit in one frame. */
@@ -86,11 +86,12 @@ const ANONYMOUS_OUTPUT_BYTES_MAX = 64 * 1024
 /** Limits a request's arguments, because even an empty one costs some 150 bytes of memory. */
 const ARGUMENTS_MAX = 128 * 1024
 /**
- * Large values are sent straight from the store's memory, without a copy. The memory that this pins
- * is limited to this share of the budget for unread answers, on top of that budget.
+ * Large values are *lent*: they are sent straight from the store's memory, without a copy. That
+ * pins the store's memory. The pinned memory has its own limit, which is this fraction of the
+ * budget for unread answers.
  */
 const LENT_SHARE = 1 / 4
-/** Smaller values are copied into the answer, which costs less than sending them in place. */
+/** Values below this size are copied into the answer, which costs less than lending them. */
 const LENT_BYTES_MIN = 256 * 1024
 /** A request may exceed the largest value by this much, for keys and options. */
 const REQUEST_OVERHEAD_BYTES = 1024 * 1024
@@ -98,7 +99,7 @@ const REQUEST_OVERHEAD_BYTES = 1024 * 1024
 /**
  * The Redis protocol server. This class holds what all its clients share. The other parts:
  *
- * - `RespConnection` is one client, and lists the steps of a request;
+ * - `RespConnection` is one client. Its comment lists the steps of a request;
  * - `protocol/` parses requests, encodes replies, and keeps them in order;
  * - `commands/` contains the commands, and `arguments/` parses their arguments;
  * - `pubsub/` delivers published messages and keyspace notifications.
@@ -297,9 +298,7 @@ export class RespGateway {
     this.anonymous.set(session, timer)
   }
 
-  /**
-   * Closes connections that have been silent for `silentMs`, once all their requests are answered.
-   */
+  /** Closes connections silent for `silentMs` (0: all), once their requests are answered. */
   endSessions(silentMs: number): void {
     const sinceMs = this.time.nowMs - silentMs
     for (const session of this.sessions) {

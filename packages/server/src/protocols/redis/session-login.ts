@@ -24,11 +24,11 @@ export class SessionLogin {
   isAuthorized = false
   /** Until the client has authenticated, a login without permissions. */
   login: Login
-  /** Whether a password is being checked. The next request's size limits depend on the result. */
+  /** Whether a password is being checked. The next request waits: its limits may change. */
   isPending = false
   /** Rechecks the permissions of the blocked command, if any. @throws as `checkCommand`. */
   checkBlocked: (() => void) | undefined
-  /** Set if the user that the client's certificate names has too many connections to log in. */
+  /** The error, if a login by certificate failed because the user has too many connections. */
   refusal: CassioError | undefined
   private readonly slot: ConnectionSlot
   private unfollow: (() => void) | undefined
@@ -44,8 +44,9 @@ export class SessionLogin {
   }
 
   /**
-   * Logs the client in. After wrong credentials the client keeps its login, as in Redis. Any other
-   * failure logs it out, because requests meant for the new user may already be on their way.
+   * Logs the client in. After wrong credentials the client keeps its previous login, as in Redis.
+   * Any other failure logs the client out. Otherwise pipelined requests that are meant for the new
+   * user would run as the previous user.
    * @returns a promise if the password has to be hashed.
    * @throws as `passwordLogin`; CassioError CASSIO_OVERLOADED if the user has reached a limit.
    */
@@ -105,7 +106,7 @@ export class SessionLogin {
     this.unfollow?.()
   }
 
-  /** Counts the connection against its user's limit. Returns undefined if that is exceeded. */
+  /** Counts the connection against its user's limit. Returns `login`, or undefined if over. */
   private withinLimit(login: Login | undefined): Login | undefined {
     this.refusal = undefined
     try {
@@ -164,7 +165,7 @@ function passwordLogin(
   user: string,
   password: Buffer,
 ): Login | Promise<Login> {
-  // Any password is right for a default user that has none, as in Redis.
+  // Without a cluster secret the default user has no password, so any is accepted, as in Redis.
   if (!access.hasSecret && user === ROOT_USER) return access.rootLogin(origin)
   const fail = (error: CassioError): never => {
     if (error.code !== 'CASSIO_UNAUTHORIZED') throw error

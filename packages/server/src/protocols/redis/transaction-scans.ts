@@ -1,9 +1,9 @@
 /**
- * KEYS, SCAN, DBSIZE and RANDOMKEY within a script or MULTI, both called a "program" here.
+ * Runs scans (KEYS, SCAN, DBSIZE, RANDOMKEY) within a *program*: a script or a MULTI block.
  *
- * These commands read keys all over the cluster, which no transaction can do. So the program stops,
- * the command runs outside the transaction, and the program starts again. The program's own changes
- * are then applied to the reply. As with any scan, the reply is not a snapshot.
+ * Scans read keys all over the cluster, which no transaction can do. So the program stops, the scan
+ * runs outside the transaction, and the program starts again from its beginning. The scan's reply
+ * is then adjusted for the program's own changes. As with any scan, the reply is not a snapshot.
  */
 import { partitionOfKey } from '@cassiopeia/placement'
 import { invariant, KeySet, kindOfKey, ownRefusal, withoutKeyspace } from '@cassiopeia/protocol'
@@ -22,7 +22,10 @@ import { prefixOf } from './whole-keys'
 
 /** Limits the scans of one program, because the program restarts for each scan. */
 const ANSWERS_MAX = 1_000
-/** After drawing this many keys that the program has deleted, RANDOMKEY lists all: few are left. */
+/**
+ * RANDOMKEY draws again if it gets a key that the program has deleted. After this many draws, few
+ * keys can be left, so it lists all keys instead.
+ */
 const RANDOM_TRIES_MAX = 4
 const SCANS: ReadonlySet<string> = new Set(['keys', 'scan', 'dbsize', 'randomkey'])
 const ALL = Buffer.from('*')
@@ -130,7 +133,7 @@ function nameOf({ spec, args, keyspace, number }: ScanCall): string {
   return [spec.name, keyspace.id, spec.name === 'randomkey' ? number : 0, ...hex].join(' ')
 }
 
-/** Applies a program's changes in one keyspace to replies from before the program. */
+/** Adjusts scan replies, which predate a program, for its changes in one keyspace. */
 class OwnChanges {
   constructor(
     private readonly caller: Caller,
@@ -143,7 +146,7 @@ class OwnChanges {
     return this.keys.hasChanged(key) && this.keys.find(key) === undefined
   }
 
-  /** Adjusts DBSIZE. Other clients may have changed the same keys since they were counted. */
+  /** Adjusts DBSIZE. The result is inexact if other clients have since changed these keys. */
   count(before: number): number {
     const changed = this.visible(this.keys.changedKeys)
     const deleted = changed.filter((key) => this.keys.find(key) === undefined)
@@ -163,7 +166,7 @@ class OwnChanges {
     const { partitionBits } = this.caller.gateway.node.view.table
     const count = 2 ** partitionBits
     const [from, to] = [Number(cursor!.toString('latin1')), Number(next) || count]
-    // Keys that existed are in the page already, unless they had another type.
+    // Only new keys can be missing from the page, unless a TYPE filter excluded a changed key.
     const added = this.visible(type === undefined ? this.keys.newKeys : this.keys.changedKeys)
     const names = this.merge(before, added, (key) => {
       const partition = partitionOfKey(key, partitionBits) % count

@@ -34,7 +34,7 @@ interface Queued {
   /** The permissions with which the command was checked when it was queued. */
   readonly permissions: Permissions
   readonly keyspace: ClientKeyspace
-  /** The consistency level in `Transaction.level` when the command was queued. */
+  /** The value of `Transaction.level` when the command was queued. */
   readonly level: ConsistencyCode | undefined
 }
 
@@ -53,12 +53,12 @@ const PART_BYTES = 112
  */
 const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
-/** A reply up to this size is always kept, because an error would take as much memory. */
+/** A reply up to this size is never replaced by `REPLY_DROPPED`, which is about as large. */
 const SMALL_REPLY_BYTES = 256
 /**
  * Commands that can neither be part of an atomic transaction nor be postponed until after its
- * commit. Some change the permissions of later commands, or the data that those find.
- * CASSIO.EXPLAIN shows what replicas have stored.
+ * commit. Most of them change the permissions or the data that later commands see. CASSIO.EXPLAIN
+ * shows what the replicas have stored at its place in the queue.
  */
 const BARRIERS: ReadonlySet<string> = new Set([
   'flushdb',
@@ -79,12 +79,12 @@ export class Transaction {
   isAborted = false
   /** How many commands were queued, including those that `abort` has dropped. */
   commandCount = 0
-  /** The consistency level of the next command, if a queued CASSIO.CONSISTENCY has set one. */
+  /** The consistency level for commands queued from now on, if CASSIO.CONSISTENCY set one. */
   level: ConsistencyCode | undefined
   private readonly queue: Queued[] = []
   /** The size of all arguments. */
   private bytes = 0
-  /** The memory that the commands take in `account`. */
+  /** The memory that the commands have taken from `account`, the connection's budget. */
   private takenBytes = 0
   /** The page to which arguments are copied, and how much of it they fill. */
   private page: Buffer | undefined
@@ -145,9 +145,10 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run afterwards. If a command on keys follows one of `BARRIERS`, all commands run one by one.
+   * run after the commit. If a command on keys follows one of `BARRIERS`, all commands run one by
+   * one instead, without atomicity.
    *
-   * @returns their replies, or NO_ARRAY if a watched key has changed.
+   * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
    *   has changed then.
    */
@@ -207,7 +208,7 @@ export class Transaction {
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
-    // A transaction has one consistency level: the first chosen for a command on keys.
+    // A transaction has one consistency level. The first command on keys with a level sets it.
     const level = parsed.find((each) => each.level !== undefined)?.level ?? session.level
     const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>
       forwardAll(session, parsed, watched, level, deadlineMs, keys)?.then((replies) => {
@@ -310,6 +311,7 @@ function forwardAll(
   return forward(session, passed, deadlineMs, keys)
 }
 
+/** Whether a command names keys, even if it cannot run within the transaction. */
 function isAboutKeys({ spec }: Command): boolean {
   return spec.keys !== undefined || spec.multiKey !== undefined
 }
@@ -319,7 +321,7 @@ function isOnKeys({ command: { spec } }: Queued): boolean {
   return spec.plan !== undefined || spec.multiKey !== undefined
 }
 
-/** Enforces `respAtomicOnly`. @throws ReplyError EXECABORT if the queue cannot be isolated. */
+/** Enforces `respAtomicOnly`. @throws ReplyError EXECABORT if the queue cannot be atomic. */
 function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
   const outside = queue.find(
     (each) => !isOnKeys(each) && (isAboutKeys(each.command) || each.command.spec.alone === true),
@@ -333,8 +335,8 @@ function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
 }
 
 /**
- * Runs the scans before the transaction starts, so that they do not use up its time limit. Adds an
- * operation to `operations` that returns each scan's reply.
+ * Runs the scans before the transaction starts, so that they do not use up its time limit. For each
+ * scan, adds an operation to `operations` that returns the scan's reply.
  * @throws ReplyError EXECABORT if the node refuses a scan.
  */
 async function addScans(
@@ -355,8 +357,8 @@ async function addScans(
 
 /**
  * Parses the arguments of a command. If they are wrong, the error becomes this command's reply, and
- * the others still run.
- * @throws ReplyError EXECABORT if they exceed a limit of the node.
+ * the other commands still run.
+ * @throws ReplyError EXECABORT if the arguments exceed a limit of the node.
  */
 function parseOperation(
   command: Command,

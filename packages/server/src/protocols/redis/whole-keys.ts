@@ -12,16 +12,16 @@ import type { Request } from './protocol/plain-request'
 
 /**
  * Turns the keys of a request into whole keys. A whole key is the 18-byte prefix of a keyspace,
- * followed by the client's key. The conversion happens before the request is checked, queued, run
- * or forwarded. So commands see only whole keys, and call `withoutKeyspace` to show a key to the
- * client. Pure.
+ * followed by the client's key. Keyspace 0, the default, has no prefix. The conversion happens
+ * before the request is checked, queued, run or forwarded. So commands see only whole keys, and
+ * call `withoutKeyspace` to show a key to the client. Pure.
  */
 
 /**
  * Returns a command's arguments with whole keys. Every request of a client or a script passes
  * through here exactly once, unless it takes the fast path, `KeyRequests`.
- * @throws CassioError CASSIO_INVALID, for any user, if the request names a hidden colocated key or
- * spells out the prefix of a keyspace.
+ * @throws CassioError CASSIO_INVALID if a client in keyspace 0 sends a key that is internal: a
+ * colocated key, or one that begins with a keyspace's prefix. This holds for all users.
  */
 export function withWholeKeys(
   keyspace: ClientKeyspace,
@@ -34,15 +34,15 @@ export function withWholeKeys(
 }
 
 function checkKeyNames(keyspace: ClientKeyspace, spec: CommandSpec, args: readonly Buffer[]): void {
-  // Only keys that begin with these two bytes are refused, and this test is cheaper than `keysOf`.
+  // A shortcut that saves `keysOf`: every key that is refused begins with these two bytes.
   if (!args.some((arg) => arg[0] === RESERVED_BYTE && arg[1] === 0)) return
   for (const key of spec.subcommands === undefined ? keysOf(spec, args) : args)
     keyspace.wholeKey(key)
 }
 
 function prefixed(keyspace: ClientKeyspace, spec: CommandSpec, args: Buffer[]): Buffer[] {
-  // Keys are recognised by identity, and a script may pass one buffer as both key and value. So
-  // each argument gets its own Buffer object.
+  // `keysIn` returns the keys as Buffer objects, but a script may pass one Buffer as both key and
+  // value. So each argument gets its own Buffer object.
   const words = spec.keysIn === undefined ? args : args.map((arg) => arg.subarray())
   const isKey = keyTest(spec, words)
   return words.map((word, index) => (isKey(word, index) ? keyspace.wholeKey(word) : word))
@@ -57,7 +57,7 @@ function keyTest(
     const found = new Set(keysIn(words))
     return (word) => found.has(word)
   } catch {
-    // The command refuses these arguments too, before it touches a key, and with Redis' own text.
+    // The arguments are invalid. The command will refuse them itself, before it touches a key.
     return () => false
   }
 }

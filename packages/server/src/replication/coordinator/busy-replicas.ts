@@ -12,12 +12,12 @@ const PAUSE_MAX_MS = 80
 type Write = WriteOperation | MutationOperation
 
 /**
- * Retries writes and mutations on busy replicas: those that had no space for the write, in their
- * store or on the link to them. All coordinators, atomic operations, hints and repair share that
- * space, so no limit on one node's requests can keep it free.
+ * Retries writes and mutations on busy replicas. A replica is busy if there was no space for the
+ * write in its store or on the link to it. All coordinators, atomic operations, hints and repair
+ * share that space, so limiting one node's requests cannot prevent busy replicas.
  *
- * The cell keeps its stamp, and is sent only before its deadline. So a replica cannot tell a retry
- * from a first copy that the network has delayed.
+ * A retried cell keeps its stamp, and is sent only before its deadline. So a retry is safe: to a
+ * replica it looks like a first copy that the network has delayed.
  *
  * Rejected: a queue at the replica. A queue needs the memory that the replica lacks, while the
  * coordinator holds the cell anyway.
@@ -29,8 +29,8 @@ export class BusyReplicas {
   ) {}
 
   /**
-   * Schedules a retry after a pause, if the busy replicas can still meet the write's consistency
-   * level in time.
+   * Schedules a retry after a pause, if answers from the busy replicas could still complete the
+   * write's consistency level in time.
    * @returns whether the write goes on waiting.
    */
   awaits(write: Write): boolean {
@@ -40,8 +40,8 @@ export class BusyReplicas {
     const { time, random } = this.shared.ports
     const pauseMs = jitteredBackoffMs(core.pauses, PAUSE_MIN_MS, PAUSE_MAX_MS, random.unit())
     if (time.nowMs + 2 * pauseMs + write.distanceMs >= deadlineMs) {
-      // No time is left for a retry. Wait only if pending answers may prove that nothing was
-      // applied.
+      // No time is left for a retry. Go on waiting only if no replica holds the write so far: the
+      // pending answers may then prove that the write was not applied.
       return core.holding === 0 && core.pending !== 0
     }
     core.pause()

@@ -1,23 +1,23 @@
 import { invariant } from '@cassiopeia/protocol'
 
 /**
- * Adapts the limit on the requests that a node has in progress. Further requests would only wait in
- * the sockets of its replicas or for its disk, and be served when their deadlines have nearly
- * passed.
+ * Adapts the limit on the requests that a node has in progress. Requests beyond the limit would
+ * only wait in the sockets of the replicas or for the disk, and be served when their deadlines have
+ * nearly passed. Pure.
  *
- * The base time is the latency while few requests are in progress. An answer is quick if it takes
- * at most twice the base time plus `QUEUE_MS`. So distant replicas and slow disks do not count as
- * overload.
+ * The *base time* is the latency while few requests are in progress. An answer is *quick* if it
+ * takes at most twice the base time plus `QUEUE_MS`. So distant replicas and slow disks do not
+ * count as overload.
  *
  * - Each quick answer raises the limit by one, so the limit doubles in a round trip, as in TCP.
  * - Each slow answer lowers the limit by 0.5, unless a quick answer has come lately. As in CoDel,
- *   only a queue that delays every request counts, and not a wait for one lock.
- * - While little of the limit is used, it returns to its initial value, `resting`. Pure.
+ *   overload means that all requests are delayed, and not just those that wait for one lock.
+ * - While little of the limit is used, the limit returns to its initial value, `resting`.
  */
 
-/** The queueing delay that is tolerated: a fraction of the SDK's 250 ms for a write. */
+/** The tolerated queueing delay: well below the 250 ms that the SDK gives a write attempt. */
 const QUEUE_MS = 50
-/** The lowest limit. A batch of this size still shares its system calls and syncs. */
+/** The lowest limit. This many requests can still share system calls and disk syncs. */
 const LIMIT_MIN = 16
 /** An answer counts for the base time only if at most this many requests were in progress. */
 const FEW = 32
@@ -68,8 +68,8 @@ export class ConcurrencyLimit {
   }
 
   /**
-   * Raises the limit a little when no request is answered at all. The requests in progress may be
-   * waiting for something that new requests do not need.
+   * Raises the limit a little. Called when no request is answered at all, because the requests in
+   * progress may be stuck on something that new requests do not need.
    */
   probe(inProgress: number): void {
     this.value = Math.max(this.value, inProgress + LIMIT_MIN)

@@ -75,7 +75,7 @@ export interface CoordinationPorts {
 /** The tick of the `DeadlineWheel`. Deadlines, and hedged requests, may be this much late. */
 const TICK_MS = 5
 const WHEEL_SLOTS = 1024
-/** Requests that wait for a late datacenter (see `stall`) may use this share of the limits. */
+/** The share of `operationsMax` and `operationBytesMax` for stalled requests (see `stall`). */
 const STALLED_SHARE = 1 / 4
 
 /** The state that reads and writes share: the operations in flight and their deadlines. */
@@ -123,7 +123,7 @@ export class Coordination {
     this.times = new RequestTimes(ports.clock, this.slow, this.hotKeys)
   }
 
-  /** Returns an error if the `Stamper` must not give stamps now. Cached for a millisecond. */
+  /** Returns an error if the `Stamper` must not issue stamps now. Cached for a millisecond. */
   stampRefusal(): CassioError | undefined {
     this.judgeClock()
     return this.refusal
@@ -213,7 +213,7 @@ export class Coordination {
     if (requester !== BACKGROUND) this.times.end(verb, level, outcome, startedMs, distanceMs)
   }
 
-  /** Reports an answered operation as a slow request, if it took too long. */
+  /** Reports an answered operation to the log of slow requests, if it took too long. */
   judge(operation: Operation, outcome: Outcome): void {
     const { requester, verb, level, startedMs } = operation
     const tookMs = this.ports.time.nowMs - startedMs
@@ -255,8 +255,8 @@ export class Coordination {
   }
 
   /**
-   * Whether enough replicas are live for the operation's level. While the partition moves, that
-   * must hold for both its present and its next replicas.
+   * Whether enough replicas are live for the operation's consistency level. While the partition
+   * moves, both its old and its new set of replicas must have enough.
    */
   isPossible({ members, view, quorum }: Operation): boolean {
     return quorum.joint.isMet(view.liveAmong(members))
@@ -282,12 +282,12 @@ export class Coordination {
   }
 
   /**
-   * Marks a request as stalled: it waits for replicas in another datacenter that are late. Such
-   * replicas still count as live for some seconds after the link is cut. Stalled requests have a
-   * limit of their own and do not count at the `RequestGate`, so they do not hold up requests that
-   * this datacenter can serve.
+   * Marks a request as stalled: it waits for late replicas in another datacenter. After a link is
+   * cut, those replicas still count as live for some seconds, so such requests pile up. Stalled
+   * requests have a limit of their own and do not count at the `RequestGate`, so they do not hold
+   * up requests that this datacenter can serve.
    *
-   * @returns false if too many are stalled. The caller lets the request time out now.
+   * @returns false if too many are stalled. The caller then lets the request time out now.
    */
   stall(operation: Operation): boolean {
     if (operation.isStalled) return true
@@ -439,7 +439,7 @@ export function shortfall(
 /**
  * Chooses the error code of a failed write. If all replicas refused for the same reason and nothing
  * was applied, that reason is the code. If all of them timed out, the code is CASSIO_TIMEOUT, even
- * if the write may have been applied. In other cases it is `otherwise`.
+ * if the write may have been applied (`isUnknown`). In all other cases the code is `otherwise`.
  */
 export function failureCode(
   otherwise: ErrorCode,

@@ -75,7 +75,8 @@ export class Coordinator {
       mutate: (...request) => this.mutations.mutate(...request),
     }
     const { times, operations } = this.shared
-    // The gate's load omits slices and mutations: they are parts of requests that `times` counts.
+    // The load that the gate limits. Slices and mutations are subtracted because they are parts of
+    // larger requests, which `times.inProgress` counts.
     const inProgress = () =>
       this.begun -
       operations.partitionOperations -
@@ -127,7 +128,7 @@ export class Coordinator {
   }
 
   /**
-   * Handles WRITE_ACK from the peer that is `member` of the cluster map.
+   * Handles a WRITE_ACK message from the peer whose index in the cluster map is `member`.
    * @returns false if no operation waits for it.
    */
   onWriteAck(member: number, buffer: Buffer, from: number, to: number): boolean {
@@ -143,9 +144,9 @@ export class Coordinator {
   }
 
   /**
-   * Handles a WRITE_ACK from the replica `seat` in another datacenter. The member `receiver` has
-   * relayed the write there, and has passed this answer back. The answer never counts for the relay
-   * itself, whose own write may have failed.
+   * Handles a WRITE_ACK that was relayed from another datacenter. The replica `seat` has answered,
+   * and the member `receiver` has relayed both the write and this answer. Both numbers are indexes
+   * in the cluster map. The answer never counts for `receiver`, whose own write may have failed.
    */
   onRelayedAck(receiver: number, seat: number, buffer: Buffer, from: number, to: number): void {
     if (buffer[from + ReplicaAnswer.outcome] !== ReplicaOutcome.lost) {
@@ -161,7 +162,7 @@ export class Coordinator {
     }
   }
 
-  /** Handles READ_ACK from the peer that is `member` of the cluster map. */
+  /** Handles a READ_ACK message from the peer whose index in the cluster map is `member`. */
   onReadAck(member: number, buffer: Buffer, from: number, to: number): void {
     if (to - from < ReplicaAnswer.rest) return
     this.shared.view?.peers[member]?.onAnswer(readUint32(buffer, from + ReplicaAnswer.sequence))

@@ -3,13 +3,13 @@ import { invariant } from '@cassiopeia/protocol'
 const NONE = -1
 
 /**
- * A hashed timing wheel: a coarse timer for many slots, which are small integers that identify the
- * owner's operations. Adding or removing a slot changes only a few words of memory. Pure: the owner
- * runs a single timer, and asks which slots are due.
+ * A hashed timing wheel: one coarse timer for many operations. The owner identifies each operation
+ * by a small integer, its *slot*. Adding or removing a slot changes only a few words of memory.
+ * Pure: the owner runs a single timer, and asks which slots are due.
  *
- * Each slot is in the wheel once at most, in the list of the tick at which it is due. If that tick
- * is more than one turn of the wheel away, the slot goes into the furthest list, and is inserted
- * again when that list is visited.
+ * The wheel has one list of slots per tick. A slot is in at most one list: that of the tick at
+ * which it is due. If that tick is more than one turn of the wheel away, the slot goes into the
+ * furthest list, and is inserted again when that list is visited.
  *
  * @see Varghese and Lauck, "Hashed and Hierarchical Timing Wheels", SOSP 1987, scheme 6.
  */
@@ -22,7 +22,7 @@ export class DeadlineWheel {
   private previous = new Int32Array(0)
   private lists = new Int32Array(0)
   private ticks = new Float64Array(0)
-  /** All slots up to this tick have been visited. */
+  /** The last tick whose list has been visited. */
   private tick: number
 
   /** @param turns How many ticks one turn of the wheel has, at least 2. */
@@ -36,7 +36,7 @@ export class DeadlineWheel {
     this.tick = Math.floor(nowMs / tickMs)
   }
 
-  /** Makes `slot` due at the first tick from `dueMs` on. Replaces the slot's previous time. */
+  /** Makes `slot` due at the first tick at or after `dueMs`. Replaces its previous time. */
   add(slot: number, dueMs: number): void {
     if (slot >= this.lists.length) this.grow(slot)
     if (this.lists[slot] !== NONE) this.remove(slot)

@@ -27,7 +27,7 @@ export interface DeleteKeysOwner {
   nowMs(): number
   notFormed(): CassioError
   call(method: string, params: unknown, deadlineMs: number, login: Login): Promise<unknown>
-  /** The scan uses the node's own login, so the client's permission must be checked before. */
+  /** The node's own login, which the scan uses. So check the client's permission beforehand. */
   readonly access: { readonly own: Login }
 }
 
@@ -51,9 +51,9 @@ export interface DeleteKeysOptions {
  * cluster, and writes a tombstone for each key that it finds. Its memory is bounded, however many
  * keys there are.
  *
- * Every value that was acknowledged at QUORUM before the call is gone when it returns, and stays
- * gone even if replicas were away. A value that was acknowledged only at ONE is certain to be found
- * only at ALL. Keys that are written during the call may be deleted or stay. The call is not a
+ * Every value that was acknowledged at QUORUM before the call is gone when the call returns, and
+ * stays gone even if replicas were down. A value that was written at ONE may be missed, unless the
+ * call uses ALL. Keys that are written during the call may be deleted or stay. The call is not a
  * transaction: after a failure some keys are deleted, and another call deletes the others.
  *
  * @returns the number of deleted keys.
@@ -91,7 +91,7 @@ export async function deleteKeys(
     while (page !== undefined) {
       const { next, cells } = page
       const following: Promise<PackedScanPage> | undefined = next && fetch(next)
-      // A failed fetch is thrown by the `await` below, unless a delete fails first.
+      // Avoids an unhandled rejection if a delete fails first. Otherwise the `await` below throws.
       following?.catch(() => {})
       await deletes.run(unpackCells(cells).map((cell) => cellKey(cell, 0)))
       page = await following

@@ -17,14 +17,14 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Whether a keyspace is still the one that a client chose, by name or number, when the cluster map
- * had this `epoch`. A keyspace's id outlives its name: `undrop --as` restores a dropped keyspace
- * under a new name, and the old name may belong to another keyspace by then. For a client that
- * chose the keyspace before that, it stays dropped.
+ * Whether a client may still use a keyspace that it chose, by name or number, when the cluster map
+ * had this `epoch`. It may not if the keyspace was dropped or renamed since. Renaming happens when
+ * `undrop --as` restores a dropped keyspace with its old id under a new name. The old name may
+ * belong to another keyspace by then, so earlier clients must still see the keyspace as dropped.
  *
  * All protocols use this rule. The SDK sends its epoch. For Redis and HTTP, `ClientKeyspace` keeps
- * the epoch. A running request remembers `KeyspaceRules.epoch` from its start, because its node's
- * map may be behind.
+ * the epoch. A running request remembers `KeyspaceRules.epoch` from its start, because the map of
+ * its node may be outdated.
  */
 export function servesSince({ isDropped, renamedEpoch = 0 }: Keyspace, epoch: number): boolean {
   return isDropped !== true && renamedEpoch <= epoch
@@ -44,7 +44,7 @@ export function epochIn(params: unknown): number | undefined {
 export class KeyspaceRules {
   /** Returns the size of a keyspace with a quota, as the nodes have last reported it. */
   sizeOf: (id: number) => number = () => 0
-  /** The epoch of the cluster map that these keyspaces were taken from; 0 before the first. */
+  /** The epoch of the cluster map that these keyspaces come from; 0 before the first map. */
   epoch = 0
   private map: Pick<ClusterMap, 'keyspaces'> = {}
   private byNumber: (Keyspace | undefined)[] = []
@@ -66,7 +66,7 @@ export class KeyspaceRules {
 
   /**
    * Why a request for the key `bytes[from..to)` is refused; undefined if it is not.
-   * @param epoch `this.epoch` when the request began. By default it begins now.
+   * @param epoch The value of `this.epoch` when the request began. Defaults to the current value.
    */
   refusalOf(
     bytes: Uint8Array,

@@ -18,11 +18,14 @@ import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 
 /**
- * `WriteCore.onOutcome` expects the stamp that comes with a replica's refusal, so that a plain
- * write can be restamped above it. A mutation keeps its stamps, so it passes this dummy.
+ * `WriteCore.onOutcome` takes the newer stamp that a refusing replica reports, so that a plain
+ * write can get a higher stamp. A mutation never changes its stamps, so it passes this dummy.
  */
 const DUMMY_STAMP = Buffer.alloc(STAMP_BYTES)
-/** How many acknowledged mutations may wait for late replicas. Further ones leave hints. */
+/**
+ * The most mutations that may *linger*: wait for late replicas after they were acknowledged. Beyond
+ * this limit, a mutation ends immediately and stores hints for those replicas.
+ */
 export const LINGERING_MAX = 4_096
 /** The share of the coordinator's operations and bytes that lingering mutations may hold. */
 const LINGERING_SHARE = 1 / 8
@@ -33,9 +36,9 @@ const LINGERING_SHARE = 1 / 8
  * stays in flight until every replica has answered or its deadline has passed.
  *
  * A replica that has missed the mutation gets an ordinary hint for each cell. So the replica may
- * have only some of the cells for a while, as after repair, which copies single cells too.
- * Rejected: one hint for the whole mutation. That needs a format of its own, and repair would still
- * show readers a part of a mutation.
+ * have only some of the cells for a while. Rejected: one hint for the whole mutation. That needs a
+ * format of its own. And readers could still see a part of a mutation, because repair copies single
+ * cells too.
  */
 export class MutationCoordinator {
   /** Acknowledged mutations that still wait for some replica, and their bytes. */

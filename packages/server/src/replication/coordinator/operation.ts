@@ -17,13 +17,13 @@ import type { SliceCore } from './slice-core'
 import { WriteCore } from './write-core'
 
 /**
- * Is told the outcome of each of its requests, exactly once. The requester passes a number of its
+ * Receives the outcome of each of its requests, exactly once. The requester passes a number of its
  * choice with the request, and gets that number back as `token`.
  */
 export interface Requester {
   /** If set, `onFound` also gets the `SerialRecord` that Paxos stores in a cell. */
   readonly readsRecords?: boolean
-  /** If set, `onFound` also gets tombstones and expired cells, unless Paxos served the read. */
+  /** If set, `onFound` also gets tombstones and expired cells, but not from reads via Paxos. */
   readonly readsRemovals?: boolean
   /**
    * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
@@ -85,14 +85,15 @@ export abstract class Operation {
   /** By the node's monotonic clock. */
   startedMs = 0
   deadlineMs = 0
-  /** Counts towards `operationBytesMax`. */
+  /** The request's size, which counts towards `operationBytesMax`. */
   bytes = 0
   /**
-   * The replicas' seats (their numbers in the cluster map), by replica index. This node is first if
-   * it serves reads of the partition. A node that is joining the replicas is last.
+   * The replicas' *seats*: their numbers in the cluster map. A replica's position in this array is
+   * its *replica index*. This node is first if it serves reads of the partition. A node that is
+   * only becoming a replica is last.
    */
   members: readonly number[] = NO_MEMBERS
-  /** The replicas in other datacenters, as bits. */
+  /** The replicas in other datacenters, as a bit mask of replica indexes. */
   remote = 0
   /** The usual round trip to the other datacenter that the operation waits for; 0 if none. */
   distanceMs = 0
@@ -111,7 +112,7 @@ export abstract class Operation {
   }
 
   /**
-   * This node's replica index: 0, unless the node is only joining the replicas. -1 if it is not
+   * This node's replica index: 0, unless the node is only becoming a replica. -1 if the node is not
    * among `members`.
    */
   get ownReplica(): number {
@@ -127,12 +128,13 @@ export abstract class Operation {
   }
 }
 
-/** The most `SliceOperation`s and `MutationOperation`s in flight together. */
+/** The most operations on several cells (`PartitionOperation`) that may be in flight. */
 export const PARTITION_OPERATIONS_MAX = 32_768
 
 /**
- * The number of possible slots. Reads and writes each have a pool of up to `operationsMax` slots,
- * and slices and mutations each have one of up to `PARTITION_OPERATIONS_MAX`. All four pools fit.
+ * The number of possible slots. It is enough for all four pools: reads and writes have up to
+ * `operationsMax` slots each, and the two kinds of `PartitionOperation` up to
+ * `PARTITION_OPERATIONS_MAX` each.
  */
 const SLOTS = 2 ** 21
 
@@ -151,15 +153,15 @@ export function serialOf(ticket: number): number {
 }
 
 /**
- * How a write's current round went to other datacenters. One replica in each, the receiver, relays
- * the write to the others: see `RemoteWrites`.
+ * The route of a write's current round to other datacenters. One replica in each datacenter, the
+ * *receiver*, relays the write to the other replicas there: see `RemoteWrites`.
  */
 export class RemoteRoute {
   /** The replicas whose answers come through a receiver, as bits. */
   relayed = 0
   /** By replica: the seat of the receiver through which its write was last sent. */
   readonly receivers: number[] = []
-  /** When to bypass receivers that are late. Infinity unless the level needs their answers. */
+  /** When to bypass late receivers. Infinity unless the consistency level needs their answers. */
   hedgeMs = Number.POSITIVE_INFINITY
   /** The deadline for the replicas in other datacenters. */
   untilMs = 0
@@ -197,7 +199,7 @@ export class WriteOperation extends Operation {
     return Buffer.from(cellKey(this.cell, this.cellAt))
   }
 
-  /** Releases the cell's memory, because the instance stays in the pool. */
+  /** Releases the cell's memory, which the pooled instance would otherwise keep alive. */
   clear(): void {
     this.page?.release()
     this.page = undefined
@@ -232,8 +234,9 @@ const NO_CELLS: readonly never[] = Object.freeze([])
 const NO_SLICE: Slice = Object.freeze({ partition: 0, keys: NO_CELLS, ranges: NO_CELLS })
 
 /**
- * An operation on several cells of one partition. It is part of a client's request that is counted
- * elsewhere, and it resolves a promise instead of answering a `Requester`.
+ * An operation on several cells of one partition: a slice reads them, a mutation writes them. It is
+ * part of a client's request that is counted elsewhere, and it resolves a promise instead of
+ * answering a `Requester`.
  */
 export abstract class PartitionOperation<Result> extends Operation {
   override requester: Requester = BACKGROUND
@@ -244,7 +247,7 @@ export abstract class PartitionOperation<Result> extends Operation {
     return NO_BYTES
   }
 
-  /** Drops all references to the request, because the instance stays in the pool. */
+  /** Drops all references to the request, which the pooled instance would keep alive. */
   clear(): void {
     this.resolve = ignore
     this.reject = ignore

@@ -27,7 +27,7 @@ export interface PageLimits {
 
 export interface MergeOptions {
   readonly from: ScanCursor
-  /** The last position that the pages of all replicas cover: see `frontierOf`. */
+  /** The last position in the scan that all replicas' pages have reached: see `frontierOf`. */
   readonly frontier: PackedPage['until']
   readonly wallMs: number
   readonly limits: PageLimits
@@ -39,15 +39,16 @@ export interface MergeOptions {
   /** The replicas have sent values, but the client wants only keys. */
   readonly dropsValues?: boolean
   /**
-   * By key (as latin1): the cell to return instead of the merge's winner, for the keys that
-   * `findProposals` or `findHiddenWrites` have found.
+   * By key (as latin1): the cell to return instead of the replicas' newest cell. It has entries for
+   * the keys that `findProposals` or `findHiddenWrites` have found.
    */
   readonly decided: ReadonlyMap<string, Buffer> | undefined
 }
 
 /**
- * Merges the pages of several replicas, and adds the newest version of each key to `page` if it is
- * live. Cells beyond `frontier` are left out, because some replica has not got that far. Pure.
+ * Merges the scan pages of several replicas. Adds the newest version of each key to `page`, if that
+ * version is live. Cells beyond `frontier` are left out, because some replica has not got that far.
+ * Pure.
  *
  * @returns the cursor to continue at if `page` is full; undefined if all cells fit.
  */
@@ -71,7 +72,7 @@ export function mergePages(
     if (!withDead && isDead(buffer, at, wallMs)) continue
     if (!isScanned(buffer, at, withHidden)) continue
     const plain = isSerial(buffer, at) ? withoutRecord(buffer, at) : undefined
-    // A transaction's lock hides whether the cell is deleted or expired, so check again.
+    // A transaction's lock in the Paxos record hides a delete or expiry. So check `plain` too.
     if (plain && !withDead && isDead(plain, 0, wallMs)) continue
     const isFull = page.count >= limits.cells
     // A page with a single cell may have any size.
@@ -87,8 +88,9 @@ export function mergePages(
 }
 
 /**
- * Finds the keys whose newest cell is a Paxos proposal that may not have been decided. Its atomic
- * operation may still fail as "not applied", so a scan must not return that cell. Pure.
+ * Finds the keys whose newest cell is a Paxos proposal that may not have been decided. The atomic
+ * operation that proposed the cell may still fail as "not applied", so a scan must not return the
+ * cell. Pure.
  *
  * @param isDecided Called with such a cell, and the number of replicas that have returned it.
  * @returns the positions of the first `countMax` of these keys.
@@ -121,10 +123,10 @@ export function findProposals(
 }
 
 /**
- * Finds plain (non-Paxos) writes that lose the merge although they are the key's newest change.
- * This happens when a Paxos round has not seen the write, and writes the old value again under a
- * higher stamp. A round can miss a write that was acknowledged at LOCAL_QUORUM, outside the
- * datacenters that run Paxos. Pure.
+ * Finds plain (non-Paxos) writes that are the key's newest change, but do not have the highest
+ * stamp. This happens when a Paxos round has not seen the write, and writes the old value again
+ * under a higher stamp. A round can miss a write that was acknowledged at LOCAL_QUORUM in a
+ * datacenter that does not run Paxos. Pure.
  */
 export function findHiddenWrites(replicaPages: readonly PackedPage[]): Map<string, Buffer> {
   const found = new KeyMap<Buffer>()
@@ -147,7 +149,7 @@ export function findHiddenWrites(replicaPages: readonly PackedPage[]): Map<strin
 
 /**
  * Whether some key is live in one page, and deleted or expired in another. Pure.
- * @param matters Called with such a key.
+ * @param matters Called with such a key. The key counts only if this returns true.
  */
 export function hasDisputedKey(
   replicaPages: readonly PackedPage[],
@@ -173,7 +175,7 @@ function hasSerialCell({ cells }: PackedPage): boolean {
   return false
 }
 
-/** Returns the earliest position at which a replica's page stops. Undefined if none does. */
+/** Returns the earliest position at which a replica's page was cut off, if any page was. */
 export function frontierOf(replicaPages: readonly PackedPage[]): PackedPage['until'] {
   let frontier: PackedPage['until']
   for (const { until } of replicaPages) {

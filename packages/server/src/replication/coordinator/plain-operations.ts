@@ -71,15 +71,15 @@ export interface PlainWrite {
   /**
    * Keeps the write from being applied twice. A list holds the stamps of the write's earlier
    * attempts: if an atomic operation has built on one of them, the write is not repeated. A single
-   * stamp only identifies the write, which another node may have applied under an unknown stamp.
+   * stamp is only the write's id, for when another node may have applied it under an unknown stamp.
    */
   readonly tried: readonly StampText[] | StampText
   readonly requester: Requester
   readonly token: number
   readonly deadlineMs: number
-  /** How many replicas the write's level requires. Reported in the answer. */
+  /** How many replicas `level` requires. This number is reported in the answer. */
   readonly required: number
-  /** The write's level, which may require more replicas than the majority that decides. */
+  /** The write's consistency level. It may require more replicas than Paxos's majority. */
   readonly level: ConsistencyCode
 }
 
@@ -127,11 +127,12 @@ export interface StampedWrite {
 }
 
 /**
- * Finds out what became of a write that replicas refused because of a Paxos promise. The client
- * chose the stamp, so the write cannot be restamped. Sending it again would not help either: a busy
- * key always has a promise for its next round. That round either finds the write on some replica
- * and keeps it, or leaves a newer cell. So this function waits for the round's cell. If none comes,
- * it runs an empty round itself, which leaves no promise for a next round.
+ * Finds out what became of a write that replicas refused because they had promised a Paxos round.
+ * The client chose the stamp, so the write cannot be restamped. Sending it again would not help
+ * either: a busy key always has a promise for its next round. The promised round either finds the
+ * write on some replica and keeps it, or leaves a newer cell. So this function waits for the
+ * round's cell. If no cell comes, the function runs an empty round (one that changes no value),
+ * which leaves no promise for a next round.
  *
  * Rejected: an empty round for each such write. The round's promises would keep out the next
  * writes, which would then begin rounds too. A stream of writes would be superseded for ever,

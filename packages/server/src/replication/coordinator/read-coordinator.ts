@@ -43,15 +43,16 @@ import {
 
 /**
  * Serves plain reads of one key: does the I/O for the steps that `ReadCore` chooses. It collects
- * the replicas' votes (which version each holds), asks another replica if one is slow (a hedge),
- * and repairs stale replicas before it answers.
+ * the replicas' votes, which say what version of the key each replica holds. If a replica is slow,
+ * it asks another one (a hedge). It repairs stale replicas before it answers.
  */
 export class ReadCoordinator implements ReadSink, RepairedReads {
-  /** The `reader…` fields pass a read to `atHand`, the sink of synchronous local reads. */
+  /** The `reader…` fields describe the synchronous local read in progress, for `atHand`. */
   private reader = BACKGROUND
   private readerDeadlineMs = 0
   private readerLevel: ConsistencyCode = ConsistencyLevel.ONE
   private readerPassesLocks = false
+  /** Receives the result of a synchronous read of this node's own store. */
   private readonly atHand: ReadSink = {
     onRead: (token, cell, at) => {
       const { reader, readerDeadlineMs: untilMs, readerLevel: level, readerPassesLocks } = this
@@ -72,7 +73,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * @param key Contains the key from `from` to `to`. It is copied if it is needed later.
+   * @param key A buffer with the key at offsets `from` to `to`. The key is copied if needed later.
    * @param deadlineMs By this node's monotonic clock.
    */
   get(
@@ -168,9 +169,9 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * A read below QUORUM rarely notices stale replicas. So `readRepairPercent` of these keys are
-   * read again at QUORUM in the background, which repairs differences. With datacenters they are
-   * read at LOCAL_QUORUM, and only if that needs no other datacenter.
+   * A read below QUORUM rarely notices stale replicas. So `readRepairPercent` of such reads are
+   * repeated at QUORUM in the background, which repairs differences. In a cluster with datacenters
+   * they are repeated at LOCAL_QUORUM, and only if that level needs no other datacenter.
    */
   private maybeRepairInBackground(
     deadlineMs: number,
@@ -336,7 +337,8 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   /**
-   * Asks other replicas until enough are asked for the level, counting this node's own vote.
+   * Asks other replicas until the votes received and expected, including this node's own, are
+   * enough for the consistency level.
    * @returns whether there are enough. If not, the read has been given up.
    */
   private askUntilPossible(read: ReadOperation): boolean {

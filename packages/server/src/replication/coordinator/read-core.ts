@@ -14,19 +14,20 @@ import {
  * Decides one read by the answers of its replicas, in up to three phases:
  *
  * 1. Vote. A replica votes by sending its cell, a short description of the cell (`writeVote`), or
- *    "no cell". The phase ends when as many replicas have voted as the level requires. If a replica
- *    fails, another one is asked. The newest vote is the winner.
+ *    "no cell". The phase ends when as many replicas have voted as the consistency level requires.
+ *    If a replica fails, another one is asked. The newest vote is the winner.
  * 2. Fetch, if the winner's cell is needed and no replica has sent it, or if cells with the same
  *    stamp differ. Replicas with the newest stamp are asked for their cells, and `reconcile`
  *    chooses between them. A vote whose cell cannot be fetched does not count.
  * 3. Repair, if the votes differ. The newest cell is written to other replicas until as many hold
  *    it as the level requires.
  *
- * So every answer is held by as many replicas as the level requires before it is returned. After a
- * value was read at QUORUM, no later read at QUORUM returns an older one.
+ * So a cell is returned only when as many replicas hold it as the level requires. After a value was
+ * read at QUORUM, no later read at QUORUM returns an older one.
  *
- * While a partition moves, it has present and next replicas. Only the present replicas vote, but
- * the answer must also reach the level among the next replicas (`ReplicaQuorum`).
+ * While a partition moves, it has two sets of replicas: the present ones, and the next ones, which
+ * will hold it after the move. Only the present replicas vote, but enough of the next replicas for
+ * the level must also hold the returned cell (`ReplicaQuorum`).
  *
  * Rejected: to answer first and repair afterwards. Until the repair is done, another read could
  * return the older value.
@@ -62,7 +63,7 @@ const State = Object.freeze({
 })
 const Phase = Object.freeze({ vote: 0, fetch: 1, repair: 2 })
 
-/** Pure. Instances are pooled, and keep results in their own fields to avoid allocations. */
+/** Does no I/O. Instances are pooled, and keep results in fields to avoid allocations. */
 export class ReadCore {
   replicas = 0
   /** The replicas that have voted, as bits. */
@@ -80,6 +81,7 @@ export class ReadCore {
   holding = 0
   private quorum!: RowQuorum
   private state = new Uint8Array(8)
+  /** The votes of all replicas, `VOTE_BYTES` each. This is not a Paxos ballot. */
   private ballot = Buffer.alloc(8 * VOTE_BYTES)
   private readonly cells: (Buffer | undefined)[] = []
   private readonly cellsAt: number[] = []
@@ -133,9 +135,7 @@ export class ReadCore {
     this.pending |= 1 << replica
   }
 
-  /**
-   * Whether a replica's answer is still missing in the current phase. Other answers do not count.
-   */
+  /** Whether the current phase awaits this replica's answer. If not, its answer is ignored. */
   isPending(replica: number): boolean {
     return isIn(this.pending, replica)
   }
@@ -181,7 +181,6 @@ export class ReadCore {
     return this.quorum.joint.isMet(this.holding) ? ReadStep.answer : ReadStep.wait
   }
 
-  /** Whether the replica's vote counts. */
   hasVoted(replica: number): boolean {
     return isIn(this.voted, replica)
   }
@@ -299,7 +298,7 @@ export class ReadCore {
     return isIn(this.quorum.present.replicas, replica)
   }
 
-  /** Whether enough of the next replicas have voted for the winner. True if nothing moves. */
+  /** Whether enough next replicas have voted for the winner. True if there is no move. */
   private isHeldByNext(): boolean {
     const { joint, present } = this.quorum
     if (joint === present || this.winner < 0) return true

@@ -28,8 +28,9 @@ export interface RepairedReads {
 }
 
 /**
- * Read repair: before a read is answered, its newest cell is written back to stale replicas, until
- * as many replicas hold the cell as the level requires.
+ * Read repair: before a read is answered, the newest cell that it found (the winning cell) is
+ * written back to stale replicas, until as many replicas hold the cell as the consistency level
+ * requires.
  */
 export class ReadRepairs implements WriteSink {
   constructor(
@@ -37,7 +38,7 @@ export class ReadRepairs implements WriteSink {
     private readonly reads: RepairedReads,
   ) {}
 
-  /** Handles WRITE_ACK of a peer, which answers a repair. */
+  /** Handles a WRITE_ACK message, with which a peer answers a repair. */
   onAck(read: ReadOperation, member: number, buffer: Buffer, from: number): void {
     const replica = read.replicaOf(member)
     if (replica < 0) return
@@ -56,9 +57,9 @@ export class ReadRepairs implements WriteSink {
 
   /**
    * Whether a repair's outcome shows that an atomic operation is in progress on the key. If Paxos
-   * has written the winning cell, a replica counts only if it holds exactly that cell: a newer cell
-   * may be a proposal that is never decided. This does not apply outside the home datacenters
-   * (those that run Paxos), where replicas get only decided cells.
+   * has written the winning cell, a replica with a newer cell shows this too: the newer cell may be
+   * a proposal that is never decided, so it does not confirm the repair. The exception is a read
+   * outside the home datacenters (those that run Paxos), where replicas get only decided cells.
    */
   private isContended(read: ReadOperation, outcome: ReplicaOutcome): boolean {
     const { core } = read
@@ -99,7 +100,7 @@ export class ReadRepairs implements WriteSink {
     this.askUntilPossible(read)
   }
 
-  /** Sends the repair to further replicas, until enough have got it for the level. */
+  /** Sends the repair to further replicas, until their confirmations could meet the level. */
   askUntilPossible(read: ReadOperation): void {
     while (!read.core.repairIsPossible) {
       if (!this.askOneMore(read, read.core.holding | read.core.pending)) {

@@ -8,15 +8,16 @@ import { isIn } from './read-core'
 
 type VotingOperation = ReadOperation | SliceOperation
 
-/** This node's bit in a set of replicas. If this node votes, it is replica 0. */
+/** This node's bit in a bit set of replicas. If a read asks this node, it is replica 0. */
 export const OWN_REPLICA = 1
 
 /** Multiplies the latency of a replica in another datacenter, so that it is chosen last. */
 const REMOTE_FACTOR = 1e6
 
 /**
- * Chooses a live replica to ask. The replicas take turns, but a replica that is usually twice as
- * fast is preferred. Replicas in this node's datacenter come first. Returns -1 if there is none.
+ * Chooses a live replica to ask, other than this node. The replicas take turns, but a replica whose
+ * usual latency is at most half of another's is preferred. Replicas in this node's datacenter come
+ * first. Returns -1 if there is none.
  *
  * @param wanted The replicas to choose from, as bits.
  */
@@ -60,10 +61,11 @@ export function chooseRepaired(read: VotingOperation, agreed: number, tried = 0)
 }
 
 /**
- * Returns the seats (numbers in the cluster map) of just enough replicas for a quorum: first those
- * of this node's datacenter, in the order of `readReplicas`, then the nearest others.
+ * Returns the seats (node numbers in the cluster map) of just enough replicas for a quorum.
+ * Replicas in this node's datacenter come first, in the order of `readReplicas`. The others follow,
+ * nearest first.
  *
- * @param usable The replicas to choose from, as bits. They meet the quorum.
+ * @param usable The replicas to choose from, as bits. Together they must meet the quorum.
  */
 export function chooseNearest(
   view: ClusterView,
@@ -102,17 +104,17 @@ export function hedgeRemote(
 ): boolean {
   const late = core.pending & remote
   if (late === 0) return false
-  let doubted = 0
+  let inLateDatacenters = 0
   for (const replicas of remoteReplicasOf(view, row).byDatacenter.values()) {
-    if ((replicas & late) !== 0) doubted |= replicas
+    if ((replicas & late) !== 0) inLateDatacenters |= replicas
   }
   for (let hasAsked = false; ; hasAsked = true) {
     const wanted = quorum.present.lacking(voted | (core.pending & ~late))
-    if (!ask(wanted & ~doubted) && !ask(wanted)) return hasAsked
+    if (!ask(wanted & ~inLateDatacenters) && !ask(wanted)) return hasAsked
   }
 }
 
-/** Whether a read uses this node's own vote. */
+/** Whether this node's own replica takes part in the read, by casting a vote. */
 export function holdsReplica({ members, view, quorum }: VotingOperation): boolean {
   if (members[0] !== view.ownIndex || (quorum.present.replicas & OWN_REPLICA) === 0) return false
   if ((quorum.leaving & OWN_REPLICA) === 0) return true

@@ -7,16 +7,16 @@ import { MutationOperation, RemoteRoute, type WriteOperation } from './operation
 import { isIn } from './read-core'
 
 /**
- * While this many bytes are queued for another datacenter, a write is sent there only if its level
- * needs that datacenter. On a link that is too slow or cut, the write would expire on the way, and
- * be sent again as a hint.
+ * While more than this many bytes are queued for another datacenter, a write is sent there only if
+ * the write's consistency level needs that datacenter. On a link that is too slow or cut, the write
+ * would expire on the way, and be sent again as a hint.
  */
 const BACKLOG_BYTES_MAX = 4 * 1024 * 1024
 /**
- * A write lingers if it is acknowledged, but some replica has not answered yet. When lingering
- * writes reach this share of their limit, a new write skips the datacenters that it does not need.
- * The rest of the limit is kept for replicas nearby, which would otherwise get hints for writes
- * that they are about to confirm.
+ * A write lingers if it is acknowledged, but some replica has not answered yet. The number and the
+ * bytes of lingering writes are limited. Above this share of a limit, a new write skips the
+ * datacenters that it does not need. The rest is kept for writes that wait for replicas nearby.
+ * Those replicas would otherwise get hints for writes that they are about to confirm.
  */
 export const REMOTE_LINGERING_SHARE = 3 / 4
 /** A write is resent by another route after this many round trips, plus `hedgeMaxMs`. */
@@ -25,13 +25,15 @@ const HEDGE_ROUND_TRIPS = 1.5
 type Write = WriteOperation | MutationOperation
 
 /**
- * Sends writes and mutations to other datacenters. Each datacenter gets one copy: one of its
- * replicas, the receiver, relays the write to the others and their answers back (`WriteRelay`).
+ * Sends writes and mutations to other datacenters. Each datacenter gets one copy, which goes to one
+ * of its replicas, the receiver. The receiver passes the write on to the other replicas there, and
+ * passes their answers back (`WriteRelay`).
  *
  * - If the receiver is lost, or cannot reach a replica, the write is sent again by another route.
- * - If the level needs relayed replicas and they are late, the write is also sent again, once (a
- *   hedge). A receiver that hangs is then no worse than any other replica that hangs.
- * - An acknowledged write waits `REMOTE_WRITE_MS` for these replicas, and then leaves hints.
+ * - If the level needs replicas behind a receiver and they are late, the write is also sent again,
+ *   once (a hedge). A receiver that hangs is then no worse than any other replica that hangs.
+ * - An acknowledged write waits `REMOTE_WRITE_MS` for replicas in other datacenters, and then
+ *   leaves hints.
  *
  * The methods record what has happened in the write's `WriteCore`. The caller takes the next step.
  */
@@ -87,7 +89,7 @@ export class RemoteWrites {
     this.shared.watch(write, hasHedge ? Math.min(dueMs, routeOf(write).hedgeMs) : dueMs)
   }
 
-  /** If the hedge is due, resends the write without its first receivers and returns true. */
+  /** If the hedge is due, resends the write, bypassing the receivers, and returns true. */
   hedge(write: Write): boolean {
     if ((write.core.pending & write.remote) === 0) return false
     const { view, row, quorum, core } = write
@@ -104,7 +106,8 @@ export class RemoteWrites {
   }
 
   /**
-   * Call it for an acknowledged write after its deadline. Replicas nearby have missed it by now.
+   * Call it for an acknowledged write whose deadline has passed. If the write may still wait for
+   * other datacenters, this counts the silent replicas nearby as lost and schedules the next check.
    * @returns whether the write goes on waiting for other datacenters.
    */
   lingers(write: Write): boolean {

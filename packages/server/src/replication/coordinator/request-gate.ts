@@ -14,8 +14,8 @@ import type { Refusal, Waiter, WaitQueue } from './wait-queue'
  *    for HTTP. The lines take turns, so one client's backlog delays another client little.
  * 3. A request whose deadline is too near is refused. A write that began so late might time out
  *    with an unknown outcome, and its retry would be an atomic operation, which costs far more.
- * 4. A request that has waited for `WAIT_MS` is refused as overloaded. Only time in which the node
- *    answers other requests counts: a stall is no overload. A burst is no overload either, so
+ * 4. A request that has waited for `WAIT_MS` is refused as overloaded. Its wait is counted only
+ *    while the node answers other requests, because a stall is not an overload. Nor is a burst, so
  *    requests that arrive within `BURST_MS` of the first waiter may wait until their deadlines.
  *
  * A refused request has had no effect. Requests of other nodes never wait here, so work that has
@@ -39,20 +39,22 @@ const TIME_FACTOR = 2
 /** A line may begin this many requests before the next line has its turn. */
 const TURN_REQUESTS = 16
 /**
- * Lines with `isRationed` have a ration of refusals. Each answer adds this fraction of a refusal to
- * the ration, up to `RATION_MAX`. A refused client can send its next request immediately, so
- * without the ration a node would do little but read and refuse requests.
+ * Refusals are rate-limited in lines with `isRationed`: each refusal as overloaded takes 1 from a
+ * ration, and each answered request adds this fraction to the ration, up to `RATION_MAX`. A refused
+ * client can send its next request immediately, so without the ration a node would do little but
+ * read and refuse requests.
  */
 const RATION_SHARE = 1 / 3
 const RATION_MAX = 256
 /**
- * A node that is busy as a replica of other nodes' writes answers few requests of its own. So it
- * earns a second ration: this many stored cells count as one answer (a write has three replicas).
+ * A node that is busy as a replica of other nodes' writes answers few requests of its own. So the
+ * cells that it stores fill a second ration. This many cells count as one answered request, because
+ * a write usually has three replicas.
  */
 const CELLS_PER_ANSWER = 3
 
 export interface GateOptions {
-  /** The limits on operations in flight. They apply to the waiting requests separately. */
+  /** The limits on operations in flight. The waiting requests get the same limits again. */
   readonly operationsMax: number
   readonly operationBytesMax: number
 }
@@ -67,7 +69,7 @@ export class RequestGate {
   private readonly limit: ConcurrencyLimit
   /** The lines that have waiters, in the order of their turns. */
   private readonly lines = new Set<WaitQueue>()
-  /** A clock that runs only while requests wait and others are answered. */
+  /** A clock that runs only while some requests wait and the node is answering others. */
   private busyMs = 0
   private tickedAtMs = 0
   /** When the first request of the current backlog had to wait. */
@@ -244,7 +246,7 @@ export class RequestGate {
   }
 
   private isLate({ deadlineMs }: Waiter, inMs: number): boolean {
-    // Capped by `quickMs`, because a stall, or many waits for locks, inflate `usualMs`.
+    // `quickMs` is a cap, because a stall or many waits for locks inflate the average, `usualMs`.
     const needsMs = TIME_FACTOR * Math.min(this.limit.usualMs, this.limit.quickMs)
     return deadlineMs - this.ports.time.nowMs < inMs + needsMs
   }

@@ -55,22 +55,23 @@ import { parsePageAnswer, parseScanParams } from './scan-messages'
  * as should fill this share of the page. It aims below a full page, because cells that do not fit
  * would be read in vain.
  */
-const FILL = 0.9
+const TARGET_FILL = 0.9
 /** A page is returned to the client once this share of it is filled. */
 const FULL_ENOUGH = 0.5
 /**
  * If a request has found too few live cells to fill the page, the next request asks for this many
  * times more cells.
  */
-const DEAD_GROWTH = 4
+const OVERFETCH_FACTOR = 4
 /**
- * When all partitions are read together, a replica is asked for its share of the cells times this
- * factor, plus `SHARE_SLACK_CELLS`, because partitions differ in size.
+ * Some scans read all partitions together. A replica's share of the wanted cells then follows its
+ * number of partitions. Partitions differ in size, so the replica is asked for more: its share
+ * times this factor, plus `SHARE_SLACK_CELLS`.
  */
 const SHARE_SLACK = 1.1
 const SHARE_SLACK_CELLS = 16
 
-/** The most keys that are read atomically per request because their Paxos cell is in doubt. */
+/** Limits the keys per request that are reread because their cell may be a Paxos proposal. */
 const PROPOSALS_MAX = 128
 /** A Paxos round that is this old has been finished, by its coordinator or by a replica. */
 const ROUND_AGE_MS_MAX = 60_000
@@ -85,7 +86,7 @@ interface Asked {
 /** A client's request. If `prefixes` is set, only keys with one of them are read. */
 interface Scan extends ScanParams {
   readonly prefixes: readonly Buffer[] | undefined
-  /** The keys lie in the partitions `[first, end)`. */
+  /** The scanned keys lie in the partitions `[first, end)`. */
   readonly first: number
   readonly end: number
   readonly withDead: boolean
@@ -106,14 +107,14 @@ interface Question {
 
 /**
  * Serves pages of a scan over the whole cluster, in the order (partition, key) or in the order of
- * keys alone. For each partition it asks as many replicas as the level requires, and the newest
- * version of each key wins. So a scan at QUORUM returns every write that was acknowledged at QUORUM
- * before its page was read. If a replica fails, another one is asked. A scan does no read repair of
- * plain writes. It is no snapshot: its pages are read at different times.
+ * keys alone. For each partition it asks as many replicas as the consistency level requires, and
+ * the newest version of each key wins. So a page read at QUORUM includes every write that was
+ * acknowledged at QUORUM before. If a replica fails, another one is asked. A scan does no read
+ * repair of plain writes. A scan is not a snapshot: its pages are read at different times.
  *
  * A cell of an atomic operation may be a Paxos proposal that is never decided. So from QUORUM
- * upwards it counts only if a majority has returned exactly this cell. Otherwise the key is read
- * atomically.
+ * upwards such a cell counts only if a majority has returned exactly this cell. Otherwise the key
+ * is read atomically.
  */
 export class Scanner {
   private readonly pageBytes: number
@@ -179,7 +180,7 @@ export class Scanner {
       if (isFull || this.isEnough(page, scan.limit) || this.ports.nowMs() > halfwayMs) break
       // Few keys have matched or were live, so the next request covers more partitions.
       stride *= Math.max(2, left / (page.count - before + 1))
-      overfetch *= DEAD_GROWTH
+      overfetch *= OVERFETCH_FACTOR
     }
     const cells = page.finish()
     return cursor.partition < end ? { cells, next: cursor } : { cells }
@@ -199,7 +200,7 @@ export class Scanner {
     let isFull = false
     do {
       const wanted = Math.min(PAGE_CELLS_MAX, (scan.limit - page.count) * overfetch)
-      overfetch *= DEAD_GROWTH
+      overfetch *= OVERFETCH_FACTOR
       const limitOf = shareOf(wanted, end - first)
       const question: Question = { method: 'page-by-key', from: cursor, to: end, limitOf }
       const asked = await this.ask(view, scan, question, page, deadlineMs)
@@ -224,7 +225,7 @@ export class Scanner {
     const share = Math.min(1, map.replicationFactor / map.members.length)
     const held = 2 ** table.partitionBits * share
     const keysEach = this.store.stats().cells / held
-    return Math.max(1, Math.floor((limit * FILL) / Math.max(keysEach, 1 / held)))
+    return Math.max(1, Math.floor((limit * TARGET_FILL) / Math.max(keysEach, 1 / held)))
   }
 
   /** Asks replicas, and adds their cells to the page as far as they fit. */
@@ -276,15 +277,16 @@ export class Scanner {
     }
   }
 
-  /** Whether a keys-only scan must be repeated with whole cells, for `findHiddenWrites`. */
+  /** Whether a keys-only scan needs whole cells, to find writes that a Paxos round has missed. */
   private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
     const matters = (key: Buffer) => mayHideWrite(view, scan, key)
     return view.hasDatacenters && hasDisputedKey(pages, this.ports.wallMs(), matters)
   }
 
   /**
-   * Finds the right cell for the keys on which the merge cannot be trusted. Undecided Paxos cells
-   * are read atomically. If there are `PROPOSALS_MAX` of them, the page ends at the last one.
+   * Returns the right cell for each key whose newest cell in `pages` may be wrong, and the position
+   * at which the merged page must end (`frontier`). Keys with undecided Paxos cells are read
+   * atomically. If there are `PROPOSALS_MAX` such keys, the page ends at the last one.
    */
   private async decide(
     view: ClusterView,
@@ -304,8 +306,8 @@ export class Scanner {
       const { factor, move } = row
       const level = ConsistencyLevel[scan.level]
       if (isWeak(row, level) || avoidsHome(row, level)) return true
-      // While a partition moves, Paxos also needs its next replicas, which a scan does not ask. So
-      // a majority proves nothing until the cell is older than `ROUND_AGE_MS_MAX`.
+      // While a partition moves, Paxos also needs the replicas that it moves to, which a scan does
+      // not ask. So a majority proves nothing until the cell is older than `ROUND_AGE_MS_MAX`.
       const isFinal = move === undefined || stampMs(cell, at + CELL_STAMP_AT) < finishedMs
       // Replicas outside the home datacenters may count too: they get only decided cells.
       return isFinal && replicas >= quorum(factor)
@@ -366,9 +368,9 @@ function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonl
 }
 
 /**
- * Whether `findHiddenWrites` is needed, which is so if the level counts replicas outside the home
- * datacenters (those that run Paxos). Within the home datacenters, a Paxos round has seen every
- * write that a majority had.
+ * Whether a Paxos round may have missed a write of this key that the scan must return. That is so
+ * if the level counts replicas outside the home datacenters (those that run Paxos). Within the home
+ * datacenters, a round has seen every write that a majority had.
  */
 function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer): boolean {
   const row = view.rowOf(partitionOfKey(key, view.table.partitionBits))
@@ -448,9 +450,9 @@ function isTransient(error: unknown): boolean {
 }
 
 /**
- * Returns the error of a scan that has too few replicas. Clients do not retry after a lasting
- * failure, such as a damaged block. So such a failure is returned only if the other replicas could
- * never meet the level.
+ * Returns the error of a scan that has too few replicas. If a replica has a lasting failure, such
+ * as a damaged block, its error would keep the client from retrying. So that error is returned only
+ * if the other replicas could never meet the level.
  */
 function refusal(
   view: ClusterView,

@@ -21,7 +21,7 @@ const NOTHING = Buffer.alloc(0)
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
 
-/** A write that leaves the fast path (`SingleReplicaWrites`). The cell is a copy. */
+/** A write that the fast path (`SingleReplicaWrites`) hands over. Its cell is a copy. */
 export interface SingleReplicaWrite {
   readonly requester: Requester
   readonly token: number
@@ -33,8 +33,9 @@ export interface SingleReplicaWrite {
 
 export interface SingleReplicaWritesOwner {
   /**
-   * This node refuses the write, or holds a newer version. `newest` contains the stamp of that
-   * version, or the repair cutoff that caused the refusal, at offset `newestAt`.
+   * This node refuses the write, or holds a newer version. At offset `newestAt`, `newest` contains
+   * a stamp: that of the newer version, or the repair cutoff if the write was refused because its
+   * stamp is not above that cutoff.
    */
   onRefused(
     write: SingleReplicaWrite,
@@ -55,7 +56,7 @@ export interface SingleReplicaWritesOwner {
 export class SingleReplicaWrites implements WriteSink {
   /** The number of writes that have not been answered. */
   size = 0
-  /** By write number. Undefined if the requester has been answered, or the number is free. */
+  /** Indexed by write number. Undefined once the write is answered, or if the number is free. */
   private readonly requesters: (Requester | undefined)[] = []
   private readonly tokens: number[] = []
   private readonly levels: ConsistencyCode[] = []

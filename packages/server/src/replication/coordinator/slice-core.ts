@@ -8,17 +8,18 @@ import { mergeAnswers, plainCellsOf } from './slice-merge'
  * Decides one slice (a read of several keys and short ranges of one partition) by the answers of
  * its replicas, much as `read-core.ts` decides one key:
  *
- * 1. Vote. One replica is asked for its cells, the others for a hash of theirs. A hash counts as a
- *    vote once cells with this hash have arrived. If none do, its replica is asked for its cells.
- * 2. Merge, when as many replicas have voted as the level requires.
- * 3. Write back, if their cells differ. Each replica that voted gets the merged cells that it
- *    lacks, and any other replica gets all of them, until as many hold them as the level requires.
+ * 1. Vote. One replica is asked for its cells, the others for a hash of theirs. Cells count as a
+ *    vote. A hash counts as a vote once cells with this hash have arrived. If no such cells arrive,
+ *    the replica that sent the hash is asked for its cells.
+ * 2. Merge, when as many replicas have voted as the consistency level requires.
+ * 3. Write back, if the votes differ. Each replica that voted gets the merged cells that it lacks.
+ *    If the level needs further replicas, these get all merged cells.
  *
  * Hence, after a cell was read at QUORUM, no later read at QUORUM returns an older one. While the
- * partition moves, its present replicas vote, and the cells must also reach the level among its
- * next replicas (`ReplicaQuorum`).
+ * partition moves, only its present replicas vote. But enough of its next replicas (those after the
+ * move) for the level must also hold the cells (`ReplicaQuorum`).
  *
- * Sets of replicas are bit masks. Pure.
+ * Sets of replicas are bit masks. The class does no I/O.
  */
 export class SliceCore {
   /** The replicas whose cells are known. */
@@ -66,7 +67,7 @@ export class SliceCore {
     return isIn(this.lost, replica)
   }
 
-  /** Whether a hash is enough from the next replica, because another one provides the cells. */
+  /** Whether one more replica need only send a hash, because another provides the cells. */
   get takesHash(): boolean {
     return !this.hasDiffered && (this.voted | (this.pending & this.askedForCells)) !== 0
   }
@@ -117,8 +118,9 @@ export class SliceCore {
 
   /**
    * Returns the replicas whose hashes match no cells, and forgets their hashes. These replicas must
-   * now be asked for their cells. While other cells are on their way and might match, no replica is
-   * returned, unless the votes of these replicas would complete the level.
+   * now be asked for their cells. If cells that might match are still on their way, this method
+   * waits for them and returns no replica. It does not wait if the unmatched replicas' votes would
+   * complete the level.
    */
   takeUnmatched(): number {
     const { hashed, voted } = this

@@ -43,21 +43,25 @@ import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
 
-/** A write that a Paxos promise has refused awaits that round until its ballot is this old. */
+/**
+ * If replicas refuse a write with a client's stamp because they have promised a Paxos round, the
+ * write waits for that round's cell. It waits until the round's ballot is this old.
+ */
 const PROMISED_ROUND_MS = 500
 /** The shortest such wait, so that the replicas have time to report a newer cell. */
 const CELL_WAIT_MS_MIN = 50
 
-/** The most rounds of one write. It begins a new round if it meets a newer version (rare). */
+/** The most rounds (sends under a new stamp) of a write that keeps meeting newer versions. */
 const ROUNDS_MAX = 4
 /**
- * Lingering writes (acknowledged, but still awaiting some replica) may be this share of the
- * operations in flight. Beyond it, a replica that is behind gets a hint instead.
+ * A write lingers if it is acknowledged, but still awaits some replica. Lingering writes may take
+ * this share of the limits on operations in flight. Beyond this share, an acknowledged write ends
+ * immediately, and the replicas that have not answered get a hint.
  */
 const LINGERING_SHARE = 1 / 4
 /**
- * How long after its deadline a write may still be confirmed, if its client waits for that. This
- * outlasts the usual stall of a disk or a process. The write gets no new stamp in that time, so
+ * How long after its deadline a write may still be confirmed, if its client keeps waiting. This is
+ * longer than the usual stall of a disk or a process. The write gets no new stamp in that time, so
  * applying it late is no different from delivering a hint.
  */
 const OVERDUE_MS = 1_000
@@ -184,10 +188,11 @@ export class WriteCoordinator implements WriteSink {
   /**
    * Like `put`, for the retry of a write whose earlier attempt may have taken effect. An atomic
    * operation may have built on that attempt, and a plain retry would undo that operation. So at a
-   * quorum level the retry runs as an atomic operation, which recognises it: see `Task.isPlain`.
+   * quorum level the retry itself runs atomically, which detects the earlier attempt: see
+   * `Task.isPlain`.
    *
-   * Outside the home datacenters, which run Paxos, LOCAL_QUORUM should not need another datacenter.
-   * There the retry is atomic only if the local replicas show an atomic change. Other levels
+   * Paxos runs in the home datacenters. Elsewhere, a write at LOCAL_QUORUM should not depend on
+   * them, so its retry is atomic only if the local replicas show an atomic change. Weaker levels
    * promise less, and use `put`.
    *
    * @param name Identifies the write. It is the same in each attempt.
@@ -292,7 +297,7 @@ export class WriteCoordinator implements WriteSink {
     return write
   }
 
-  /** Sets the current replicas, and begins a round in which none has been asked. */
+  /** Assigns the partition's current replicas to the write, and begins a new round. */
   private place(write: WriteOperation, level: ConsistencyCode): void {
     this.shared.placeReplicas(write, this.shared.view!, level, false)
     this.beginRound(write)
@@ -547,8 +552,8 @@ export class WriteCoordinator implements WriteSink {
     const { shared } = this
     const { token, deadlineMs, required, level } = write
     const { newest: ballot, isOutdated } = write.core
-    // If the write's stamp is above all ballots, the refusal came from a transaction's lock. A
-    // retry may succeed.
+    // If the write's stamp is above all ballots, the refusal came from a transaction's lock. The
+    // write then fails, and the client's retry may succeed.
     const isLocked = isLater(write.cell, write.stampAt, ballot, 0)
     // With a single replica, an empty Paxos round writes no cell that could be awaited.
     if (isOutdated || isLocked || write.view.isSole(write.partition)) {

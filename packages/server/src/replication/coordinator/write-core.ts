@@ -12,29 +12,31 @@ import {
  *
  * 1. The write is stamped and sent to all replicas. Each one applies it, reports that it holds a
  *    newer version (the write is dominated), or refuses.
- * 2. If as many replicas as the level requires hold the write, and none of them has a newer
- *    version, the write is acknowledged.
+ * 2. If as many replicas as the consistency level requires hold the write, and none of them has a
+ *    newer version, the write is acknowledged.
  * 3. If one of them has a newer version, the write is restamped above that version, and goes back
  *    to step 1. Two quorums share a replica. So a write that begins after another was acknowledged
  *    at QUORUM always sees the other's stamp, and ends above it, whatever the clocks say.
  * 4. If too few replicas are left to reach the level, the write fails. Before that, it is retried
- *    on replicas that only lacked space: see `BusyReplicas`.
+ *    on replicas that refused only because they were overloaded: see `BusyReplicas`.
  *
- * Step 3 is needed only once. A version above the second stamp was not acknowledged when the write
- * began, so the two writes are concurrent, and either may count as the later one.
+ * Step 3 is needed only once. If the restamped write still meets a newer version, that version had
+ * not been acknowledged when the write began. So the two are concurrent, and either may count as
+ * the later one.
  *
  * Exceptions:
  * - A stamp that the client has chosen never changes. If such a write is dominated, it is reported
  *   as superseded.
- * - A replica refuses stamps up to its repair cutoff, so that what repair has compared stays equal.
- *   If that keeps the write from its level, the write is restamped above the cutoff.
+ * - A replica refuses stamps up to its repair cutoff, so that the cells which repair has compared
+ *   do not change. If such refusals keep the write from its level, it is restamped above the
+ *   cutoff.
  * - If an atomic (SERIAL) operation has written a newer version, or its Paxos promises keep the
- *   write out, the write is finished as an atomic operation. Restamping could apply it twice: the
- *   atomic operation may have built on this very write, which one replica had taken first. For a
- *   write with a client's stamp, it only remains to find out whether the write is superseded.
+ *   write out, the write is finished as an atomic operation. Restamping could apply the write
+ *   twice: the atomic operation may have read it on one replica and built on it. A write with a
+ *   client's stamp is not run again: the coordinator only finds out whether it is superseded.
  *
- * While a partition moves, a write must reach its level among the present replicas and among the
- * next ones (`ReplicaQuorum`).
+ * While a partition moves, a write must reach its level both among the present replicas and among
+ * the next ones, which hold the partition after the move (`ReplicaQuorum`).
  *
  * Replicas that do not count for the level get the write and hints, but their answers decide
  * nothing. Otherwise a write at LOCAL_QUORUM could come to depend on another datacenter.
@@ -57,7 +59,7 @@ const PENDING = 255
 const LOST = 254
 const UNSENT = 253
 
-/** Pure. Instances are pooled, and keep results in their own fields to avoid allocations. */
+/** Does no I/O. Instances are pooled, and keep results in fields to avoid allocations. */
 export class WriteCore {
   /** The replicas that hold the write durably, as bits. */
   holding = 0
@@ -69,9 +71,9 @@ export class WriteCore {
   isOutdated = false
   /** The replicas that have not answered yet, as bits. */
   pending = 0
-  /** The replicas that count for the level and had no space for the write, as bits. */
+  /** The replicas that count for the level and were too overloaded to take the write, as bits. */
   busy = 0
-  /** Whether the write is pausing before a retry on the busy replicas, and its pauses so far. */
+  /** Whether the write is pausing before a retry on the busy replicas. `pauses` counts pauses. */
   isPaused = false
   pauses = 0
   private isBelowCutoff = false
@@ -85,8 +87,8 @@ export class WriteCore {
 
   /**
    * Begins a write, or a new round of one.
-   * @param isAbove The stamp is above that of every write that was acknowledged when the write
-   * began.
+   * @param isAbove The write has been restamped, so its stamp is above all writes that had been
+   * acknowledged when it began.
    */
   begin(replicas: number, quorum: RowQuorum, keepStamp: boolean, isAbove = false): void {
     invariant(replicas <= 32, 'a bit mask holds all replicas')
@@ -107,7 +109,6 @@ export class WriteCore {
     this.metSerial = false
   }
 
-  /** Call it when the write has been sent to a replica. */
   sent(replica: number): void {
     const outcome = this.outcomes[replica]
     invariant(
@@ -198,7 +199,7 @@ export class WriteCore {
     return this.quorum.joint.isMet(this.holding)
   }
 
-  /** How many replicas hold the write, not counting those that are only joining. */
+  /** How many of the partition's present replicas hold the write. */
   get received(): number {
     return this.quorum.present.count(this.holding)
   }

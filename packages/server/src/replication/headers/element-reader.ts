@@ -11,13 +11,13 @@ export interface CellSource {
   readonly partition: number
   readonly partitions: PartitionAccess
   readonly level: ConsistencyCode
-  /** This node's replica, from which `ElementReader` guesses. Undefined if absent or unused. */
+  /** This node's replica, the source of guessed elements. Undefined if absent or unused. */
   readonly own: OwnCells | undefined
   /** Whether the level is met by this node's replica alone. */
   readonly isOwnEnough: () => boolean
   /** Called with each cell that a result depends on, tombstones included. */
   readonly onCell?: ((cell: Buffer) => void) | undefined
-  /** Called when a slice (a read from the replicas) has added to the `KnownElements`. */
+  /** Called when a read from the replicas has added to the cache (`KnownElements`). */
   readonly onLoaded?: () => void
 }
 
@@ -28,11 +28,11 @@ interface RangeGuess {
 }
 
 const EMPTY: StoredPage = { elements: [], isComplete: true }
-/** Limits of one slice: its keys, its ranges, and the cells of each range. */
+/** Limits of a slice (one read from the replicas): keys, ranges, and cells per range. */
 const SLICE_KEYS_MAX = 1_024
 const SLICE_RANGES_MAX = 128
 const SLICE_CELLS_MAX = 4_096
-/** Extra cells to read into a shared cache, because a queue will soon pop the next elements. */
+/** Extra cells to read if the cache is shared, for the next pops from a queue. */
 const READ_AHEAD_CELLS = 32
 
 /**
@@ -124,8 +124,8 @@ export class ElementReader {
 
   /**
    * Returns the ranges for the next slice, with the number of cells to ask of each. The first slice
-   * joins ranges with the same end, because a series of pops guesses such a range for each element.
-   * Each further slice asks for more cells, to get past tombstones.
+   * merges ranges that have the same end, as a series of pops produces them. Each further slice
+   * asks for more cells, to get past tombstones.
    */
   private rangesFor(unchecked: readonly RangeGuess[], slices: number): Map<NameRange, number> {
     const byEnd = new KeyMap<[NameRange, number]>()

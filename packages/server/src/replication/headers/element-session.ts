@@ -27,7 +27,7 @@ export interface CachedGeneration {
   readonly written: StampText
   /** Cached elements. Each comes from a decided change, and is at least as new as `written`. */
   readonly known: KnownElements | undefined
-  /** Whether the header's changes need new stamps, because a repair cutoff may refuse theirs. */
+  /** Whether the header's changes need new stamps, as a repair cutoff may refuse the old ones. */
   readonly mustRenew: boolean
 }
 
@@ -35,7 +35,7 @@ export interface SessionHost extends ScanPorts {
   readonly listedBytesMax: number
   sourceOf(generation: Generation, level: ConsistencyCode): CellSource
   remembered(key: Buffer, header: Header): CachedGeneration
-  /** Whether a read outside the home datacenters may trust its local replicas' elements. */
+  /** Whether the header's elements have reached this datacenter: see `needsProof`. */
   isProven(key: Buffer, header: Header): Promise<boolean>
   /** Returns a new `Generation`, without cells, in the partition of `key`. */
   newGeneration(key: Buffer, moment: string): Generation
@@ -46,17 +46,17 @@ export interface SessionHost extends ScanPorts {
 /**
  * What an `ElementSession` is used for:
  *
- * - 'change': a Paxos round or a transaction. These check afterwards that the collections' headers
+ * - 'change': a Paxos round or a transaction. Both check afterwards that the collections' headers
  *   are still current, so a cell that is newer than its header does no harm.
- * - A consistency level: a read. At a quorum level, the session notices cells that are newer than
- *   their header: see `isOutdated`.
+ * - A consistency level: a read at that level. At a quorum level, the session notices cells that
+ *   are newer than their header: see `isOutdated`.
  */
 export type SessionMode = 'change' | ConsistencyCode
 
-/** The most that one operation reads, besides long scans. Each element adds `ELEMENT_BYTES`. */
+/** The most bytes that an operation reads, except in long scans. Elements add `ELEMENT_BYTES`. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
 const ELEMENT_BYTES = 48
-/** See `isOvertaken`. */
+/** After this many failed attempts that had to wait for elements, `isOvertaken` is set. */
 const SLOW_ATTEMPTS_MAX = 3
 const NOTHING = Buffer.alloc(0)
 const NO_TAG = NO_STAMP.slice(momentOf(NO_STAMP).length)
@@ -72,8 +72,8 @@ interface Source {
  * `confirm` checks the guesses, and the operations run again until all guesses were right. Each
  * such pass is called a run.
  *
- * Only the last header of a key is stored, so all changes of a key in one session share a stamp.
- * "Rule n" refers to the list in `headers.ts`.
+ * If a session changes a key several times, only the last of the resulting headers is stored. So
+ * all these changes share one stamp. "Rule n" refers to the list in `headers.ts`.
  */
 export class ElementSession {
   /** Whether an operation has found or made a large collection. */
@@ -90,7 +90,7 @@ export class ElementSession {
    * scan.
    */
   readonly isOvertaken: boolean
-  /** How many earlier attempts have waited for elements, and whether this one has. */
+  /** The number of earlier attempts that waited for elements. `isSlow`: this attempt has too. */
   private readonly slowAttempts: number
   private isSlow = false
   private readBefore = 0
@@ -130,9 +130,9 @@ export class ElementSession {
   }
 
   /**
-   * Whether the current run needs a long scan (`LongScans`). No further operation should begin
-   * then: it would not see the changes that follow from the scan, and its own scans would be in
-   * vain.
+   * Whether an operation of the current run needs a long scan (`LongScans`). No further operation
+   * should then begin in this run. That operation would not see the changes that follow from the
+   * scan, so its own scans would be in vain.
    */
   get hasLongScan(): boolean {
     return this.state?.scans.isUsed === true
@@ -175,8 +175,8 @@ export class ElementSession {
   }
 
   /**
-   * Reads what the current run has guessed, and does the scans that it has asked for.
-   * @param onStep Called for each slice, and for each page of a scan.
+   * Checks the current run's guesses against the replicas, and does the run's long scans.
+   * @param onStep Called after each read from the replicas, and for each page of a scan.
    * @returns whether the run's results count. Otherwise the operations must run again.
    * @throws CassioError like all reads.
    */
@@ -278,9 +278,7 @@ export class ElementSession {
     return source
   }
 
-  /**
-   * Returns the stamp for changes that follow `latest`. It does not depend on a ballot (rule 1).
-   */
+  /** Returns the stamp for changes after `latest` (rule 1). It comes from the clock, not Paxos. */
   private stampAbove(state: SessionState, latest: StampText): StampText {
     state.nowMs ??= Math.floor(this.host.stampTimeMs())
     let ms = stampTextMs(latest)

@@ -19,7 +19,7 @@ export interface ElementWriterParts {
     key: Buffer,
     untilMs: number,
   ) => Promise<unknown>
-  /** Drops the written changes from the list in a header, or restamps those a cutoff refused. */
+  /** Drops written changes from a header, or restamps changes that a repair cutoff refused. */
   readonly shorten: (key: Buffer, untilMs: number) => Promise<unknown>
   readonly timers: Timers
   readonly time: { refresh(): number }
@@ -27,11 +27,11 @@ export interface ElementWriterParts {
 }
 
 export interface WriterLimits {
-  /** The most bytes of cells in a mutation. */
+  /** The most bytes of cells in one mutation (a write of several cells). */
   readonly mutationBytes: number
   /** Commands on a key wait while more than this many bytes of its changes are being written. */
   readonly waitingBytes: number
-  /** The header of an idle key may go on listing this many bytes. Longer lists are shortened. */
+  /** The most bytes of changes that stay listed in an idle key's header once they are written. */
   readonly restingBytes: number
 }
 
@@ -40,10 +40,10 @@ const MUTATION_MS = 5_000
 const ATTEMPTS_MAX = 3
 const RETRY_MS = 200
 /** A key is idle if no header has been decided for this long. */
-const REST_MS = 100
+const IDLE_MS = 100
 /**
- * The most generations that `ElementWriter.refused` holds. Forgetting one is harmless, because
- * changes that stay listed for long get new stamps anyway.
+ * Limits the set of generations whose writes were refused (`ElementWriter.refused`). Forgetting a
+ * refusal is harmless, because changes that stay listed for long get new stamps anyway.
  */
 const REFUSED_MAX = 1_024
 
@@ -55,9 +55,10 @@ interface Backlog {
 }
 
 /**
- * Writes the element changes that a decided header lists, as plain cells at QUORUM (rule 2 in
- * `headers.ts`). One header per key is written at a time. Of the headers that are decided
- * meanwhile, only the latest is written next.
+ * The header of a large collection lists the latest changes of its elements. Once Paxos has decided
+ * a header, this class writes those changes as plain cells at QUORUM (rule 2 in `headers.ts`). It
+ * works on one header per key at a time. If several headers are decided meanwhile, it continues
+ * with the latest.
  *
  * No client waits for this, and nothing is lost if it fails: the header goes on listing the changes
  * until some node has seen them written.
@@ -91,7 +92,7 @@ export class ElementWriter {
     return this.refused.has(id)
   }
 
-  /** If the key's list of changes is long, returns a promise to wait for. It never rejects. */
+  /** Returns a promise (never rejected) while a long list of changes to the key is written. */
   whenShort(name: string): Promise<void> | undefined {
     const backlog = this.backlogs.size === 0 ? undefined : this.backlogs.get(name)
     const isLong =
@@ -116,7 +117,7 @@ export class ElementWriter {
     this.size -= 1
     backlog.writing = undefined
     if (isSettled && !this.closed && header.listedBytes > limits.restingBytes) {
-      backlog.resting = timers.after(REST_MS, () => void this.shorten(key, name))
+      backlog.resting = timers.after(IDLE_MS, () => void this.shorten(key, name))
     } else this.backlogs.delete(name)
   }
 

@@ -5,7 +5,7 @@ import { KnownElements } from './known-elements'
 export interface GenerationState {
   /** A quorum has the cells of all changes up to this stamp. */
   written: StampText
-  /** Cached elements. To forget them, the object is replaced: operations may still use it. */
+  /** Cached elements. To forget them, replace this object. Operations may still use the old one. */
   known: KnownElements | undefined
   /** The memory that the state took when it was last used. */
   bytes: number
@@ -19,14 +19,15 @@ const SHARE_MAX = 1 / 8
 const NAMES_END = '\u0100'
 
 /**
- * A cache for the large collections (generations) that this node has changed last. For each, it
- * holds some of the elements, and the stamp `written` up to which the changes are written as cells
- * (rule 3 in `headers.ts`).
+ * A cache for the large collections (generations) that this node has changed most recently. A
+ * collection's header lists each change until the change is written as a cell. For each collection,
+ * the cache holds some elements, and the stamp `written` up to which the changes are written (rule
+ * 3 in `headers.ts`).
  *
- * A cached element always comes from a decided change, and is at least as new as `written`. A later
- * change of the element would be listed in the collection's header. So the cached element is right
- * unless the current header lists it. If a header shows that another node has written further
- * cells, all elements of that collection are forgotten.
+ * A cached element always comes from a change that Paxos has decided, and is at least as new as
+ * `written`. A later change of the element would be listed in the header. So the cached element is
+ * right unless the current header lists it. If a header shows that another node has written further
+ * cells, all cached elements of that collection are forgotten.
  */
 export class GenerationMemory {
   /** The least recently used is first. */
@@ -44,13 +45,13 @@ export class GenerationMemory {
     })
   }
 
-  /** Returns a stamp up to which a header's changes are written. */
+  /** Returns the highest stamp up to which the collection's changes are known to be written. */
   writtenOf({ fields: { generation, written } }: Header): StampText {
     const own = this.states.get(generation.id)?.written
     return own !== undefined && own > written ? own : written
   }
 
-  /** Returns a state whose `written` is not below the header's. */
+  /** Returns the collection's state, after raising its `written` to at least the header's. */
   stateOf({ fields: { generation, written } }: Header): Readonly<GenerationState> {
     return this.touch(generation.id, written)
   }

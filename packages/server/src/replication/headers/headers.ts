@@ -58,16 +58,18 @@ import { OwnCells } from './own-cells'
  *
  * 1. An operation lists its changes in the header, with a stamp above the header's latest stamp
  *    (`OpenCollection`).
- * 2. Once that header is decided, its coordinator writes the changes as cells (`ElementWriter`).
- * 3. The next header lists the changes again, except those that this node has seen written
+ * 2. Once Paxos has decided that header, the coordinator writes the changes as cells
+ *    (`ElementWriter`).
+ * 3. The next header lists the changes again, except those that its coordinator has seen written
  *    (`GenerationMemory`).
- * 4. An element that the header lists has the value given there. For other elements the newest cell
- *    of a quorum counts, read after the header (`ElementReader`). If a cell is newer than the
- *    header, a read starts again, and a Paxos round or transaction fails to commit
+ * 4. An element that the header lists has the value given there. Any other element is read from a
+ *    quorum, after the header, and its newest cell counts (`ElementReader`). If a cell is newer
+ *    than the header, a read starts again, and a Paxos round or transaction fails to commit
  *    (`ElementSession`).
- * 5. A key's only replica writes the cells and a header without a list together (`withCells`).
- * 6. A `Generation` is the life of one collection, and its id is part of each element's key.
- *    Deleting or overwriting the key ends the generation, whose cells are removed later.
+ * 5. If a key has only one replica, that replica stores the cells and the header in one step, and
+ *    the header lists nothing (`withCells`).
+ * 6. A `Generation` is one collection from its creation until its key is deleted or overwritten.
+ *    The generation's id is part of each element's key. When it ends, its cells are removed later.
  *
  * Rejected: to write header and cells together on several replicas. A cell that has reached only a
  * minority was never decided, but has the newest stamp, so reads would return it and repair would
@@ -173,7 +175,6 @@ export class Headers implements SessionHost {
     return this.writer.size
   }
 
-  /** @param earlier See `ElementSession`. */
   begin(mode: SessionMode, earlier?: ElementSession): ElementSession {
     return new ElementSession(this, mode, earlier)
   }
@@ -187,15 +188,15 @@ export class Headers implements SessionHost {
     if (!isHeaderCell(cell, 0)) return
     const stored = cellValue(cell, 0)
     if (stored.length < HeaderField.summary) return
-    // An unchanged header may keep a short list for ever. Writing that list again is pointless: a
-    // repair cutoff may refuse its old stamps by now.
+    // A header that the round has not changed may keep a short list of changes for ever. Writing
+    // those changes again is pointless: a repair cutoff may refuse their old stamps by now.
     if (listedBytesOf(stored) <= (isChanged ? 0 : this.limits.restingBytes)) return
     this.writer.write(key, key.toString('latin1'), Header.decode(stored, key))
   }
 
   /**
-   * Returns a promise, which never rejects, if commands on a key must wait until its header's long
-   * list of changes is written.
+   * If commands on a key must wait until its header's long list of changes is written, returns a
+   * promise to wait for. The promise never rejects.
    * @param name The key's bytes as latin1.
    */
   whenShort(name: string): Promise<void> | undefined {
@@ -221,8 +222,9 @@ export class Headers implements SessionHost {
     if (written === latest || header.listedBytes > bytesMax || !this.isAlone(partition)) {
       return undefined
     }
-    // If an earlier session has created the generation, a RENAME may have written its first cell
-    // (which names the collection's key) by now. Only an atomic operation can check that.
+    // A generation's first cell names the collection's key. If an earlier session has created the
+    // generation, a RENAME may have written that cell by now. Only an atomic operation can check
+    // that.
     if (header.isNew && !elements.hasCreated(generation)) return undefined
     const changes = header.changes.all()
     const oldestMs = stampTextMs(changes[0]?.stamp ?? latest)
@@ -292,8 +294,8 @@ export class Headers implements SessionHost {
 
   stampTimeMs(): number {
     const { stamper } = this.parts
-    // If this node's clock is not trusted, avoid it: replicas would refuse cells whose stamp is far
-    // ahead, and each later change of the collection needs a stamp above that one.
+    // If this node's wall clock is not trusted, use the time of the latest known stamp. Replicas
+    // would refuse a stamp that is far ahead, and each later change would need a stamp above it.
     return stamper.refusal() === undefined ? stamper.hybridMs : stamper.clock.frontMs
   }
 
@@ -308,9 +310,10 @@ export class Headers implements SessionHost {
   }
 
   /**
-   * Removes written changes from a header, which does not count as a change of the key. If a repair
-   * cutoff has refused the changes, gives them new stamps instead. That does count as a change:
-   * otherwise a transaction that has read the old header would give its own changes lower stamps.
+   * Returns the effect of an operation that removes the written changes from a header. That does
+   * not count as a change of the key. If a repair cutoff has refused the changes, they get new
+   * stamps instead. This does count as a change of the key: otherwise a transaction that has read
+   * the old header could commit its own changes with lower stamps.
    */
   private shortened(key: Buffer, found: StoredValue | undefined, elements: ElementSession) {
     if (found?.kind !== HEADER_KIND) return {}

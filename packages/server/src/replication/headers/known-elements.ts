@@ -2,7 +2,7 @@ import type { Element, ElementChange } from '@cassiopeia/collections'
 import { type NameRange, SortedNames } from '@cassiopeia/collections'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** The first elements of a range as stored in cells. Changes not yet in cells are left out. */
+/** The first elements of a range, as stored in cells: without changes still in the header. */
 export interface StoredPage {
   /** At least one, unless the page is complete. */
   readonly elements: readonly Element[]
@@ -10,9 +10,9 @@ export interface StoredPage {
   readonly isComplete: boolean
 }
 
-/** A page ends with the element that reaches this size. */
+/** A page ends with the element that brings the page to this many bytes. */
 export const PAGE_BYTES_MAX: number = 1024 * 1024
-/** The memory of an entry or a span, besides its strings. */
+/** The memory of one cached element or range, not counting its strings. */
 const ENTRY_BYTES = 96
 
 interface Span {
@@ -21,9 +21,9 @@ interface Span {
 }
 
 /**
- * Caches the elements of one large collection that a quorum has confirmed: single elements, and
- * spans of names in which all elements are known. Names and values are kept as latin1 strings, so
- * that no entry keeps a large buffer alive.
+ * Caches those elements of one large collection that a quorum has confirmed. It holds single
+ * elements, and spans: ranges of element names in which all elements are known. Names and values
+ * are kept as latin1 strings, so that no entry keeps a large buffer alive.
  */
 export class KnownElements {
   /** An estimate of the memory in use. */
@@ -108,8 +108,8 @@ export class KnownElements {
   }
 
   /**
-   * Waits for a slice, and records its cells through `keep`. The slice may lack changes that were
-   * written while it was in progress, so those changes are applied again.
+   * Runs `slice`, a read from the replicas, and passes the answer to `keep`, which caches it. The
+   * answer may lack changes that were written during the read, so those are applied again.
    */
   async load<Answer>(slice: () => Promise<Answer>, keep: (answer: Answer) => void): Promise<void> {
     const missed: (readonly ElementChange[])[] = []

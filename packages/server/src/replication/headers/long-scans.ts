@@ -10,24 +10,26 @@ import { CassioError, DATA_TYPE_BYTES_MAX, sha256Hex, VALUE_BYTES_MAX } from '@c
 import { ElementReader } from './element-reader'
 import { OpenCollection, type ScanInputs } from './open-collection'
 
-/** A scan that reads more elements or bytes continues in the background. */
+/** A scan that reads more than these limits is long, and is done in the background. */
 export const SHORT_SCAN_ELEMENTS = 2_048
 const SHORT_SCAN_BYTES = 2 * 1024 * 1024
-/** To pause a long computation, a scan makes an empty read. It counts as this many elements. */
+/** A scan offers to pause by making an empty read, which counts as this many elements. */
 const PAUSE_ELEMENTS = 512
-/** The limit for the scan results that one operation keeps, measured by what the scans read. */
+/** Limits the scan results that one operation keeps. A result counts as the bytes read for it. */
 const RESULTS_BYTES_MAX = 4 * VALUE_BYTES_MAX
 /** A node runs this many long scans at a time. Each may collect `VALUE_BYTES_MAX`. */
 export const LONG_SCANS_MAX = 2
 /**
- * An operation runs again after its long scans. If it asks for different scans this many times in a
- * row, their inputs depend on chance or time. Scans then run synchronously, however long they are.
+ * An operation runs again after its long scans, and should then ask for the same scans. If it asks
+ * for different ones this many times in a row, their inputs depend on chance or time, and saved
+ * results will never match. Its scans then run synchronously, however long they are.
  */
 const MISSES_MAX = 3
 /**
- * After each long scan, a script must run again. If the script then changes the collection, the
- * saved results of its later scans are useless. So after this many long scans of one collection,
- * further scans of it run synchronously, provided that it would fit into one value.
+ * After each long scan, a script must run again from its start. If the script changes a collection
+ * between scans, the saved results of the later scans are useless. So after this many long scans of
+ * one collection, further scans of that collection run synchronously, unless the collection is too
+ * large for one value.
  */
 const REPEATS_MAX = 4
 
@@ -57,11 +59,11 @@ export class LongScans {
   private readonly wanted = new Map<string, () => Steps<unknown>>()
   private misses = 0
   /**
-   * The `outline` (a cheap part of the version) of each collection that had a long scan. Scans of
-   * other collections cannot have a saved result, so they need not hash their inputs.
+   * The `outline` (the part of its version that is cheap to compute) of each collection that had a
+   * long scan. Scans of other collections have no saved result, so their inputs need no hashing.
    */
   private readonly outlines = new Set<string>()
-  /** The number of long scans of each generation. */
+  /** The number of long scans of each collection, by the id of its generation. */
   private readonly repeats = new Map<string, number>()
 
   constructor(private readonly ports: ScanPorts) {}
@@ -122,8 +124,8 @@ export class LongScans {
 
   /**
    * Runs the scans that were asked for.
-   * @param goesOn Called before each page, and after each slice. Once it has returned false, no
-   *   result may be used.
+   * @param goesOn Called before each page, and after each read from the replicas. Once it has
+   * returned false, no result may be used.
    * @throws CassioError like all reads.
    */
   async runWanted(deadlineMs: number, goesOn: () => boolean): Promise<void> {
@@ -142,7 +144,9 @@ export class LongScans {
 
   private isRepeated(inputs: ScanInputs): boolean {
     if (this.repeats.size === 0) return false
-    return (this.repeats.get(inputs[0].generation.id) ?? 0) >= REPEATS_MAX && inputs.every(isModest)
+    return (
+      (this.repeats.get(inputs[0].generation.id) ?? 0) >= REPEATS_MAX && inputs.every(fitsOneValue)
+    )
   }
 
   private async run(
@@ -178,7 +182,7 @@ export class LongScans {
 }
 
 /** True unless the input is a collection too large for one value, at 4 extra bytes per item. */
-function isModest(input: ScanInput): boolean {
+function fitsOneValue(input: ScanInput): boolean {
   return !(input instanceof OpenCollection) || input.bytes + 4 * input.count <= DATA_TYPE_BYTES_MAX
 }
 

@@ -20,17 +20,17 @@ import {
 import { type ElementReader, rangeBeyond } from './element-reader'
 import { PAGE_BYTES_MAX, type StoredPage } from './known-elements'
 
-/** The most bytes of changes that a header lists. The rest of a value is for its other fields. */
+/** The most bytes of changes that a header lists. It leaves 1 MiB for the header's other fields. */
 export const LISTED_BYTES_MAX: number = VALUE_BYTES_MAX - 1024 * 1024
 /** The most elements in one read of cells. */
 const PAGE_ELEMENTS_MAX = 2_048
-/** An element that is cached in `KeptReads` counts as this fraction for the read limit. */
+/** For an operation's read limit, an element from the cache counts as this fraction of one. */
 const KEPT_SHARE = 1 / 16
 
 /** The collection that is scanned, and all else that the result depends on. */
 export type ScanInputs = readonly [OpenCollection, ...ScanInput[]]
 
-/** An `ElementSession` derives versions of a collection from one header. They share this. */
+/** What all versions of a collection share that an `ElementSession` derives from one header. */
 export interface Lineage {
   readonly reader: ElementReader
   /** The stamp of the session's changes. */
@@ -50,8 +50,9 @@ export interface Lineage {
 }
 
 /**
- * A large collection as a command sees it. Reads find the changes that the header lists first, and
- * the elements' cells otherwise. Writes only add to the list (rules 1 and 4 in `headers.ts`).
+ * A large collection as a command sees it. A read first looks among the changes that the header
+ * lists, and then in the elements' cells. Writes only add to the header's list (rules 1 and 4 in
+ * `headers.ts`).
  */
 export class OpenCollection implements Collection {
   readonly type: number
@@ -104,7 +105,7 @@ export class OpenCollection implements Collection {
     return this.read(range, Number.POSITIVE_INFINITY, this.lineage.reader)
   }
 
-  /** Like `range`, but ends with the element that reaches `PAGE_BYTES_MAX`. */
+  /** Like `range`, but stops at the element that brings the result to `PAGE_BYTES_MAX`. */
   page(range: ElementRange, reader: ElementReader = this.lineage.reader): Element[] {
     return this.read(range, PAGE_BYTES_MAX, reader)
   }
@@ -196,7 +197,7 @@ export class OpenCollection implements Collection {
     return found
   }
 
-  /** Yields the elements stored in cells. Pages grow, because listed changes may hide elements. */
+  /** Yields the elements stored in cells. Pages grow, as listed deletions may hide elements. */
   private *stored(range: NameRange, missing: () => number, reader: ElementReader) {
     if (this.isNew) return
     for (let rest = range, more = 0; rest.lower < rest.upper; more = 4 * more + 4) {

@@ -17,7 +17,7 @@ interface SentHint {
   readonly pending: Set<number>
   /** The seats of the replicas that were not live, or whose answer calls for a retry. */
   readonly missed: number[]
-  /** An outcome that needs no retry, once some replica has given one. */
+  /** A final outcome (the hint need not be sent again), once some replica has reported one. */
   settled: ReplicaOutcome | undefined
 }
 
@@ -31,10 +31,10 @@ export interface DatacenterHintsParts {
 }
 
 /**
- * Replays the hints that are stored once for a whole remote datacenter. Each hint is sent once, to
- * the partition's current replicas there, and waits for all their answers. If no replica has taken
- * the hint, it is retried. Otherwise the replicas that missed it get hints of their own, so that
- * one replica that is down does not hold up its datacenter.
+ * Replays the hints that are stored once for a whole remote datacenter. One copy of a hint is sent,
+ * and is relayed to the current replicas of its partition there. When all have answered, there are
+ * two cases. If no replica has taken the hint, it is retried. Otherwise each replica that missed it
+ * gets its own hint, so that one replica that is down does not hold up its datacenter.
  */
 export class DatacenterHints {
   /** By token, the oldest first. `HintReplay` limits how many hints are in flight. */
@@ -76,7 +76,7 @@ export class DatacenterHints {
     return true
   }
 
-  /** Handles a replica's answer. @returns false if the token is not that of such a hint. */
+  /** Handles a replica's answer. @returns false if no hint of this class has the token. */
   onAnswer(view: ClusterView, seat: number, token: number, outcome: ReplicaOutcome): boolean {
     const hint = this.sent.get(token)
     if (hint === undefined) return false

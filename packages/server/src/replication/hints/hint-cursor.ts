@@ -22,9 +22,9 @@ export class HintCursor {
   at = 0
   index = 0
   private reader: HintFileReader | undefined
-  /** The cursor is past all hints in the files up to this number. */
+  /** The cursor is past all hints in the files whose number is at most this. */
   private doneNumber = 0
-  /** The hint to which the cursor was rewound. Earlier hints of its batch are skipped. */
+  /** The hint to which the cursor was rewound. Hints before it in its batch are skipped. */
   private origin: HintPosition | undefined
   /** A lower bound for the time at which the next hint was stored. */
   private knownMs: number | undefined
@@ -36,8 +36,8 @@ export class HintCursor {
   ) {}
 
   /**
-   * Makes the cursor point at the next hint, if that hint is in memory. If it returns false, either
-   * there are no more hints (`isAtEnd`), or `load` must read them.
+   * Makes the cursor point at the first hint that it has not passed, if that hint is in memory. If
+   * this returns false, either there are no more hints (`isAtEnd`), or `load` must read them.
    */
   toHint(): boolean {
     for (;;) {

@@ -2,7 +2,7 @@ import type { Clock, Disk, Timers, Tuning } from '@cassiopeia/env'
 import { decodeFileHeader, FILE_HEADER_BYTES, hintFileName, hintFileNumberOf } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 
-/** Files that cannot be read are tried this many times before they are given up. */
+/** `HintLog.discover` tries this many times before it discards the files that it cannot read. */
 const DISCOVER_ATTEMPTS = 20
 
 export interface HintPorts {
@@ -60,8 +60,8 @@ export class HintLog {
   }
 
   /**
-   * Finds the existing files. Rejects with the disk's error, and may then be called again; after
-   * some attempts it gives up unreadable files. Nothing may be written before it has succeeded.
+   * Finds the existing files. Nothing may be written before this has succeeded. It rejects with the
+   * disk's error, and may then be called again. See `DISCOVER_ATTEMPTS` for unreadable files.
    */
   discover(): Promise<void> {
     if (this.isDiscovered) return Promise.resolve()
@@ -80,7 +80,7 @@ export class HintLog {
     this.count(file.bytes)
   }
 
-  /** Counts appended bytes. The ledger has already counted them while they were in memory. */
+  /** Counts appended bytes, but not in the ledger, which counted them while they were in memory. */
   onAppended(file: HintFile, bytes: number): void {
     file.bytes += bytes
     this.bytes += bytes

@@ -8,7 +8,7 @@ import type { HintWriter } from './hint-writer'
 import type { HintOwner } from './hints'
 import { type HintSender, HintState, type HintsInFlight, PendingHint } from './hints-in-flight'
 
-/** The most hints in the sliding window of hints that are being sent: see `HintReplay`. */
+/** The most hints in the sliding window through which `HintReplay` sends them. */
 export const WINDOW_HINTS_MAX = 256
 /** The most bytes of cells in the window, unless a single cell is larger. */
 export const WINDOW_BYTES_MAX = 1024 * 1024
@@ -18,7 +18,7 @@ const REMOTE_WINDOW_FACTOR = 4
 const ANSWER_TIMEOUT_MS = 5_000
 const BACKOFF_MIN_MS = 50
 const BACKOFF_MAX_MS = 5_000
-/** Reading from a position in a file is tried this many times. */
+/** If reading a hint file fails this many times in a row, the rest of the file is skipped. */
 const LOAD_ATTEMPTS = 8
 
 export interface HintReplayParts {
@@ -30,13 +30,13 @@ export interface HintReplayParts {
   readonly owner: HintOwner
   readonly ports: HintPorts & { readonly random: Random }
   readonly hintAgeMaxMs: number
-  /** Returns a wall-clock time that has certainly passed. Ages are measured by it. */
+  /** Returns the time by which hints age. It has certainly passed, even if the clock is ahead. */
   readonly passedMs: () => number
 }
 
 /**
- * Sends one member its hints, in order, through a sliding window. The window begins with the oldest
- * hint that is not settled: a hint is settled when it has got a final answer, or has expired. Every
+ * Sends one member its hints, in order, through a sliding window. A hint is settled when it has got
+ * a final answer, or has expired. The window begins with the oldest hint that is not settled. Every
  * event calls `pump`, which checks the present state and does whatever is possible.
  */
 export class HintReplay implements HintSender {
@@ -100,8 +100,8 @@ export class HintReplay implements HintSender {
 
   /** Call this when the member may be back. */
   wake(): void {
-    // Ignore a call from within `sendHint`. If `sendHint` then refused the hint, `pump` would loop
-    // for ever.
+    // Ignore a call from within `owner.sendHint`. If `sendHint` went on to refuse the hint, each
+    // attempt would cause another, and `pump` would loop for ever.
     if (this.isPumping) return
     if (this.isPauseSoft) this.endPause()
     this.pump()
@@ -122,8 +122,8 @@ export class HintReplay implements HintSender {
   }
 
   /**
-   * Does all work that is possible now. It calls the owner, which may call `pump` again; such a
-   * nested call only makes the loop run once more.
+   * Does all work that is possible now. `HintOwner`'s methods may cause a nested call of `pump`,
+   * which only makes the loop run once more.
    */
   readonly pump = (): void => {
     this.mustPumpAgain = true
@@ -216,7 +216,7 @@ export class HintReplay implements HintSender {
     return false
   }
 
-  /** Gives up on answers to hints sent up to `sentMsMax`. Returns how many must be resent. */
+  /** Marks hints in flight since `sentMsMax` or earlier for resending. Returns their number. */
   private recall(sentMsMax = Number.POSITIVE_INFINITY): number {
     let recalled = 0
     for (const hint of this.window) {
@@ -269,7 +269,7 @@ export class HintReplay implements HintSender {
         if (this.pause === undefined) this.load()
         return
       }
-      // The cursor knew only a lower bound for the time, so this hint may not be too old.
+      // The loop's condition tested only a lower bound for the time. Now test the hint's own time.
       const { batch, at } = cursor
       if (batch!.keptMs >= oldestMs) break
       ledger.onExpired(batch!.buffer.readUInt32BE(at))

@@ -11,8 +11,8 @@ import type { HintOwner, Hints } from './hints'
 import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
 
 /**
- * Each WRITE request to a replica carries a number, its slot. Slots from this one on identify
- * hints. Lower slots belong to the coordinator's operations.
+ * Each WRITE request to a replica carries a number, its slot, which the answer repeats. Hints use
+ * the slots from this value upwards. Lower slots belong to the coordinator's operations.
  */
 const FIRST_SLOT = 2 ** 31
 /** The time that a replica has to write a hint. */
@@ -23,8 +23,8 @@ const HINT_MS = 5_000
  */
 const BACKLOG_BYTES_MAX = 256 * 1024
 /**
- * `RemoteRate` limits the traffic between datacenters. Hints that have to wait for it ask for this
- * many milliseconds' worth of bytes.
+ * `RemoteRate` limits the traffic between datacenters. When hints have to wait for it, they request
+ * as many bytes as the rate allows in this time.
  */
 const TURN_MS = 10
 
@@ -35,7 +35,7 @@ export class HintTransport implements HintOwner {
   hints: Hints | undefined
   onHintDropped: (partition: number) => void = () => {}
   onHintsLost: () => void = () => {}
-  /** Replays the hints for whole datacenters. Created on first use. */
+  /** Replays hints that a whole datacenter shares. Created on first use. */
   private shared: DatacenterHints | undefined
   /** Bytes that `RemoteRate` has granted, and that are not sent yet. */
   private creditBytes = 0
@@ -144,8 +144,8 @@ export class HintTransport implements HintOwner {
   }
 
   /**
-   * Waits in the queue of `RemoteRate`. Otherwise its other users could take the whole rate, and
-   * hints would starve.
+   * Waits in the queue of `RemoteRate`. If hints only used what is free, the queue's other users
+   * could take the whole rate, and hints would starve.
    */
   private async awaitRate(bytes: number): Promise<void> {
     const turnBytes = Math.max(bytes, (this.rate.bytesPerSecondMax * TURN_MS) / 1_000)

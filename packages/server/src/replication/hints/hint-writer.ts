@@ -35,13 +35,13 @@ interface Tail {
   syncedBytes: number
   /** Whether the file's entry in its directory is durable. */
   isEntrySynced: boolean
-  /** A sync has failed, so nothing more is appended, and the sync is not repeated. */
+  /** A sync of this file has failed. Nothing more is appended to it, and it is not synced again. */
   isSpoilt: boolean
 }
 
 /**
- * Collects the hints for one member, and appends them to its files. No request waits for it: hints
- * that the disk refuses are dropped and reported.
+ * Collects the hints for one member, and appends them to that member's hint files. No request waits
+ * for these writes: hints that the disk refuses are dropped and reported.
  */
 export class HintWriter {
   /** Bytes that are not in a file yet. */
@@ -60,7 +60,7 @@ export class HintWriter {
   private hasDirectory = false
   private isClosed = false
 
-  /** @param onWritten Called when more can be read from the files. */
+  /** @param onWritten Called when further hints have reached the files, and can be read. */
   constructor(
     private readonly log: HintLog,
     private readonly ports: HintPorts,
@@ -213,7 +213,7 @@ export class HintWriter {
     this.log.onAppended(file, totalLength(encoded))
   }
 
-  /** Begins a file with these batches. The caller has called `HintLedger.holdHeader`. */
+  /** Begins a file with these batches. The caller has reserved the header's bytes in the ledger. */
   private async begin(batches: readonly GatheredBatch[]): Promise<void> {
     if (this.tail !== undefined) this.roll(this.tail)
     let created: { readonly tail: Tail; readonly bytes: number }

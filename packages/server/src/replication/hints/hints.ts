@@ -2,8 +2,8 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
 
 /**
  * Hinted handoff. Hints are writes that a replica has missed. Their coordinator stores them until
- * the replica is back, so that it catches up within seconds. Hints guarantee nothing: if one is
- * lost, repair copies the write later. A hint never counts as an acknowledgement.
+ * the replica is back, so that the replica catches up within seconds. Hints guarantee nothing: if
+ * one is lost, repair copies the write later. A hint never counts as an acknowledgement.
  *
  * `hint-service.ts` implements this interface. For each member it has:
  * - a `HintLog`, which lists the member's files (`hint-format.ts` defines their bytes);
@@ -12,7 +12,7 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
  * - a `HintReplay`, which sends the hints through `HintTransport`.
  *
  * One `HintLedger` limits the bytes of all hints. The replicas of another datacenter can share one
- * hint, for which the datacenter counts as a member: see `missed-writes.ts`.
+ * hint. Such hints are stored as if the datacenter were a member: see `missed-writes.ts`.
  */
 export interface Hints {
   /** Bytes of hints for all members, in memory and in files. */
@@ -34,7 +34,7 @@ export interface Hints {
   /** The connection to the member was lost, so answers to hints in flight will not arrive. */
   onPeerLost(memberId: string): void
 
-  /** Call it when a member may be back, or can accept more. A timer also checks that. */
+  /** Tries to send hints now. Call it when a member may be back, or can accept more. */
   wake(): void
 
   status(): HintStatus
@@ -55,7 +55,7 @@ export interface HintOwner {
   isLive(memberId: string): boolean
   /** Whether the member is in another datacenter. Default: false. */
   isRemote?(memberId: string): boolean
-  /** This node's disk has only its reserve left, which hints must not use. */
+  /** Whether this node's disk is full except for its reserve, which hints must not use. */
   readonly isDiskFull: boolean
   /** HOST:PORT, for `status`; undefined if the member is unknown. */
   addressOf(memberId: string): string | undefined
@@ -80,8 +80,8 @@ export interface HintSettings {
   /** Older hints are dropped. Measured by the wall clock, because hints outlive the process. */
   readonly hintAgeMaxMs: number
   /**
-   * Returns a time that has certainly passed, by which ages are measured. So a clock that is ahead
-   * does not make hints expire. Default: the wall clock.
+   * Returns the time by which ages are measured. It must be a time that has certainly passed, so
+   * that a clock that is ahead does not make hints expire. Default: the wall clock.
    */
   readonly passedMs?: () => number
 }

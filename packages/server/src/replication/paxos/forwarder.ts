@@ -56,22 +56,25 @@ export interface ForwarderParts {
 
 /** Extra time to wait before a retry, because the other node's timers may fire late. */
 const GRACE_MS = 20
-/** If a call has less time left than this, it is not sent to the key's leader again. */
+/** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
-/** Earlier releases report this error as not applied, although the change is done by then. */
+/** Earlier releases send this error as "not applied", even though they have made the change. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
 /**
  * Forwards a client's call to another node, so that the Paxos rounds of several nodes do not
  * collide, and do not cross datacenters. That node is usually the key's leader: its first live
- * replica in the home (the datacenters that run Paxos). The leader is not elected, and only saves
- * time: any node may coordinate. Three rules hold once the outcome of an attempt is unknown:
+ * replica in the home (the datacenters that run Paxos). The leader is not elected. It is only an
+ * optimisation: any node may coordinate.
  *
- * 1. Transactions and Redis commands have no name (a unique token), so they are never run again.
+ * Some calls have a name, which is a unique token that stays the same in each attempt. Three rules
+ * hold once the outcome of an attempt is unknown:
+ *
+ * 1. Transactions and Redis commands have no name, so they are never run again.
  * 2. Atomic calls and the calls of leases have a name, by which a retry finds the earlier attempt
- *    in the key's record of recent operations. The retry waits until the other node's time is up.
- *    Otherwise the first attempt could run late, when the record no longer lists the retry, and
- *    apply the change a second time.
+ *    in the key's record of recent operations. The retry waits until the first attempt's time limit
+ *    has passed. Otherwise the first attempt could run late, when the record no longer lists the
+ *    retry, and apply the change a second time.
  * 3. If the retry fails too, the outcome stays unknown.
  */
 export class Forwarder {
@@ -121,7 +124,8 @@ export class Forwarder {
       if (outcome.is === 'not-done' && error.message === MALFORMED_COMMAND) return runHere(false)
       if (!outcome.mayRunHere) throw error
       return runHere(true).catch((again) => {
-        // A lease's call checks its session before it looks for the earlier attempt.
+        // A lease's call checks its session before it looks for the earlier attempt. So the retry's
+        // error does not show that the earlier attempt has failed.
         if (call.method === 'lease-at-home' && outcome.is === 'unknown') throw asUnknown(again)
         throw call.isRead === true ? again : errorOfRepeat(again)
       })
@@ -159,8 +163,8 @@ export class Forwarder {
   }
 
   /**
-   * Returns the node to which all nodes send their changes of contended keys. It is the first live
-   * node in the home of the scope's lowest key. Undefined if that is this node.
+   * Returns the one node to which all nodes send their changes of contended keys. That is the first
+   * live node in the home of the lowest key in `scope`. Returns undefined if it is this node.
    */
   meetingNodeFor(scope: HomeScope): PeerLink | undefined {
     const { view } = this
@@ -217,7 +221,7 @@ export class Forwarder {
     }
   }
 
-  /** Gives a node half of the remaining time, so that the other half is left for a retry. */
+  /** Sends a call that has a name. The node gets half of the time left, and a retry the rest. */
   private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
     const { calls, time, ports } = this.parts
     const { method, carried, bytes } = call
@@ -232,9 +236,9 @@ export class Forwarder {
       const error = thrown as CassioError
       const isLost = isUnanswered(error.code) && !error.isFinal
       if (isLost) await sleep(ports.timers, Math.max(0, endMs + GRACE_MS - time.refresh()))
-      // CASSIO_STAMP_AHEAD may mean that the other node's clock is wrong or, for an atomic call,
-      // that the call's name (a stamp) is ahead. So check that clock again. If the link was idle, a
-      // wrong clock has only come to light with this call's handshake.
+      // CASSIO_STAMP_AHEAD may mean that the other node's clock is wrong. For an atomic call, it
+      // may instead mean that the call's name (a stamp) is ahead, so check the node's clock again.
+      // If the link was idle, a wrong clock has only come to light with this call's handshake.
       const hasWrongClock =
         error.code === 'CASSIO_STAMP_AHEAD' && (method !== 'serial' || !this.hasRightClock(node))
       const mayRunHere = isLost || hasWrongClock || error.code === 'CASSIO_UNAVAILABLE'

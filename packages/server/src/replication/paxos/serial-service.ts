@@ -68,13 +68,10 @@ export interface OperationOptions {
   /** The unique names by which a retry of the operation is recognised. Unset without retries. */
   readonly tokens?: readonly StampText[]
   readonly isRepeat?: boolean
-  /** See `Task.mayRepeat`. */
-  readonly mayRepeat?: boolean
-  /** See `Task.isPlain`. */
-  readonly isPlain?: boolean
-  /** See `Task.ifForgotten`. */
-  readonly ifForgotten?: unknown
   /** `Task` explains this option and the following ones. */
+  readonly mayRepeat?: boolean
+  readonly isPlain?: boolean
+  readonly ifForgotten?: unknown
   readonly seesLocks?: boolean
   readonly transaction?: StampText
   readonly comesBack?: boolean
@@ -85,8 +82,9 @@ export interface OperationOptions {
 const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
-/** `newToken` builds each operation's name, a stamp, in this buffer. The counter stays 0. */
+/** The buffer for `newToken`. A token has the form of a stamp, whose counter stays 0. */
 const TOKEN = Buffer.alloc(STAMP_BYTES)
+/** The size of a hash table that marks keys whose last operation found nothing to change. */
 const IDLE_SLOTS = 4_096
 
 /** The parts that transactions need on a node that is the only replica of all keys. */
@@ -138,8 +136,8 @@ export class SerialService {
   private finishing = 0
   private awaiting = 0
   /**
-   * For each Paxos promise: when this node last tried to finish its round. The node waits before it
-   * tries again, so that rounds that cannot be finished do not starve the others.
+   * For each Paxos promise: when this node last tried to finish the promised round. The node waits
+   * before it tries again, so that rounds that cannot be finished do not starve the others.
    */
   private readonly triedMs = new WeakMap<OpenPromise, number>()
   private closed = false
@@ -218,14 +216,15 @@ export class SerialService {
     this.view = view
     if (view.hasDatacenters) this.home ??= this.openHome()
     if (before === undefined) return
-    // Drops promises that no longer bind. The promises that this node made while it was copying a
-    // partition did not count for any majority, and coordinators will ask it again.
+    // Drops the Paxos promises that no longer bind. Promises that this node made while it was still
+    // copying a partition did not count for any majority, and coordinators will ask this node
+    // again.
     const { promises } = this.parts.local
     const isVoid = ({ partition }: OpenPromise) => {
       const { move, version } = before.rowOf(partition)
       const hasCopied = move?.stage === 'copying' && move.joiner === before.ownIndex
       if (version === view.rowOf(partition).version) return false
-      // If this node has left the key's home, the move has copied its promises to the new home.
+      // If this node is no longer in the key's home, its promises have been copied to the new home.
       return hasCopied || (before.hasDatacenters && this.hasLeftHome(before, partition))
     }
     for (const promise of promises.all()) if (isVoid(promise)) promises.lift(promise)
@@ -263,7 +262,7 @@ export class SerialService {
     invariant(this.home !== undefined, 'cells leave a home only in a cluster with datacenters')
     const cell = await this.home.decideAgain(key, deadlineMs)
     if (compareStamps(cell, CELL_STAMP_AT, stamp, 0) >= 0) return cell
-    // The first round's ballot was promised in advance, and so was below `stamp`. Try again.
+    // That round used a ballot below `stamp`, which had been promised in advance. Try again.
     return this.home.decideAgain(key, deadlineMs)
   }
 
@@ -273,8 +272,9 @@ export class SerialService {
   }
 
   /**
-   * Whether a member has announced an earlier release, which has no atomic operations. Only then
-   * may a weaker operation replace an atomic one. A member that was never reached does not count.
+   * Whether a member has announced that it runs an earlier release, without atomic operations. Only
+   * then may a weaker operation replace an atomic one. A member that this node has never reached
+   * does not count.
    */
   get hasEarlierMember(): boolean {
     const { view } = this
@@ -352,10 +352,10 @@ export class SerialService {
 
   /**
    * Like `run`, for an operation that may be idle: it may find nothing to change, for example
-   * because its condition fails. If that is likely, the operation is first tried on a majority
-   * read. If it changes nothing there, one request to each replica was enough, and nothing is
-   * written. A round would instead write the key again, over any write at ONE that the majority has
-   * not seen yet.
+   * because its condition fails. If that is likely, the key is first read from a majority, and the
+   * operation is tried on the result. If the operation changes nothing, it is done: that took one
+   * request to each replica, and wrote nothing. A Paxos round would have written the key again, and
+   * overwritten any write at ONE that the majority had not seen yet.
    *
    * Not for retries: their own first attempt may be why they find nothing to change.
    */
@@ -399,10 +399,10 @@ export class SerialService {
   }
 
   /**
-   * Guesses whether an operation will change nothing, by trying it on this node's own replica. True
-   * if the key cannot be read immediately. False if the key is busy, because it is written again
-   * anyway. Also false on a key's only replica, where a round writes nothing unless the key
-   * changes.
+   * Guesses whether an operation will change nothing, by trying it on this node's own replica.
+   * Returns true if the key cannot be read immediately. Returns false if the key is busy with other
+   * operations, which write it anyway. Also returns false on a key's only replica, where an idle
+   * round writes nothing.
    */
   private mayBeIdle(key: Buffer, operation: Task['run']): boolean {
     const isSole = this.soleReplica(this.partitionOf(key)) !== undefined
@@ -422,8 +422,9 @@ export class SerialService {
    */
   async reach(key: Buffer, level: ConsistencyCode, deadlineMs: number): Promise<boolean> {
     if (!this.exceedsMajority(this.partitionOf(key), level)) return true
-    // Run an empty operation to learn the stamp of a decided cell. The caller's own stamp would not
-    // do: it may be that of a refused round, and a newer cell may then lack the operation.
+    // Run an empty operation to learn the stamp of a decided cell. The stamp of the caller's
+    // operation would not do. It may be that of a refused round, and a cell above it may then lack
+    // the operation.
     const operation = (_: KeyState, stamp: StampText) => ({ result: momentOf(stamp) })
     const moment = await this.run(key, operation, deadlineMs, { mayRepeat: true }).catch(() => {})
     if (typeof moment !== 'string') return false
@@ -472,13 +473,14 @@ export class SerialService {
   }
 
   /**
-   * Like `read`, but needs no agreement if the states on a majority of the replicas all pass the
-   * test `holds`. It then returns one of these states. This avoids a round, which would compete
+   * Like `read`, but the replicas need not agree if the states on a majority of them all pass the
+   * test `holds`. One of these states is then returned. This avoids a round, which would compete
    * with changes that keep the test true.
    *
-   * The caller may rely only on the test's result. The test must stay false once it has become
-   * false. Then, if a decided state fails the test, a majority has that state or later ones that
-   * fail too, and so no majority passes. Not for keys that transactions lock.
+   * The caller may rely only on the test's result, not on the rest of the state. Once a state of
+   * the key fails the test, all later states must fail it too. Then a majority cannot pass after a
+   * failing state is decided, because a majority has that state or a later one. Not for keys that
+   * transactions lock.
    */
   async readWhile(
     key: Buffer,
@@ -673,7 +675,8 @@ export class SerialService {
 
   /**
    * Makes this node's later ballots exceed the time in the operation's name. A round compares that
-   * time with the key's record, to tell whether the record may have forgotten the operation.
+   * time with the key's record of recent operations, to tell whether the record may have forgotten
+   * the operation.
    * @throws CassioError CASSIO_STAMP_AHEAD.
    */
   private observe(token: StampText, isRepeat: boolean): void {
@@ -718,8 +721,8 @@ export class SerialService {
     for (const promise of local.promises.all()) {
       if (this.finishing >= FINISHED_MAX) return
       if (this.isPurged(promise.key)) {
-        // The key's partitions have passed to another keyspace, so no cell can ever end this
-        // promise.
+        // The key's keyspace is gone, and its partitions have passed to another keyspace. So no
+        // cell can ever end this promise.
         local.promises.lift(promise)
         continue
       }
@@ -740,7 +743,7 @@ export class SerialService {
     }
   }
 
-  /** How long to wait before finishing a round. It differs by replica, so they do not collide. */
+  /** How long to wait before finishing a round. It varies by replica, to avoid collisions. */
   private patienceMs(view: ClusterView, { partition }: OpenPromise): number {
     const { holders, scheme } = view.rowOf(partition)
     const inHome = holders.filter((seat) => isHomeIn(scheme, view.datacenterOf(seat)))

@@ -39,9 +39,9 @@ import type { Blocker, PartitionOutcome, Relays, SessionWatch } from './session-
 const SESSION_MS_MAX = 8_000
 const SESSION_MS_MIN = 2_000
 /**
- * A full comparison reads all cells of a partition. Those of one session read about this much
- * together, unless a single partition is larger. Otherwise one session could take hours in a large
- * store, and record no progress meanwhile.
+ * A full comparison reads all cells of a partition. The full comparisons of one session read about
+ * this many bytes in total, unless a single partition is larger. Otherwise one session could take
+ * hours in a large store, and record no progress meanwhile.
  */
 const FULL_SESSION_BYTES = 256 * 1024 * 1024
 /** A failed comparison is retried after this time, or after `repairIntervalMs` if sooner. */
@@ -49,31 +49,32 @@ const RETRY_MS = 5_000
 /** The node looks for due partitions at least this often. */
 const IDLE_MS_MAX = 1_000
 /**
- * A node is busy if `isBusyWith` says so, if it has read and written more than `BUSY_CELLS` cells
- * since the last check (2,500 per second), or if its event loop is late by `BUSY_LATE_MS`. The next
- * session waits until the node has not been busy for `REST_MS`, because requests come in bursts
- * with pauses in between.
+ * A node is busy if many client requests are in flight (`isBusyWith`), if it has read and written
+ * more than `BUSY_CELLS` cells since the last poll (2,500 per second), or if its event loop is late
+ * by `BUSY_LATE_MS`. The next session waits until the node has not been busy for `REST_MS`, because
+ * requests come in bursts with pauses in between.
  */
 const BUSY_CELLS = 125
 const BUSY_LATE_MS = 2
 const POLL_INTERVAL_MS = 50
-/** An idle node is checked less often. Longer timers are less exact, so they may fire later. */
+/** An idle node is polled less often. Longer timers are less exact, so more delay is allowed. */
 const IDLE_POLL_INTERVAL_MS = 200
 const IDLE_LATE_MS = 4
 const REST_MS = 2_000
+/** The quiet time that a session waits for is at most this share of `repairIntervalMs`. */
 const REST_INTERVAL_SHARE = 0.1
-/**
- * A session waits no longer than this for a quiet time, and less if data is known to be missing.
- */
+/** A session waits at most this long for the node to become quiet. */
 const BUSY_MS_MAX = 120_000
+/** These replace `REST_MS` and `BUSY_MS_MAX` if a replica is known to lack data. */
 const REST_DIRTY_MS = 200
 const BUSY_DIRTY_MS_MAX = 10_000
 /** The longest rest between two sessions. */
 const REST_MS_MAX = 60_000
 /**
- * A session's cutoff is the stamp up to which it compares. If the cutoff is ahead of the wall clock
- * by more than this, replicas judge expiry by the clock instead. The slack allows for the
- * difference between the replicas' clocks, and for the duration of a session.
+ * A session's cutoff is the stamp up to which it compares. Replicas usually judge at the cutoff
+ * whether a value has expired. If the cutoff is ahead of the wall clock by more than this, they
+ * judge by the clock instead. The slack allows for the difference between the replicas' clocks, and
+ * for the duration of a session.
  */
 const EXPIRY_SLACK_MS = 60_000
 /**
@@ -119,6 +120,7 @@ export interface AntiEntropyParts {
 interface Tried {
   readonly atMs: number
   readonly dueMs: number
+  /** Whether all replicas of the partition were live. */
   readonly complete: boolean
   readonly blockers: readonly Blocker[]
 }
@@ -253,7 +255,7 @@ export class AntiEntropy {
     return Math.round(nowMs - oldestMs)
   }
 
-  /** Returns the time since a partition was verified, and its blockers; undefined if not led. */
+  /** The time since a partition was verified, and its blockers. Only its leader returns them. */
   verifiedState(partition: number): VerifiedState | undefined {
     if (!this.leadership?.among([partition]).length) return undefined
     const isNever = this.parts.state.verifiedMs[partition] === 0
@@ -362,8 +364,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Chooses the partitions of the next session. Either all of them have all their replicas live, or
-   * each of them has a replica that is down.
+   * Chooses the partitions of the next session. A session never mixes partitions whose replicas are
+   * all live with partitions that have a replica down.
    */
   private next(): LedPartition[] {
     const { options, own, buggify } = this.parts
@@ -478,8 +480,8 @@ export class AntiEntropy {
       manual?.isFull === true ||
       (complete && this.isFullTurn(partition, provenMs, limits.cutoffMs)) ||
       parts.buggify?.('repair.full') === true
-    // The feature level may rise during the session. The session then keeps its protocol, because
-    // replicas serve both.
+    // The feature level may rise during the session. The session still keeps the protocol that it
+    // began with, paged or not, because replicas serve both.
     const relays = parts.relays(view)
     const isPaged =
       relays !== undefined ||
@@ -604,8 +606,8 @@ export class AntiEntropy {
   }
 
   /**
-   * Resolves once the node has been quiet for a while, has been busy for too long, or a user starts
-   * a repair.
+   * Resolves once the node has been quiet for a while, once the wait has reached its limit, or when
+   * a user starts a repair.
    */
   private async waitWhileBusy(due: readonly LedPartition[]): Promise<void> {
     const { clock, operations, served, state, options } = this.parts
@@ -614,7 +616,7 @@ export class AntiEntropy {
       isDirty ? REST_DIRTY_MS : REST_MS,
       options.repairIntervalMs * REST_INTERVAL_SHARE,
     )
-    // All sessions together must fit into one interval.
+    // The waits of all sessions together may take at most half of the repair interval.
     const sessions = Math.ceil(this.led().length / this.batchSize)
     const limitMs = Math.min(
       isDirty ? BUSY_DIRTY_MS_MAX : BUSY_MS_MAX,

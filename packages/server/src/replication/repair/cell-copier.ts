@@ -33,7 +33,7 @@ export class CopyFailure extends Error {
 export class CellCopier {
   constructor(private readonly context: RepairContext) {}
 
-  /** Copies the newest versions of keys from one replica to others, unless they are proven. */
+  /** Copies the newest cells of keys from one replica to others. Proven cells are left out. */
   async transfer(
     work: Work,
     from: Participant,
@@ -112,7 +112,7 @@ export class CellCopier {
     return isPurged ? expiredTombstone(newest, 0) : newest
   }
 
-  /** Whether a replica needs `newest`. A dead cell is needed only where it deletes a live one. */
+  /** Whether a replica needs `newest`. If `newest` is dead, only a live `version` needs it. */
   private lacks(version: Buffer | undefined, newest: Buffer): boolean {
     const { cutoffMs, judgedMs = cutoffMs } = this.context.limits
     if (version !== undefined && reconcile(version, 0, newest, 0) >= 0) return false
@@ -120,7 +120,7 @@ export class CellCopier {
     return version !== undefined && !isDeadIn(version, 0, judgedMs)
   }
 
-  /** Fetches the keys from index `at` on, as many as fit into a message. */
+  /** Fetches one message's worth of keys from index `at` on. `looked` counts the keys covered. */
   private async fetch(
     { partition }: Work,
     from: Participant,
@@ -150,9 +150,9 @@ export class CellCopier {
   /**
    * Whether a replica may have purged this proven value as expired, although it has not expired by
    * the present clocks. All replicas had the value once, and replicas purge only dead cells. So if
-   * a replica lacks the value, it expired there by a clock that was ahead and has been corrected
-   * since. Reads have reported the value as gone, so it is deleted everywhere. Otherwise the result
-   * of a read would depend on the replica until the value expires.
+   * a replica lacks the value, the value expired there by a clock that was ahead and has been
+   * corrected since. Reads have reported the value as gone, so repair deletes it everywhere.
+   * Otherwise the result of a read would depend on the replica until the value expires.
    */
   private hasEnded(cell: Buffer): boolean {
     const { cutoffMs, judgedMs } = this.context.limits

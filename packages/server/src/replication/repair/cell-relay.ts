@@ -33,7 +33,7 @@ import type { RepairPeer } from './repair-calls'
 import { isHeir, maySalvage } from './salvage'
 import type { Relays } from './session-plan'
 
-/** A call fails if the rate limit between datacenters would delay it longer. It is retried. */
+/** A call that would wait longer than this for the rate limit fails, and is retried later. */
 const TURN_MS_MAX = 10_000
 
 export interface CellRelayParts {
@@ -51,16 +51,17 @@ export interface CellRelayParts {
 }
 
 /**
- * Copies repair's cells in a cluster with datacenters, so that each cell crosses a link only once:
+ * Copies repair's cells between datacenters, so that each cell crosses the link to another
+ * datacenter only once:
  *
  * 1. The leader of a comparison sends only keys, to a replica that has their newest cells (`send`).
  * 2. That replica gives the cells to the targets, the replicas that lack them. Targets outside the
  *    home (the datacenters that run Paxos) get only decided versions (`decided-cells.ts`).
- * 3. Of the targets in another datacenter only one gets a message. It passes the cells on to the
- *    others there, and answers when all have them (`relay`).
+ * 3. Of the targets in another datacenter only one gets a message. That target passes the cells on
+ *    to the other targets there, and answers when all have them (`relay`).
  *
- * A joining node with no replica in its own datacenter fetches pages over the link (`copy`). All of
- * this stays within the sender's `RemoteRate`.
+ * A joining node that finds no replica in its own datacenter fetches pages of cells over the link
+ * (`copy`). All traffic on the link stays within the sender's rate limit (`RemoteRate`).
  *
  * Rejected: the leader fetches and applies the cells, as within one datacenter. A cell would cross
  * once to reach the leader, and once more for each target.
@@ -117,7 +118,7 @@ export class CellRelay implements RelayPeer {
     return page
   }
 
-  /** Serves another replica's call; returns undefined if the method is not one of these. */
+  /** Serves another replica's call; returns undefined if the method is not in `RELAYS`. */
   serve(view: ClusterView, method: string, params: unknown): Promise<unknown> | undefined {
     const holds = (partition: number) =>
       partition >= 0 &&
@@ -249,12 +250,14 @@ export class CellRelay implements RelayPeer {
         if (applied > 0) taken.push(cell)
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_OVERLOADED') throw error
-        // A busy key always has a Paxos promise, which refuses even a cell that the replica holds.
+        // A key with frequent atomic operations always has a Paxos promise. The replica then
+        // refuses even a cell that it holds already, which is no failure.
         const [held] = (await own.fetch({ epoch, partition, keys: [cellKey(cell, 0)] })).cells
         if (held !== undefined && reconcile(held, 0, cell, 0) >= 0) return
         const isHidden = held !== undefined && isSerial(cell, 0) && hides(cell, 0, held, 0)
         if (isHidden && isHomeLost(view(), view().rowOf(partition))) {
-          // The home is lost, so restamp the plain write here. The next comparison spreads it.
+          // The atomic `cell` would hide the plain write `held`. The home is lost, so no Paxos
+          // round can save that write: restamp it here. The next comparison spreads it.
           await own.apply({ epoch, partition, cells: [raisedAbove(held, cell)] })
         }
         throw error
@@ -303,7 +306,7 @@ function repack(
 
 const BYTES_MIN = 4 * 1024
 const BYTES_FIRST = 32 * 1024
-/** Messages grow while they are answered within `QUICK_MS`, and shrink above `SLOW_MS`. */
+/** Messages grow if answers take less than `QUICK_MS`, and shrink if more than `SLOW_MS`. */
 const QUICK_MS = 500
 const SLOW_MS = 1_000
 /** A message has at most this share of the bytes allowed per second, so others get turns too. */

@@ -17,18 +17,19 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
  * run Paxos).
  *
  * A replica of the home may hold a proposal that no majority has accepted. If a majority of another
- * datacenter had that cell, local reads would return it, such as a lock that was never held. So an
- * atomic operation's cell is checked before it leaves the home. If a majority of the home has the
- * cell, it is decided. Otherwise an empty round decides the key, and its cell is sent instead.
+ * datacenter had that cell, local reads there would return it. They might show a lock that was
+ * never held. So an atomic operation's cell is checked before it leaves the home. If a majority of
+ * the home has the cell, it is decided. Otherwise a Paxos round without operations decides the key,
+ * and that round's cell is sent instead.
  *
  * No check is needed in these cases:
  * - Repair has proven that all replicas have had the cell, so it is decided.
  * - The sender's datacenter is outside the home and counts for consistency levels. It has only
  *   decided cells.
- * - The sender's datacenter counts for no level, and the cells stay within it. It may have been in
- *   the home, but it serves no reads. Its cells are checked in the comparison after which it
- *   counts.
- * - The home was lost. No round can end then, and the cells of the survivors stand.
+ * - The sender's datacenter counts for no consistency level, and the cells stay within it. It may
+ *   have been in the home, but it serves no reads. Before it begins to count, a comparison checks
+ *   its cells.
+ * - The home was lost. No round can end then, and the cells of the surviving replicas are final.
  *
  * @returns whether this node must check its cells before it gives them to the replicas `to`.
  */
@@ -56,7 +57,7 @@ export function isInHome({ scheme, move, sites }: Row, seat: number): boolean {
 const LOOKUPS_MAX = 128
 
 /**
- * Returns a decided cell of a key, with at least this stamp; undefined if the time is over.
+ * Returns a key's decided cell, with at least this stamp; undefined after the time limit.
  * @throws CassioError.
  */
 export type Decide = (key: Buffer, stamp: Buffer) => Promise<Buffer | undefined>
@@ -65,10 +66,10 @@ export type Decide = (key: Buffer, stamp: Buffer) => Promise<Buffer | undefined>
  * Replaces the cells of atomic operations by decided cells that are at least as new.
  *
  * @param provenMsOf Given a cell's index, returns the time up to which its partition is proven.
- * @param passesLocks If false, cells with a transaction's lock are held back. They would keep out
- * plain writes, also while the home is unreachable.
- * @returns one entry for each cell: the same object if it is decided, and undefined if it must
- * wait.
+ * @param passesLocks If false, cells with a transaction's lock are held back. On the receiving
+ * replicas they would block plain writes, even while the home is unreachable.
+ * @returns one entry for each cell: the cell itself if it is decided, a decided cell that replaces
+ * it, or undefined if it must wait.
  */
 export async function decidedCells(
   cells: readonly Buffer[],
@@ -95,8 +96,8 @@ export async function decidedCells(
 
 /**
  * Restamps a plain write just above an atomic cell that would hide it. Usually a Paxos round saves
- * such a write, but this is for a lost home. All replicas compute the same stamp. Its second half
- * is the plain cell's time, so several such cells keep their order.
+ * such a write, but no round can end once the home is lost. All replicas compute the same stamp.
+ * The stamp's second half is the plain cell's time, so several restamped cells keep their order.
  */
 export function raisedAbove(plain: Buffer, atomic: Buffer): Buffer {
   const raised = Buffer.from(plain)

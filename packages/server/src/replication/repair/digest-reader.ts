@@ -3,11 +3,14 @@ import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiop
 import type { Participant } from './repair-calls'
 import { DAMAGED, type RepairContext, type Work } from './repair-context'
 
-/** What one replica has sent so far of a partition's digest. `DigestReader` has the terms. */
+/**
+ * What one replica has sent so far of a partition's digest. The digest arrives in pages. A page has
+ * leaf hashes, each for one bucket of keys, and entries, which list single keys and their versions.
+ */
 class Received {
   /** Each leaf's hash, summed over the pages, as two 32-bit halves; undefined if all are zero. */
   lanes: Uint32Array | undefined
-  /** The listed keys with their versions, in key order, that were not passed on yet. */
+  /** The entries that `take` has not removed yet, in key order. */
   entries: Buffer[] = []
   /** The last key that the pages cover; undefined before the first page and after the last. */
   until: Buffer | undefined
@@ -40,16 +43,16 @@ export interface Listing {
 }
 
 /**
- * Reads the digests of partitions from all their replicas, page by page. A page has leaf hashes,
- * each for one bucket of keys, and entries, which list single keys with their versions.
+ * Reads the digests of partitions from all their replicas, page by page.
  *
  * Each replica chooses where its pages end, so the pages do not line up. Leaf hashes are simply
- * added up. Entries wait until all replicas have got past their key. A replica is not asked while
- * it has a message's worth of waiting entries, which bounds the memory. The replica that is
- * furthest behind has none waiting, so the reading always makes progress.
+ * added up. An entry waits until the pages of all replicas have got past its key. A replica is not
+ * asked while it has a message's worth of waiting entries, which bounds the memory. The replica
+ * that is furthest behind has no waiting entries, so the reading always makes progress.
  */
 export class DigestReader {
   private readonly received = new Map<Work, Map<Participant, Received>>()
+  /** For each replica, the partitions that it holds. */
   private readonly shares: ReadonlyMap<Participant, readonly Work[]>
 
   /** @param listedLeaves The leaves whose keys replicas must list: see `RepairPage`. */

@@ -7,8 +7,8 @@
  *
  * - when the partition's weekly turn has come (`isFullTurn`);
  * - when a user asks for it;
- * - when a replica has no proof of its own: in a new cluster, and after it has joined. That covers
- *   damage, lost disks and accepted losses, because each of them ends with a replica that joins;
+ * - when a replica has no proof of its own, because the cluster is new or the replica has just
+ *   joined. After damage, a lost disk or an accepted loss of data, a replica always joins anew;
  * - after a replica's clock was set back (`ClockSetBack`): it may have purged values too early;
  * - when the last full comparison has not succeeded. Each replica records that (`RepairState`).
  */
@@ -32,14 +32,14 @@ export function isFullTurn(
 }
 
 /**
- * Setting the clock back by less causes no full comparison. Such a comparison would find nothing,
+ * If the clock is set back by less than this, no full comparison follows. It would find nothing,
  * because digests count values as dead `EXPIRY_MARGIN_MS` before they expire.
  */
 const SET_BACK_MS_MIN = 60_000
 
 /** Notices that the wall clock shows an earlier time than it once did. */
 export class ClockSetBack {
-  /** @param highestMs The latest time that the clock is known to have shown before this start. */
+  /** @param highestMs The latest time that the clock is known to have shown before a restart. */
   constructor(private highestMs: number) {}
 
   /** @returns by how much the clock was set back since that was last reported; usually 0. */

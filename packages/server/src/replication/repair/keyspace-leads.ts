@@ -14,7 +14,7 @@ import type { Unproven } from './unproven-partitions'
 const NOTICE_MS = 5_000
 /** How often to look for partitions whose full comparison is due. */
 const SEARCH_MS = 3_600_000
-/** Neither of these times exceeds this share of the interval of its comparisons. */
+/** Caps the two times above at this share of `intervalMs` and `fullIntervalMs`, respectively. */
 const INTERVAL_SHARE = 1 / 4
 /** After this many intervals without a comparison, a replica reminds the partition's leader. */
 const PATIENCE = 1.5
@@ -48,7 +48,7 @@ export interface KeyspaceLeadsParts {
 export class KeyspaceLeads {
   /** The earliest `sinceMsOf` among the chosen partitions, when they were last chosen. */
   oldestMs = Number.POSITIVE_INFINITY
-  /** The `Leadership.led` (keyspace 0) from which `all` was built. Undefined forces a rebuild. */
+  /** The partitions of keyspace 0 with which `all` begins. Undefined forces a rebuild of `all`. */
   private first: readonly LedPartition[] | undefined
   private all: readonly LedPartition[] = []
   private seen = { atMs: 0, timesAdded: 0, timesDirtied: 0 }
@@ -59,7 +59,7 @@ export class KeyspaceLeads {
 
   constructor(private readonly parts: KeyspaceLeadsParts) {}
 
-  /** Returns `Leadership.led` plus the chosen partitions; the same array until they change. */
+  /** Returns `Leadership.led` plus the chosen partitions. The array is cached until they change. */
   ledBy(leadership: Leadership): readonly LedPartition[] {
     const { led, view } = leadership
     if (view !== this.view) this.addBackedUp(view)
@@ -96,9 +96,9 @@ export class KeyspaceLeads {
   }
 
   /**
-   * Returns since when a partition has waited for a comparison. Its replicas count as equal until
-   * it is written, so this is the later of that write and the last comparison; 0 if there was
-   * neither.
+   * Returns the time since which a partition has waited for a comparison. The replicas count as
+   * equal until the partition is written, so this is the later of that write and the last
+   * comparison. It is 0 if there was neither.
    */
   sinceMsOf(partition: number): number {
     const { state, clock } = this.parts

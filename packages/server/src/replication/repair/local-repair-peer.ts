@@ -174,8 +174,8 @@ export class LocalRepairPeer implements RepairPeer {
     let bytes = 0
     let examined = 0
     let until: Buffer | undefined
-    // An entry needs the value only if the client gave the cell's stamp. The scan returns such
-    // values even with `withoutValues`.
+    // An entry needs a cell's value only if a client has chosen the cell's stamp. The scan returns
+    // such values even with `withoutValues`.
     const range = { partitions: [partition], afterKey, withoutValues: true }
     await this.parts.store.scanRange(range, (cell, at) => {
       examined += 1
@@ -236,7 +236,7 @@ export class LocalRepairPeer implements RepairPeer {
     const restore = async (cell: Buffer): Promise<boolean> => {
       const hash = this.admit(partition, cell)
       // During a long comparison the value may expire and be purged. An expired value is needed
-      // only to hide an older version. Like a tombstone it is harmless under any proof, so it does
+      // only to hide an older version. Storing it is as harmless as storing a tombstone, so it does
       // not matter if the proof advances during this read.
       const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
       if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
@@ -301,7 +301,7 @@ export class LocalRepairPeer implements RepairPeer {
     return presentRoots(this.parts.store, partitions, this.limits.examinedCells)
   }
 
-  /** Step 3 of `moved-promises.ts`: promises a ballot, unless this replica covers it already. */
+  /** Promises a ballot, unless the key's cell or promise covers it. See `moved-promises.ts`. */
   private async takeOver({ partition, key, ballot }: KeyPromise): Promise<void> {
     const { local, stamper, partitionBits, monotonicMs } = this.parts
     const hash = keyHash(key, 0, key.length)
@@ -355,7 +355,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   /**
-   * Adopts the leader's proofs: a proof that one replica knows holds for all replicas. If this
+   * Adopts the leader's proofs: a proof that one replica knows is valid for all replicas. If this
    * comparison is full, or this node has no proof of its own yet, the partition's comparisons stay
    * full until one of them succeeds.
    */
@@ -373,7 +373,7 @@ export class LocalRepairPeer implements RepairPeer {
     return this.parts.salvage?.isAllowed(partition) === true
   }
 
-  /** Like `read`, but a salvage falls back to the newest readable cell above the proof. */
+  /** Like `read`. A salvaged replica falls back to its newest readable cell above the proof. */
   private readOrSalvage(partition: number, key: Buffer): Promise<Buffer | undefined> {
     const read = this.read(partition, key)
     if (!this.maySalvage(partition)) return read
@@ -397,8 +397,8 @@ export class LocalRepairPeer implements RepairPeer {
     try {
       return await this.write(partition, cell)
     } catch (error) {
-      const isHidden = await this.read(partition, cellKey(cell, 0)).then(() => false, isDamage)
-      if (isHidden) return false
+      const isUnreadable = await this.read(partition, cellKey(cell, 0)).then(() => false, isDamage)
+      if (isUnreadable) return false
       throw error
     }
   }
@@ -454,7 +454,7 @@ export class LocalRepairPeer implements RepairPeer {
     return false
   }
 
-  /** Whether `tombstone` stands for an expired value that this replica still holds as a value. */
+  /** Whether `tombstone` has replaced an expired value, and this replica still has that value. */
   private async lives(partition: number, tombstone: Buffer): Promise<boolean> {
     if (!isExpiryTombstone(tombstone)) return false
     const cell = await this.read(partition, cellKey(tombstone, 0))

@@ -11,46 +11,47 @@ import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 
 /**
- * Moves Paxos promises along with their partition. When the partition's replicas change, the
- * participants of the move's comparison (`streaming/comparison-set.ts`) do the following before the
- * next replicas may form a quorum without the present ones:
+ * Moves Paxos promises along with their partition. A move takes the partition from its present
+ * replicas to its next replicas. Some replicas of both sets take part in a comparison
+ * (`streaming/comparison-set.ts`). Until these participants have done the following steps, the next
+ * replicas may not form a quorum without the present ones:
  *
  * 1. Each participant lists the ballots that it has promised to coordinators of atomic operations.
  * 2. The newest cell of each key is copied to all participants.
  * 3. Each participant promises the highest ballot listed for a key, durably before it confirms.
  *
  * **Why.** A majority promises a ballot before an operation reads the key. From then on nothing may
- * be decided under an older ballot: the coordinator may come back with its result, or a single
- * replica may have that result already. The result has the higher ballot, so it would overwrite
- * whatever other operations had decided meanwhile.
+ * be decided under an older ballot: the coordinator may still send its result, or a single replica
+ * may have that result already. The result has the higher ballot, so it would overwrite whatever
+ * other operations had decided meanwhile.
  *
  * **Why it holds.** A replica *covers* a ballot if it has promised that ballot or a later one, or
  * holds a cell with a stamp at least as new. Then it refuses older ballots. Two majorities share a
  * replica, so nothing older is decided while a majority covers the ballot. And a majority always
  * covers it:
  *
- * - *While the replicas stay the same*, a promise is lifted only by a cell at least as new as the
- *   ballot, and that cell is replaced only by a newer cell.
+ * - *While the replicas stay the same*, a promise is lifted (removed) only by a cell at least as
+ *   new as the ballot, and that cell is replaced only by a newer cell.
  * - *When the replicas change*, the participants overlap each majority of the present replicas, so
- *   some participant covers the ballot. It covered the ballot before step 1, because from then on
- *   it refuses requests made under earlier versions of the partition's row in the cluster map. If
- *   it still has the promise, all participants get the promise in step 3. If not, a newer cell has
+ *   some participant covers the ballot. It did so already before step 1, because from step 1 on it
+ *   refuses requests made under earlier versions of the partition's row in the cluster map. If it
+ *   still has the promise, all participants get the promise in step 3. If not, a newer cell has
  *   lifted the promise, and all participants get that cell in step 2. The participants include a
  *   majority of the next replicas.
- * - *A ballot that is promised during the comparison* belongs to the new version of the row, which
- *   also needs a majority of the next replicas.
+ * - *A ballot that is promised during the comparison* belongs to the new version of the row. Under
+ *   that version, a quorum also needs a majority of the next replicas.
  *
- * So step 1 comes before step 2: otherwise both would miss a promise that is lifted in between.
+ * Step 1 comes before step 2: otherwise both steps would miss a promise that is lifted in between.
  * Step 3 comes last, because a promise keeps out older cells that are still to be copied.
  *
  * Rejected: relying only on coordinators to forget their remembered ballots when a row changes. A
- * result that a single replica has already would still win. Coordinators do forget them too
- * (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part in these
- * steps.
+ * result that has already reached a single replica would still win. Coordinators do forget their
+ * ballots too (`paxos/proposer/last-cells.ts`), because nodes of earlier releases do not take part
+ * in these steps.
  *
  * Locks of transactions move in the same way. The lock is stored in the cell, but only a promise
- * makes a replica refuse plain writes. A replica that takes over a promise checks whether its own
- * cell is locked.
+ * makes a replica refuse plain writes. So a replica that takes over a promise marks it as a lock if
+ * its own cell is locked.
  */
 export class MovedPromises {
   /** Whether step 3 has begun. */

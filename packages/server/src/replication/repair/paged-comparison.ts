@@ -7,9 +7,9 @@ import { judgeKey, type KeyVerdict } from './proof-rule'
 import type { Participant } from './repair-calls'
 import type { Comparison, RepairContext, Work } from './repair-context'
 
-/** At most this many copies of cells between replicas run at a time, with one message each. */
+/** A copy sends a batch of cells between replicas. At most this many copies run at a time. */
 const COPIES_MAX = 8
-/** The most keys in one copy. Large differences are divided, so that their reads overlap. */
+/** The most keys in one copy. More keys are split into copies that read in parallel. */
 const COPY_KEYS_MAX = 256
 /**
  * A copy that a replica refuses is tried this many times before the partition is compared again. An
@@ -17,7 +17,7 @@ const COPY_KEYS_MAX = 256
  */
 const ATTEMPTS_MAX = 3
 
-/** A batch of keys to copy. Keys whose cells differ although proven equal have no `route`. */
+/** A batch of keys to copy. `route` is undefined if the keys differ although proven equal. */
 interface Copy {
   readonly work: Work
   readonly route: { readonly from: Participant; readonly to: readonly Participant[] } | undefined
@@ -32,8 +32,8 @@ interface Copy {
  *    leaves, and lists the keys that have a later cell. A key that only some replicas have listed
  *    is copied immediately.
  * 2. `mend` reads the partitions with differing leaves again, and has all replicas list the keys of
- *    those leaves. It copies the cells that differ. If these keys were only overwritten meanwhile,
- *    the partition counts as equal.
+ *    those leaves. It copies the cells that differ. If they differ only because their keys were
+ *    overwritten during the comparison, the partition counts as equal.
  */
 export class PagedComparison implements Comparison {
   private readonly copier: CellCopier
@@ -110,7 +110,7 @@ export class PagedComparison implements Comparison {
     return copies
   }
 
-  /** A salvage (`salvage.ts`) copies only to replicas that may serve clients after the move. */
+  /** Cells salvaged from a damaged replica go only to its heirs: see `salvage.ts`. */
   private withNeededTargets(work: Work, copy: KeyVerdict['copies'][number]): KeyVerdict['copies'] {
     if (work.salvaged === undefined) return [copy]
     const { context } = this

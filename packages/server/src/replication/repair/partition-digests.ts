@@ -6,8 +6,8 @@ import { DEFAULT_LIMITS } from './repair-limits'
 
 /**
  * The cached root hash of a partition, and the time limits for which it was computed (see
- * `DigestRequest`). The leaves of the hash tree are not kept with the root: they are computed again
- * if the root differs from another replica's.
+ * `DigestRequest`). The leaves of the hash tree are not kept with the root: they are needed only if
+ * the root differs from another replica's.
  */
 interface Kept {
   readonly root: Buffer
@@ -19,14 +19,15 @@ interface Kept {
    * all these cells.
    */
   readonly arrivals: number
-  /** These three come from `dead`, `above` and `expiryMs` of `PartitionDigest`. */
+  /** Whether the partition had dead cells, and cells above the cutoff: see `PartitionDigest`. */
   readonly hasDead: boolean
   readonly hasAbove: boolean
+  /** The lowest `judgedMs` at which one of the live cells would count as dead. */
   readonly expiryMs: number
 }
 
 export interface Roots {
-  /** `DIGEST_BYTES` for each partition. */
+  /** The partitions' root hashes, one after the other, `DIGEST_BYTES` each. */
   readonly roots: Buffer
   readonly damaged: readonly number[]
 }

@@ -5,26 +5,28 @@ import { compareVersions, entryStampMs, hasSameStamp } from '@cassiopeia/storage
  * docs/internals/repair.md applies the rule to restarts, moves, expiry and atomic operations.
  *
  * **A proof up to stamp P** says: for each key, every replica has the newest cell up to P that any
- * replica has stored, or has a later cell, or has purged it. So a tombstone up to P may be purged:
- * no replica has a version that the tombstone covers, and none can get one, because replicas refuse
- * writes with stamps up to their repair cutoff.
+ * replica has stored, or has a later cell, or has purged that newest cell. So a tombstone up to P
+ * may be purged: no replica has a version that the tombstone covers. No replica can get such a
+ * version either, because it refuses writes with stamps up to its repair cutoff, which is at least
+ * P.
  *
  * **From P to the cutoff C.** Each replica begins to refuse writes up to C before its digest is
  * taken. So the digest shows at least every cell up to C that the replica has ever taken from a
- * writer. Afterwards, cells up to C only get copied between replicas. So for a key, the newest cell
- * that any replica shows is at least the newest up to C, and it is enough that each replica has
- * that cell, or a cell above C. For each key:
+ * writer. Afterwards, cells up to C only get copied between replicas. So the newest cell of a key
+ * in all the digests is at least as new as every cell of that key up to C. It is enough that each
+ * replica has that cell, or a cell above C. For each key, one of these cases applies:
  *
  * 1. No replica shows a cell above P. The old proof covers the key, so it is not even read.
  * 2. All show the same cell between P and C. Equal leaves of their digests say so.
  * 3. All show a cell above C. Each of these is later than everything up to C.
- * 4. Only some show a cell above C. That cell may have replaced a cell X up to C which the others
- *    lack, and which a read is just writing back to them. Under the new proof they would ignore X,
- *    and the next read would return an older value. So the later cell is copied to them.
+ * 4. Only some show a cell above C. That cell may have replaced a cell X up to C which the other
+ *    replicas lack, and which a read repair is about to write to them. Under the new proof they
+ *    would ignore X, and the next read would return an older value. So the later cell is copied to
+ *    them.
  * 5. They show different cells up to C. The newest is copied, and the partition is compared again.
  *
- * The argument needs one look at each replica for each key, at any moments after the cutoffs rose.
- * So a digest's pages may end anywhere, and an overwrite between two replicas' digests is case 4.
+ * The argument needs no snapshot: each replica may read each key at any moment after the cutoffs
+ * rose. So a digest's pages may end anywhere. An overwrite between two replicas' digests is case 4.
  *
  * Rejected: comparing again after case 4 too. Under steady overwrites that never ends.
  */
@@ -35,7 +37,8 @@ export interface KeyVerdict {
    * - 'overtaken': case 4, or the cell has expired meanwhile.
    * - 'differs': case 5.
    * - 'lost': the replicas differ below the proof, which only a full comparison sees. `copies` is
-   *   empty, because entries omit tombstones and expired values below the proof.
+   *   empty: digests omit tombstones and expired values below the proof, so they may not show the
+   *   newest cell.
    */
   readonly kind: 'overtaken' | 'differs' | 'lost'
   /** `from` and `to` are indexes into the `entries` of `judgeKey`. */
@@ -45,7 +48,8 @@ export interface KeyVerdict {
 const LOST: KeyVerdict = Object.freeze({ kind: 'lost', copies: [] })
 
 /**
- * @param entries Each replica's entry for one key. At least one replica has listed the key.
+ * @param entries The version of one key that each replica's digest lists, if any. At least one
+ * digest lists the key.
  * @returns the copies that the key needs; undefined if it needs none.
  */
 export function judgeKey(

@@ -26,7 +26,6 @@ export interface Comparison {
   mend(): Promise<void>
 }
 
-/** The reason that is reported when damage keeps a partition from being compared. */
 export const DAMAGED = 'a damaged block lies in the partition'
 
 /**
@@ -46,8 +45,9 @@ export class RepairContext {
   ) {
     checkPlan(plan, own)
     const { cutoffMs, judgedMs } = plan
-    // An earlier release ignores `judgedMs` and judges expiry by the cutoff. It would omit values
-    // that are live on the other replicas, and the session would conclude that they have expired.
+    // A replica of an earlier release ignores `judgedMs` and judges expiry by the cutoff. Its
+    // digest would omit values that are live on the other replicas, and the session would conclude
+    // that these values have expired. So if such a replica takes part, no replica gets `judgedMs`.
     const isKnown = plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
     this.limits = judgedMs !== undefined && isKnown ? { cutoffMs, judgedMs } : { cutoffMs }
   }
@@ -65,7 +65,6 @@ export class RepairContext {
     await Promise.all([...this.shares(works)].map((share) => this.ask(...share, ask)))
   }
 
-  /** Like `askAll`, for one replica. */
   async ask(
     participant: Participant,
     mine: readonly Work[],

@@ -31,7 +31,7 @@ const NOTIFY_MS_MAX = 60_000
 /** Simulations delay one replica's digest this long, so that clients overwrite keys meanwhile. */
 const LATE_DIGEST_MS = 300
 
-/** The time to decide open Paxos rounds before cells go to a datacenter that runs no Paxos. */
+/** The time limit for deciding a batch of cells before they go to a datacenter without Paxos. */
 const DECIDE_MS = 3_000
 
 export interface RepairServiceParts {
@@ -44,7 +44,7 @@ export interface RepairServiceParts {
   readonly counters: Counters
   readonly calls: PeerCalls
   readonly remoteRate: RemoteRate
-  /** See `SerialService.decidedCell`. */
+  /** Returns a cell of the key that Paxos has decided: see `SerialService.decidedCell`. */
   readonly decidedCell: (key: Buffer, stamp: Buffer, deadlineMs: number) => Promise<Buffer>
   readonly ports: Ports
   /** The number of client requests in flight. */

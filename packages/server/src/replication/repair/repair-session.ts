@@ -35,9 +35,10 @@ const PASSES_MAX = 4
  * Rejected: a grace period instead of steps 4 and 5. The passing of time does not prove that every
  * replica has a tombstone.
  *
- * While a partition moves (`isMove`), the session compares all keys (`paired-copy.ts`), copies the
- * differences once, and then hands over the Paxos promises (`moved-promises.ts`). Between
- * datacenters a move finds the differences by step 2, so that not all keys cross the link.
+ * While a partition moves (`isMove`), the session compares the replicas key by key instead of by
+ * digests (`paired-copy.ts`). It copies the differences once, and then hands over the Paxos
+ * promises (`moved-promises.ts`). A move between datacenters does use the digests of step 2, so
+ * that not all keys cross the link.
  */
 export class RepairSession {
   private readonly context: RepairContext
@@ -127,9 +128,9 @@ export class RepairSession {
   }
 
   /**
-   * One pass is enough. Each replica's digest is taken after the session's start, so it shows at
-   * least the cells that the replica had then. Either all replicas hash the same cell of a key, or
-   * the key is listed, and the newest of the listed cells is copied.
+   * Copies a move's cells by digests. One pass is enough: each replica's digest is taken after the
+   * session's start, so it shows at least the cells that the replica had then. For each key, either
+   * all replicas hash the same cell, or they list their cells, and the newest is copied.
    */
   private async copyByPages(works: readonly Work[]): Promise<void> {
     for (const isFull of [false, true]) {
@@ -165,7 +166,8 @@ export class RepairSession {
       if (fullDue !== undefined) this.paging.add(participant)
       mine.forEach((work, i) => {
         work.provenMs = Math.max(work.provenMs, provenMs[i]!)
-        // If a replica is absent, a full comparison proves nothing, so it would stay due for ever.
+        // If a replica is absent, do not compare fully. That would prove nothing, so a full
+        // comparison would be due again in every session.
         work.isFull ||= (complete || isMove) && fullDue?.includes(work.partition) === true
         if (!isMove || salvaged?.includes(work.partition) !== true) return
         if (work.salvaged !== undefined) this.context.block(work, participant, DAMAGED)

@@ -35,7 +35,7 @@ export class RepairState {
   readonly unproven = new UnprovenPartitions()
   /** Rises whenever a partition is marked as dirty. */
   timesDirtied = 0
-  /** Resolves when the store's pending writes are visible or refused. Set once a store exists. */
+  /** Resolves when the store's pending writes are visible or refused. Set by `RepairService`. */
   settled: () => Promise<void> = async () => {}
   private flags: Uint8Array
   /** The partitions that `doubtProofs` has marked since their last comparison began. */
@@ -67,8 +67,10 @@ export class RepairState {
     const record = await readRecord(disk, path)
     if (record !== undefined) state.decode(record)
     const mayHaveKeyspaces = cutoffs.partitionsMax > cutoffs.blockSize
-    const later = mayHaveKeyspaces ? await readRecord(disk, path + KEYSPACES_SUFFIX) : undefined
-    if (later !== undefined) state.decode(later)
+    const keyspacesRecord = mayHaveKeyspaces
+      ? await readRecord(disk, path + KEYSPACES_SUFFIX)
+      : undefined
+    if (keyspacesRecord !== undefined) state.decode(keyspacesRecord)
     state.updateChangedRows()
     state.kept = cutoffs.proofs()
     return state
@@ -153,7 +155,7 @@ export class RepairState {
     this.setFlags(partition, this.flags[partition]! | FULL_DUE)
   }
 
-  /** Calls `markFullDue` for all proven partitions. Running comparisons do not clear the mark. */
+  /** Calls `markFullDue` for all proven partitions. Only a later comparison clears the mark. */
   doubtProofs(): void {
     for (let partition = 0; partition < this.cutoffs.partitions; partition += 1) {
       if (this.cutoffs.provenOf(partition) === 0) continue
@@ -186,8 +188,8 @@ export class RepairState {
    *
    * @param repairCutoffMs The repair cutoff of another replica. That repair cutoff does not rise
    * again until this node is a replica too.
-   * @param fillVersion The partition's version in the cluster map. Given only if copying, without a
-   * comparison, may make this node a holder.
+   * @param fillVersion The partition's version in the cluster map. Given only if this node may
+   * become a holder just by copying the cells, without a comparison.
    */
   join(partition: number, repairCutoffMs: number, fillVersion?: number): void {
     if (fillVersion !== undefined) this.fillVersions.set(partition, fillVersion)
@@ -213,8 +215,8 @@ export class RepairState {
   }
 
   /**
-   * Resolves when everything that is known at the time of the call is durable. Calls during a write
-   * share the next one.
+   * Resolves when everything that is known at the time of the call is durable. Calls that arrive
+   * during a write share the next write.
    */
   save(): Promise<void> {
     if (this.saving === undefined) return this.begin()
@@ -243,10 +245,11 @@ export class RepairState {
     for (let partition = 0; partition < blockSize; partition += 1) this.updateRow(partition)
     const changed = this.updateChangedRows()
     const [proofs, keyspaceProofs] = [cutoffs.proofs(blockSize), cutoffs.proofsOf(changed)]
-    const later = changed.length > 0 ? this.encode(1, partitions / blockSize) : undefined
+    const keyspacesRecord = changed.length > 0 ? this.encode(1, partitions / blockSize) : undefined
     try {
       await writeRecord(disk, path, this.encode(0, 1))
-      if (later !== undefined) await writeRecord(disk, path + KEYSPACES_SUFFIX, later)
+      if (keyspacesRecord !== undefined)
+        await writeRecord(disk, path + KEYSPACES_SUFFIX, keyspacesRecord)
     } catch (error) {
       for (const partition of changed) cutoffs.noteChange(partition)
       throw error

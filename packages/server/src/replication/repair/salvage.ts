@@ -10,17 +10,19 @@ import { isInHome } from './decided-cells'
  * replica that is alone in its group may have the only copy of the latest writes. So a change of
  * the replication scheme **salvages** what that replica can still read:
  *
- * - Only the cells above the proof (`proof-rule.ts`) are compared; every holder has the older
- *   cells. Below the proof, the damaged replica may show a value whose tombstone it has lost and
- *   the others have purged. Above the proof the others still have the tombstone, and it wins.
- * - Only **heirs** get cells: the replicas that may serve further clients after the change. Other
- *   replicas would need a Paxos round in the home for each atomic cell; repair serves them later.
+ * - Only the cells above the proof are compared. The proof is the stamp up to which all holders are
+ *   known to have the same cells (`proof-rule.ts`). Below the proof, the damaged replica may show a
+ *   deleted value: it has lost the tombstone, and the other replicas have purged it. Above the
+ *   proof the other replicas still have the tombstone, and the tombstone wins.
+ * - Only **heirs** get cells: the replicas that may gain clients through the change (`isHeir`).
+ *   Other replicas would need a Paxos round in the home for each atomic cell; repair serves them
+ *   later.
  * - A damaged heir may refuse the cells of keys that it cannot read. Reads of these keys fail
- *   there, so it never returns an old value.
+ *   there, so that heir never returns an old value.
  * - The damaged replica's atomic cells count as decided. No round could read the key to check that,
  *   and the replica alone is a majority of its group.
- * - The damaged replica may have lost proven cells, and their last copy must not be deleted next.
- *   So at most one participant is salvaged, and only if the placement keeps another holder.
+ * - The damaged replica may have lost cells below the proof, so an intact copy of them must survive
+ *   the change. So at most one replica is salvaged, and only if the placement keeps another holder.
  *
  * A write is lost only if it lay in a damaged block before it had reached any other replica, or if
  * the others' copies are damaged too.

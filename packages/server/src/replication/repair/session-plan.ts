@@ -25,9 +25,9 @@ export interface SessionPlan {
   /**
    * Set if a node is becoming a replica of these partitions. Every cell that one participant has is
    * copied to the others once, even if it is proven. Nothing becomes proven, and no repair cutoff
-   * rises. The session compares all keys, because digests leave out the newest cells, and would
-   * make every replica flush its memtables. If `paged` is set, digests find the differences
-   * instead, which costs less between datacenters.
+   * rises. The session then compares key by key, because digests leave out the newest cells, and
+   * would make every replica flush its memtables. If `paged` is set, it uses digests after all,
+   * which costs less between datacenters.
    */
   readonly isMove?: boolean
   /**

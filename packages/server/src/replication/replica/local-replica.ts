@@ -35,7 +35,7 @@ const UNWATCHED: WriteObserver = Object.freeze({
 
 /** Refuses atomic cells that would undo a newer plain write: see `paxos/home/plain-guard.ts`. */
 export interface CellGuard {
-  /** Whether this datacenter acknowledges the partition's writes without those that run Paxos. */
+  /** Whether this datacenter acknowledges the partition's writes without the Paxos datacenters. */
   covers(partition: number): boolean
   /** Called for every cell before it is stored. 'unknown' if the key cannot be read immediately. */
   judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
@@ -96,7 +96,7 @@ export class LocalReplica {
   onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
   /** Set once the cluster has datacenters. */
   guard: CellGuard | undefined
-  /** The promise for which a cell was last refused. */
+  /** The Paxos promise that has caused the latest refusal of a cell. */
   private keptOut: OpenPromise | undefined
 
   constructor(
@@ -227,7 +227,8 @@ export class LocalReplica {
     const { promises } = this
     const promise = promises.size > 0 ? promises.about(hash, cell, at) : undefined
     if (promise === undefined || this.guard?.covers(promise.partition) !== true) return promise
-    // No Paxos round uses this replica. A lock that came with a cell must not stop local writes.
+    // No Paxos round uses this replica. A transaction's lock may still have arrived in a cell, and
+    // its promise must not stop this datacenter's writes.
     promises.lift(promise)
     return undefined
   }
@@ -298,7 +299,7 @@ export class LocalReplica {
     )
   }
 
-  /** Up to this time, the key's cells may have been purged, with their lists of operations. */
+  /** Up to this time, the key's cells may have been purged, and so its operations forgotten. */
   forgottenMs(partition: number, hash: number): number {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)
   }
@@ -340,8 +341,8 @@ export class LocalReplica {
           return
         }
         // No coordinator asked for a promise before the cell came, so the lock must be made durable
-        // now. After a restart the key's last record in the promise log counts, so the record
-        // written here must not be older than a promise that was made meanwhile.
+        // now. After a restart only the key's last record in the promise log counts. So if a newer
+        // promise was made meanwhile, write that promise instead.
         this.keep(this.promises.of(hash, locked.key) ?? locked).then(
           () => sink.onWritten(token, undefined, 0),
           (error) => sink.onWriteFailed(token, error),

@@ -2,12 +2,13 @@ import { CellPacker, cellKey, compareKeyOf, invariant } from '@cassiopeia/protoc
 import { compareCellKeys } from '@cassiopeia/storage'
 
 /**
- * While the partitions arrive, only a proportional share of the wanted cells is kept. These two
- * constants add a margin, because the first few partitions are a poor sample of the others.
+ * While the partitions arrive, `LowestCells` keeps only as large a share of the wanted cells as it
+ * has seen of the partitions. These two constants add a margin to that share, because the first few
+ * partitions are a poor sample of the others.
  */
 const SLACK_CELLS = 64
 const SLACK_FACTOR = 1.25
-/** The cells are sorted and pruned when their number exceeds the wanted one by this factor. */
+/** The cells are sorted and pruned once there are this many times as many as wanted. */
 const PRUNE_FACTOR = 2
 
 /**
@@ -15,8 +16,8 @@ const PRUNE_FACTOR = 2
  * other, each in the order of keys.
  *
  * Keys are spread evenly over partitions. So after a tenth of the partitions, only about a tenth of
- * the wanted cells is kept, and keys above those are skipped. The result is always complete up to
- * some key, even if this estimate was wrong. Pure.
+ * the wanted cells is kept, and higher keys are skipped. If this estimate is wrong, the result is
+ * shorter, but it still has every cell up to its last key. Pure.
  */
 export class LowestCells {
   private cells = new CellPacker()

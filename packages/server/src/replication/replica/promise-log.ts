@@ -31,15 +31,15 @@ import type { OpenPromise, Promises } from './promises'
  * Stores Paxos promises durably, in the file `promises`:
  *
  *   0  4 B  magic 'CPRM', u16 format version, u16 flag: 1 once all nodes support SERIAL operations
- *   8       for each promise, the oldest first:
- *      u32  CRC-32 of all that follows
+ *   8       one record for each promise, the oldest first:
+ *      u32  CRC-32 of the rest of the record
  *      u16  bytes of the key
  *      u32  partition
  *     16 B  ballot
  *           the key
  *
  * Everything after the first incomplete record was never confirmed, and is ignored. When the file
- * has grown large, it is written again with only the open promises.
+ * has grown large, it is written again with only the open promises: those that are still in force.
  */
 const HEADER = Buffer.from('4350524d00010000', 'hex')
 const BALLOT_AT = 10
@@ -75,8 +75,8 @@ export class PromiseLog {
   ) {}
 
   /**
-   * Whether, at some time, all nodes of the cluster supported SERIAL operations. From then on no
-   * node can run a release without them.
+   * Whether all nodes of the cluster have supported SERIAL operations at some time. From then on no
+   * node can run a release that lacks these operations.
    */
   get areAllUpgraded(): boolean {
     return this.isUpgraded
@@ -117,7 +117,7 @@ export class PromiseLog {
     // Makes `append` write a new file, whose header has the flag.
     this.bytes = Number.POSITIVE_INFINITY
     this.waiting ??= newBatch()
-    // If the write fails, the next promise records the flag.
+    // If this write fails, the flag is written with the next Paxos promise.
     this.waiting.kept.catch(() => {})
     this.writing ??= this.write()
   }
@@ -185,14 +185,13 @@ export class PromiseLog {
     if (this.isSynced) await syncFile(file)
   }
 
-  /** A sync is cheaper if the file's size stays the same. The zeros mark the end of records. */
+  /** Pads the file with zeros, which mark the end. A file that does not grow syncs faster. */
   private async preallocate(file: DiskFile): Promise<void> {
     // On a nearly full disk, other files need the space more.
     await file.preallocate(this.bytesMax).catch(() => file.truncate(this.bytes))
   }
 }
 
-/** Writes a new file with the open promises. */
 async function writeNewFile(
   disk: Disk,
   path: string,

@@ -26,13 +26,13 @@ export interface OpenPromise {
 }
 
 /**
- * This node's promises to the coordinators of SERIAL operations. Only a cell at least as new as the
- * ballot lifts a promise; time never does.
+ * This node's promises to the coordinators of SERIAL operations. A promise is lifted (removed) only
+ * by a cell at least as new as its ballot. It never expires.
  */
 export class Promises {
   /** The number of promises. If it is 0, writes need not search for any. */
   size = 0
-  /** By the hash as a signed integer, which V8 can store without allocating a number. */
+  /** Keyed by the key's hash as a signed integer, which V8 stores without an allocation. */
   private readonly byHash = new Map<number, readonly OpenPromise[]>()
 
   of(hash: number, key: Buffer): OpenPromise | undefined {

@@ -14,24 +14,26 @@ import { copiedInto, type RepairCutoffs } from './repair-cutoffs'
 /**
  * Records up to which time this replica may have purged the tombstones of a key.
  *
- * A key's cell lists its recent atomic operations, so that a retry is not applied twice. So a retry
- * must not run if that cell may have been purged. A cell that Paxos has decided was on a majority.
- * If a later majority has no cell of the key, one of these holds for some replica of that majority:
+ * A key's cell lists its recent atomic operations, so that a retry is not applied twice. If that
+ * cell may have been purged, a retry must not run. A cell that Paxos has decided was stored on a
+ * majority of the replicas. If a later majority has no cell of the key, one of the following is
+ * true for some replica of that later majority:
  *
  * - It has purged a tombstone of the key that was at least as new as the decided cell.
- * - It has joined after the others had proven such a tombstone. The repair cutoff that it took over
- *   is then at least as new.
+ * - It has joined after repair had proven that all other replicas have such a tombstone. The repair
+ *   cutoff that it took over is then at least as new as the decided cell.
  *
  * Purges and joins are recorded here, durably, before they take effect. Earlier releases purge
  * without a record, so the file counts only if the node's last run has written it. Otherwise
  * everything up to the repair cutoffs may have been purged.
  *
- * Rejected: using the repair cutoff alone. It rises for every key with each comparison, so a write
- * of a new key that was retried for ten seconds could never succeed.
+ * Rejected: using the repair cutoff alone. It rises for every key with each comparison. So after
+ * ten seconds of retries, a write of a new key would count as possibly purged, and could never
+ * succeed.
  *
  * The record file `purged`:
  *
- *   0  u48  the node's generation
+ *   0  u48  the node's generation, which counts its starts
  *   6       for each time that is not 0: u32 index, u48 milliseconds of stamps. The indexes below
  *           `PURGE_SLOTS` are slots of `PurgeTimes`; then follows one index for each partition.
  */
@@ -70,7 +72,7 @@ export class PurgeRecord {
     return record
   }
 
-  /** Tombstones of this key may have been purged up to this time. 0: none was. */
+  /** Returns the time up to which tombstones of this key may have been purged; 0 if none was. */
   forgottenMs(partition: number, hash: number): number {
     invariant(partition < this.layout.partitionsMax, 'the partition exists')
     const { byPartition } = this
@@ -78,13 +80,13 @@ export class PurgeRecord {
     return Math.max(joinedMs, this.byKey.of(hash))
   }
 
-  /** See `TombstoneProof.beforePurge`. */
+  /** Records a purge. The store waits for the promise before it purges. */
   beforePurge(times: PurgeTimes): Promise<void> {
     this.byKey.add(times)
     return this.save()
   }
 
-  /** Records the repair cutoff of a joined partition. Call `save` before the replica counts. */
+  /** Records a joined partition's repair cutoff. Call `save` before quorums count this node. */
   onJoined(partition: number, repairCutoffMs: number): void {
     const { blockSize, partitionsMax } = this.layout
     invariant(partition < partitionsMax, 'the partition exists')
@@ -102,8 +104,9 @@ export class PurgeRecord {
   }
 
   /**
-   * Resolves once no restart can find lower times than the present ones. If the file cannot be
-   * written, it is removed: a full disk must not keep tombstones from being purged.
+   * Writes the file. Once this resolves, a restart cannot find lower times than the present ones.
+   * If the file cannot be written, it is removed, and a restart then uses the repair cutoffs. So a
+   * full disk does not keep tombstones from being purged.
    * @throws the disk's errors.
    */
   save(): Promise<void> {

@@ -29,13 +29,13 @@ export type CutoffVerdict = (typeof CutoffVerdict)[keyof typeof CutoffVerdict]
  * - The **repair cutoff**: writes and hints up to it are refused. So while repair compares the
  *   replicas' cells up to the cutoff, no cell this old can arrive unnoticed. Replicas may still
  *   copy such cells from each other.
- * - The **proven limit**: all replicas have agreed on all cells up to this limit, and each has a
- *   durable repair cutoff there. So tombstones up to the limit may be purged: the values that they
- *   hide exist nowhere, and cannot come back.
+ * - The **proven limit**: all replicas have agreed on all cells up to this limit, and each replica
+ *   has a durable repair cutoff at least this high. So tombstones up to the limit may be purged:
+ *   the values that they hide exist nowhere, and cannot come back.
  *
- * The proven limit is never above the repair cutoff. Both apply to the present replicas of a
- * partition. A node that joins them takes over the repair cutoff, and learns the proven limit in
- * the next comparison.
+ * The proven limit is never above the repair cutoff. Both limits apply to the present replicas of a
+ * partition. A node that joins these replicas takes over the repair cutoff, and learns the proven
+ * limit in the next comparison.
  */
 export class RepairCutoffs {
   /**
@@ -45,7 +45,7 @@ export class RepairCutoffs {
   arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */
   highestMs = 0
-  /** The partitions of keyspaces other than 0 whose limits have changed. `RepairState` clears it. */
+  /** Changed partitions of keyspaces other than 0. `RepairState` saves them and clears the set. */
   readonly changed = new Set<number>()
   /** The number of partitions in one keyspace. A keyspace's partitions are called a *block*. */
   readonly blockSize: number

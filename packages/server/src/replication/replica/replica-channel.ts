@@ -75,7 +75,7 @@ export function sendRepair(
   return sendCell(peer, WriteMode.repair, slot, sequence, row.version, deadlineMs, cell, cellAt)
 }
 
-/** Asks a peer for a key's cell, or for a summary (its *vote*). @returns false if not sent. */
+/** Asks a peer for a key's cell, or for a summary of that cell. @returns false if not sent. */
 export function sendRead(peer: PeerLink, operation: ReadCall, mode: number): boolean {
   const { key, keyBytes, slot, sequence, row, deadlineMs } = operation
   if (!peer.hasBudgetFor(keyBytes)) return false
@@ -116,7 +116,7 @@ export interface WriteBody {
   readonly type: RelayedType
   readonly mode: WriteMode
   readonly bytes: number
-  /** Writes the body. It runs later if the link must open first, so its source must not change. */
+  /** Writes the body. The call may wait for the link to open, so the cells must not change. */
   write(target: Buffer, at: number): void
 }
 
@@ -142,7 +142,7 @@ export function mutationBody(
   return { type: MessageType.MUTATE, mode, bytes, write }
 }
 
-/** Asks a peer for the cells of a slice, or their hash. @returns false if not sent. */
+/** Asks a peer for the cells of a `Slice`, or their hash. @returns false if not sent. */
 export function sendSlice(peer: PeerLink, call: ReplicaCall, mode: number, slice: Slice): boolean {
   const write = (target: Buffer, at: number) => writeSlice(target, at, slice)
   return sendBody(peer, MessageType.SLICE, call, mode, sliceBytes(slice), write)
@@ -166,9 +166,10 @@ export function sendBody(
   return peer.hasBudgetFor(bytes) && peer.whenOpen(bytes, send)
 }
 
-// A request that waits for an idle link to open needs a copy, because operations and their buffers
-// are reused. These are separate functions because a closure in a caller would move the caller's
-// variables to the heap for every request.
+// `holdCell` and `holdRead` queue a request until an idle link has opened. The request must be a
+// copy, because operations and their buffers are reused. They are separate functions because a
+// closure in `sendCell` or `sendRead` would move that function's variables to the heap for every
+// request.
 
 function holdCell(peer: PeerLink, mode: WriteMode, call: ReplicaCall, cell: Buffer): boolean {
   const { slot, sequence, row, deadlineMs } = call

@@ -46,8 +46,9 @@ import { placeCells, storeMutation } from './store-mutation'
  */
 export class ReplicaService implements WriteSink, ReadSink {
   private view: ClusterView | undefined
+  /** Requests that wait until this node has their coordinator's newer cluster map. */
   private readonly early = new EarlyRequests()
-  /** Set while the requests in `early` are refused, because their cluster map came too late. */
+  /** Set while the requests in `early` are refused, because their map has not arrived in time. */
   private hasGivenUp = false
   private isCatchingUp = false
   private readonly links: (Link | undefined)[] = []
@@ -278,8 +279,8 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /**
-   * Holds a request whose coordinator has a newer cluster map than this node. @returns whether it
-   * is held.
+   * Queues a request in `early` if its coordinator has a newer cluster map than this node.
+   * @returns whether the request was queued.
    */
   private holdsEarly(
     link: Link,
@@ -399,8 +400,8 @@ type Serve = (link: Link, buffer: Buffer, from: number, to: number) => void
 
 /**
  * Holds requests of coordinators that have a newer cluster map than this node. Nodes receive a new
- * map within some milliseconds of each other. To keep requests from failing in that gap, each is
- * served once this node has the map too, unless its deadline has passed.
+ * map within some milliseconds of each other. So that requests do not fail in that gap, a held
+ * request is served once this node has the map too, unless the request's deadline has passed.
  */
 export class EarlyRequests {
   private held: { readonly link: Link; readonly request: Buffer; readonly serve: Serve }[] = []

@@ -12,10 +12,12 @@ import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
  * The encoding of a slice (a read of keys and ranges in one partition), and of its answer. The
  * answer has one *page* of cells for each range. All numbers are u32, big-endian. Pure.
  *
- * Slice: partition, number of keys, number of ranges; each key; for each range 1 if it is reverse,
- *         its limit of cells, and its lower and upper key. A key is its length and its bytes.
- * Answer: number of keys, number of pages; for each key its cell, or 0; for each page 1 if it is
- *         complete, the bytes of its cells, and these cells.
+ * A slice has the partition, the number of keys, and the number of ranges. Then come the keys, each
+ * as its length and its bytes. Then each range has: 1 if it is reverse, its limit of cells, its
+ * lower key, and its upper key.
+ *
+ * An answer has the number of keys, and the number of pages. Then comes the cell of each key, or 0.
+ * Then each page has: 1 if it is complete, the size of its cells in bytes, and these cells.
  *
  * Replicas with the same cells give the same bytes, so answers can be compared by their hashes.
  * @see docs/internals/formats/wire.md
@@ -30,7 +32,7 @@ export const SLICE_RANGES_MAX = 256
 const WORD = 4
 const ANSWER_HEADER_BYTES = 2 * WORD
 const PAGE_HEADER_BYTES = 2 * WORD
-/** An answer's first buffer. Most have one small cell, and this size comes from Node's pool. */
+/** An answer's initial buffer size. Most answers are small, and Node pools buffers this small. */
 const ANSWER_BYTES_MIN = 256
 
 /** Returns the first keys and ranges of a slice, as many as one message may have. */

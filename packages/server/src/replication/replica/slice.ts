@@ -26,8 +26,8 @@ export interface SlicePage {
 
 /**
  * The newest cells among the replicas that the consistency level requires. The caller owns the
- * buffers. An answer has a limited size, so it may cover only the first keys and ranges, but at
- * least one of them. Ranges follow only when all keys are covered.
+ * buffers. An answer has a limited size, so it may cover only the first keys and ranges of the
+ * slice. It covers at least one key or range, and ranges only if it covers all keys.
  */
 export interface SliceAnswer {
   /** Each key's cell, which may be a tombstone; undefined if it has none. */
@@ -48,12 +48,12 @@ export interface PartitionAccess {
    */
   slice(slice: Slice, level: ConsistencyCode, deadlineMs: number): Promise<SliceAnswer>
   /**
-   * Writes plain cells under the stamps that they have. Each replica stores all of them or none. A
-   * newer cell of the same key on a replica counts as stored. The caller must not modify the
-   * buffers afterwards. Hints and repair copy single cells, so readers may still find only some of
-   * the cells.
-   * @throws CassioError CASSIO_STAMP_OLD if repair cutoffs keep the level from being met; otherwise
-   * like all writes.
+   * Writes plain cells under the stamps that they have. Each replica stores all of them or none. If
+   * a replica already has a newer cell of a key, the key's cell counts as stored there. The caller
+   * must not modify the buffers afterwards. Hints and repair copy single cells, so readers may
+   * still find only some of the cells.
+   * @throws CassioError CASSIO_STAMP_OLD if repair cutoffs keep the consistency level from being
+   * met; otherwise like all writes.
    */
   mutate(
     partition: number,

@@ -20,7 +20,7 @@ import type { ReplicaService } from './replica-service'
 const FORWARD_SLOT = 2 ** 30
 /** The most forwarded requests without an answer. Further ones are answered as `lost`. */
 const FORWARDS_MAX = 65_536
-/** The interval at which forwarded requests are dropped if their coordinators no longer wait. */
+/** How often to drop the forwarded requests whose coordinators no longer wait. */
 const SWEEP_INTERVAL_MS = 1_000
 
 /** A forwarded request, and where its answer goes. */
@@ -35,12 +35,12 @@ interface Forward {
 /**
  * Passes on writes from other datacenters, so that each write crosses the long link only once:
  *
- * 1. The coordinator sends RELAY to one replica here, the receiver, with the seats (member numbers)
- *    of the other replicas in this datacenter.
- * 2. The receiver forwards the request to each of them, and then serves it like any other write.
- *    Its own answer is an ordinary WRITE_ACK.
- * 3. The receiver returns each other answer as RELAY_ACK, with the seat of the replica that gave
- *    it. If it cannot reach a replica, or loses its connection, the outcome is `lost`.
+ * 1. The coordinator sends a RELAY message to one replica here, the receiver. The message has the
+ *    write, and the seats (member numbers) of the other replicas in this datacenter.
+ * 2. The receiver forwards the write to each of them, and then serves it like any other write. The
+ *    receiver's own answer is an ordinary WRITE_ACK.
+ * 3. The receiver passes back each other replica's answer as a RELAY_ACK, with that replica's seat.
+ *    If the receiver cannot reach a replica, or the connection breaks, the outcome is `lost`.
  *
  * The receiver decides nothing and keeps nothing durable: each replica checks the partition's
  * version itself, and the coordinator keeps the hints. So the receiver may die at any point.

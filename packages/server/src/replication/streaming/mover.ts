@@ -19,9 +19,10 @@ const COMPARISONS_MAX = 2
 const LATER_MS = 1_000
 
 /**
- * Streams partitions to this node when members join or leave, and deletes those that it has left.
- * Every step follows from the cluster map, where the `Rebalancer` writes the stage of each move
- * into the partition's *row*: its *holders* (the present replicas), and which node joins or leaves.
+ * Streams partitions to this node when members join or leave, and deletes the partitions that this
+ * node has left. Every step follows from the cluster map, in which each partition has a *row*. The
+ * row names the partition's *holders* (its present replicas), the node that joins or leaves, and
+ * the stage of that move. The `Rebalancer` writes the rows.
  *
  * 1. **Empty** (`RowOpener`): a node that joins or has left a partition deletes its data of the
  *    partition. Otherwise an old value could come back after the others have purged its tombstone.
@@ -31,17 +32,18 @@ const LATER_MS = 1_000
  * 3. **Copy** (`RowCopier`): the node fetches the holders' cells. This only saves time, because
  *    step 4 finds everything that is missing.
  * 4. **Compare** (`RowComparer`): the node compares itself with the other replicas. Afterwards a
- *    majority of the next holders has every acknowledged write.
+ *    majority of the future holders has every acknowledged write.
  * 5. **Report**: the node tells the Raft leader that the row is ready for its next stage.
  *
- * A new datacenter, which does not count for consistency levels yet, is filled by steps 1 to 3 and
- * 5. Before it counts, one of its nodes runs a full repair of the row (`RowProver`), and then does
- * steps 4 and 5.
+ * A new datacenter does not count for consistency levels yet, so it is filled without step 4.
+ * Before the datacenter begins to count, one of its nodes runs a full repair of the partition
+ * (`RowProver`), and then does steps 4 and 5.
  *
  * Invariants:
  *
- * - Only the repair cutoff and whether a partition has been opened are stored; with datacenters
- *   also the row's version at that time. All other work can be interrupted, and begins again.
+ * - The node stores only the repair cutoff, and whether it has opened the partition. With
+ *   datacenters it also stores the row's version at the time of opening. All other work can be
+ *   interrupted, and begins again.
  * - A partition that has been opened is not emptied again during the move, because this node's
  *   acknowledgements may have counted towards a quorum.
  *
@@ -100,8 +102,8 @@ export class Mover {
   }
 
   /**
-   * Uses this cluster map from now on. Call it before any other part of the node uses the map,
-   * because it closes partitions to writes.
+   * Uses this cluster map from now on. This call closes partitions to writes, so make it before any
+   * other part of the node uses the map.
    */
   setView(view: ClusterView): void {
     if (this.rows.update(view)) this.wake()
@@ -136,7 +138,6 @@ export class Mover {
   }
 }
 
-/** Creates a node's mover from the parts of its repair service. */
 export function openMover(repair: RepairService, bytesPerSecondMax: number): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
   const { clock, timers, random, logger, tuning } = ports

@@ -29,9 +29,9 @@ export interface RowTask {
 export interface LocalPartitions {
   /** Partitions that are closed to writes. */
   readonly closed: Set<number>
-  /** See `RepairState.hasJoined`. */
+  /** Whether this node has emptied and opened the partition: see `RepairState.hasJoined`. */
   hasJoined(partition: number): boolean
-  /** See `RepairState.fillVersionOf`. */
+  /** The row's version when this node opened the partition: see `RepairState.fillVersionOf`. */
   fillVersionOf(partition: number): number | undefined
 }
 
@@ -71,8 +71,8 @@ export class MovingRows {
 
   /**
    * The partitions whose rows have changed. A keyspace that was created or purged needs no move,
-   * because `BlockKeeper` empties its partitions. Of such a keyspace, only partitions that move or
-   * have unfinished work are returned.
+   * because `BlockKeeper` empties its partitions. So the partitions of such a keyspace are left
+   * out, unless they are moving or have unfinished work.
    */
   private changedPartitions(before: ClusterView | undefined, now: ClusterView): number[] {
     const { versions } = now.map
@@ -123,8 +123,8 @@ export class MovingRows {
   }
 
   /**
-   * Whether this node is or was a replica of the partition. The first map after a start has no
-   * predecessor to tell that, so `update` then checks every partition.
+   * Whether this node is a replica of the partition in either map. After a start there is no
+   * earlier map, so `update` skips this test and checks every partition.
    */
   private concerns(partition: number, before: ClusterView, now: ClusterView): boolean {
     if (this.local.closed.has(partition)) return true
@@ -156,13 +156,13 @@ export class MovingRows {
   }
 }
 
-/** Whether this node works on a row's move: see `workerOf`. */
+/** Whether this node is the one that carries out a row's move: see `workerOf`. */
 export function leadsMove(view: ClusterView, row: Row): boolean {
   return workerOf(row, (seat) => view.isLive(seat), row.sites?.of) === view.ownIndex
 }
 
 /**
- * Whether one of these partitions lacks a live replica. Then the move must not wait until the node
+ * Whether a replica of one of these partitions is down. Then the move must not wait until this node
  * is less busy.
  */
 export function isUrgent(view: ClusterView, tasks: readonly RowTask[]): boolean {

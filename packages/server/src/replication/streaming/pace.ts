@@ -2,7 +2,10 @@ import type { Clock, Timer, Timers } from '@cassiopeia/env'
 
 /** The current rate is the average over this time. */
 const WINDOW_MS = 5_000
-/** A pause lasts a factor times the batch's cost. This is the factor when idle, and when busy. */
+/**
+ * Streaming pauses after each batch, for the batch's cost in milliseconds times the pause factor.
+ * These are the factors for an idle node and for a busy node.
+ */
 const PAUSE_FACTOR_MIN = 0.25
 const PAUSE_FACTOR_MAX = 8
 /** While client requests wait for the processor, the pause factor may grow to this. */
@@ -25,8 +28,9 @@ const SLOW_FACTOR = 4
 /** The shortest pause. Pauses also measure how late timers fire, which needs this much time. */
 const PAUSE_MS_MIN = 1
 /**
- * A batch from another datacenter spends its time on the link, so its cost is estimated from its
- * size: per byte that is copied, and per key that is compared.
+ * A batch from another datacenter spends most of its time on the link, so its duration does not
+ * show its cost. The cost is estimated instead: per byte that is copied, and per key that is
+ * compared.
  */
 const REMOTE_BYTE_MS = 10 / 2 ** 20
 const REMOTE_KEY_MS = 0.001
@@ -34,8 +38,8 @@ const REMOTE_KEY_MS = 0.001
 /**
  * Limits how fast partitions are streamed: by a rate in bytes per second, and by a pause after each
  * batch. The pause is the batch's cost in milliseconds times a factor. The factor rises while
- * clients keep this node or the sender busy, rises further while either is overloaded, and falls
- * again afterwards.
+ * clients keep this node or the sender busy. It rises further while this node is overloaded, and
+ * falls again afterwards.
  */
 export class Pace {
   bytes = 0
@@ -86,7 +90,7 @@ export class Pace {
     await this.rest(Math.max(pauseMs, this.paidUntilMs - nowMs))
   }
 
-  /** Like `spend`, after a comparison. @param keys How many were compared. */
+  /** Like `spend`, after a comparison. @param keys The number of keys that were compared. */
   async giveWay(keys: number, tookMs: number, isUrgent: boolean, isRemote = false): Promise<void> {
     const costMs = isRemote ? keys * REMOTE_KEY_MS : this.comparing.of(keys, tookMs)
     await this.rest(this.pauseMs(costMs, isRemote ? 0 : tookMs, isUrgent))
@@ -135,7 +139,7 @@ export class Pace {
 }
 
 /** The cost estimate grows by this factor per batch, to adapt to slower machines and other data. */
-const RISE = 1.02
+const COST_RISE = 1.02
 
 /**
  * Estimates the work that a batch of a given size costs. The quickest recent batches set the
@@ -150,7 +154,7 @@ export class BatchCost {
    */
   of(units: number, tookMs: number): number {
     if (units <= 0) return 0
-    this.msPerUnit = Math.min(this.msPerUnit * RISE, tookMs / units)
+    this.msPerUnit = Math.min(this.msPerUnit * COST_RISE, tookMs / units)
     return this.msPerUnit * units
   }
 }

@@ -13,14 +13,14 @@ import type { StepResult } from './work-loop'
 
 /** The most partitions in one comparison. After a failed comparison, the next ones are smaller. */
 const BATCH_MAX = 64
-/** A node whose comparison has failed is left out for this long, if the others are enough. */
+/** After a node has made a comparison fail, it is left out for this long, if others suffice. */
 const TROUBLE_MS = 5_000
 /**
  * A comparison waits this long for a leaving node that does not answer. Writes at consistency level
  * ONE may be on that node alone.
  */
 const LEAVER_PATIENCE_MS = 10_000
-/** A leaving node's absence is forgotten if it has not been noticed again for this long. */
+/** A leaving node's absence is timed anew if no check has noticed it for this long. */
 const ABSENCE_MS_MAX = 60_000
 
 /** No cutoff: all cells count, however new they are. */
@@ -57,7 +57,7 @@ export class RowComparer {
   readonly step = async (): Promise<StepResult> => {
     const view = this.rows.view!
     const waiting = this.rows.waiting('compare')
-    // `isGone` starts timing a leaving node's absence, already while the partition is copied.
+    // Start timing a leaving node's absence during the copy already. `isGone` starts that clock.
     for (const { row } of this.rows.waiting('copy')) {
       const leaver = row.move?.leaver ?? -1
       if (leaver >= 0 && !view.isLive(leaver)) this.isGone(view, leaver)
@@ -95,10 +95,11 @@ export class RowComparer {
     return 'more'
   }
 
+  /** The other nodes that take part in a comparison; undefined if too few are usable. */
   private othersOf(view: ClusterView, { row, partition }: RowTask): readonly number[] | undefined {
     const nowMs = this.ports.clock.monotonicMs()
-    // A node that leaves a partition although the placement still assigns it there has a damaged
-    // replica. The node joins again once that replica is emptied.
+    // A node may leave a partition although the placement still assigns the partition to it. That
+    // means that its replica is damaged. The node joins again once that replica is emptied.
     const { joiner, leaver } = row.move!
     const damaged = joiner < 0 && view.isPlaced(partition, leaver) ? leaver : -1
     const isUsable = (seat: number) =>

@@ -17,12 +17,12 @@ const NEAR_ATTEMPTS = 3
 
 /**
  * Step 3 of `mover.ts`: fetches the cells of partitions that this node joins. The copy may be
- * incomplete, because the comparison that follows finds all missing cells. This node asks for each
- * page, so no cells of an abandoned copy arrive late.
+ * incomplete, because the comparison that follows finds all missing cells. This node pulls each
+ * page of cells, so no cells of an abandoned copy arrive late.
  *
  * With datacenters (`Row.scheme`) there may be no comparison afterwards, so the copy is never
- * skipped. It is then made durable before it is reported, because every holder must have the cells
- * that repair has proven.
+ * skipped. The copied cells are then made durable before this node reports the copy as done,
+ * because every holder must have the cells that repair has proven.
  */
 export class RowCopier {
   /** The tasks of running batches. */
@@ -122,7 +122,7 @@ export class RowCopier {
 
   /**
    * Writes a page's cells to the store.
-   * @param refused Receives the tasks with a cell that could not be written. The others continue.
+   * @param refused Collects each task for which a cell could not be written. Other tasks continue.
    */
   private async write(
     tasks: readonly RowTask[],
@@ -171,8 +171,9 @@ export class RowCopier {
 }
 
 /**
- * The holder to copy from. Tasks are spread over the holders, and switch after each failure. Remote
- * holders are asked only if those in this datacenter are all down or have all failed.
+ * Returns the holder to copy from. Tasks are spread over the holders, and a task turns to the next
+ * holder after each failure. Remote holders are asked only if the holders in this datacenter are
+ * all down or have all failed.
  * @returns -1 if no holder is live.
  */
 function sourceOf(view: ClusterView, { partition, row, failures }: RowTask): number {

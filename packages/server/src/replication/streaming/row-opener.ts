@@ -28,8 +28,8 @@ export class RowOpener {
   ) {}
 
   readonly step = async (): Promise<StepResult> => {
-    // This node holds these partitions, so they accept writes again. No emptying is under way,
-    // because only this loop empties partitions.
+    // An 'enter' task means that this node holds the partition, so the partition accepts writes
+    // again. No emptying is under way, because only this loop empties partitions.
     for (const task of this.rows.waiting('enter')) this.finish(task)
     const leaving = this.rows.waiting('empty')
     const joining = this.rows.waiting('open')
@@ -137,9 +137,9 @@ export class RowOpener {
 const TIMEOUT_MS = 10_000
 
 /**
- * Returns the repair cutoffs of partitions to a node that joins them. While a partition moves, its
- * holders must not raise its repair cutoff. This node follows that rule only if it knows of the
- * move, so its cluster map must be at least as new as the caller's.
+ * Answers a joining node's request for the repair cutoffs of partitions. While a partition moves,
+ * its holders must not raise its repair cutoff. This node follows that rule only if it knows of the
+ * move, so this node's cluster map must be at least as new as the joining node's.
  *
  * @throws CassioError CASSIO_INVALID for a malformed call, or for partitions that this node does
  * not hold.

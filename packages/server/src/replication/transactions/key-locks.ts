@@ -19,7 +19,7 @@ import { nameOf, type SeenKey } from './transaction-view'
  * transaction has renewed its locks meanwhile.
  */
 export const PATIENCE_MS = 1_000
-/** The same wait across datacenters, in round trips: 8 Paxos rounds. A commit takes 4 rounds. */
+/** The same wait across datacenters, in round trips. That is 8 Paxos rounds, or two commits. */
 export const PATIENCE_TRIPS = 16
 /** The most locked keys for which this node remembers how long operations have waited. */
 const NOTICED_MAX = 16_384
@@ -33,7 +33,7 @@ export interface KeyLocksParts {
   readonly timers: Timers
   readonly time: { readonly nowMs: number; refresh(): number }
   readonly patienceMs: () => number
-  /** Whether this node coordinates a transaction. */
+  /** Whether this node is the coordinator of the given transaction. */
   readonly isOwn: (transaction: StampText) => boolean
 }
 
@@ -90,7 +90,7 @@ export class KeyLocks {
 
   /**
    * Locks the key if it has not changed since it was read.
-   * @throws CassioError. The key may be locked then.
+   * @throws CassioError. The lock may have been taken despite the error.
    */
   async lock(
     { key, value, changed }: SeenKey,
@@ -131,9 +131,9 @@ export class KeyLocks {
   }
 
   /**
-   * Removes a transaction's lock from a key, if it is still there. For a committed transaction this
-   * is retried until it succeeds or the node stops. For an aborted one a single attempt is enough,
-   * because any node that needs the key can remove the lock.
+   * Removes a transaction's lock from a key, if the lock is still there. For a committed
+   * transaction this is retried until it succeeds or the node stops. For an aborted one a single
+   * attempt is enough, because any node that needs the key can remove the lock.
    * @param value The key's new value. Undefined if the transaction is aborted.
    */
   async unlock(
@@ -184,6 +184,7 @@ export class KeyLocks {
 
   /**
    * Finds out whether a transaction has committed. If not, bars it from ever committing.
+   * @param recordKey The key of the transaction's record, to which it writes its commit.
    * @returns its writes; undefined if it has not committed.
    */
   async outcomeOf(
@@ -201,7 +202,8 @@ export class KeyLocks {
   private async end(key: Buffer, noticed: Noticed, recordKey: Buffer): Promise<void> {
     const { serial, time } = this.parts
     const { transaction } = noticed
-    // The record was purged with its keyspace, so the transaction wrote to no other keyspace.
+    // The transaction's record was purged with its keyspace. A transaction with its record in that
+    // keyspace writes to no other keyspace, so this key gets no new value.
     if (serial.isPurged(recordKey)) return this.unlock(key, transaction, undefined)
     const untilMs = time.refresh() + ATTEMPT_MS
     const renewals = renewalsOf(

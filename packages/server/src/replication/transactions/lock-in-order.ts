@@ -11,8 +11,8 @@ import { invariant } from '@cassiopeia/protocol'
  * 3. Otherwise unlock the keys after the first busy key, wait for that key, and continue with half
  *    the window. So the locks that were taken in vain stay in proportion to those that are kept.
  *
- * Rejected: locking one key after the other. That takes a round trip for each key, and with a few
- * hundred keys, longer than other nodes wait before they break a lock.
+ * Rejected: locking one key after the other. That takes a round trip for each key. With a few
+ * hundred keys, other nodes would stop waiting and break the first locks before the last is taken.
  */
 
 /** The steps of one transaction on single keys. */
@@ -58,7 +58,7 @@ export async function lockInOrder<Found>(
   }
 }
 
-/** How often a transaction renews its locks within `patienceMs`, the time that others wait. */
+/** Other nodes wait `patienceMs` for a lock. A transaction renews it this often in that time. */
 const RENEWALS_PER_PATIENCE = 3
 
 /**
@@ -85,7 +85,8 @@ export class LockRenewal {
     }
     if (isDue) {
       this.isRenewing = true
-      // After a failure the locks may be broken. The transaction finds that out when it ends.
+      // If the renewal fails, other nodes may break the locks. The transaction finds that out when
+      // it ends.
       const end = () => {
         this.isRenewing = false
       }

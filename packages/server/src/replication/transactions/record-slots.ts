@@ -22,12 +22,12 @@ import {
  */
 const SLOTS_MAX = 1_024
 /**
- * While a transaction waits for a record, one more record is opened (made ready for use) at this
- * interval, because opening the previous record may be stuck on an unreachable key.
+ * While a transaction waits for a record, another record is opened (made ready for use) at this
+ * interval. The previous opening may be stuck because its record is unreachable.
  */
 const OPEN_EVERY_MS = 100
 const ATTEMPT_MS = 5_000
-/** After a commit, the record's copy of the writes is removed if it has at least this size. */
+/** After a commit, the writes are removed from the record if they have at least this size. */
 export const EMPTIED_BYTES_MIN = 4 * 1024
 
 export interface RecordSlot {
@@ -68,7 +68,7 @@ export class RecordSlots {
   /** @throws CassioError if no record becomes free in time, or the keyspace is purged. */
   take(deadlineMs: number): Promise<RecordSlot> {
     const at = this.free.findIndex(({ key }) => this.parts.serial.isReachable(key))
-    if (at >= 0) return Promise.resolve(lent(this.free.splice(at, 1)[0]!))
+    if (at >= 0) return Promise.resolve(markLent(this.free.splice(at, 1)[0]!))
     return new Promise((resolve, reject) => {
       const waiter: Waiter = { timer: undefined, resolve }
       this.waiting.push(waiter)
@@ -98,7 +98,7 @@ export class RecordSlots {
   private offer(slot: RecordSlot): void {
     const waiter = this.waiting.shift()
     waiter?.timer?.cancel()
-    if (waiter !== undefined) waiter.resolve(lent(slot))
+    if (waiter !== undefined) waiter.resolve(markLent(slot))
     else this.free.push(slot)
     invariant(this.free.length + this.closed.length <= this.count, 'no record is listed twice')
   }
@@ -106,7 +106,7 @@ export class RecordSlots {
   /**
    * Commits a transaction, unless it is barred.
    * @returns whether it has committed.
-   * @throws CassioError if that is unknown.
+   * @throws CassioError if it is unknown whether the transaction has committed.
    */
   async decide(
     { key, isLent }: RecordSlot,
@@ -121,8 +121,8 @@ export class RecordSlots {
   }
 
   /**
-   * Whether a transaction has kept all its locks until now. Another node removes a lock only after
-   * it has barred the transaction.
+   * Whether a transaction has kept all its locks until now. The record tells that, because another
+   * node removes a lock only after barring the transaction there.
    * @throws CassioError.
    */
   async hasKeptLocks({ key }: RecordSlot, transaction: string, deadlineMs: number) {
@@ -144,7 +144,6 @@ export class RecordSlots {
     await this.parts.serial.run(key, emptying(transaction), untilMs, { mayRepeat: true })
   }
 
-  /** Makes one more record ready for use. */
   private open(): void {
     const isReachable = ({ key }: RecordSlot) => this.parts.serial.isReachable(key)
     const { nodeId, keyspaceId } = this.parts
@@ -169,7 +168,8 @@ export class RecordSlots {
     const { serial, time, apply } = this.parts
     const poll = (keyState: KeyState) => ({ result: keyState })
     const untilMs = time.refresh() + ATTEMPT_MS
-    // A read is not enough: if only a minority has the latest record, a Paxos round must decide it.
+    // A read is not enough: if only a minority has the record's newest value, a Paxos round must
+    // decide that value.
     const found = await serial.run(slot.key, poll, untilMs, { mayRepeat: true })
     const { transaction, writes } = decodeTransactionRecord(found as KeyState)
     await apply(transaction, writes)
@@ -177,7 +177,7 @@ export class RecordSlots {
   }
 }
 
-function lent(slot: RecordSlot): RecordSlot {
+function markLent(slot: RecordSlot): RecordSlot {
   invariant(!slot.isLent, 'a record serves one transaction at a time')
   slot.isLent = true
   return slot

@@ -46,7 +46,7 @@ export interface TransactionPorts extends CommitPorts {
   readonly turnClock: TurnClock
 }
 
-/** The progress of one pass over the transactions of a batch. */
+/** Transactions that share keys run as a batch. This is the state of one pass over a batch. */
 interface Run {
   readonly outcomes: ProgramOutcome[]
   /** Keys that must be read before the transactions are run again. */
@@ -63,7 +63,7 @@ const ATTEMPT_TRIPS = 8
 const CALM_ATTEMPT_TRIPS = 6
 /** After this time a batch is committed with the transactions that have run so far. */
 const BATCH_MS = 200
-/** A batch holds its keys at most this long after its commit, even if some are unreachable. */
+/** After its commit, a batch waits at most this long for its keys to get their new values. */
 const APPLYING_MS_MAX = 500
 /** After this many optimistic attempts, the keys are locked before they are read. */
 const OPTIMISTIC_ATTEMPTS = 3
@@ -196,7 +196,7 @@ export class TransactionCoordinator {
     for (const job of jobs) if (job.deadlineMs <= nowMs) job.reject(late(job))
   }
 
-  /** Lets the time limit start when the previous transaction of the same `line` has ended. */
+  /** Restarts the time limit at the end of the previous transaction with the same `line`. */
   private renew(job: Job): void {
     const beganMs = job.line && this.lineEndsMs.get(job.line)
     if (beganMs !== undefined) job.deadlineMs = Math.max(job.deadlineMs, beganMs + job.givenMs)
@@ -236,9 +236,9 @@ export class TransactionCoordinator {
       } catch (error) {
         this.fail(batch, error as Error)
       }
-      // The first attempt may have failed only because this node's replica was behind, so its
-      // failure is no sign of contention. But across datacenters an attempt takes too long to
-      // simply repeat it.
+      // The first attempt may have failed only because this node's replica was behind. That is no
+      // sign of contention, so retry immediately. The exception is an attempt across datacenters,
+      // which takes too long to simply repeat it.
       const tookMs = this.ports.time.nowMs - beganMs
       const attemptMs = Math.min(tookMs, ATTEMPT_TRIPS * this.serial.longestTripMs)
       if (attempts === 0 && attemptMs <= REST_MS_MAX) continue
@@ -259,7 +259,7 @@ export class TransactionCoordinator {
     return false
   }
 
-  /** Passes transactions on contended keys to the one node that runs them for all nodes. */
+  /** Forwards transactions on contended keys to the one node that runs all such transactions. */
   private forward(batch: Batch<Job>): void {
     forward(batch, this.batches, () => this.begin())
   }
@@ -317,7 +317,7 @@ export class TransactionCoordinator {
     }
     const elements = headers.begin('change', this.lastElements.get(batch))
     this.lastElements.set(batch, elements)
-    // While the keys are locked, no other node can change them.
+    // Locking first prevents conflicts: no other node can change the keys while they are locked.
     const locksFirst =
       attempts >= this.optimisticAttempts ||
       elements.isOvertaken ||
@@ -344,7 +344,7 @@ export class TransactionCoordinator {
       if (held !== undefined) await this.commits.giveUp(held)
       return true
     }
-    // The programs have checked their keyspaces by a cluster map that may have been outdated.
+    // The programs have checked their keyspaces against the cluster map, which may have changed.
     const hasSameKeyspaces = (): boolean => this.serial.keyspaces === keyspaces
     /**
      * Called just before the commit, after which the transactions may have taken effect. Prevents
@@ -421,15 +421,15 @@ export class TransactionCoordinator {
         }
       }
       settle(jobs, run.outcomes)
-      // A read-only batch has awaited no I/O, so it yields before the remaining transactions run.
+      // A read-only batch has awaited no I/O. Yield to the event loop before more transactions run.
       if (isTimeUp) await nextTurn(this.ports.timers)
       return true
     }
   }
 
   /**
-   * Runs the transactions one after the other. Reads the keys that they need, until none is
-   * missing.
+   * Runs the transactions one after the other. If keys were missing, reads them and runs the
+   * transactions again.
    */
   private async perform(
     batch: Batch<Job>,
@@ -464,9 +464,9 @@ export class TransactionCoordinator {
 
   /**
    * Whether the transactions have found contended keys for which this node holds no advisory lock
-   * (`contended-key-locks.ts`). They must then begin again, with one advisory lock for all keys.
-   * Otherwise they would keep some keys while they wait behind another node, which may be waiting
-   * for those same keys.
+   * (`contended-key-locks.ts`). The transactions must then begin again, with one advisory lock for
+   * all keys. Otherwise they would hold some keys while they wait for another node, and that node
+   * may be waiting for the keys that they hold.
    */
   private needsOtherContendedLock({ missing }: Run): boolean {
     return missing.some((key) => this.serial.lacksContendedLock(key))

@@ -9,7 +9,7 @@ import {
   tooManyWrites,
 } from './transaction-view'
 
-/** Forwards a transaction: see `TransactionOptions.elsewhere`. @param keys As far as known. */
+/** See `TransactionOptions.elsewhere`. `keys` are the transaction's keys, as far as known. */
 export type Elsewhere<Result> = (
   deadlineMs: number,
   keys: readonly Buffer[],
@@ -17,9 +17,9 @@ export type Elsewhere<Result> = (
 
 export interface TransactionOptions<Result> {
   /**
-   * Forwards the transaction to the node that runs contended changes for all nodes. Returns
-   * undefined if that is this node. Rejects with `NotForwarded` if this node must run the
-   * transaction after all.
+   * Forwards the transaction to the one node that runs the contended transactions of all nodes.
+   * Returns undefined if this node is that node. Rejects with `NotForwarded` if this node must run
+   * the transaction after all.
    */
   readonly elsewhere?: Elsewhere<Result> | undefined
   /**
@@ -99,8 +99,8 @@ export interface ProgramOutcome {
   readonly result?: unknown
   readonly error?: Error
   /**
-   * The program may have failed only because of earlier transactions of its batch: they read or
-   * write too much, or it needs the stamp of one of their changes.
+   * The program may have failed only because of earlier transactions of its batch. Together with
+   * them it reads or writes too much, or it needs the stamp of a value that they have written.
    */
   readonly mustBeFirst?: boolean
 }

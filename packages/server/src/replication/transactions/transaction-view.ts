@@ -21,7 +21,7 @@ export interface SeenKey extends FoundKey {
   readonly isLocalRead: boolean
   /** The new value. Undefined: it is unchanged; null: the key is deleted. */
   readonly next: StoredValue | null | undefined
-  /** Which *program* (body of a transaction) wrote `next`. The view numbers its programs. */
+  /** The number of the *program* (the body of a transaction) that has written `next`. */
   readonly changedBy?: number
 }
 
@@ -49,8 +49,8 @@ export function transactionLimitsOf(tuning: Tuning): TransactionLimits {
 }
 
 /**
- * The write limit is checked when a program has ended, because the program may delete what it has
- * written. A program is stopped earlier if it has written this many times the limit.
+ * The write limit is checked only when a program has ended, because the program may still delete
+ * what it has written. But a program is stopped as soon as it exceeds the limit by this factor.
  */
 const UNCHECKED_FACTOR = 4
 
@@ -64,8 +64,10 @@ export type LocalRead = (key: Buffer, name: string) => FoundKey | undefined
  * result does not count then.
  *
  * A new value gets its stamp when the batch is committed. So a program that asks for the stamp of
- * an earlier program's value is stopped, and runs again in the next batch. Rejected: a provisional
- * stamp, because programs keep stamps for later transactions, order them, and send them to clients.
+ * an earlier program's value is stopped, and runs again in the next batch.
+ *
+ * Rejected: giving the program a provisional stamp. Programs keep stamps for later transactions,
+ * compare them, and send them to clients, so a stamp must be final.
  */
 export class TransactionView {
   readonly missing = new KeyMap<Buffer>()
@@ -82,7 +84,7 @@ export class TransactionView {
   /** The number of the current program. */
   private program = 0
   private readonly seen = new KeyMap<SeenKey>()
-  /** The keys that the running call of `attempt` has changed, as they were before. */
+  /** The earlier state of each key that the running call of `attempt` has changed. */
   private changes = new KeyMap<SeenKey>()
 
   constructor(
@@ -133,7 +135,7 @@ export class TransactionView {
     return new UncommittedKey(value, this)
   }
 
-  /** Whether the batch has changed a key. No client knows its new version then. */
+  /** Whether the batch has changed a key. If so, no client can know the key's version yet. */
   isChanged(key: Buffer): boolean {
     return this.seen.get(nameOf(key))?.next !== undefined
   }

@@ -34,10 +34,10 @@ import {
 
 /**
  * Makes all writes of a transaction take effect at the same moment, by a two-phase commit. Each
- * step is a SERIAL (Paxos) operation on a single key, so replicas need to know nothing of
- * transactions but locks. The outcome is decided in a *transaction record*, a key that belongs to
- * the coordinating node (`record-slots.ts`). Another node aborts a transaction by *barring* it
- * there.
+ * step is a SERIAL (Paxos) operation on a single key, so locks are all that replicas need to know
+ * about transactions. The outcome is decided in a *transaction record*, a key that belongs to the
+ * coordinating node (`record-slots.ts`). Another node can abort the transaction by writing to that
+ * record. This is called *barring* the transaction.
  *
  * 1. Lock. Each key to be written is locked, if it has not changed since it was read. No other
  *    write can change it from then on.
@@ -51,12 +51,12 @@ import {
  * and removes the lock. If this node is lost after step 3, the waiting node does step 4 for that
  * key.
  *
- * A transaction that writes a single key and has read no other is one SERIAL operation. After
- * several failed attempts, `hold` locks the keys before they are read. This is not the default,
- * because it takes two rounds for each key, and keeps others waiting.
+ * A transaction that writes a single key and has read no other is one SERIAL operation. If a
+ * transaction has failed several times, `hold` locks its keys before they are read. This is not the
+ * default, because it takes two rounds for each key, and keeps others waiting.
  *
  * A lock proves nothing by itself, because another node may remove it at any time. Only the record
- * shows that no lock was removed. So a transaction that has locked keys and writes nothing reads
+ * shows that no lock was removed. So if a transaction has locked keys but writes nothing, it reads
  * its record in place of step 3.
  */
 
@@ -95,10 +95,10 @@ export class KeyFailure extends Error {
 }
 
 const ALREADY_APPLIED: CommitResult = { applied: Promise.resolve() }
-/** The next attempt waits at most this long for the previous attempt's locks to be removed. */
+/** An aborted transaction waits this long for its locks to be removed before it is retried. */
 const UNLOCKING_MS_MAX = 500
 const ATTEMPT_MS = 5_000
-const REST_MS = 64
+const RETRY_PAUSE_MS = 64
 
 export class TwoPhaseCommit {
   private readonly running = new Set<StampText>()
@@ -200,8 +200,9 @@ export class TwoPhaseCommit {
     const { written, read } = view
     if (before === undefined) {
       if (written.length === 0) {
-        // A single key that was read from a majority needs no check. Several keys do, as do a
-        // collection's header and elements: all must have had the values read at the same moment.
+        // A single key that was read from a majority needs no check. Several keys do, and so do a
+        // collection's header and elements: the values that were read must all have existed
+        // together.
         const isOne = read.length < 2 && view.elements?.isUsed !== true
         const isKnown = isOne && read.every(({ isLocalRead }) => !isLocalRead)
         const isConsistent =
@@ -219,7 +220,8 @@ export class TwoPhaseCommit {
     const held = before ?? (await this.begin(keyspaceId, deadlineMs))
     const { slots, slot, transaction, keys, renewal } = held
     if (written.length > 0 && ![0, keyspaceId].includes(keyspaceIdOfKey(slot.key))) {
-      // The record was chosen before keys of another keyspace were found. A retry knows these keys.
+      // `hold` chose the record before keys of another keyspace were found. A retry knows these
+      // keys.
       await this.giveUp(held)
       return undefined
     }
@@ -331,7 +333,8 @@ export class TwoPhaseCommit {
     try {
       const locking = (key: SeenKey) => this.locks.lock(key, lock, deadlineMs).then(renewal.onStep)
       const outcomes = await all(written, locking)
-      // Refused keys need no unlock: its round would only disturb the transaction that won the key.
+      // A key whose lock was refused is not unlocked: that would disturb the transaction that has
+      // it.
       for (const [i, { key }] of written.entries()) {
         if (outcomes[i] === 'refused') keys.delete(nameOf(key))
       }
@@ -342,12 +345,13 @@ export class TwoPhaseCommit {
   }
 
   /**
-   * Whether a majority now has the versions that were read from this node's replica. Without this
-   * check, keys that are found unchanged later need not have had these states at the same moment: a
-   * write that had reached only this node may get its majority after another key has changed.
+   * Whether a majority now has the versions that were read from this node's replica. Such a version
+   * may come from a write that had reached only this node, and that gets its majority after another
+   * key has changed. The check of step 2 could then find all keys unchanged, although they never
+   * had these values at the same moment.
    *
-   * A key that was never written needs no such check. If a majority still finds it unwritten
-   * afterwards, it was unwritten all along.
+   * A key that was never written is skipped here. If a majority still finds it unwritten in step 2,
+   * it was unwritten all along.
    */
   private async hasMajority(
     read: readonly SeenKey[],
@@ -395,7 +399,7 @@ export class TwoPhaseCommit {
           const untilMs = this.ports.time.refresh() + ATTEMPT_MS
           return (await this.locks.outcomeOf(transaction, slot.key, untilMs)) !== undefined
         } catch {
-          await sleep(this.ports.timers, REST_MS)
+          await sleep(this.ports.timers, RETRY_PAUSE_MS)
         }
       }
       throw error
@@ -438,15 +442,15 @@ export class TwoPhaseCommit {
 
 /**
  * Returns the keyspace for the record of a transaction on these keys. If the keys lie in several
- * keyspaces, the record goes to keyspace 0: any other keyspace may be purged while the remaining
- * ones still have locks that need the record.
+ * keyspaces, the record goes to keyspace 0. Any other keyspace could be purged, together with the
+ * record, while locks in the remaining keyspaces still need that record.
  */
 function recordKeyspaceFor(keys: readonly Buffer[]): number {
   const id = keys.length === 0 ? 0 : keyspaceIdOfKey(keys[0]!)
   return id === 0 || keys.every((key) => keyspaceIdOfKey(key) === id) ? id : 0
 }
 
-/** Waits for all, even if one fails. @throws KeyFailure. */
+/** Calls `run` for each item, and waits for all calls, even if one fails. @throws KeyFailure. */
 export async function all<Item extends { readonly key: Buffer }, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,

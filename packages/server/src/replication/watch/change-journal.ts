@@ -56,14 +56,14 @@ const OVERHEAD_BYTES = 100
 /** Larger cells are kept without their values, which are read when they are needed. */
 export const JOURNAL_CELL_BYTES_MAX: number = 64 * 1024
 /**
- * A *filter* is a watched key or list of prefixes. Its changes are no longer recorded if no node
- * has asked for them in this time. A node that follows the filter polls continuously.
+ * A *filter* is a watched key or list of prefixes. A node *follows* a filter by polling for its
+ * changes continuously. If no node has polled for this long, the changes are no longer recorded.
  */
 const LIFE_MS = 60_000
 /** A long poll is held for at most this long. */
 export const WAIT_MS_MAX = 10_000
 const RECORDERS_MAX = 10_000
-/** The names of all filters may total this many times `bytesMax`. Each is held about 3 times. */
+/** Filter names may total this many times `bytesMax`. Memory holds about 3 copies of each name. */
 const NAMES_FACTOR = 2
 /**
  * An atomic operation that changes nothing still rewrites its key's cell. Such a write is not
@@ -75,7 +75,7 @@ const RECENT_MS = 60_000
  * Records the writes that this node stores as a replica, so that the feeds (`feed.ts`) of any node
  * can poll for them. Each followed filter has its own journal in memory, a `Recorder`; without
  * followers nothing is recorded. Changes are in the order in which they became durable here. Cells
- * that repair copies from other replicas are not recorded, but see `noteCopies`.
+ * that repair copies from other replicas are not recorded one by one: see `noteCopies`.
  */
 export class ChangeJournal {
   /** Whether anything is to be recorded. Checked before each write. */
@@ -108,9 +108,9 @@ export class ChangeJournal {
   ) {}
 
   /**
-   * Returns a sink to use instead of `sink`, which also records the write once it is durable. A
-   * cell that locks its key is recorded too: its Paxos round may also have changed the key, or
-   * decided an earlier proposal.
+   * Wraps `sink` in a sink that also records the write once it is durable. A cell that locks its
+   * key is recorded too: the Paxos round that wrote the lock may also have changed the key's value,
+   * or decided an earlier proposal.
    */
   noting(
     mode: WriteMode,
@@ -128,7 +128,7 @@ export class ChangeJournal {
     if (change === undefined) return sink
     return {
       onWritten: (token, newest, newestAt) => {
-        // If the store has a newer version, that was recorded, or is older than the journal.
+        // A newer version in the store has been recorded already, or predates the journal.
         if (newest === undefined) this.add(recorders, change)
         sink.onWritten(token, newest, newestAt)
       },
@@ -183,7 +183,6 @@ export class ChangeJournal {
     return recorder
   }
 
-  /** Whether some node follows the changes of this key. */
   isFollowed(key: Buffer): boolean {
     return this.recorders.size > 0 && kindOfKey(key).isWatched && this.recordersOf(key).length > 0
   }
@@ -333,7 +332,6 @@ export class ChangeJournal {
     })
   }
 
-  /** Removes the recorders that no node has asked for in `LIFE_MS`. */
   private forgetIdle(): void {
     const lateMs = this.time.refresh() - LIFE_MS
     for (const [name, recorder] of this.recorders) {
@@ -357,7 +355,7 @@ export function bareCellOf(key: Buffer): Buffer {
   return cell
 }
 
-/** Whether this replica is outside the datacenters that run Paxos: it gets only decided cells. */
+/** Whether this replica is in a datacenter that runs no Paxos, and so gets only decided cells. */
 function isOutsideHome(view: ClusterView, key: Buffer): boolean {
   const row = rowOfKey(view, key)
   return seatsAmong(row, ~acceptorsOf(view, row)).includes(view.ownIndex)
@@ -399,7 +397,7 @@ function recentChangeIn(
   return { cell: cellWithoutValue(plain, 0), marks: marks | ChangeMark.valueless, round }
 }
 
-/** Copies a large collection's header cell up to its summary. Feeds need only type and size. */
+/** Copies a collection's header cell without its summary. Feeds need only the type and size. */
 function withFixedPart(cell: Buffer): Buffer {
   const size = Math.min(cell.length, cellBytes(cellKeyLength(cell, 0), HeaderField.summary))
   const copy = Buffer.from(cell.subarray(0, size))
@@ -420,7 +418,7 @@ class JournalPages {
   private page = Buffer.alloc(0)
   private used = 0
 
-  /** Returns the same bytes in memory that nothing else keeps alive. They must not be changed. */
+  /** Returns the bytes in memory that holds only recorded changes. They must not be modified. */
   keep(bytes: Buffer): Buffer {
     const { length } = bytes
     if (bytes.buffer.byteLength === length) return bytes

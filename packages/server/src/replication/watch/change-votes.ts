@@ -23,7 +23,7 @@ export interface UncertainChange {
   readonly replicas: Replicas
 }
 
-/** A request to read one key, to learn which of its versions took effect: `KeyVersions.ask`. */
+/** A request to read one key, to learn which version took effect. See `KeyVersions.ask`. */
 export interface KeyQuestion extends Question {
   readonly versions: KeyVersions
 }
@@ -44,10 +44,12 @@ export interface ChangeVotesOptions {
 const MEMORY_MS = 60_000
 
 /**
- * Merges the changes from the replicas' journals into one stream: each version once, and the
- * versions of a key in the order of their stamps. `KeyVersions` has the rules for one key. This
- * class keeps a `KeyVersions` for each key that has changed lately. For any other key it decides
- * whether a change is new, was reported before, or is in doubt and must be checked by a read. Pure.
+ * Merges the changes from the replicas' journals into the one stream that a *feed* reports to its
+ * watchers: each version once, and the versions of a key in the order of their stamps. Pure.
+ *
+ * This class *remembers* each key that has changed lately, in a `KeyVersions`, which has the rules
+ * for one key. For any other key, this class decides whether a change is new, was reported before,
+ * or is in doubt and must be checked by a read.
  */
 export class ChangeVotes {
   /** Changes in doubt. The feed reads their keys, and calls `confirm` for those still current. */
@@ -57,12 +59,12 @@ export class ChangeVotes {
   /** The remembered keys, in the order of their last changes. */
   private readonly keys = new KeyMap<KeyVersions>()
   /**
-   * The keys with pending versions. `unsettled` has those with a pending version that arrived
-   * before the last `checkpoint`.
+   * The keys with *pending* versions, which are neither reported nor dropped yet. `unsettled` has
+   * the keys with a pending version that arrived before the last `checkpoint`.
    */
   private readonly waiting = new Set<KeyVersions>()
   private unsettled = new Set<KeyVersions>()
-  /** Late changes (such as hints) of keys not remembered, and the replicas that showed them. */
+  /** Late changes (such as hints) of keys that are not remembered, and which replicas sent them. */
   private readonly late: BoundedMap<Set<string>>
   /** The time of the newest stamp that was reported for any key that is forgotten now. */
   private floorMs = 0
@@ -115,8 +117,8 @@ export class ChangeVotes {
 
   /**
    * Call it when enough replicas have sent their journals up to `untilMs`. A change that had
-   * arrived by then need not wait any longer: no write that was acknowledged before it is unknown.
-   * @returns as `add`.
+   * arrived by then need not wait any longer, because all writes that were acknowledged before that
+   * change are known now. @returns as `add`.
    */
   complete(untilMs: number, nowMs: number): readonly Change[] {
     return [...this.waiting].flatMap((versions) => {
@@ -155,9 +157,10 @@ export class ChangeVotes {
 
   /**
    * Whether a late change, such as a hint, may not have been reported yet. If only one replica
-   * stores the change late, because that replica was down, the other replicas have shown it in
-   * time. So the change is in doubt only once two replicas have stored it late, or the key's only
-   * replica has. A write that was held up in another datacenter is new here, however old it is.
+   * stores the change late, because that replica was down, the other replicas have sent it in time.
+   * So the change is in doubt only once two replicas have stored it late, or the key's only replica
+   * has. A write that was delayed in another datacenter may be new to the watchers even if its
+   * stamp is older than the watch.
    */
   private mayBeUnreported(key: string, change: ReplicaChange, replicas: Replicas): boolean {
     const { replica, stamp, mayBeFromAfar = false } = change

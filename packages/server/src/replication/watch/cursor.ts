@@ -10,12 +10,12 @@ export interface WatchCursor {
   readonly sinceMs: number
   readonly nodes: ReadonlyMap<string, ChangesCursor>
   /**
-   * Which nodes `nodes` lists, from feature level 2 on. 'all': every member that the feed of a
-   * prefix follows. 'key': exactly the replicas that the feed needs, those of one key or of
-   * datacenters that are changing. A node that has not answered yet has the position `UNANSWERED`.
+   * Which nodes `nodes` lists. It is set from feature level 2 on. With 'all', these are all members
+   * that the feed of a prefix follows. With 'key', they are just the replicas of one key, or of
+   * datacenters that are changing. A node that has not answered yet is at `UNANSWERED`.
    */
   readonly scope?: 'all' | 'key' | undefined
-  /** Only in a decoded cursor: a journal name. Members not in `nodes` are at its start. */
+  /** Only after decoding: members not in `nodes` are at the start of a journal of this name. */
   readonly unlisted?: string
   /** Lets a feed find out which nodes have left and whether partitions have moved since. */
   readonly membership?: Membership | undefined
@@ -23,7 +23,7 @@ export interface WatchCursor {
 
 /** The state of the cluster when a cursor was made. */
 export interface Membership {
-  /** How many nodes had ever left the cluster and had journals that the feed no longer needed. */
+  /** How many nodes had ever left the cluster, except those whose journals were still needed. */
   readonly departed: number
   /**
    * The epoch of the oldest cluster map whose replicas may have acknowledged a write that the feed
@@ -77,8 +77,8 @@ const MEMBERSHIP_BYTES: Readonly<Record<number, number>> = { [COUNTED]: 5, [DATE
 const ID_BYTES = 5
 const JOURNAL_BYTES = 4
 /**
- * The limit for a long cursor: HTTP headers may have 16 KiB in total, and some proxies accept only
- * 8.
+ * The limit for a cursor in the long form: HTTP headers may have 16 KiB in total, and some proxies
+ * accept only 8 KiB.
  */
 const LONG_CHARACTERS_MAX = 6_000
 
@@ -211,9 +211,9 @@ function sevenBitBytes(number: number): Buffer {
 
 /**
  * Completes the node ids in a short cursor, and adds the members that a sparse cursor leaves out.
- * Nodes that have left the cluster are dropped, except with the scope 'key': that feed must know
- * that it cannot read their remaining changes. A shortened id that matches two members counts as a
- * node that has left. Changes may be missing then, and watchers get a gap.
+ * Nodes that have left the cluster are dropped, unless the scope is 'key': then the feed must learn
+ * that it cannot read their remaining changes. A shortened id that matches two members is treated
+ * like a node that has left. Changes may be missing then, and watchers are told so.
  */
 export function withWholeIds(cursor: WatchCursor, ids: readonly string[]): WatchCursor {
   const known = new Set(ids)

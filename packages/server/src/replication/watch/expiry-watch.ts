@@ -31,20 +31,20 @@ const CELLS_PER_STEP = 2_000
 const REST_FACTOR = 4
 const REST_MS_MIN = 5
 const RETRY_MS = 5_000
-/** Compaction keeps unreported expired values at most this long: then disk space matters more. */
+/** Compaction spares an unreported expired value at most this long, to bound the disk space. */
 const HOLD_MS_MAX = 10 * 60_000
 
 /**
- * Notices when keys that this node holds expire, as long as some node follows expiries. The first
- * live replica of a key reports its expiry. So each expiry is reported once, or perhaps twice or
- * not at all while nodes disagree on which of them are live.
+ * Notices when keys that this node holds expire, as long as some node watches for expiries. The
+ * first live replica of a key reports its expiry. So each expiry is normally reported once. While
+ * nodes disagree on which replicas are live, it may be reported twice or not at all.
  *
- * 1. A search through the store, in small steps, finds the keys that already have an expiry.
+ * 1. A search through the store, in small steps, adds the keys that have an expiry to `upcoming`.
  * 2. Every later write is passed to `note`, which adds the key if the write has an expiry.
  * 3. When a key is due, it is read, because it may have been written again, or deleted.
  *
- * Only the keys that expire first are kept, as many as fit into a fixed amount of memory. At the
- * *horizon*, the time from which the other keys expire, the store is searched again.
+ * `upcoming` keeps only the keys that expire first, as many as fit into a fixed amount of memory.
+ * The *horizon* is the earliest expiry among the other keys. At that time the search is repeated.
  */
 export class ExpiryWatch {
   private readonly upcoming: UpcomingExpiries
@@ -99,7 +99,7 @@ export class ExpiryWatch {
     this.upcoming.clear()
   }
 
-  /** Call it when this node has taken a cell. */
+  /** Call it for each cell that is written to this node's store. */
   note(cell: Buffer, at: number): void {
     const expiryMs = cellExpiryMs(cell, at)
     if (expiryMs === 0 || isTombstone(cell, at)) return

@@ -15,23 +15,26 @@ import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-map
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
 /**
- * Decides which members' journals a feed (`feed.ts`) follows, and which of them it must have read
- * to be sure of every acknowledged write. Pure. A partition's *holders* are its present replicas, a
- * *newcomer* is a node that joins them, and its *row* is its entry in the cluster map. A *gap*
- * tells watchers that changes may be missing.
+ * Decides which members' journals a feed (`feed.ts`) follows, and which of these journals it must
+ * have read to be sure of every acknowledged write. Pure.
+ *
+ * A partition's *holders* are its present replicas, a *newcomer* is a node that joins them, and its
+ * *row* is its entry in the cluster map. A member *shows* changes by sending them from its journal
+ * to the feed. A *gap* tells watchers that changes may be missing.
  *
  * A feed of a prefix follows all members. So does a feed of one key below feature level 2. From
  * that level on it follows only the key's replicas, and keeps up with moves by the rules below. A
  * prefix with a whole hash tag lies in one partition, and counts as one key.
  *
  * 1. *A newcomer's journal begins with the feed's first request.* Until the move ends, the holders
- *    acknowledge every write, so nothing is lost. A journal that begins after the move has lost
- *    changes, as after a restart: the other replicas must have shown them, or watchers get a gap.
+ *    acknowledge every write, so nothing is lost. If the journal begins only after the move, it
+ *    lacks changes, as after a restart: the other replicas must have shown them, or watchers get a
+ *    gap.
  * 2. *Former holders count until they are drained.* They may be the only nodes with a write that
  *    they acknowledged before the feed's map changed. So the feed also needs one member of each of
- *    their quorums until it has seen all writes up to that time; then they are *drained*. Meanwhile
- *    its cursor lists them, and a newcomer's journal does not prove that the feed has seen all
- *    earlier versions.
+ *    their quorums. They are *drained* once the feed has seen all writes from before that change.
+ *    Until then the feed's cursor lists them, and a newcomer's journal does not prove that the feed
+ *    has seen all earlier versions.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
  *    replicas that the feed does not know. No move ends before a majority of the holders has the
  *    map with that move.
@@ -41,23 +44,23 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    skip maps, and a cursor may be old. The node remembers the latest changes of the map. If these
  *    do not reach back far enough, there are two cases:
  *    - The replication factors are the same. Any quorum of the members may have taken a write. Rule
- *      4 protects a single key: the replicas that have not joined were holders all the time.
+ *      4 protects a single key: a replica that still has its old journal was a holder all the time.
  *    - A factor may have changed. Any single member may have taken a write. If the feed has not
  *      followed all members, the watchers get a gap.
  * 6. *If a quorum of a partition's holders leaves the cluster, the watchers get a gap.*
  *
  * Rules 2 and 3 also apply to a feed that follows all members. Otherwise a newcomer could show a
  * later version first, a former holder could leave the cluster with changes that it has not shown,
- * or a lost journal could be judged by quorums that no longer hold.
+ * or the feed could use outdated quorums to judge whether a lost journal matters.
  *
- * The cursor of such a feed does not say what has moved. So when a feed resumes from that cursor,
- * any partition may have former holders until enough members have shown their journals
- * (`movedAfterEpoch`). The map does not say who those holders were, so any members count as such
- * (`hasLostQuorum`). Until the feed has caught up, its cursors keep the `Membership` of the cursor
- * that it resumed from, so that a later feed repeats that check.
+ * The cursor of a feed that follows all members does not say what has moved. So when a feed resumes
+ * from that cursor, any partition may have former holders until enough members have shown their
+ * journals (`movedAfterEpoch`). The map does not name those holders, so the feed assumes that any
+ * member may be one (`hasLostQuorum`). Until the feed has caught up, its cursors keep the
+ * `Membership` of the cursor that it resumed from, so that a later feed checks this again.
  *
  * With datacenters, a feed follows only the datacenters that acknowledge writes at its consistency
- * level (`WatchedReplicas`). These change when other datacenters take over the Paxos rounds, or
+ * level (`WatchedReplicas`). That set changes when other datacenters take over the Paxos rounds, or
  * when this node's datacenter begins or ceases to count for consistency levels.
  */
 
@@ -112,7 +115,7 @@ export class FeedScope {
     this.resumed = [...from.nodes.keys()]
   }
 
-  /** The `scope` of the feed's cursor. While datacenters change, it is 'key' to list each node. */
+  /** The `scope` of the cursor. While datacenters change it is 'key', which lists every node. */
   get cursorScope(): WatchCursor['scope'] {
     if (this.kind !== 'all') return this.kind
     return this.replicas!.isSettled && this.replaced.length === 0 ? 'all' : 'key'
@@ -150,11 +153,12 @@ export class FeedScope {
   }
 
   /**
-   * Whether a write since the cursor that the feed resumes from may be in no journal that the feed
-   * can read. If nodes have left or partitions have moved, the map no longer says which replicas
-   * could have acknowledged the write, so any quorum of nodes could have. If a replication factor
-   * may have changed, the quorum's size is unknown too, so a single node could have.
-   * @param unknown The number of members that are silent, or have lost changes.
+   * Whether a write may be missing from all journals that the feed can read. This concerns the
+   * writes since the cursor that the feed resumes from. If nodes have left or partitions have
+   * moved, the map no longer says which replicas could have acknowledged the write, so any quorum
+   * of nodes could have. If a replication factor may have changed, the quorum's size is unknown
+   * too, so a single node could have. @param unknown The number of members that are silent, or have
+   * lost changes.
    */
   hasLostQuorum(unknown: number): boolean {
     if (this.from === undefined) return false
@@ -247,9 +251,9 @@ export class FeedScope {
   }
 
   /**
-   * Every member counts as a newcomer to the rows that are newer than the returned epoch.
-   * @param hasShown Whether a member has shown its journal up to the feed's start.
-   * @returns undefined if there are no such rows.
+   * Returns an epoch. In partitions whose rows are newer, every member counts as a newcomer. @param
+   * hasShown Whether a member has shown its journal up to the feed's start. @returns undefined if
+   * there are no such partitions.
    */
   movedAfterEpoch(hasShown: (id: string) => boolean): number | undefined {
     this.isCatchingUp &&= !this.coversWrites(hasShown)
@@ -259,8 +263,8 @@ export class FeedScope {
 
   /** Rule 3: whether a member's answer must wait for a newer map. */
   isAhead({ epoch = 0, rowsEpoch = epoch }: Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'>): boolean {
-    // A feed of all members needs only the newest rows. So it keeps working if a full disk keeps
-    // this node from storing maps that change something else.
+    // A feed of all members waits only for the last map that changed a row. So it keeps working if
+    // a full disk prevents this node from storing maps with other changes.
     return (this.isNarrow || this.isResuming ? epoch : rowsEpoch) > this.view!.map.epoch
   }
 
@@ -303,7 +307,7 @@ export class FeedScope {
     const { resumed } = this
     const replicas = this.replicas!
     if (resumed !== undefined) {
-      // A cursor does not say which of its members were holders, so all count as such.
+      // A cursor does not say which of its members were holders, so all are assumed to have been.
       const isFollowed = (id: string) => replicas.seats.includes(replicas.view.seatOf(id))
       if (replicas.isSettled && resumed.every(isFollowed)) return undefined
       const { factor } = replicas

@@ -45,7 +45,7 @@ export interface FeedPorts extends ReporterPorts {
   newJournalName?(): string
 }
 
-/** A member whose changes this feed follows. */
+/** A cluster member whose *journal*, a list of the changes that it has stored, this feed polls. */
 interface Followed {
   /** The cursor in the member's journal. Undefined until the member has answered once. */
   cursor: ChangesCursor | undefined
@@ -56,23 +56,23 @@ interface Followed {
   lostMs: number
   /** Whether its latest request has been answered. Undefined until the first one has ended. */
   isAnswering: boolean | undefined
-  /** Whether a long poll waits at the member, and whether a `probe` is in flight beside it. */
+  /** Whether a long poll waits at the member, and whether a `probe` is in flight as well. */
   isHolding: boolean
   isProbed: boolean
 }
 
 /** A polled member waits this long for changes, before it answers that there are none. */
 const WAIT_MS = 2_000
-/** The shorter wait that applies while some change needs the answers of more members. */
+/** Replaces `WAIT_MS` while a change cannot be reported until more members have answered. */
 const HURRY_MS = 50
 const RETRY_MS = 200
 const TICK_MS = 250
 /**
- * An answer waits this long until this node has the sender's cluster map. After that, the sender
- * counts as silent.
+ * If a member answers with a newer cluster map than this node has, the answer waits this long for
+ * that map to arrive here. After that, the member counts as silent.
  */
 const MAP_WAIT_MS = 2_000
-/** A feed ends if too few members answer for this long. Another node may be able to reach them. */
+/** A feed ends if too few members answer for this long. Another node's feed may reach them. */
 const BLIND_MS_MAX = 10_000
 /** If a feed cannot begin in this time, its watchers get an error. */
 const START_MS_MAX = 4_000
@@ -87,14 +87,14 @@ const UNDECIDED_MS = 500
 const BATCH_BYTES = 256 * 1024
 /** The number of recently changed keys that a feed remembers: see `ChangeVotes`. */
 const KEYS_MAX = 16_384
-/** Repair's copies bypass the journals. Watchers are told so at most once in this time. */
+/** Cells that repair copies are not in the journals. Watchers are warned at most this often. */
 const COPIES_GAP_MS = 1_000
 const NEVER = Number.NEGATIVE_INFINITY
-const LOST = 'nodes have restarted, or no longer know all their changes'
+const LOST_REASON = 'nodes have restarted, or no longer know all their changes'
 
 /**
  * Follows the changes of a key or of prefixes in the whole cluster. Each change is reported once to
- * all watchers, and the changes of a key in the order of their stamps.
+ * all watchers. The changes of one key are reported in the order of their stamps.
  *
  * 1. The feed long-polls the journal (`change-journal.ts`) of each member that may hold the keys.
  *    `FeedScope` chooses these members.
@@ -134,7 +134,7 @@ export class Feed {
   private isClosed = false
   /** When enough members were last found to be answering: see `isSeeing`. */
   private seenMs: number
-  /** The cursor to report next, once the changes that are pending before it have been reported. */
+  /** The cursor to report next. It waits until all changes before it have been reported. */
   private next: WatchCursor
   /** The value of `freshness.seenMs` when `next` was set. */
   private nextSeenMs = NEVER
@@ -145,8 +145,8 @@ export class Feed {
   /** The number of changes that wait for `lookUp`, because they may have been reported before. */
   private doubts = 0
   /**
-   * Whether a change in a moved partition has arrived since the last tick. Such a change also needs
-   * the answers of idle members, so `tick` hurries them.
+   * Whether a change in a moved partition has arrived since the last tick. Such a change can be
+   * reported only after idle members have answered too, so `tick` calls `hurry`.
    */
   private hasMovedChanges = false
   /** Whether a gap for copies from another datacenter is due, and when the last one was. */
@@ -360,8 +360,8 @@ export class Feed {
   }
 
   /**
-   * How long a member may wait for changes: not at all before its first answer, after a failure, or
-   * while a watcher waits for its answer.
+   * How long a member may wait for changes. It must answer immediately on the first request, after
+   * a failure, and while a watcher waits for the answer.
    */
   private waitMsOf({ isAnswering, coveredMs }: Followed): number {
     if (!isAnswering || coveredMs < this.wantedMs) return 0
@@ -369,8 +369,8 @@ export class Feed {
   }
 
   /**
-   * Asks a member that holds a long poll to confirm now that it has no changes. If the member has
-   * changes, or fails, the long poll ends too, and the next poll does not wait.
+   * While a long poll waits at a member, sends a second request that asks it to confirm now that it
+   * has no changes. If the member has changes, or fails, its long poll ends anyway.
    */
   private async probe(id: string, member: Followed): Promise<void> {
     invariant(!member.isProbed, 'a member has one probe at a time')
@@ -448,8 +448,8 @@ export class Feed {
     this.drain()
     this.checkResumption()
     this.settle()
-    // A member that first answers after the start counts as one that has lost changes. So the start
-    // waits for slow members, until the next `tick`.
+    // A member that first answers after the start counts as having lost changes. So the start waits
+    // for slow members, but only until the next `tick`.
     if (!this.isStarted && this.hasAskedAll) this.start()
   }
 
@@ -469,9 +469,9 @@ export class Feed {
   }
 
   /**
-   * Reports a gap if a write since the cursor that the feed resumes from may be lost. A long
-   * journal takes several answers, and its member can fail between them, so one check at the start
-   * is not enough.
+   * Reports a gap if a write may be lost that happened after the cursor that the feed resumes from.
+   * A long journal takes several answers, and its member can fail between them, so one check at the
+   * start is not enough.
    */
   private checkResumption(): void {
     if (!this.isStarted || !this.scope.isResuming) return
@@ -486,20 +486,20 @@ export class Feed {
   }
 
   /**
-   * Handles a member's loss of its changes since its last answer. Reports a gap unless the other
-   * members together know all of these changes.
+   * Handles a member that has lost the changes since its last answer. Reports a gap unless the
+   * other members together know all of these changes.
    */
   private onLoss(id: string, { cursor, answeredMs }: Followed, nowMs: number): void {
     let fromMs = cursor === undefined && this.isResumed ? 0 : answeredMs
     if (this.scope.isNarrow) {
       // A new replica may have taken writes before this node knew of it.
       if (cursor === undefined) fromMs = this.freshness.seenMs
-      // The sooner the others make up for this loss, the less it overlaps with the next one.
+      // The sooner other members cover this loss, the less likely it overlaps with another loss.
       this.hurry(this.ports.nowMs())
     }
     const lost = this.losses.add(id, fromMs, nowMs)
     this.freshness.onLoss(id, nowMs)
-    if (!this.scope.coversWrites((each) => !lost.has(each))) this.reportLoss(LOST)
+    if (!this.scope.coversWrites((each) => !lost.has(each))) this.reportLoss(LOST_REASON)
   }
 
   private reportLoss(reason: string): void {
@@ -521,7 +521,7 @@ export class Feed {
     return this.scope.coversNewWrites((id) => this.members.get(id)?.isAnswering === true)
   }
 
-  /** Stops following a key's former replicas once they have shown all their changes. */
+  /** Stops following a key's former replicas once they have sent all their changes. */
   private drain(): void {
     const outcome = this.scope.drain(this.freshness.seenMs, this.ports.nowMs())
     // The gap waits for the first answers of new members, which may cause a gap anyway.
@@ -534,7 +534,7 @@ export class Feed {
     const nowMs = this.ports.nowMs()
     if (this.isSeeing) this.seenMs = nowMs
     this.freshness.advanceByQuorums(nowMs, this.wantedMs)
-    if (this.freshness.isStuck(nowMs)) this.reportLoss(LOST)
+    if (this.freshness.isStuck(nowMs)) this.reportLoss(LOST_REASON)
     this.drain()
     this.reportCopies(nowMs)
     this.complete(nowMs)
@@ -554,8 +554,8 @@ export class Feed {
   }
 
   /**
-   * Reports changes that too few replicas have shown. Such a change waits until enough other
-   * replicas have answered a request that was sent after the change arrived.
+   * Reports changes that only a few replicas have sent, once it is safe: enough other replicas must
+   * have answered a request that was sent after the change arrived.
    */
   private complete(nowMs: number): void {
     if (!this.votes.isWaiting) return
@@ -566,7 +566,7 @@ export class Feed {
     this.report(this.votes.complete(coveredMs ?? NEVER, nowMs))
   }
 
-  /** Reads the keys of versions that the journals neither prove nor refute. */
+  /** Reads the keys of versions for which the journals do not show whether they took effect. */
   private askVerdicts(): void {
     const beforeMs = this.ports.nowMs() - this.undecidedMs
     for (const question of this.votes.ask(beforeMs, this.lookUpsMax - this.asking)) {
@@ -595,7 +595,7 @@ export class Feed {
     const cell = await this.reporter.read(key, proposed)
     const found = cell && stampText(cell, CELL_STAMP_AT)
     if (!isPlain || found !== NO_STAMP) return found
-    // Rule 9 of `KeyVersions`: the key has no cell, but a delete may have been purged.
+    // Rule 9 of `KeyVersions`: the key has no cell, but its tombstone may have been purged.
     const nowMs = this.ports.stampTimeMs()
     const removal = cells.findLastIndex((each) => isDead(each, 0, nowMs))
     return stamps[removal] ?? NO_STAMP
@@ -607,8 +607,8 @@ export class Feed {
     const nodes = new Map<string, ChangesCursor>()
     let hasOpenLoss = false
     for (const [id, member] of this.members) {
-      // After a loss the member's position is left out, because a feed that resumed from it would
-      // not notice the loss.
+      // After a loss the member's position is left out: a feed that resumed from that position
+      // would not notice the loss.
       const isLost = this.freshness.hasOpenLoss(id)
       hasOpenLoss ||= isLost
       const cursor = isLost ? undefined : member.cursor
@@ -637,8 +637,8 @@ export class Feed {
   }
 
   /**
-   * Reads the keys of changes that may have been reported before, and reports the changes that are
-   * still the current version. That keeps the order: nothing newer can have been reported.
+   * Reads the keys of changes that may have been reported before. A change is reported if it is
+   * still its key's current version. That keeps the order: nothing newer can have been reported.
    */
   private async lookUp(doubts: readonly UncertainChange[]): Promise<void> {
     for (let at = 0; at < doubts.length; at += this.lookUpsMax) {

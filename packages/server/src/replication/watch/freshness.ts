@@ -3,7 +3,7 @@ import { heldAtLeastMs } from '@cassiopeia/protocol'
 /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
 export type CoversWrites = (isKnown: (id: string) => boolean) => boolean
 
-/** What a feed knows about one member, whose journal of changes it follows. */
+/** What a *feed*, which polls the members' journals of changes, knows about one member. */
 interface Witness {
   /** The member has sent all changes that it had stored by this time, except for lost ones. */
   coveredMs: number
@@ -27,7 +27,7 @@ export interface JournalAnswer {
 
 /** Every member answers within this time, unless something is wrong with it. */
 const USUAL_LAG_MS = 2_500
-/** If other members do not supply a member's lost changes in this time, the feed reports a gap. */
+/** If no other member supplies a member's lost changes in this time, the watchers are told. */
 const UNCOVERED_MS_MAX = 15_000
 const NEVER = Number.NEGATIVE_INFINITY
 
@@ -67,7 +67,7 @@ export class Freshness {
     this.witness(id).lostUntilMs = nowMs
   }
 
-  /** Call it when the watchers get a gap, which stands for all losses so far. */
+  /** Call it when the watchers get a gap. The gap covers all losses so far. */
   onGap(): void {
     for (const witness of this.witnesses.values()) witness.lostUntilMs = NEVER
   }
@@ -96,8 +96,9 @@ export class Freshness {
   }
 
   /**
-   * Advances `seenMs` without waiting for members that lag. That may examine the replicas of every
-   * partition, so it is skipped while the lag is as usual, unless a watcher waits for `wantedMs`.
+   * Advances `seenMs` without waiting for members that lag. This may have to examine the replicas
+   * of every partition. So it is done only if `seenMs` lags more than usual, or is before
+   * `wantedMs`, the time for which a watcher waits.
    */
   advanceByQuorums(nowMs: number, wantedMs: number): void {
     if (this.seenMs > nowMs - USUAL_LAG_MS && this.seenMs >= wantedMs) return
@@ -108,9 +109,9 @@ export class Freshness {
   }
 
   /**
-   * The median of the members' wall clocks, so that one wrong clock changes nothing. With an even
-   * number of members it takes the earlier of the two middle times: a key that expires late does
-   * less harm.
+   * The median of the members' wall clocks, so that one wrong clock changes nothing. Clients use it
+   * to expire keys. With an even number of members it is the earlier of the two middle times,
+   * because expiring a key late does less harm than expiring it early.
    */
   wallMs(nowMs: number): number | undefined {
     const offsets = [...this.witnesses.values()].flatMap(({ offsetMs }) => offsetMs ?? [])

@@ -3,9 +3,10 @@ import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia
 /**
  * Decides which versions of one key a watch reports, and when. Pure.
  *
- * A replica's journal has each cell that the replica has stored. The cell of an atomic operation is
- * only a Paxos proposal: another round may win, and the caller is then told that nothing was
- * written. A version's *parent* is the version that its round found and built on.
+ * Each replica keeps a *journal* of the cells that it has stored. A *feed* polls the journals, and
+ * a replica *shows* a version by sending it to the feed. The cell of an atomic operation is only a
+ * Paxos proposal: another round may win, and the caller is then told that nothing was written. A
+ * version's *parent* is the version that its round found and built on.
  *
  * A version of an atomic operation is reported only with one of three proofs that it was decided:
  *
@@ -23,27 +24,28 @@ import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia
  * 5. An atomic read returns an older version. That read runs a round if necessary, after which the
  *    proposal can no longer win.
  *
- * What remains is a version without a proof that has been overwritten by a newer version. It must
- * be reported if it was acknowledged before the newer version began. In that case a majority stored
- * it under one ballot before the newer version appeared. So:
+ * The remaining case is an unproven version that a newer version has overwritten. The unproven
+ * version must be reported if it was acknowledged before the newer version began. In that case a
+ * majority stored it under one ballot before the newer version appeared. So:
  *
- * 6. It is dropped once so many replicas have shown their journals up to the newer version without
- *    it that no majority can have stored it.
+ * 6. It is dropped once no majority can have stored it, because too many replicas have shown their
+ *    journals up to the newer version, and these journals lack it.
  * 7. If the replicas that could tell stay silent, or have lost their journals, it is dropped and
  *    the watchers get a *gap*: a notice that changes may be missing.
  *
- * A plain write is never refused afterwards, but it can be undone while only a minority has it: a
- * round that changes nothing rewrites an older version under a higher stamp. No change event would
- * follow, and a client's mirror would keep the undone write for ever. So:
+ * A *plain* (not atomic) write cannot lose a round. But it can be undone while only a minority has
+ * it: a round that changes nothing rewrites an older version under a higher stamp. No change event
+ * would follow, and a client's copy of the key would keep the undone write for ever. So:
  *
  * 8. A plain write is reported once a majority has it, or a newer version is certain to follow it.
- *    Otherwise the key is read at ALL, which repairs it, and the write is dropped if an older
- *    version is found. If a replica is down, nothing can refute the write, and it is reported.
+ *    Otherwise the key is read at the consistency level ALL, which repairs the key, and the write
+ *    is dropped if an older version is found. If a replica is down, nothing can refute the write,
+ *    and it is reported.
  * 9. A read that finds no version at all does not refute a delete or an expired value, which may
  *    have been purged. Such a version is reported if it is plain, and causes a gap if it is atomic.
  *
- * Replicas outside the home datacenters, which run the rounds, get only decided cells, and refuse
- * those that would undo a plain write. So:
+ * Only the *home* datacenters run Paxos rounds. Replicas elsewhere get only decided cells, and
+ * refuse any cell that would undo a plain write. So:
  *
  * 10. For a watch that follows these replicas, a decided cell counts as a plain write, and nothing
  *     refutes it.
@@ -51,8 +53,8 @@ import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia
  * Order. Versions are reported by their stamps, which is the order of decisions, and a version that
  * is neither proven nor dropped holds back all newer ones. A version also waits until enough
  * replicas have shown it or a newer version, or have answered a later poll. Enough means at least
- * one replica of every quorum: that replica has shown any earlier acknowledged write first. So no
- * acknowledged write is skipped.
+ * one replica of every quorum. Then any earlier acknowledged write is in the journal of one of
+ * these replicas, and has been shown first. So no acknowledged write is skipped.
  *
  * Nodes of earlier releases do not say which changes are atomic, so all their changes need a proof.
  *
@@ -140,9 +142,9 @@ export interface Question {
 /** The replicas that make up a round's majority take its cell within this time of each other. */
 const ROUND_MS_MAX = 2_000
 /**
- * An overwritten version waits `SILENCE_MS_MAX` for silent replicas while the others answer. That
- * is longer than a poll can take. If too few replicas answer, the version waits `CUT_OFF_MS_MAX`,
- * by which time a feed that is cut off has ended.
+ * Under rule 7, an overwritten version waits `SILENCE_MS_MAX` for silent replicas, which is longer
+ * than a poll can take. If too few replicas answer at all, the feed may be cut off. Then the
+ * version waits `CUT_OFF_MS_MAX`, by which time such a feed has ended.
  */
 const SILENCE_MS_MAX = 5_000
 const CUT_OFF_MS_MAX = 20_000
@@ -171,8 +173,8 @@ export class KeyVersions {
   }
 
   /**
-   * Whether this object can tell if the version was reported. It cannot if it was only just created
-   * for a key that `ChangeVotes` may have forgotten.
+   * Whether this object can tell if the version was reported. A new object cannot tell, because
+   * `ChangeVotes` may have reported versions of the key and then forgotten the key.
    */
   knows(stamp: StampText): boolean {
     return this.lastReported !== NO_STAMP || this.find(stamp) !== undefined

@@ -17,7 +17,7 @@ export interface PollServerPorts {
   epochs(): Pick<PollAnswer, 'epoch' | 'rowsEpoch'>
 }
 
-/** An unanswered *question*: another node asks for the changes of a journal after `from`. */
+/** A *question* that is still unanswered: a request for the changes of a journal after `from`. */
 interface Standing {
   readonly recorder: Recorder
   readonly from: ChangesCursor | undefined
@@ -25,7 +25,7 @@ interface Standing {
   readonly cancel: (() => void) | undefined
 }
 
-/** The polls of one follower: a node whose feeds follow this node's journals. */
+/** The polls of one *follower*: a node that watches keys by polling this node's journals. */
 interface Session {
   readonly name: string
   /** The number that its next poll must have. */
@@ -34,22 +34,22 @@ interface Session {
   readonly questions: Map<number, Standing>
   /** The ids of the questions that can be answered, in the order in which they became ready. */
   readonly ready: Set<number>
-  /** Answers the poll that is held. Undefined if there is none. */
+  /** Answers the long poll that is waiting here. Undefined if no poll is waiting. */
   release: (() => void) | undefined
 }
 
-/** A session ends if its follower has not polled for this long, which is more than any wait. */
+/** A session ends if its follower has not polled for this long. No poll waits this long. */
 const SESSION_MS = 15_000
-/** A node has at most 4,096 feeds, and each has at most two questions for a member. */
+/** Twice the need: a follower has at most 4,096 feeds, each with at most two questions here. */
 const QUESTIONS_MAX = 16_384
-/** An answer ends with the question whose changes reach this size. The rest must be asked again. */
+/** Once an answer has this size, the remaining questions are returned, to be asked again. */
 export const POLL_BYTES_MAX = 2 * 1024 * 1024
 
 /**
- * Serves the call 'poll', whose protocol `shared-poll.ts` describes. A *question* is a filter and a
- * cursor in its journal. The server keeps each polling node's questions, and answers those whose
- * journals have changes. The work for a poll depends only on the questions that it adds or answers,
- * not on those that keep waiting.
+ * Serves the call 'poll', whose protocol `shared-poll.ts` describes. A question names a *filter*
+ * (the watched keys) and a cursor in the filter's journal. The server keeps each follower's
+ * questions, and answers those whose journals have changes. The work for a poll depends only on the
+ * questions that it adds or answers, not on those that keep waiting.
  */
 export class PollServer {
   /** By the follower's id. A node has one session at a time. */
@@ -85,7 +85,6 @@ export class PollServer {
     })
   }
 
-  /** Idempotent. */
   close(): void {
     this.timer?.cancel()
     for (const follower of this.sessions.keys()) this.end(follower)
@@ -138,7 +137,7 @@ export class PollServer {
     })
   }
 
-  /** Builds an answer. It must name every ready question: unnamed ones count as unchanged. */
+  /** Builds an answer. It must list every ready question: omitted ones count as unchanged. */
   private collect(session: Session, askedMs: number): PollAnswer {
     const answers: PollAnswer['answers'][number][] = []
     const returned: number[] = []
@@ -167,7 +166,7 @@ export class PollServer {
     this.sessions.delete(follower)
   }
 
-  /** Ends silent sessions, and keeps the journals of the others alive. */
+  /** Sets the timer that ends silent sessions and keeps the other sessions' journals alive. */
   private arm(): void {
     this.timer ??= this.ports.timers.after(SESSION_MS / 3, () => {
       this.timer = undefined

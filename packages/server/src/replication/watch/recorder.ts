@@ -8,8 +8,8 @@ import {
 import { isSameJournal } from './cursor'
 
 /**
- * An answer to a poll ends with the change that reaches this size. So feeds can rely on a smaller
- * answer being complete, whichever release the answering node runs.
+ * An answer to a poll takes no more changes once it has this size. So the polling node can rely on
+ * a smaller answer being complete, whichever release the answering node runs.
  */
 export const ANSWER_BYTES_MAX = 1024 * 1024
 const NO_BYTES = Buffer.alloc(0)
@@ -23,7 +23,7 @@ export interface RecordedChange {
   readonly round?: Buffer | undefined
 }
 
-/** The journal of one filter: the latest changes that this node has stored, in order. Pure. */
+/** The journal of one *filter* (a watched key or prefixes): its latest changes, in order. Pure. */
 export class Recorder {
   /** When a node last asked for the changes, by the monotonic clock. */
   askedMs: number
@@ -31,7 +31,7 @@ export class Recorder {
   private changes: RecordedChange[] = []
   /** Entries before this index have been dropped. */
   private head = 0
-  /** The number of the first entry in `changes`. */
+  /** The sequence number, as used in cursors, of the first entry in `changes`. */
   private firstNumber = 0
   private waiting: (() => void)[] = []
 

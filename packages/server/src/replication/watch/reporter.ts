@@ -31,12 +31,12 @@ const RETRY_MS = 200
 
 /**
  * Passes a feed's changes, cursors and gaps (notices that changes may be missing) to its watchers.
- * They arrive in the order of the calls, although large values, which journals omit, must be read
- * first.
+ * The watchers get these in the order of the calls, even if a call has to wait for a read: the
+ * replicas' journals of changes omit large values, so such a value must be read first.
  *
  * Watchers never get the header cell of a large collection. The collection comes as one value, or
- * is omitted if it is too large for that. The journal's entry shows which, so an omitted collection
- * costs no read at all.
+ * is omitted if it is too large for that. The header in the journal has the collection's size, so
+ * an omitted collection costs no read at all.
  */
 export class Reporter {
   readonly watchers = new Set<Watcher>()
@@ -46,7 +46,6 @@ export class Reporter {
   private isGapPending = false
   private isClosed = false
 
-  /** @param batchBytes The approximate size of a batch for watchers. */
   constructor(
     /** Everything up to here has been reported. */
     public cursor: WatchCursor,
@@ -111,7 +110,7 @@ export class Reporter {
     for (const watcher of this.watchers) watcher.fail(why)
   }
 
-  /** Whether to read a value that the journal has omitted. Not if watchers need only its type. */
+  /** Whether to read a value that the journal has omitted. False if no watcher needs values. */
   private mustRead(cell: Buffer): boolean {
     // The type of a small collection is stored only in its value.
     if (cellKind(cell, 0) === ValueKind.dataType) return true

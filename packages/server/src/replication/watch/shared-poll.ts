@@ -12,21 +12,22 @@ import {
 import { filterName } from './filter'
 
 /**
- * One long poll that carries the questions of all feeds of this node to one member.
+ * One long poll that carries the questions of all feeds of this node to one member. A *feed*
+ * follows the changes of a *filter* (the watched keys), which each member records in a journal.
  *
  * A *question* is a filter and a cursor in the filter's journal. It is sent once, and *stands* at
  * the member (`PollServer`) until the journal has changes after the cursor. So an idle poll carries
  * nothing. The member *returns* a question that it cannot answer now, such as when the answer is
- * full.
+ * full. The polls of one `SharedPoll` form a *session*.
  *
  *   unsent ──poll──▶ standing ──changes──▶ answered
  *     ▲                 │ └─────no feed asks any more──▶ withdrawn
  *     └────returned─────┘
  *
- * 1. Each answer proves that the questions which it does not name had no changes when it was made.
- *    A feed whose wait is over then gets an empty answer, and its next request needs no message.
- * 2. A new question, or a shorter wait, needs a new poll, which ends the poll that the member
- *    holds.
+ * 1. Each answer proves that the standing questions which it omits had no changes at that time. A
+ *    feed whose wait is over then gets an empty answer, and its next request needs no message.
+ * 2. A new question, or a shorter wait, needs a new poll. The new poll ends the one that is waiting
+ *    at the member.
  * 3. Answers are handled in the order of their polls, because (1) depends on all earlier answers.
  * 4. Any failure ends the session and fails all questions. The feeds have their cursors, and ask
  *    again in a new session. So neither side has to repair its state.
@@ -36,7 +37,7 @@ import { filterName } from './filter'
 
 /** A member's answer to one feed. */
 export interface FeedAnswer extends ChangesAnswer {
-  /** Use this as the time of the request: a shared poll's answer may predate the feed's call. */
+  /** Use this as the time of the request: the member may have answered before the feed asked. */
   readonly askedMs?: number
 }
 
@@ -73,7 +74,7 @@ const QUESTIONS_BYTES_MAX = 1024 * 1024
 const QUESTION_BYTES = 64
 /**
  * Feeds with the same `waitMs` get their empty answers together, once the first feed has waited for
- * this share of that time. So they also ask again together, no matter when each began.
+ * this share of `waitMs`. So they also ask again together, no matter when each began.
  */
 const EARLY_SHARE = 0.75
 /** After an answer, the next poll waits this long for the answered feeds to ask again. */
@@ -87,7 +88,7 @@ export class SharedPoll {
   private readonly unsent = new Set<Question>()
   /** Standing questions without an asker. The next poll withdraws them. */
   private readonly unasked = new Set<Question>()
-  /** By `waitMs`, which has few values. Each set is in the order of the times of asking. */
+  /** The askers by their `waitMs`, of which there are few. Each set has its oldest asker first. */
   private readonly askers = new Map<number, Set<Asker>>()
   private nextId = 0
   private nextNumber = 0
@@ -98,7 +99,7 @@ export class SharedPoll {
   private heldUntilMs = 0
   /** Whether an asker cannot wait until `heldUntilMs`. */
   private isUrgent = false
-  /** How many feeds were just answered, and are expected to ask again before `returnTimer`. */
+  /** How many feeds were just answered, and should ask again before `returnTimer` fires. */
   private returning = 0
   private returnTimer: Timer | undefined
   private isScheduled = false
@@ -109,7 +110,7 @@ export class SharedPoll {
     private readonly ports: SharedPollPorts,
   ) {}
 
-  /** Like the call 'changes'. It may answer before the end of `waitMs` that there are none. */
+  /** Like the call 'changes', but an empty answer may come before `waitMs` has passed. */
   ask(params: ChangesParams): Promise<FeedAnswer> {
     invariant(!this.isEnded, 'a session that has ended gets no questions')
     return new Promise((resolve, reject) => {
@@ -209,7 +210,10 @@ export class SharedPoll {
     this.inFlight -= 1
     const { wallMs, epoch, rowsEpoch } = answer
     const madeMs = Math.min(this.ports.nowMs(), sentMs + heldAtLeastMs(answer.waitedMs))
-    const give = (asker: Asker, { next, isCutOff, cells, marks, rounds }: ChangesAnswer): void => {
+    const answerAsker = (
+      asker: Asker,
+      { next, isCutOff, cells, marks, rounds }: ChangesAnswer,
+    ): void => {
       const askedMs = Math.min(asker.askedMs, madeMs)
       this.remove(asker)
       this.returning += 1
@@ -220,7 +224,7 @@ export class SharedPoll {
     for (const changes of answer.answers) {
       const question = this.byId.get(changes.id)
       if (question === undefined) continue
-      for (const asker of question.askers) give(asker, changes)
+      for (const asker of question.askers) answerAsker(asker, changes)
       this.forget(question)
     }
     for (const id of answer.returned) this.onReturned(id)
@@ -231,7 +235,7 @@ export class SharedPoll {
         if (asker.askedMs > madeMs) break
         const { pollNumber: sentIn, sent } = asker.question
         if (sentIn > pollNumber || sent.from === undefined) continue
-        give(asker, { next: sent.from, cells: NO_BYTES, marks: NO_BYTES })
+        answerAsker(asker, { next: sent.from, cells: NO_BYTES, marks: NO_BYTES })
       }
     }
     if (this.returning === 0) this.flush()

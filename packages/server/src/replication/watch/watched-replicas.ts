@@ -14,12 +14,13 @@ import { seatsAmong } from '../../cluster/topology/row-levels'
 import { type KeyFilter, prefixesOf } from './filter'
 
 /**
- * Finds the replicas whose journals have the acknowledged writes of a watch. Pure.
+ * Finds the replicas whose journals of changes contain all acknowledged writes to the keys of a
+ * watch. Pure. These are the replicas that acknowledge writes at the watch's consistency level.
+ * They form the watch's *group*. For QUORUM the group is in the *home* datacenters, which run
+ * Paxos. For LOCAL_QUORUM it is in this node's datacenter.
  *
- * These are the replicas that acknowledge writes at the watch's consistency level. They form its
- * *group*: for QUORUM those of the *home* datacenters, which run Paxos, and for LOCAL_QUORUM those
- * of this node's datacenter. A *row* is a partition's entry in the cluster map, and its *holders*
- * are the present replicas.
+ * A *row* is a partition's entry in the cluster map. Its *holders* are the present replicas, and
+ * its *scheme* says how many replicas each datacenter has. A *seat* is a member's index in the map.
  *
  * Rejected: following nearer replicas at QUORUM. They answer promptly even while they are cut off
  * from the home, so the watch would report a small `staleMs` although writes are missing.
@@ -32,7 +33,7 @@ export function watchLevelFor(level: ConsistencyCode): WatchLevel {
   return isLocalLevel(level) ? ConsistencyLevel.LOCAL_QUORUM : ConsistencyLevel.QUORUM
 }
 
-/** The partitions of a filter's keys: a single one, or all of a keyspace, beginning at `first`. */
+/** The partitions of the watched keys: only `first`, or all of a keyspace, from `first` on. */
 export function partitionsOfFilter(
   filter: KeyFilter,
   partitionBits: number,
@@ -51,7 +52,7 @@ function groupOf(scheme: Scheme, level: WatchLevel, own: string): Scheme {
   return isLocal ? [local] : scheme.filter(({ isHome }) => isHome)
 }
 
-/** The number of replicas of which a majority acknowledges a write. */
+/** The size of a row's group. A majority of this many replicas acknowledges each write. */
 export function factorOf(
   view: ClusterView,
   { scheme, factor }: Pick<Row, 'scheme' | 'factor'>,
@@ -61,7 +62,7 @@ export function factorOf(
   return groupOf(scheme, level, view.ownDatacenter).reduce((sum, each) => sum + each.factor, 0)
 }
 
-/** The groups of datacenters in which some partitions acknowledge writes. */
+/** The groups, as sets of datacenters, that acknowledge writes to the watched partitions. */
 interface Groups {
   /** The names of the distinct groups that acknowledge writes now. */
   readonly present: ReadonlySet<string>
@@ -77,7 +78,7 @@ export interface HolderSet {
   readonly factor: number
 }
 
-/** Caches `WatchedReplicas` by view, because many feeds have the same partitions and level. */
+/** Caches `WatchedReplicas` by view, because many *feeds* (pollers of journals) need the same. */
 const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
 
 /** `isWitnessed` remembers its result for this many sets of members. */
@@ -112,12 +113,11 @@ export class WatchedReplicas {
     return found
   }
 
-  /** The row of the first partition. */
   get row(): Row {
     return this.view.rowOf(this.first)
   }
 
-  /** The members to follow. A planned group is followed before it acknowledges any write. */
+  /** The members to poll. This includes groups that will acknowledge writes only after a move. */
   get seats(): readonly number[] {
     return this.view.hasDatacenters ? this.groups.seats : this.candidates
   }
@@ -214,7 +214,7 @@ export class WatchedReplicas {
     const describe = ({ factor, holders }: Row) => `${factor} of ${holders}`
     const differs = (at: number) => describe(before.rowOf(at)) !== describe(view.rowOf(at))
     const versions = view.map.versions.subarray(first, first + view.table.partitionCount)
-    // A row may have moved away and back in the maps between the two views.
+    // A row that is more than one epoch newer may have moved away and back between the two views.
     const hasMoved = versions.some(
       (version, at) => version > epoch + 1 || (version > epoch && differs(first + at)),
     )
@@ -222,7 +222,7 @@ export class WatchedReplicas {
     return hasMoved
   }
 
-  /** Whether writes that the replicas of `before` have acknowledged may be missing on these. */
+  /** Whether writes that were acknowledged in `before` may be missing on the present replicas. */
   hasReplaced(before: WatchedReplicas): boolean {
     if (this.isSingle) return before.describeHolders() !== this.describeHolders()
     if (!this.view.hasDatacenters && !before.view.hasDatacenters) return false

@@ -21,10 +21,10 @@ export interface WatchBatch {
   readonly currentMs?: number
 }
 
-/** The limit for events that wait for one slow reader. */
+/** Limits the size of the events that wait for one slow reader. */
 const BYTES_MAX = 8 * 1024 * 1024
 const OVERHEAD_BYTES = 200
-const SLOW = 'the reader was too slow, and changes were dropped'
+const SLOW_READER_REASON = 'the reader was too slow, and changes were dropped'
 
 /**
  * One reader of a watch. Events wait here until the reader takes them. If too many wait for this
@@ -32,7 +32,7 @@ const SLOW = 'the reader was too slow, and changes were dropped'
  */
 export class Watcher {
   /**
-   * Every write that was acknowledged before this time of the monotonic clock is among the events
+   * A time of the monotonic clock. Every write that was acknowledged before it is among the events
    * that were taken, or is covered by a gap.
    */
   currentMs = Number.NEGATIVE_INFINITY
@@ -100,7 +100,9 @@ export class Watcher {
    * @throws the reason why the watch has ended, once all events have been taken.
    */
   take(bytesMax = Number.POSITIVE_INFINITY): WatchBatch {
-    const events: WatchEvent[] = this.hasDropped ? [{ type: 'gap', reason: SLOW }] : []
+    const events: WatchEvent[] = this.hasDropped
+      ? [{ type: 'gap', reason: SLOW_READER_REASON }]
+      : []
     this.hasDropped = false
     let bytes = 0
     let count = 0
@@ -120,7 +122,7 @@ export class Watcher {
 
   report(batch: WatchBatch): void {
     if (this.error !== undefined) return
-    // A gap that the reader has not taken yet also stands for one that follows it directly.
+    // If the last waiting event is a gap, a second gap directly after it adds nothing.
     const endsWithGap = this.waiting.at(-1)?.events.at(-1)?.type === 'gap'
     if (batch.events.every(({ type }) => endsWithGap && type === 'gap')) {
       // The batch has no new events, so it only advances the cursor of the last waiting batch.
@@ -188,7 +190,7 @@ function batchBytes({ events }: WatchBatch): number {
   return sizes.reduce((sum, size) => sum + size + OVERHEAD_BYTES, 0)
 }
 
-/** The limit for events that wait for all slow watchers of a node. */
+/** Limits the total size of the events that wait for the slow watchers of a node. */
 const BACKLOGS_BYTES_MAX = 128 * 1024 * 1024
 
 /**
@@ -196,8 +198,8 @@ const BACKLOGS_BYTES_MAX = 128 * 1024 * 1024
  * in memory once, and count once.
  */
 export class Backlogs {
-  /** The size of all waiting events. */
   bytes = 0
+  /** For how many watchers each array of events is waiting. */
   private readonly holders = new Map<readonly WatchEvent[], number>()
   private readonly watchers = new Set<Watcher>()
 

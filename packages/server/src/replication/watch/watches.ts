@@ -34,7 +34,7 @@ import { WatchBudget } from './watch-budget'
 import type { WatchLevel } from './watched-replicas'
 import { Backlogs, type WatchBatch, Watcher } from './watcher'
 
-/** The most feeds on a node. A feed follows a key or prefixes, and may poll all members. */
+/** Limits the feeds of a node. A *feed* may poll all members for changes of the watched keys. */
 const FEEDS_MAX = 4_096
 const WAIT_MS_MAX = 30_000
 /** At this interval, feeds of the same keys are checked for whether they can be merged. */
@@ -51,13 +51,13 @@ interface Session {
   number: number
   /**
    * The last answer, kept in case the client has not received it. Undefined if there was no memory
-   * for it; if the answer is then lost, the watch begins again at the client's cursor.
+   * to keep it. If such an answer is lost, the watch begins again at the client's cursor.
    */
   last: WatchAnswer | undefined
   askedMs: number
-  /** The long poll of the current request. The next request ends it. */
+  /** The current request sleeps here during its long poll. The next request wakes it. */
   readonly rest: Sleeper
-  /** The last call 'watch-hurry', and when it came. */
+  /** The last call 'watch-hurry': the client's `mark`, which an answer echoes, and when it came. */
   hurry?: { readonly mark: number; readonly cameMs: number }
 }
 
@@ -175,7 +175,7 @@ export class Watches {
     return watcher
   }
 
-  /** Wakes a watcher's reader as soon as it has every write that was acknowledged up to now. */
+  /** Wakes a watcher's reader as soon as all writes acknowledged up to now have reached it. */
   hurry(watcher: Watcher, nowMs = this.ports.nowMs()): void {
     watcher.wantedMs = nowMs
     this.feedOf.get(watcher)?.hurry(nowMs)
@@ -223,7 +223,8 @@ export class Watches {
       const { permissions } = login
       const filter = readableFilter(given.filter, login, 'watch')
       const answer = await this.answerFor(given, filter)
-      // The caller may have lost a grant while it waited. Then the watch begins again.
+      // The caller's permissions may have changed during the wait. If that changes which keys it
+      // may watch, the watch begins again.
       if (login.permissions === permissions) return answer
       const current = readableFilter(given.filter, login, 'watch')
       if (filterName(current) === filterName(filter)) return answer
@@ -306,7 +307,7 @@ export class Watches {
   }
 
   /**
-   * Adds the times to an answer. A repeated answer has no times, because they would be out of date.
+   * Adds waiting time and freshness to an answer. A resent answer has none: they would be stale.
    */
   private dated(answer: WatchAnswer, watcher: Watcher, askedMs: number): WatchAnswer {
     const waitedMs = Math.floor(this.ports.nowMs() - askedMs)

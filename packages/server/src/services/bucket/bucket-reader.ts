@@ -23,7 +23,7 @@ import type { RequestBudget } from '../keys/request-budget'
 const READS_MAX = 1_024
 /** The most cached `FileReader`s. Each holds a list of chunk hashes of up to 128 KiB. */
 const READERS_MAX = 8
-/** The bucket gets this share of a read's remaining time, so that its error arrives in time. */
+/** A request to the bucket may use this share of a read's remaining time, so it fails first. */
 const TIME_SHARE = 0.9
 /** A chunk with a wrong hash is fetched once more: it may have been damaged in transit. */
 const FETCHES_MAX = 2
@@ -51,7 +51,7 @@ export interface BucketReaderParts {
  * for each chunk, so that deleting the file stops its downloads, as it does without a bucket.
  */
 export class BucketReader {
-  /** Keyed by the id of the bucket copy, whose content never changes. */
+  /** By the id of a file's *copy*: its content in the bucket, which never changes. */
   private readonly readers = new BoundedMap<FileReader>({ entriesMax: READERS_MAX })
   private reads = 0
 
@@ -71,7 +71,8 @@ export class BucketReader {
     }
     this.reads += 1
     try {
-      // Meanwhile the chunk may have moved back to the replicas, and then to the bucket again.
+      // The chunk may move back to the replicas during the first read, and to the bucket again
+      // during the second.
       return (
         (await this.readCopy(name, deadlineMs)) ??
         (await this.readAgain(name)) ??
@@ -167,7 +168,7 @@ function damaged(reason: string, advice = REPLACE_ADVICE): CassioError {
 function errorOfRead(cause: CassioError): CassioError {
   const { code, message, advice } = cause
   if (code === 'CASSIO_CORRUPT') return cause
-  // An archived object counts as damage: waiting is useless, and movers and backups must go on.
+  // An archived object is reported as corrupt, so that moves and backups do not wait for it.
   const { ArchivedObject } = require('@cassiopeia/bucket') as typeof import('@cassiopeia/bucket')
   if (cause instanceof ArchivedObject) return damaged(message, advice)
   return new CassioError('CASSIO_UNAVAILABLE', `the bucket of this file fails: ${message}`, {

@@ -33,15 +33,15 @@ import { SharedBucket } from './shared-bucket'
 const PAUSE_FACTOR = 10
 const PAUSE_MIN_MS = 10_000
 const PAUSE_MAX_MS = 3_600_000
-/** Caps the rest after a step of a pass. A longer step mostly waited idly for the bucket. */
+/** Limits the pause after each step of a pass. A longer step has mostly waited for the bucket. */
 const REST_MAX_MS = 1_000
-/** Disagreement on `--files` is reported after this uptime. Starting nodes agree by then. */
+/** Members that disagree on `--files` are reported only after this uptime, to let nodes start. */
 const AGREEMENT_MS = 30_000
 /** A failed read is reported for this long, unless a later one succeeds. */
 const READ_FAILURE_MS = 600_000
 /** Limits the open buckets. Their addresses come from stored records, so there may be many. */
 const BUCKETS_MAX = 16
-/** The longest text of a reported problem. Other nodes drop texts of over 1,000 characters. */
+/** Limits the text of a reported problem. Other nodes drop texts of over 1,000 characters. */
 const REASON_LENGTH_MAX = 900
 
 export interface BucketServiceParts {
@@ -125,7 +125,7 @@ export class BucketService {
     const setting = view.map.files
     if (setting === undefined || this.isMoving || node.settings.readOnly) return
     if (!hasTurn(view, node.wallMs())) {
-      // The node that has the turn now reports whatever still fails.
+      // Another node has the turn now, and reports whatever still fails.
       this.moveFailure = undefined
       return
     }
@@ -249,7 +249,7 @@ export class BucketService {
     return pass
   }
 
-  /** Sleeps after a step: to respect the rate limit, and to leave clients half of the time. */
+  /** Sleeps after a step, to respect the rate limit, and to leave half of the time to clients. */
   private async rest(bytes: number, tookMs: number): Promise<void> {
     const { node } = this.parts
     if (this.stopping.signal.aborted) return

@@ -10,7 +10,8 @@ import { type FilesSetting, invariant, LOCAL_FILES } from '@cassiopeia/protocol'
 /**
  * Decides the next step in moving a file between the replicas and a bucket. Pure.
  *
- * A "copy" is a file's content in a bucket. Its record goes through these phases, by these steps:
+ * A *copy* is a file's content in a bucket. The copy's record goes through these phases. The words
+ * above and below the line are the steps, which a *mover* (`FileMover`) carries out:
  *
  *          begin           copy          turnBack             retire           after --files-keep
  *   none ───────▶ copying ──────▶ stored ───────▶ returning ───────▶ retired ───────▶ deleting
@@ -21,19 +22,20 @@ import { type FilesSetting, invariant, LOCAL_FILES } from '@cassiopeia/protocol'
  * `copying` when the setting `--files` has changed.
  *
  * The invariant: each chunk of a file is on its replicas, or `isInBucket` holds and the bucket has
- * the chunk. Any number of movers may work at once, and each may stop for any time, because:
+ * the chunk. Any number of movers may work at once, and each may pause for any length of time:
  *
  * 1. A step takes effect in one transaction, and only if the records in that transaction still ask
  *    for the same step. Chunks are deleted and written in that transaction, too. So a late mover
  *    cannot delete a chunk that was restored, nor write a chunk of a deleted file.
  * 2. A copy becomes `stored` only after each object was read back. Requests to a bucket cannot be
  *    fenced, but all puts of one name have the same checked bytes, so a late put changes nothing.
- * 3. The copy of a file that exists is retired only while the replicas have all chunks.
+ * 3. While a file exists, its copy is retired only if the replicas have all chunks.
  * 4. Objects are deleted only in the phase `deleting`, which is final. A later copy has another id,
  *    and so other object names. A late delete therefore hits nothing that is needed.
  *
- * Rejected: deleting chunks by plain writes after a check. That would avoid rewriting each chunk to
- * lock it, but a mover that pauses between the check and the write could destroy a file.
+ * Rejected: deleting chunks by plain writes after a check. That would be cheaper, because a
+ * transaction rewrites each chunk to lock it. But a mover that pauses between the check and the
+ * write could destroy a file.
  */
 
 /** Smaller files stay on the replicas: requests and latency would outweigh the space saved. */
@@ -58,7 +60,7 @@ export interface Step {
   readonly to: number
 }
 
-/** @returns undefined if the file is where the setting wants it. */
+/** @returns undefined if the file is already where `--files` says it should be. */
 export function nextStep(facts: CopyFacts): Step | undefined {
   const { setting, sha256, file, copy } = facts
   const only = (kind: Step['kind']): Step => ({ kind, from: 0, to: 0 })
@@ -86,7 +88,7 @@ export function nextStep(facts: CopyFacts): Step | undefined {
   return file.inBucket ? undefined : only('mark')
 }
 
-/** Returns the record after a step, except `begin` and `retire`, which need an id or the time. */
+/** Returns the record after a step. Not for `begin` and `retire`, which need an id or the time. */
 export function copyAfter(copy: CopyRecord, { kind, from, to }: Step): CopyRecord {
   if (kind === 'turnBack') return { ...copy, phase: 'returning', next: 0 }
   invariant(from === copy.next && to > from, 'a step continues where the last one ended')
@@ -110,8 +112,8 @@ export function fateOf(
 
 /**
  * Returns the setting that the cluster should change to, if all members offer the same new setting.
- * Unanimity keeps the setting from flapping while nodes restart one by one, and ensures that no
- * file goes to a bucket that a member cannot read.
+ * Requiring all members prevents flapping while nodes restart one by one, and ensures that no file
+ * goes to a bucket that a member cannot read.
  */
 export function agreedSetting(
   offers: readonly (FilesSetting | undefined)[],

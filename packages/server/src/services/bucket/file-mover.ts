@@ -21,7 +21,7 @@ import {
 import { CassioError, type FilesSetting, invariant } from '@cassiopeia/protocol'
 import { type CopyFacts, copyAfter, fateOf, nextStep, type Step } from './copy-core'
 
-/** An object is read back in parts of this size, so that it is not in memory twice. */
+/** An object is read back in parts of this size, so that memory need not hold it twice. */
 const READ_BACK_BYTES = 4 * 1024 * 1024
 
 export interface FileMoverParts {
@@ -34,7 +34,7 @@ export interface FileMoverParts {
   bucketAt(address: string): Bucket
 }
 
-/** One upload of a file, with its records. */
+/** One upload of a file, with the file's record and that of its *copy* in the bucket, if any. */
 export interface Upload extends CopyFacts {
   readonly id: Buffer
 }
@@ -89,7 +89,7 @@ export class FileMover {
     })
   }
 
-  /** Deletes the objects of a retired copy once `--files-keep` has passed, and then its record. */
+  /** Deletes the objects of a retired copy after the time `--files-keep`, and then its record. */
   async dispose({ upload, id }: CopyRecord): Promise<void> {
     const { store, clusterId, signal } = this.parts
     const key = retiredKey(upload, id)

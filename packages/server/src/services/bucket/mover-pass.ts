@@ -12,7 +12,10 @@ import { FileMover, type FileMoverParts, type Upload } from './file-mover'
 
 /** After this many failures in a row, a pass skips the remaining files of that bucket. */
 const FAILURES_MAX = 3
-/** The key length of a current bucket copy's record. The key of a retired copy is longer. */
+/**
+ * The key length of the record of a *copy*, a file's content in a bucket. A copy that is no longer
+ * used is *retired*, and its record has a longer key.
+ */
 const CURRENT_KEY_BYTES = COPIES_PREFIX.length + ID_BYTES
 
 export interface MoverPassParts extends FileMoverParts {
@@ -26,9 +29,9 @@ export interface MoverPassParts extends FileMoverParts {
 type Counts = { -readonly [Name in Exclude<keyof FilesProgress, 'atMs'>]: number }
 
 /**
- * One walk over all files and copies. `survey` counts them and changes nothing, so that progress
- * has a total. `work` walks them again, and takes all steps that are due. A file that fails does
- * not hold up the others.
+ * One walk over all files and copies, to move files between the replicas and a bucket. `survey`
+ * counts them and changes nothing, so that progress reports have a total. `work` walks them again,
+ * and takes all steps that are due. A file that fails does not hold up the others.
  */
 export class MoverPass {
   readonly counts: Counts = { files: 0, bytes: 0, waitingFiles: 0, waitingBytes: 0, keptBytes: 0 }
@@ -62,9 +65,9 @@ export class MoverPass {
       async (copy, isDue) => {
         if (!isDue) return
         await this.unlessBroken(copy.address, async () => {
-          // On the wrong S3 server the deletes would succeed, and the real objects would leak. The
-          // check uses the current bucket: a former bucket is on the same server, but may refuse
-          // the probe.
+          // If this node used the wrong S3 server, the deletes would succeed there, and the real
+          // objects would leak. So the server is checked first, with the current bucket. The copy
+          // may be in a former bucket, which is on the same server but may refuse the check.
           await this.parts.requireShared(this.parts.setting().address)
           await this.mover.dispose(copy)
         })
@@ -168,7 +171,7 @@ export class MoverPass {
       this.failures.delete(address)
       return result
     } catch (error) {
-      // Corruption affects one file. If it counted, a few damaged files would stop the pass.
+      // Corruption is not counted against the bucket, or a few damaged files would stop the pass.
       const isOfFile = (error as CassioError).code === 'CASSIO_CORRUPT'
       if (!isOfFile) this.failures.set(address, failures + 1)
       throw error

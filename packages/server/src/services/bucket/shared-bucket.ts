@@ -10,9 +10,9 @@ import type { Membership } from '../../cluster/topology/membership'
  * Proves that an address means the same bucket to all live members. Each node finds the S3 server
  * through its own environment variables, so equal addresses prove nothing.
  *
- * 1. This node writes random bytes into its probe object, and reads them back.
- * 2. Every other live member reads that object through its own server, and returns the bytes.
- * 3. The proof holds until a member starts or comes back, and for `PROOF_MS` at most.
+ * 1. This node writes random bytes into a *probe object* in the bucket, and reads them back.
+ * 2. Every other live member reads that object from the server that it uses, and returns the bytes.
+ * 3. The proof is valid until a member starts or comes back, and for `PROOF_MS` at most.
  *
  * Rejected: comparing endpoints, because one server may have several names and one name several
  * servers. Also rejected: a permanent marker object, because a copy of the bucket would have it
@@ -43,7 +43,7 @@ export interface SharedBucketParts {
 /** The probe object's bytes, null if there is no such object, or why the bucket is unreadable. */
 export type ProbeAnswer = { readonly bytes: Buffer | null } | { readonly failure: string }
 
-/** A check has failed only because a member did not answer. */
+/** The error of a check that has failed only because a member did not answer. */
 class NoAnswer extends CassioError {}
 
 interface Check {

@@ -14,8 +14,8 @@ import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
 /**
  * Decides whether a generation is dead. A generation is the set of cells that hold the elements of
  * one large collection. The collection's key holds only a *header* that refers to the generation.
- * The generation is dead once no header refers to it. Its *first cell* names the key that has the
- * header. The decision takes three atomic reads:
+ * The generation is dead once no header refers to it. The generation's *first cell* names the key
+ * that has the header. The decision takes three atomic reads:
  *
  * 1. The first cell, which names a key.
  * 2. That key. If its header refers to the generation, the generation is live.
@@ -29,12 +29,12 @@ import { firstKeyOf, type GenerationPrefix, refersTo } from './generation-keys'
  * Without step 3, a RENAME between steps 1 and 2 would look like a deletion. Step 3 compares
  * stamps, because comparing the named keys would miss a RENAME there and back.
  *
- * Step 2 must be final. A header that has expired by this node's clock may still be live on a node
- * with a slower clock, where PERSIST could save it. So an expired header is replaced by a
- * tombstone, and only once its expiry time has certainly passed.
+ * The result of step 2 must be final. A header that has expired by this node's clock may still be
+ * live on a node with a slower clock, where PERSIST could save it. So step 2 replaces an expired
+ * header by a tombstone, but only once the expiry time has certainly passed.
  */
 
-/** 'unknown': the generation has no first cell, or was renamed meanwhile. */
+/** 'unknown': the generation has no first cell, or its collection was renamed meanwhile. */
 export type Verdict =
   | { readonly state: 'live'; readonly key: Buffer; readonly header: Buffer }
   | { readonly state: 'dead' | 'unknown' }
@@ -71,8 +71,8 @@ export class GenerationJudge {
   /** Returns the key's header; undefined if it will never again refer to the generation. */
   private async headerUnder(key: Buffer, prefix: GenerationPrefix): Promise<Buffer | undefined> {
     const { serial, stamper, deadlineMs } = this.parts
-    // Avoid a Paxos round where possible: the round would rewrite the key, and so override a write
-    // at ONE that the majority has not seen yet.
+    // Avoid a Paxos round where possible. The round would rewrite the key, and so could undo a
+    // write at the consistency level ONE that has not reached a majority yet.
     const agreed = await serial.lookUpCell(key, deadlineMs())
     if (agreed !== undefined) {
       const { cell } = agreed
@@ -89,7 +89,10 @@ export class GenerationJudge {
       | undefined
   }
 
-  /** Makes a missing value final by writing a tombstone, which WATCH and watches do not see. */
+  /**
+   * Returns the header. If the key has no value, writes a tombstone to make that final. The
+   * tombstone does not count as a change for WATCH or for watches.
+   */
   private readForGood({ value }: KeyState, prefix: GenerationPrefix): Effect {
     if (value !== undefined) return { result: headerIn(value, prefix) }
     const { clock, stamper } = this.parts

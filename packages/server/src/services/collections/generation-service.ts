@@ -16,7 +16,7 @@ import { KnownHeaders } from './known-headers'
 
 /** The delay of the first search for deleted collections, unless `repairIntervalMs` is less. */
 const FIRST_SEARCH_MS = 60_000
-/** Limits the deleted collections that are queued per tick. The regular search finds the rest. */
+/** Limits how many deleted collections are queued per tick. The periodic search finds the rest. */
 const NOTICED_MAX = 16_384
 
 export interface GenerationServiceParts
@@ -29,15 +29,15 @@ export interface GenerationServiceParts
 
 /**
  * Frees the space of large collections that were deleted, replaced or have expired. The elements of
- * a large collection are cells with a common key prefix, called a generation. The collection's key
- * holds only a header that refers to the generation, so deleting the key leaves the elements
- * behind. This class decides when to look for them, and loads the other parts when needed:
+ * a large collection are cells with a common key prefix, called a *generation*. The collection's
+ * key holds only a *header* that refers to the generation, so deleting the key leaves the elements
+ * behind. This class decides when to look for such elements, and loads the other parts when needed:
  *
- * - `KnownHeaders` notices within seconds when most headers disappear;
+ * - `KnownHeaders` notices most deleted headers within seconds;
  * - `LocalGenerations` finds all generations of a partition, once in each `repairIntervalMs`;
  * - `GenerationSweeper` has the steps of a removal, and `SweepJobs` runs them;
  * - `GenerationJudge` decides whether a generation is dead, and `GenerationEraser` deletes it;
- * - `TrimmedCells` deletes the cells that trims have left in live generations.
+ * - `TrimmedCells` deletes the cells that trimming a collection has left in its live generation.
  *
  * A node does this for the partitions whose repair it leads.
  */
@@ -49,9 +49,9 @@ export class GenerationService {
   /** The partitions that may hold generations. Incomplete until `listPartitions` has run. */
   private readonly populated = new Set<number>()
   private hasListed = false
-  /** The partition count at startup. Partitions added later cannot have older cells. */
+  /** The partition count at startup. Partitions added later have no cells from before the start. */
   private partitionsAtStart: number | undefined
-  /** Partitions that need no search until a cell arrives, with their count of arrivals so far. */
+  /** Partitions that need no search until a new cell arrives, and how many cells had arrived. */
   private readonly settledAt = new Map<number, number>()
   private sweeper: GenerationSweeper | undefined
   private nextSearchMs: number
@@ -133,7 +133,7 @@ export class GenerationService {
     if (finding === 'empty' && isQuiet) this.populated.delete(partition)
   }
 
-  /** Finds the partitions with generations from before the start, by one seek in each. */
+  /** Finds the partitions that had generations before this node started, by one seek in each. */
   private async listPartitions(): Promise<void> {
     const partitions = Array.from({ length: this.partitionsAtStart! }, (_, partition) => partition)
     const range = { partitions, ...COLOCATED_KEYS, withoutValues: true }

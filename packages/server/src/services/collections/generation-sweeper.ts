@@ -27,17 +27,19 @@ import { TrimmedCells, type TrimmedCellsParts } from './trimmed-cells'
  * no header (the value under the collection's key) refers to it any more.
  *
  * 1. `GenerationJudge` finds the generation dead.
- * 2. The sweeper waits, because commands that still have the header may be reading elements. They
- *    would mistake a tombstone older than the header's latest stamp for a removed element. After
- *    `clockAheadMaxMs` this node's stamps are above that stamp, and after `repairLagMs` such reads
- *    have ended.
- * 3. The elements are deleted. Then a cell called the mark is written, with a later stamp.
- * 4. When repair has proven the partition up to the mark's stamp, the elements are deleted again.
- *    Step 3 missed cells that were still in flight or only on a minority; now no more can appear.
- * 5. The mark and the generation's first cell are deleted.
+ * 2. The sweeper waits, because commands that read the header earlier may still be reading
+ *    elements. If a tombstone from step 3 were older than the latest stamp in the header, they
+ *    would think that the element had been removed from the collection. After `clockAheadMaxMs`
+ *    this node's stamps are above that stamp, and after `repairLagMs` such reads have ended.
+ * 3. The elements are deleted. Then a cell called the *mark* is written, with a later stamp.
+ * 4. When repair has proven that the partition's replicas agree up to the mark's stamp, the
+ *    elements are deleted again. Step 3 missed cells that were still in flight or only on a
+ *    minority; now no more can appear.
+ * 5. The mark is deleted, and so is the generation's first cell, which names the collection's key.
  *
- * Only the mark is durable. After a restart, or on another repair leader, a generation without a
- * mark begins again at step 1. Several nodes may work on one generation without harm.
+ * Only the mark records progress durably. After a restart, or when another node leads the
+ * partition's repair, a generation without a mark begins again at step 1. Several nodes may work on
+ * one generation without harm.
  *
  * Rejected: a filter in compaction. Replicas would drop cells at different times, and repair would
  * copy them back.
@@ -62,10 +64,10 @@ export interface SweeperParts
 /** A search's result. 'settled': no generation can die without a write to the partition. */
 export type Finding = 'empty' | 'settled' | 'unsettled'
 
-/** The search rests after this many generations, for the time they took times the factor. */
+/** After this many generations, a search pauses `SEARCH_REST_FACTOR` times as long as they took. */
 const SEARCH_GENERATIONS = 64
 const SEARCH_REST_FACTOR = 19
-/** While clients use the node, a job rests this many times as long as its step took. */
+/** While clients use the node, a removal pauses this many times as long as its last step took. */
 const JOB_REST_FACTOR = 3
 /** A node is idle once it has answered no request for this long. */
 const IDLE_MS = 200
@@ -141,8 +143,8 @@ export class GenerationSweeper {
   }
 
   /**
-   * Schedules any work for a generation. If this node's replica shows it to be live, no other node
-   * is asked. If the replica is behind, a later search notices.
+   * Schedules any work for a generation. If this node's replica shows the generation to be live, no
+   * other node is asked. If the replica is merely out of date, a later search notices that.
    * @returns whether the generation can only die by a write to this partition.
    */
   private async visit({ prefix, key, mark }: LocalGeneration, partition: number): Promise<boolean> {
@@ -225,7 +227,7 @@ export class GenerationSweeper {
   }
 }
 
-/** Writes the mark. A full disk takes only tombstones: the next search then starts over. */
+/** Writes the mark. On a full disk, which takes only tombstones, the next search starts over. */
 async function markUnlessFull(eraser: GenerationEraser): Promise<void> {
   await eraser.mark().catch((error: CassioError) => {
     if (error.code !== 'CASSIO_DISK_FULL') throw error

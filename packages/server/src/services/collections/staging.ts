@@ -18,9 +18,11 @@ import type { AtomicKeys } from '../keys/transaction-keys'
 /**
  * Builds a collection that is too large for one transaction:
  *
- * 1. Its pages are appended one by one, under a hidden key. That key lies in the partition of the
- *    user's key, so the elements do too. The hidden key expires an hour after the last page.
- * 2. One transaction renames it to the user's key. Clients see the old value or all of the new one.
+ * 1. The collection is split into *pages*, which are appended one by one under a hidden key. The
+ *    hidden key lies in the partition of the user's key, so the elements do too. It expires an hour
+ *    after the last page.
+ * 2. One transaction renames the hidden key to the user's key. Clients see the old value or all of
+ *    the new one.
  *
  * An abandoned collection is an expired key like any other, so it needs no special cleanup. The
  * number of pages is kept in an element, so that a page that is sent twice is added only once.
@@ -29,7 +31,7 @@ import type { AtomicKeys } from '../keys/transaction-keys'
 const STAGED_MS = 3_600_000
 /** How often `inAttempts` tries to build a collection. */
 const ATTEMPTS_MAX = 3
-/** The name of the element that counts the pages. No data type's names begin with this byte. */
+/** The name of the element that counts the pages. No real element's name begins with this byte. */
 const PAGES = Buffer.of(255)
 /** A hidden key has this where an element's key has a generation id. No real id has time 0. */
 const NO_GENERATION = Buffer.alloc(STAMP_BYTES)
@@ -52,7 +54,7 @@ export class Staging {
   ) {
     const { partitionBits } = parts.settings
     const partition = partitionOfKey(key, partitionBits)
-    // The name depends on the user's key, so the permission to write that key covers this one.
+    // The name is derived from the user's key, so a permission for that key covers the hidden key.
     const name = Buffer.from(sha256Hex(`${sha256Hex(key)} ${id.toString('hex')}`), 'hex')
     const token = tokenOfPartition(partition, partitionBits)
     this.hiddenKey = colocatedKey(token, Buffer.concat([NO_GENERATION, name]), keyspaceIdOfKey(key))
@@ -124,7 +126,7 @@ export class Staging {
 export interface StagingCaller {
   /** Returns a new id that is unique across calls and nodes. */
   readonly newId: () => Buffer
-  /** @throws CassioError if the client has gone, or a keyspace was dropped since it began. */
+  /** @throws CassioError if the client has gone, or a keyspace was dropped since the call began. */
   readonly check: () => void
 }
 

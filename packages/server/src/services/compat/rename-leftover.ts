@@ -25,8 +25,9 @@ import type { Leftover } from './find-leftovers'
 const TIMEOUT_MS = 10_000
 const NO_VALUE = Buffer.alloc(0)
 /**
- * `restore` refuses cells if the replica has proven a later time than the call names. This time is
- * late enough to disable that check, because restoring a tombstone is always safe.
+ * Passed to repair's call `restore`, which refuses cells if the replica's repair has progressed
+ * beyond the given time. This time is late enough to disable that check, because restoring a
+ * tombstone is always safe.
  */
 const ANY_PROOF_MS = STAMP_MS_MAX - 1
 
@@ -45,15 +46,15 @@ export function renamedKey(key: Buffer): Buffer {
 }
 
 /**
- * Moves the value of a leftover, an old key with a now reserved prefix, to its new name. A
+ * Moves the value of a *leftover*, an old key whose prefix is now reserved, to its new name. A
  * coordinator would route the old key to the wrong partition, so this function calls the replicas
  * directly, as repair does:
  *
  * 1. It reads the leftover from all replicas, and takes the newest cell.
  * 2. It stores the value under the new name, unless that name has a value.
- * 3. It gives each replica a tombstone with the stamp of that cell. Today the bytes of the old key
- *    may also name a key in a keyspace. A new stamp would delete that key too, because the store's
- *    look-ups ignore the partition.
+ * 3. It gives each replica a tombstone with the stamp of the newest cell, not a new stamp. The
+ *    bytes of the old key may now also name a key in a keyspace. A tombstone with a new stamp would
+ *    delete that key too, because the store's look-ups ignore the partition.
  *
  * Each step can be repeated. This node deletes its own copy last, so after a failure it finds the
  * leftover again and retries.

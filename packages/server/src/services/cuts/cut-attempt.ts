@@ -16,14 +16,14 @@ import { HOLD_LIMIT_MS, LONGER_MS_MAX } from './cut-replica'
 import { gather } from './gather'
 
 /**
- * How long each step of a `CutAttempt` waits for the other nodes once a quorum has answered. Those
- * nodes are not needed, but the backup can read from them if a node dies. In the step `hold`, which
- * pauses the nodes' commits, this wait delays all writes.
+ * How long each step of a *cut*, a snapshot of all nodes for a backup, waits for the remaining
+ * nodes once a quorum has answered. Those nodes are not needed, but the backup can read from them
+ * if a node dies. In the step `hold`, which pauses the nodes' commits, this wait delays all writes.
  */
 const PREPARE_GRACE_MS = 1_000
 const HOLD_GRACE_MS = 20
 const RELEASE_GRACE_MS = 200
-/** How long `hold` may wait after its first answer. That node's pause must not expire first. */
+/** `hold` ends at most this long after the first node answers, before that node's pause expires. */
 const HOLD_PATIENCE_MS = HOLD_LIMIT_MS - 15
 /** A round trip may take this many times its average. */
 const ROUND_TRIP_MARGIN = 1.25
@@ -41,9 +41,9 @@ export interface HeldNode extends HeldEpochs, Pick<Held, 'tombstones'> {
   readonly heldMs: number
 }
 
-/** The part of a cut that concerns one keyspace. */
+/** The part of a cut that concerns one keyspace, whose partitions form a *block*. */
 export interface HeldBlock {
-  /** For each partition of the keyspace: the nodes to read from, by seat. */
+  /** For each partition of the keyspace: the nodes to read from, by *seat* (index in the map). */
   readonly groups: readonly (readonly ReadGroup[])[]
   /** Before the pause, repair had shown that the keyspace's replicas agree up to this time. */
   readonly provenMs: number
@@ -58,19 +58,21 @@ export interface ValidCut extends HeldBlock {
   readonly keyspaces: readonly (HeldBlock & { readonly keyspace: Keyspace })[]
   /** The keyspaces that were left out for lack of a quorum. Dropped keyspaces are not listed. */
   readonly lacking: readonly Keyspace[]
-  /** Whether most voters did not answer. Only a cluster with datacenters can cut without them. */
+  /** Whether no majority of the Raft voters answered. Only possible with datacenters. */
   readonly lacksVoters: boolean
 }
 
 /**
  * One attempt at a cut: a snapshot ("pin") of the stores of all nodes at the same moment.
  *
- * 1. **Prepare.** The nodes catch up with the map, and report how far repair has proven their
- *    partitions. If a partition lacks a quorum, the attempt ends here, and no write has waited.
- * 2. **Hold.** Each node in a home datacenter pauses its commits, pins its store, and answers.
- * 3. **Release.** A node counts if its answer came before this step began, and it was still held
- *    when the release arrived. So all nodes that count were held as the step began, whatever their
- *    clocks say.
+ * 1. **Prepare.** The nodes catch up with the cluster map, and report up to which time repair has
+ *    shown their partitions to agree. If a partition lacks a quorum, the attempt ends here, and no
+ *    write has waited.
+ * 2. **Hold.** Each node in a *home* datacenter, one that counts for QUORUM, pauses its commits,
+ *    pins its store, and answers.
+ * 3. **Release.** The nodes resume. A node counts if its answer came before this step began, and it
+ *    was still held when the release arrived. So all nodes that count were held at the moment when
+ *    this step began, whatever their clocks say.
  * 4. **Judge**, by `cut-quorum.ts`. The keyspaces must not have changed during the attempt.
  *    Otherwise data about one keyspace could be mistaken for that of a new one with the same
  *    number.
@@ -78,7 +80,7 @@ export interface ValidCut extends HeldBlock {
  * A keyspace that the caller does not need is left out if it lacks a quorum in step 1. No other
  * keyspace depends on it: a transaction across keyspaces has its record in keyspace 0.
  *
- * A node leads the attempt, because a client's distance and pauses would make the holds longer.
+ * A node leads the attempt. If the client did, its distance and pauses would lengthen the holds.
  */
 export class CutAttempt {
   /** Why nodes do not count, by seat. */
@@ -168,7 +170,7 @@ export class CutAttempt {
     this.settleFor((seat) => live.includes(seat))
     const prepare = (peer: CutPeer) => peer.prepare({ epoch: view.map.epoch, to })
     const prepared = await this.step(live, prepare, PREPARE_GRACE_MS, SLOW_STEP_MS)
-    // A node that will not be held may know of a new keyspace, whose home is elsewhere.
+    // Any node may know of a new keyspace whose home is elsewhere, so get the newest map first.
     const latest = Math.max(0, ...[...prepared.values()].map(({ epoch = 0 }) => epoch))
     await this.parts.membership.reach(latest, QUICK_STEP_MS)
     if (this.view.map.epoch < latest) {
@@ -252,7 +254,7 @@ export class CutAttempt {
   }
 
   private failure(why: string, advice: string): CassioError {
-    // `isFinal` leaves retries to the caller. The SDK would ask the next node immediately.
+    // `isFinal` leaves retries to the caller. Without it, the SDK would try the next node at once.
     const details = { causes: [...this.causes.values()], advice, isFinal: true }
     return new CassioError('CASSIO_UNAVAILABLE', `no cut was made: ${why}`, details)
   }

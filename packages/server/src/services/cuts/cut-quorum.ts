@@ -4,23 +4,23 @@ import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
 /**
  * Decides whether a cut, the cluster-wide snapshot of a backup, is valid. Pure.
  *
- * During a cut each node is held: it pauses its commits and takes a snapshot. Only nodes that were
- * held at the same moment *t* count, so their snapshots show their stores at *t*. A cut must have
- * every write that was acknowledged at QUORUM before *t*.
+ * During a cut each node is *held*: it pauses its commits and takes a snapshot. Only nodes that
+ * were held at the same moment *t* count, so their snapshots show their stores at *t*. A cut must
+ * have every write that was acknowledged at QUORUM before *t*.
  *
- * A partition's row in the cluster map lists its replicas (holders), and gets a new version with
- * each stage of a move. Take any version of the row, and the held replicas that had this version at
- * *t*. The cut is complete if these replicas overlap every majority of the row's holders. In the
- * stage `joining` they must also overlap every majority of the next holders. The reasons:
+ * A partition's *row* in the cluster map lists its replicas, called *holders*. The row gets a new
+ * version with each stage of a move. Take any version V of the row, and the held replicas that had
+ * V at *t*. The cut is complete if these replicas overlap every majority of V's holders. In the
+ * stage `joining` they must also overlap every majority of the holders after the move. The reasons:
  *
- * - Writes under this version and earlier versions are on a majority of the holders, because repair
- *   copies them there before a move ends.
- * - No write under a later version was acknowledged before *t*. The next version shares a group of
- *   replicas with this version, and each majority of that group has a replica that still had this
- *   version. Later versions come only after such a majority has taken part in a repair comparison.
+ * - Writes under V and earlier versions are on a majority of the holders, because repair copies
+ *   them there before a move ends.
+ * - No write under a later version was acknowledged before *t*. The next version also needs a
+ *   majority of one of V's groups of replicas, and each such majority has a replica that still had
+ *   V. Further versions come only after such a majority has taken part in a repair comparison.
  *
- * A hold does not stop the map from changing. So a node counts for a row only if it had that
- * version before its hold and still had it at its release.
+ * A node's map can change while the node is held. So a node counts for a version of a row only if
+ * it had that version before its hold and still had it at its release.
  */
 
 /** The epochs of a node's map before its hold, and at its release. */
@@ -35,7 +35,7 @@ export interface KnownRow {
   readonly epoch: number
 }
 
-/** Returns the replicas to read from. Undefined unless those that count overlap every majority. */
+/** Returns the replicas to read from. Undefined if those that pass `counts` miss some majority. */
 export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadGroup[] | undefined {
   const groups = quorumOf(row, ConsistencyLevel.QUORUM).joint.groups.map((group) => {
     const seats = row.targets.filter((_, bit) => (group.replicas & (1 << bit)) !== 0)
@@ -44,7 +44,7 @@ export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadG
   return groups.every(({ nodes, needed }) => nodes.length >= needed) ? groups : undefined
 }
 
-/** Returns the seats that count for QUORUM in any of these rows: those in home datacenters. */
+/** Returns the nodes (seats) that count for QUORUM in any of these rows. */
 export function countingSeats(rows: readonly Row[]): Set<number> {
   const seats = new Set<number>()
   for (const row of rows) {

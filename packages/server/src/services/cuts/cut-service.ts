@@ -36,11 +36,14 @@ import { CutReplica, type CutReplicaParts } from './cut-replica'
 import { encodeBase, type IncrementPlan, planIncrement } from './increment-rule'
 
 const ID_BYTES = 16
-/** The time limit for asking another node to lead a cut. The client waits a little longer. */
+/** The time limit for asking another node to lead a backup's snapshot. Clients wait longer. */
 const LEAD_MS = 28_000
-/** How long a change of a tombstone hold waits for the voters to elect a leader. */
+/**
+ * A *tombstone hold* is an entry in the cluster map that keeps tombstones for the next backup. A
+ * change of a hold waits this long for the Raft voters to elect a leader.
+ */
 const ELECTION_MS = 6_000
-/** A tombstone hold is renewed only if that extends it this much, as renewals change the map. */
+/** A hold is renewed only if that extends it this much, because each renewal changes the map. */
 const RENEWAL_MS_MIN = 3_600_000
 
 export interface CutServiceParts extends CutReplicaParts {
@@ -55,11 +58,10 @@ export interface CutServiceParts extends CutReplicaParts {
  * Serves the calls of `protocol/src/calls/cut-calls.ts`. A cut is a snapshot of all nodes' stores
  * at one moment, from which a backup or an export reads.
  *
- * - `cut-attempt` pauses (holds) all nodes, and `cut-quorum` says whether enough of them took part.
+ * - `cut-attempt` pauses all nodes, and `cut-quorum` says whether enough of them took part. This
+ *   pause is also called a hold, but has nothing to do with tombstone holds.
  * - `increment-rule` decides from `cut-proofs` whether the backup may be incremental.
  * - `cut-replica` keeps this node's snapshots (pins), and `pinned-page` reads them.
- *
- * A tombstone hold is different: an entry in the map that keeps tombstones for the next backup.
  */
 export class CutService {
   private readonly own: CutReplica
@@ -120,7 +122,8 @@ export class CutService {
 
   /**
    * Returns the node that should lead the cut instead of this node, if any. This node delegates if
-   * its clock is in doubt, or if it is outside the homes, where distance would lengthen holds.
+   * its clock is in doubt. It also delegates if it is outside the datacenters that count for
+   * QUORUM, because the distance would lengthen the pause.
    */
   private otherLeader() {
     const { view } = this
@@ -220,10 +223,11 @@ export class CutService {
   }
 
   /**
-   * Raises the tombstone hold, to release the tombstones that the repository no longer needs. An
-   * incremental backup may still fail, so the hold rises only to the previous backup, and lapses a
-   * day after that backup. Thus a client that cuts but never saves cannot keep tombstones for ever.
-   * A full backup needs no earlier backup, so the hold rises to the new cut.
+   * Raises the time above which the tombstone hold keeps tombstones, to release those that the
+   * repository no longer needs. An incremental backup may still fail, so the time rises only to the
+   * previous backup, and the hold lapses a day after that backup. Thus a client that cuts but never
+   * saves cannot keep tombstones for ever. A full backup needs no earlier backup, so the time rises
+   * to the new cut.
    */
   private async advanceHold(to: string, plan: IncrementPlan): Promise<void> {
     const { base, next, releasedMs: sinceMs } = plan
@@ -241,7 +245,7 @@ export class CutService {
     const { view } = this
     const voters = votersOf(view.map)
     const live = voters.filter((id) => view.isLive(view.seatOf(id)))
-    // An election takes some seconds, but needs a majority.
+    // Waits for an election only if one can succeed: a majority of the voters must be live.
     const deadlineMs = time.refresh() + (2 * live.length > voters.length ? ELECTION_MS : 0)
     try {
       const answer = await members.answer('tombstone-hold', edit, '', deadlineMs)

@@ -4,25 +4,26 @@ import type { Held } from './cut-peer'
 
 /**
  * Decides whether a backup may be an increment, which has only the changes since the previous
- * backup. Each backup is read from a cut, a snapshot of all nodes at one moment. Pure.
+ * backup. Each backup is read from a *cut*, a snapshot of all nodes at one moment. Pure.
  *
- * A proof is a stamp up to which repair has shown that all replicas of a partition agree. Let *P*
- * be the oldest proof that was known at the previous cut. An increment has the cells above *P*.
- * That suffices: the previous cut had each key's newest cell up to *P*, or a later cell, and no
- * other cell this old can still arrive. The time of the previous cut would not do, because writes
- * with earlier stamps were in flight, and clocks differ.
+ * A *proof* is a stamp up to which repair has shown that all replicas of a partition agree. Let *P*
+ * be the oldest of the partitions' proofs at the previous cut. An increment has the cells with
+ * stamps above *P*. That suffices: the previous cut had each key's newest cell up to *P*, or a
+ * later cell, and no other cell this old can still arrive. The time of the previous cut could not
+ * replace *P*, because writes with earlier stamps were in flight, and clocks differ.
  *
- * The increment must also find each tombstone above *P*. A hold is an entry in the cluster map that
- * keeps all tombstones above a time, the hold's limit. So all nodes of the cut must still have the
- * hold that they had at the previous cut, with a limit that is not above *P*. A limit only rises,
- * and a hold that has ended never comes back with the same epoch.
+ * The increment must also find each tombstone above *P*. A *hold* is an entry in the cluster map
+ * that keeps all tombstones above a time, the hold's *limit*. So all nodes of the cut must still
+ * have the hold that they had at the previous cut, with a limit that is not above *P*. A limit only
+ * rises. A hold is identified by the epoch in which it began, so an ended hold never comes back.
  *
  * All disks may have been restored from copies. The cluster then has the same id and holds, but the
  * previous backup is not part of its past. So the map must show traces of that backup.
  *
- * Keyspace 0 decides whether the cut is an increment. Each other keyspace has its own *P*. If a
- * keyspace has no *P*, or one below the limit, the increment has all its cells, and readers ignore
- * its cells in earlier backups. That covers keyspaces that are new, or were dropped for a while.
+ * Whether the cut is an increment depends only on keyspace 0, the default keyspace. Each other
+ * keyspace has its own *P*. If a keyspace has no *P*, or its *P* is below the limit, the increment
+ * has all cells of the keyspace, and readers ignore that keyspace in earlier backups. That covers
+ * keyspaces that are new, or were dropped for a while.
  */
 
 /** The base of the next increment. Clients save it as opaque bytes. */
@@ -42,11 +43,11 @@ type Proofs = readonly (readonly [id: number, provenMs: number])[]
 export interface IncrementFacts {
   readonly clusterId: string
   readonly takenAtMs: number
-  /** The oldest proof of keyspace 0, known before the stores were held. */
+  /** The oldest proof of keyspace 0, as known before the nodes took their snapshots. */
   readonly provenMs: number
   /** The same for the other keyspaces that are not dropped. */
   readonly keyspaces: Proofs
-  /** The repository's hold, as each node of the cut has reported it. */
+  /** The hold for this backup repository, as each node of the cut has reported it. */
   readonly holds: readonly Held['tombstones'][]
   /** Why the repository's last hold ended. */
   readonly lastEnd: HoldEnd | undefined
@@ -71,7 +72,7 @@ const ENDS: Readonly<Record<HoldEnd, string>> = {
   disk: 'a disk was nearly full, so the cluster has not kept its deletes',
 }
 
-/** If *P* is 0, an increment would have every cell, and only make its chain longer. */
+/** The reason for a full backup if *P* is 0. An increment would have every cell anyway. */
 const UNPROVEN =
   'the replicas had not all been compared at the previous backup; ' +
   'if this repeats, start all nodes and run cassio repair'
@@ -95,7 +96,7 @@ export function planIncrement(since: Buffer | undefined, facts: IncrementFacts):
   const aboveMs = new Map(
     keyspaces.map(([id]) => [id, earlier.get(id) ?? 0] as const).filter(([, ms]) => isKept(ms)),
   )
-  // A keyspace whose proof is below the limit keeps the limit from rising until it catches up.
+  // If a keyspace's proof is below the limit, the limit cannot rise until that proof catches up.
   const needed = [...aboveMs.values(), ...keyspaces.map(([, ms]) => ms).filter((ms) => ms > 0)]
   const releasedMs = Math.min(base?.sinceMs ?? sinceMs, ...needed)
   const others = keyspaces.length > 0 && { keyspaces }
@@ -114,7 +115,7 @@ function whyFull(
   if (base.holdEpoch !== holdEpoch) return ENDS[lastEnd ?? 'lapse']
   if (base.sinceMs < limitMs) return 'the cluster keeps its deletes only since a later backup'
   if (base.sinceMs === 0) return UNPROVEN
-  // A backup leaves traces: a chain's first cut raises the limit, and each save is reported.
+  // A backup leaves traces: a full backup raises the limit above 0, and each save is reported.
   const isUnreported = reported !== undefined && (reported.takenAtMs ?? 0) < base.takenAtMs
   if (limitMs === 0 || isUnreported) return 'the cluster has no record of the previous backup'
   return undefined

@@ -1,9 +1,9 @@
 import { Sleeper, type Timers } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
 
-/** After reading a busy collection, the next read waits ("rests") this many times as long. */
+/** After a read of a busy collection, the next read waits ("rests") this many times as long. */
 const REST_FACTOR = 3
-/** Limits a rest, so that watches and mirrors stay within seconds of the writers. */
+/** Limits a rest, so that clients that watch or mirror a key lag its writers by seconds at most. */
 export const REST_MS_MAX = 1_000
 
 /** One read of all elements of a large collection, which assembles them into one value. */
@@ -33,14 +33,14 @@ interface KeyTurns<Result> {
 
 /**
  * Keeps the readers of a busy large collection from starving its writers. Without this queue, each
- * change would make every watch and mirror read all elements again (an assembly), and the last
- * attempt of such a read blocks the key's writers.
+ * change would make every watch and mirror read all elements again (an assembly). Such a read is
+ * retried after a conflict, and its last attempt blocks the key's writers.
  *
  * 1. A key has one assembly at a time.
  * 2. Waiting readers share the next assembly. It begins after they all arrived, so it is current.
- * 3. A busy key rests after each assembly. Each rest is appended to the latest rest of any key, so
- *    that even many busy keys leave the node most of its time. A reader waits for a rest for at
- *    most half of the time until its deadline.
+ * 3. A busy key rests after each assembly. The rest counts from the end of the latest rest of any
+ *    key, so that even many busy keys leave the node most of its time. A reader waits for a rest
+ *    for at most half of the time until its deadline.
  */
 export class AssemblyQueue<Result> {
   /** Both maps are keyed by the key's bytes as latin1. `restsUntilMs` is ordered by time. */

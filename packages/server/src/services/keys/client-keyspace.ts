@@ -31,11 +31,11 @@ export interface KeyspacePorts {
  * The keyspace in which a Redis or HTTP client works. These clients never see a keyspace's 18-byte
  * prefix. All code below the two protocols sees only *whole keys*, which begin with that prefix.
  *
- * The keyspace is identified by its id. Once it is dropped, this object refuses all keys, even if a
- * new keyspace has taken its name or number, or it is restored under another name.
+ * The keyspace is identified by its id. Once the keyspace is dropped, this object refuses all keys,
+ * even if a new keyspace takes its name or number, or if it is restored under another name.
  */
 export class ClientKeyspace {
-  /** The prefix of the keyspace's whole keys. Empty for keyspace 0. */
+  /** The prefix of the keyspace's whole keys. Empty for keyspace 0, the default keyspace. */
   readonly prefix: Buffer
   /** The epoch of the cluster map in which the client chose the keyspace. */
   readonly epoch: number
@@ -125,9 +125,9 @@ export class ClientKeyspace {
 
   /**
    * Puts the keyspace's prefix before a client's key. The empty key stays empty, so that it is
-   * refused as in keyspace 0.
-   * @throws CassioError CASSIO_KEY_TOO_LARGE; CASSIO_INVALID if a client in keyspace 0 has sent a
-   * keyspace's prefix or a colocated key.
+   * refused later, as it is in keyspace 0. @throws CassioError CASSIO_KEY_TOO_LARGE; CASSIO_INVALID
+   * if a client in keyspace 0 has sent a keyspace's prefix or a key that is reserved for internal
+   * use (`checkNotColocated`).
    */
   wholeKey(key: Buffer): Buffer {
     const bytesMax = KEY_BYTES_MAX - this.prefix.length

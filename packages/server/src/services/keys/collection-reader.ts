@@ -29,9 +29,9 @@ import type { RequestBudget } from './request-budget'
 export type ReadLevel = ConsistencyCode | 'SERIAL'
 
 /**
- * An assembly reads a large collection's elements into one value. Assemblies in progress may take
- * this share of the memory for answers, unless a single assembly needs more. The cache of assembled
- * values gets the same amount again.
+ * An *assembly* reads a large collection's elements into one value. Assemblies in progress may take
+ * this share of the memory budget for answers, unless a single assembly needs more. The cache of
+ * assembled values has a separate budget of the same size.
  */
 export const ASSEMBLY_SHARE: number = 1 / 8
 /** During assembly, an element takes twice its size plus about this much memory. */
@@ -116,9 +116,10 @@ export class CollectionReader {
   }
 
   /**
-   * Runs an atomic operation, and replaces a header in its answer by the assembled value. Such an
-   * operation has changed nothing, and would give the same answer for any later value of the key.
-   * @param run Carries out the operation. It is called again if the key was deleted meanwhile.
+   * Runs an atomic operation, and replaces a header in its answer by the assembled value. That
+   * value may be newer than the header. This is safe, because an operation that returns a header
+   * has changed nothing, and would give the same answer for any later value of the key. @param run
+   * Carries out the operation. It is called again if the key was deleted meanwhile.
    */
   async answer(
     key: Buffer,
@@ -143,8 +144,8 @@ export class CollectionReader {
     if (this.isTooLarge(bytes)) return omitted(found)
     const collection = found.open!()
     const form = this.parts.keys.forms(collection.type)!
-    // Limit the bytes, because a header's size leaves out a stream's consumer groups. The limit is
-    // doubled, because `page` counts bytes only roughly.
+    // The size in the header leaves out a stream's consumer groups, so the read needs its own
+    // limit. That limit is twice `bytesMax`, because `page` counts bytes only roughly.
     const limits = { count: Number.POSITIVE_INFINITY, bytes: 2 * this.parts.bytesMax }
     const page = collection.scan(['whole'], () => form.page(collection, undefined, limits))
     const value = page.next === undefined ? page.value : undefined
@@ -195,8 +196,8 @@ export class CollectionReader {
     await budget.enter(memoryBytes, deadlineMs)
     try {
       const value = await this.readAgain(read, deadlineMs)
-      // Do not cache a read at ONE, which may have stale elements, nor a later version than the
-      // header's, which may be an intermediate state within a Paxos round.
+      // A read at the consistency level ONE is not cached: it may have stale elements. Nor is a
+      // later version than the header's: it may be an intermediate state within a Paxos round.
       const isOne = level === ConsistencyLevel.ONE || level === ConsistencyLevel.LOCAL_ONE
       if (!isOne && value?.stamp.equals(header.stamp)) kept?.set(key, value)
       return value

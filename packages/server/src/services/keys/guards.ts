@@ -6,12 +6,12 @@ import type { NodeContext } from './node-context'
  * The guards that a client's request passes, whatever its protocol. The first guard that refuses
  * decides the error, and the request has had no effect.
  *
- * 1. Rate limit: `UserQuota.admitRequest`. It is first, so that a user's excess fills no queue.
- * 2. Overload and deadline: a request for keys waits at the `RequestGate`, unless that is open.
- * 3. Cluster map, keyspace, grant and read-only node: `checkRequest`. These may change while a
- *    request waits, so they are checked after the wait.
+ * 1. Rate limit: `UserQuota.admitRequest`. It is first, so that excess requests fill no queue.
+ * 2. Overload and deadline: a request for keys waits at the `RequestGate` while the gate is closed.
+ * 3. Cluster map, keyspace, the user's grant, and read-only mode: `checkRequest`. These may change
+ *    while a request waits, so they are checked after the wait.
  * 4. Quota, the node's clock, and the keyspace once more: the coordinators check these for all
- *    protocols, because they depend on the stored value or on the moment of the write.
+ *    protocols, because the checks depend on the stored value or on the moment of the write.
  *
  * A stopping node refuses only SDK clients, which continue at another node. Other clients are
  * served until their connections can be closed without an error.
@@ -20,7 +20,7 @@ import type { NodeContext } from './node-context'
 /** What a request does with keys. Requests with 'none' need no cluster map and no keyspace. */
 export type KeyUse = 'none' | 'read' | 'write'
 
-/** Clients that get this code try another node. Redis has a text of its own for this error. */
+/** Clients try another node after this error code. Redis clients get a different text. */
 export const READ_ONLY_ERROR: CassioError = new CassioError(
   'CASSIO_UNAVAILABLE',
   'this node is read-only and takes no writes',
@@ -48,7 +48,7 @@ export function checkRequest(
   if (use === 'write') checkWritable(node)
 }
 
-/** Also called by SQL, leases and scripts, which learn only later that they write. */
+/** Also called by SQL, leases and scripts, which learn only after step 3 whether they write. */
 export function checkWritable(node: NodeContext): void {
   if (node.settings.readOnly) throw READ_ONLY_ERROR
 }

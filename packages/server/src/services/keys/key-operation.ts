@@ -33,8 +33,8 @@ export type KeyOperation<Reply> = (found: FoundValue | undefined) => {
 }
 
 /**
- * Lets an operation make its value larger in a keyspace that is above its quota. Use it for
- * operations that add no new data, and that a client needs in order to remove or keep data.
+ * Lets an operation make its value larger in a keyspace that is above its quota. Use it only if the
+ * operation adds no new user data, and a client needs it in order to remove or keep data.
  */
 export function despiteQuota<Reply>(operation: KeyOperation<Reply>): KeyOperation<Reply> {
   return (found) => ({ ...operation(found), ignoresQuota: true })
@@ -62,8 +62,8 @@ export function foundWith(
 }
 
 /**
- * A large collection's header. `bytes` is a lazy getter, which `{ ...found }` loses. `headerOf`
- * still works on such a copy.
+ * A large collection's header. `bytes` is a lazy getter, so a copy made by `{ ...found }` lacks it.
+ * `headerOf` still works on such a copy.
  */
 class FoundHeader implements FoundValue {
   readonly kind = HEADER_KIND
@@ -84,7 +84,7 @@ class FoundHeader implements FoundValue {
   }
 }
 
-/** Few commands need the stamp, so it is converted only when one asks for it. */
+/** A found value. Few commands need its stamp, so the stamp is converted only on demand. */
 class Found implements FoundValue {
   readonly kind: StoredValue['kind']
   readonly bytes: Buffer

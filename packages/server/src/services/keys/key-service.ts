@@ -66,7 +66,7 @@ import { ValueBudget } from './value-budget'
 export interface UpdateOptions {
   /** The client's consistency level, which matters with datacenters: see `HomeRequest`. */
   readonly level?: ConsistencyCode | undefined
-  /** Whether the update may run non-atomically if old nodes require it: see `update`. */
+  /** Whether the update may run non-atomically if some nodes lack Paxos: see `update`. */
   readonly mayRace?: boolean
   /** Set if the operation often changes nothing. A read may then replace the Paxos round. */
   readonly mayBeIdle?: boolean
@@ -121,9 +121,9 @@ export interface KeyServiceParts {
  */
 const CHANGE_BYTES_MAX = 4 * 1024 * 1024
 /**
- * On a node with little memory, all changes and pipelined changes are limited to these shares of
- * what a store accepts. The rest is kept for a large value, which would otherwise wait for all
- * pipelines.
+ * On a node with little memory, the changes in progress may take `CHANGE_SHARE_MAX` of what a store
+ * accepts, and pipelined changes only `PIPELINED_SHARE_MAX`. That leaves space for a large value,
+ * which would otherwise wait for all pipelines.
  */
 const CHANGE_SHARE_MAX = 3 / 4
 const PIPELINED_SHARE_MAX = 1 / 4
@@ -133,7 +133,7 @@ const PIPELINED_SHARE_MAX = 1 / 4
  */
 const SMALLEST_BYTES = 64
 
-/** Adding a page of this size to a collection takes some milliseconds. */
+/** Collections are copied or computed in pages of this size. Each takes some milliseconds. */
 const STAGED_PAGE: PageLimits = Object.freeze({ count: 1_024, bytes: 512 * 1024 })
 
 const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
@@ -141,8 +141,8 @@ const { QUORUM, ONE, LOCAL_ONE, LOCAL_QUORUM } = ConsistencyLevel
 /** What a tombstone has in place of a value. */
 const NOTHING = Object.freeze({ bytes: Buffer.alloc(0), kind: ValueKind.bytes, expiryMs: 0 })
 /** How often a non-atomic update (`race`) is tried if other writes keep overtaking it. */
-const CHANGES_MAX = 16
-/** After this many outdated reads of a large collection, the next read blocks its writers. */
+const RACE_ATTEMPTS_MAX = 16
+/** If writes spoil this many reads of a large collection, the next read blocks the writers. */
 const READ_ATTEMPTS_MAX = 2
 
 /**
@@ -164,7 +164,6 @@ export class KeyService {
   /** Called with each message that a transaction has published. */
   onPublished: (channel: Buffer, message: Buffer) => void = () => {}
   readonly forms: CollectionForms
-  /** The size of a page of a collection that is copied or computed. */
   readonly stagedPage: PageLimits
   private readonly valueBytesMax: number
   private readonly nextValues: NextValues
@@ -213,7 +212,7 @@ export class KeyService {
       timers,
       () => time.refresh(),
       pipelinedBytesMax,
-      // Plain writes of the SDK are not in the budget, and may fill the coordinator.
+      // The SDK's plain writes bypass this budget, but also use up the coordinator's capacity.
       (bytes, takenBytes) => owner.coordinator.shared.isFullFor(bytes, takenBytes),
     )
     this.values = new ValueBudget(outputBudget, timers, () => time.refresh())
@@ -264,7 +263,7 @@ export class KeyService {
     )
   }
 
-  /** Returns `read`. If it fails, the error says why a LOCAL read needed the home datacenters. */
+  /** Adds to an error of `read` why a LOCAL read needed the *home* (Paxos) datacenters. */
   namingHome<Result>(
     keys: readonly Buffer[],
     level: ConsistencyCode,
@@ -318,7 +317,7 @@ export class KeyService {
     deadlineMs: number,
   ): Promise<Result> {
     const { coordinator, transactions } = this.owner
-    // The stamp is read first, because callers use it after the operation has returned.
+    // `changed` is copied now, because callers use the stamp after the operation has returned.
     const operation: Task['run'] = ({ value, changed }, _, elements) => ({
       result: use(foundWith(elements!, key, { value, changed })),
     })
@@ -418,11 +417,12 @@ export class KeyService {
    * Replaces a key's value, or its absence, by the result of `operation`. No other write can come
    * in between.
    *
-   * While the cluster has nodes of an earlier release, commands with `mayRace` are not atomic. The
-   * new version gets a stamp just above the old version's, or above what replicas have agreed on.
-   * So it loses to any other write that has arrived since or is under way, and the change is then
-   * repeated on the value of that write. If two such changes start from the same version, both may
-   * report success although only one remains.
+   * The exception: while the cluster has nodes of an earlier release, commands with `mayRace` are
+   * not atomic. The new version then gets a stamp just above the old version's, or above the time
+   * up to which repair may have compared the replicas. So it loses to any other write that has
+   * arrived since or is under way, and the change is then repeated on the value of that write. If
+   * two such changes start from the same version, both may report success although only one
+   * remains.
    *
    * @throws the errors of `operation`; CassioError.
    */
@@ -500,15 +500,15 @@ export class KeyService {
         : runHere({ key, command, token: NO_STAMP })
     const counted = () =>
       this.values.hold(() => shared.times.watch(Verb.atomic, SERIAL, key, run), deadlineMs)
-    // Skip the budget, so that local writes do not wait for remote datacenters. `Home` has limits.
+    // Skips the budget, or local writes would wait for remote ones. `Home` has its own limits.
     if (isFar) return counted()
     return this.withinBudget(cellBytes(key.length, bytes.length), deadlineMs, counted)
   }
 
   /**
-   * Forwards a change if the key's home is another datacenter, or if the key is contended and one
-   * node makes all its changes.
-   * @returns undefined if this node should make the change itself.
+   * Forwards a change to another node, if the key's home is another datacenter, or if the key is so
+   * contended that a single node makes all its changes. @returns undefined if this node should make
+   * the change itself.
    */
   passing<Reply>(
     key: Buffer,
@@ -534,7 +534,6 @@ export class KeyService {
     return this.owner.coordinator.shared.serial!.runFor(homeRequest, work)
   }
 
-  /** Whether this node records a key's changes for a watch or for keyspace notifications. */
   isFollowed(key: Buffer): boolean {
     return this.owner.isFollowed(key)
   }
@@ -573,7 +572,7 @@ export class KeyService {
       return reply
     }
     const forward = (untilMs: number, keys: readonly Buffer[]) => {
-      // Forget the runs on this node so far, because they were undone.
+      // The transaction's runs on this node were undone, so their changed keys do not count.
       last = undefined
       // Do not forward once the keyspaces have changed: the other node would not notice that.
       return keyspaces.epoch === epoch ? elsewhere?.(untilMs, keys) : undefined
@@ -628,7 +627,7 @@ export class KeyService {
     return serial.runFor({ keys: [key], level, deadlineMs }, () => serial.read(key, deadlineMs))
   }
 
-  /** Reads a key with everything that atomic operations have changed. @throws CassioError. */
+  /** Reads a key, including the effect of all earlier atomic operations. @throws CassioError. */
   async readLatest(key: Buffer, deadlineMs = this.deadlineMs()): Promise<FoundValue | undefined> {
     this.locate(key)
     const { times } = this.owner.coordinator.shared
@@ -639,8 +638,8 @@ export class KeyService {
   }
 
   /**
-   * The non-atomic `update`. Levels below a quorum are raised to a quorum, because a stale replica
-   * could bring back an old value.
+   * The non-atomic `update`. Consistency levels below a quorum are raised to a quorum, because a
+   * stale replica could bring back an old value.
    */
   private async race<Reply>(
     key: Buffer,
@@ -653,10 +652,10 @@ export class KeyService {
     const { partition } = this.locate(key)
     const isTooWeak = isWeak(coordinator.shared.view!.rowOf(partition), level)
     const safeLevel = isTooWeak ? quorumAbove(level) : level
-    let why = `the key was written ${CHANGES_MAX} times while it was to be changed`
+    let why = `the key was written ${RACE_ATTEMPTS_MAX} times while it was to be changed`
     // Becomes 'unknown' once a write of this loop is overwritten, as others may have seen it.
     let applied: CassioError['applied'] = 'none'
-    for (let round = 0; round < CHANGES_MAX; round += 1) {
+    for (let round = 0; round < RACE_ATTEMPTS_MAX; round += 1) {
       // Read the clock before the value. Then every write that the read misses gets a later stamp,
       // however long this node is delayed.
       const agreedMs = stamper.reading.stampTimeMs - settings.repairLagMs / 2
@@ -671,7 +670,7 @@ export class KeyService {
         if (isNewest) return reply
         applied = 'unknown'
       } catch (error) {
-        // Replicas have agreed on newer versions meanwhile.
+        // The stamp is too old, because repair has advanced past it meanwhile. Try again.
         if ((error as CassioError).code !== 'CASSIO_STAMP_OLD') throw error
         why = (error as CassioError).message
       }
@@ -720,8 +719,8 @@ export class KeyService {
         serial![mayBeIdle ? 'runUnlessIdle' : 'run'](key, each, deadlineMs),
       )
     const { home } = serial!
-    // If the home spans datacenters, other nodes' commands arrive as transactions. Plain Paxos
-    // rounds in between would make those fail, so use a transaction too.
+    // If the home spans datacenters, other nodes' commands on this key arrive as transactions.
+    // Plain Paxos rounds in between would make those transactions fail, so use a transaction too.
     const inHome = home?.isWide(key)
       ? () => runInTransaction(this.owner.transactions, { key, operation: change, deadlineMs })
       : work
@@ -836,7 +835,7 @@ class PromiseRequester implements Requester {
   }
 
   onFound(_token: number, cell: Buffer, at: number): void {
-    // A cell written by an atomic operation has the stamp of its last change in its record.
+    // An atomic operation's cell has the stamp of the last change in a Paxos record at its end.
     const recordAt = at + cellSize(cell, at) - cellRecordBytes(cell, at)
     const stampAt = isSerial(cell, at) ? recordAt : at + CELL_STAMP_AT
     this.found({

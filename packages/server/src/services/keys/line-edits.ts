@@ -45,7 +45,7 @@ const NEXT_ROUND: SerialAnswer = Object.freeze({ applied: false })
 export class LineEdits {
   /** By key: resolves when the latest join has ended. The calls' deadlines bound the wait. */
   private readonly joins = new KeyMap<Promise<unknown>>()
-  /** The stamp of the latest edit that is not a join, and had no join before it in its round. */
+  /** The stamp of the latest edit after which its round certainly has no join yet. */
   private beforeJoin: StampText | undefined
 
   /** @throws CassioError CASSIO_INVALID, CASSIO_VALUE_TOO_LARGE, and the errors of `run`. */
@@ -99,7 +99,7 @@ function parseLine(kind: ValueKind, bytes: Buffer): LockLine | null {
   return Array.isArray(line.entries) && line.entries.every(isEntry) ? (line as LockLine) : null
 }
 
-/** A heartbeat or a leave has only a word and an id, so it is never larger than this. */
+/** The edits `beat` (a heartbeat) and `leave` have only an id, so they never exceed this size. */
 const UPKEEP_BYTES_MAX = 128
 
 /** Whether an edit can only keep or remove an entry that the line has already. */

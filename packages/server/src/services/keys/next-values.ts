@@ -18,9 +18,10 @@ import { JOURNAL_CELL_BYTES_MAX } from '../../replication/watch/change-journal'
 import type { FoundValue } from './key-operation'
 
 /**
- * A large collection is normally split into a cell per element. While a watch follows its key, it
- * stays one value up to this many times the usual size limit, as long as it fits into the change
- * journal. Every event then carries its value, however soon the next change comes.
+ * A collection above `smallCollectionBytesMax` is normally split into a cell per element. While its
+ * key is watched, that limit is multiplied by this factor, as long as the value still fits into the
+ * journal of changes. Each event of the watch then has the whole value, however soon the next
+ * change comes.
  */
 const FOLLOWED_FACTOR = 8
 
@@ -67,7 +68,7 @@ export class NextValues {
     value: StoredValue,
     replaced: StoredValue | undefined,
   ): StoredValue {
-    // A collection that was staged under a hidden key has not counted against the quota yet.
+    // A collection that was built under a hidden key (`Staging`) has not counted for the quota.
     if (kindOfKey(from).quotas !== 'limit') this.parts.keyspaces.checkGrowth(to, value, replaced)
     return new HeaderValue(headerOf(value, from), this.parts.keyspaces.expiryOf(to, value.expiryMs))
   }
@@ -96,7 +97,7 @@ export class NextValues {
     return large ?? next
   }
 
-  /** Whether to convert to a large collection. A mere new expiry or a rename never does. */
+  /** Whether to convert to a large collection. False for a mere change of expiry or name. */
   private isTooLarge(key: Buffer, next: StoredValue, found: FoundValue | undefined): boolean {
     const { smallCollectionBytesMax, mayEnlarge, isFollowed } = this.parts
     if (next.kind !== ValueKind.dataType || next.bytes.length <= smallCollectionBytesMax)
@@ -110,7 +111,7 @@ export class NextValues {
     return next.bytes.length > followedBytesMax || !isFollowed(key)
   }
 
-  /** Converts to a large collection. Undefined if the value is damaged or its header too large. */
+  /** Converts to a large collection. Undefined for a damaged value or too large a header. */
   private enlarged(key: Buffer, small: StoredValue, elements: ElementSession) {
     const type = small.bytes[ITEMS_TYPE_AT]!
     const form = this.parts.forms(type)

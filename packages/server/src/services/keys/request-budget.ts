@@ -8,13 +8,13 @@ export interface BudgetWaiter {
 
 /** Added to each request's bytes, so that many small requests also fill a `RequestBudget`. */
 export const OVERHEAD_BYTES = 64
-/** How soon a request tries again if the check `isFullFor` has made it wait. */
+/** How soon a request tries again if the check `isFullFor` of `RequestBudget` has made it wait. */
 const RECHECK_MS = 5
 
 /**
- * Limits the bytes of requests in progress, over all connections that share it. Redis clients do
- * not expect to be refused because a server is busy. So requests above the limit wait: in their
- * clients' sockets, or until they time out.
+ * Limits the bytes of requests in progress, over all connections that share the budget. Redis
+ * clients do not expect to be refused because a server is busy. So requests above the limit wait,
+ * either unread in their clients' sockets, or in `enter` until they time out.
  */
 export class RequestBudget {
   private bytes = 0
@@ -28,7 +28,7 @@ export class RequestBudget {
     private readonly nowMs: () => number,
     /** A lower limit for connections that already have a request in progress. */
     private readonly pipelinedBytesMax: number = bytesMax,
-    /** Checks a further limit, which this budget's requests share with requests outside it. */
+    /** Whether another limit is reached, one that also counts requests outside this budget. */
     private readonly isFullFor?: (bytes: number, takenBytes: number) => boolean,
   ) {}
 

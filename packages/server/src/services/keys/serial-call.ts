@@ -29,8 +29,8 @@ const FENCE = /^[0-9a-f]{16}$/
 const INTEGER = /^-?\d{1,19}$/
 
 /**
- * Carries out a command on a collection.
- * @param run Runs the command's task under the call's token, which makes retries safe.
+ * Carries out a command on a collection. @param run Runs the command's task under the call's unique
+ * token, so that a retry is recognized.
  */
 export type CollectionChanger = (
   key: Buffer,
@@ -90,8 +90,9 @@ function forwardedCall(params: SerialParams, deadlineMs: number): ForwardedCall 
 }
 
 /**
- * Forwards an operation to the leader in its key's home datacenters, by the rules of `Home`.
- * @param runHere Carries it out on this node, if the key's leader does not answer.
+ * Forwards an operation from outside its key's *home*, the datacenters that run Paxos for the key,
+ * to the key's leader there. `Home` has the rules. @param runHere Carries out the operation on this
+ * node, if the leader does not answer.
  */
 export function runFromOutside(
   serial: SerialWrites,
@@ -142,10 +143,11 @@ async function carryOut(
     })
   } else {
     const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
-    // A retry must not end after a mere read: its first attempt may have falsified the condition.
+    // `runUnlessIdle` answers from a mere read if the condition is false. A retry must not do that:
+    // its own first attempt may have made the condition false.
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
-    // A higher fence is a change without a new value, which `runUnlessIdle` would not notice.
+    // 'fence' changes only the key's fencing token, which `runUnlessIdle` would not notice.
     const mayBeIdle = isConditional && !isRepeat && command.do !== 'fence'
     const run = mayBeIdle ? 'runUnlessIdle' : 'run'
     answer = (await serial[run](key, operation, deadlineMs, name)) as SerialAnswer
@@ -285,7 +287,7 @@ export function expiring(
   return { ...value, expiryMs: keyspaces.givenExpiryOf(key, given, wallMs) }
 }
 
-/** Like `expiring`, but without the keyspace's default, for a value that ends in another way. */
+/** Like `expiring`, but without the keyspace's default, for a value that is removed otherwise. */
 export function expiringWithoutDefault(
   { ttlMs, ...value }: GivenValue,
   wallMs: number,

@@ -20,7 +20,7 @@ import {
 } from './key-operation'
 import type { NextValues } from './next-values'
 
-/** Limits the messages of one transaction. Each counts `MESSAGE_BYTES` besides its size. */
+/** Limits the bytes that a transaction publishes. `MESSAGE_BYTES` is added for each message. */
 const MESSAGES_BYTES_MAX = 64 * 1024 * 1024
 const MESSAGE_BYTES = 512
 
@@ -38,10 +38,11 @@ export interface AtomicKeys {
   update<Result>(key: Buffer, operation: KeyOperation<Result>): Result
   /**
    * Moves a value to another key of the same keyspace. This is the only way to move a large
-   * collection's header. The first of the collection's cells names the key that owns it, and must
-   * change in the same transaction, or the sweeper would remove the elements. The quota applies
-   * only if `from` is a hidden key.
-   * @param value The value that `from` has, or its next one. @throws as `update`.
+   * collection, whose key holds just a *header* that refers to the elements. The collection's first
+   * cell names the key that has the header. That cell must change in the same transaction, or the
+   * elements would be removed as garbage. The quota applies only if `from` is a hidden key, under
+   * which `Staging` has built the collection. @param value The value that `from` has, or its next
+   * one. @throws as `update`.
    */
   move(from: Buffer, to: Buffer, value: StoredValue): void
   /** Begins a large collection without elements, which `update` may then store under the key. */
@@ -90,7 +91,7 @@ export class TransactionKeys implements AtomicKeys {
     return versionIn(this.view.find(key))
   }
 
-  /** Compares with an earlier result of `versionOf`. It never waits for the next batch. */
+  /** Compares with an earlier `versionOf`, without waiting for an uncommitted change's stamp. */
   hasVersion(key: Buffer, version: string): boolean {
     return !this.view.isChanged(key) && this.versionOf(key) === version
   }
@@ -145,9 +146,10 @@ export class TransactionKeys implements AtomicKeys {
   }
 
   /**
-   * Records `key` as the owner in the first cell of a collection's generation. A generation that
-   * this transaction has created is skipped, because it gets its first cell later, with its final
-   * owner. Also, its id differs in each run, so each run would ask for a new key to read.
+   * Records `key` as the owner in the first cell of a *generation*, the cells of a large
+   * collection. A generation that this transaction has created is skipped, because it gets its
+   * first cell later, with its final owner. Also, its id differs in each run of the transaction, so
+   * each run would have to read another first cell.
    */
   private setOwner(generation: Generation, key: Buffer): void {
     if (this.view.elements!.hasCreated(generation)) return
@@ -156,7 +158,7 @@ export class TransactionKeys implements AtomicKeys {
 
   private change(key: Buffer, next: StoredValue | null, name: string = nameOf(key)): void {
     const isNew = this.view.change(key, next, name)
-    // No client can name a colocated key, so none waits for one.
+    // Colocated keys are internal. No client can name one, so no client waits for its change.
     if (isColocatedKey(key)) return
     if (isNew && !this.changed.has(name)) this.newKeys.push(key)
     this.changed.set(name, key)

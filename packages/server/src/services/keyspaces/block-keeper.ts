@@ -27,14 +27,16 @@ export interface BlockKeeperParts {
 }
 
 /**
- * Assigns each block of this node's partitions to the keyspace that the cluster map names. A block
- * is all partitions of one keyspace number. Numbers are reused, so a block may still hold the cells
- * and repair proofs of a purged keyspace: the node may have been down, or have crashed while it
- * removed them. When the map has another keyspace id for a block than the record on disk:
+ * Assigns each block of this node's partitions to the keyspace that the cluster map names. A
+ * *block* is all partitions of one keyspace number. A keyspace's id is unique, but numbers are
+ * reused. So a block may still hold the cells of a purged keyspace, and repair's *proofs* that
+ * their replicas agree: the node may have been down, or have crashed while it removed them. The
+ * node records each block's keyspace id on disk. When the map has another id for a block:
  *
- * 1. The node refuses all cells of the block, and forgets its repair cutoffs, proofs and Paxos
- *    promises. An old proof would let the store purge new tombstones that other replicas lack.
- * 2. It makes that durable, and drops the block's partitions from the store.
+ * 1. The node refuses all cells of the block, and forgets the block's repair cutoffs, proofs and
+ *    Paxos promises. An old proof would let the store purge new tombstones that other replicas
+ *    lack.
+ * 2. It saves that repair state, and drops the block's partitions from the store.
  * 3. It records the new id, and only then accepts cells with this id.
  *
  * Invariant: all cells of a block have the recorded id. After a crash the steps begin again.
@@ -86,7 +88,8 @@ export class BlockKeeper implements KeyspaceCells {
 
   /**
    * Removes Paxos promises for the keys of purged keyspaces. A round that began before the purge
-   * may still get such promises, and no cell can ever end them. Call this once a second.
+   * may still get such promises. They would stay for ever, because the cell that ends a promise is
+   * refused. Call this once a second.
    */
   liftPurgedPromises(): void {
     const { promises } = this.parts.local
@@ -113,7 +116,7 @@ export class BlockKeeper implements KeyspaceCells {
     this.parts.state.unproven.add(partition, stampMs(cell, at + CELL_STAMP_AT))
   }
 
-  /** Whether the block of this keyspace holds no cells of another one. */
+  /** Whether this keyspace's block accepts its cells, and so holds no cells of another keyspace. */
   isOpen(id: number): boolean {
     return id === 0 || this.open[keyspaceNumber(id)] === id
   }

@@ -16,10 +16,10 @@ import { SizeMeter, type SizeMeterParts } from './size-meter'
 const REST_FACTOR = 20
 /** A node measures for about this long when a client lists the sizes of keyspaces. */
 const LIST_MS = 300
-/** Nodes do not gossip tiny shares of a keyspace, which total at most this part of its quota. */
+/** Nodes do not gossip sizes so small that they total at most this fraction of the quota. */
 const NEGLECTED_SHARE = 0.001
 const ANSWER_MS = 4_000
-/** While clients write, shares that come with no heartbeat are fetched at this interval. */
+/** While clients write, other nodes' sizes are fetched this often, unless they are current. */
 const REFRESH_MS = 5_000
 
 export interface KeyspaceSizesParts extends Pick<SizeMeterParts, 'store' | 'cutoffs'> {
@@ -44,11 +44,11 @@ export class KeyspaceSizes {
   private members = 1
   /** The sums of the gossiped shares, if a request has needed them in this second. */
   private reported: ReadonlyMap<number, number> | undefined
-  /** By id: the keyspace's cell arrivals at its last sample. Cleared when `seen` changes. */
+  /** By keyspace id: how many cells had arrived at the last sample. Cleared when `seen` changes. */
   private readonly sampled = new Map<number, number>()
   /** The last view and its live members, which determine the partitions that this node leads. */
   private seen: { readonly view: ClusterView; readonly live: readonly boolean[] } | undefined
-  /** No sample is due until `allArrivals` changes, or until the wall clock reaches `untilMs`. */
+  /** No sample is due while `keeper.allArrivals` equals `arrivals`, until the time `untilMs`. */
   private exact: { readonly arrivals: number; readonly untilMs: number } | undefined
   private working: Promise<unknown> | undefined
   private listing: Promise<KeyspaceBytes> | undefined
@@ -149,7 +149,7 @@ export class KeyspaceSizes {
     const { clock } = this.parts.ports
     const ids = this.ids()
     const untilMs = clock.monotonicMs() + LIST_MS
-    // Listings must not keep a node measuring. Skip this one if too much rest is still due.
+    // Repeated listings must not keep a node busy. If much rest is still due, return the old sizes.
     if (this.restUntilMs > untilMs + LIST_MS * REST_FACTOR) return this.sharesOf(ids)
     for (let due = ids, rounds = 0; due.length > 0 && rounds < REST_FACTOR; rounds += 1) {
       while (this.working !== undefined) await this.working

@@ -8,17 +8,18 @@ export interface Measured {
   readonly expiryMs: number
 }
 
-/** Each new sample multiplies the weight of earlier samples in the growth rate by this. */
+/** When a sample is added, earlier samples keep this share of their weight in the estimate. */
 const KEPT_WEIGHT = 0.5
 
 /**
  * Estimates the live bytes in some partitions of one keyspace. Pure.
  *
  * A partition's last measurement is exact until a cell arrives or a value expires. Then the
- * partition is stale. Stale partitions are measured in random order, so a sample shows by how much
- * an average arriving cell changes the size: new keys add to it, overwrites do not, and deletes
- * lower it. That rate is applied to the other stale partitions. Partitions that were never measured
- * count as average. The result is exact once no partition is stale.
+ * partition is *stale*. Stale partitions are measured a few at a time, in random *samples*. A
+ * sample shows by how much an average arriving cell changes the size: new keys add to it,
+ * overwrites do not, and deletes lower it. That rate is applied to the other stale partitions.
+ * Partitions that were never measured count as average. The result is exact once no partition is
+ * stale.
  *
  * Rejected: the sizes of table files. They include overwritten and deleted values until the next
  * compaction, so a keyspace would stay above its quota after its keys were deleted.

@@ -8,21 +8,22 @@ import {
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
 
 /**
- * The rules for what a lease may do to a key. Each runs inside an atomic operation on the key.
+ * The rules for what a lease may do to a key. Each rule runs inside an atomic operation on the key.
  * Pure.
  *
- * A session is one period in which a program holds the lease. It has an even fencing token (fence)
- * F, which it stores with each key that it writes. `key-owner.ts` says how long a value belongs to
- * the session. The end of the session stores F + 1, which is above every write of the session and
- * below the fence of any later session. A *rewrite* restores a key when the holder retakes a lease
- * that it had lost.
+ * A *session* is one period in which a program holds the lease. It has a fencing token, the *fence*
+ * F, which is an even number and is stored with each key that the session writes. `key-owner.ts`
+ * says how long a value belongs to the session. The end of the session stores F + 1, which is above
+ * every write of the session and below the fence of any later session. A *rewrite* restores a key
+ * when the holder retakes a lease that it had lost.
  *
- * Another datacenter may have acknowledged a plain write that the key's home has not seen. That
- * write has taken the key from the lease. No client has asked for a session's end or for a rewrite,
- * so both lose to such a write (`Effect.yields`), as an expiry does.
+ * Another datacenter may have acknowledged a plain write that has not reached the datacenters in
+ * which these rules run. That write has taken the key from the lease. A session's end and a rewrite
+ * happen without a client's request, so both lose to such a write (`Effect.yields`), as an expiry
+ * does.
  *
- * Rejected: giving the tombstone the stamp of the value that it deletes. Watches and mirrors, also
- * those of released SDKs, expect a change to have a recent stamp.
+ * Rejected: when a session ends, giving each tombstone the stamp of the value that it deletes.
+ * Watches and mirrors, also those of released SDKs, expect a change to have a recent stamp.
  *
  * `hasOwners` says whether the cluster has `FeatureLevel.leaseOwners`.
  */
@@ -60,11 +61,11 @@ export const FenceRules = {
    * fence is above the fences of all other holders so far, so `write` would not protect their
    * values.
    *
-   * The lease's own values have the fence of a session in its record, because a session is removed
-   * only after its keys. A rewrite leaves all other values alone, since the program has not asked
-   * for the rewrite. A new write leaves a value alone if its fence is above that of the holder's
-   * first session.
-   * @param own The fences of the sessions in the lease's record.
+   * The lease's own values have the fence of a session that the lease's record lists, because a
+   * session is removed only after its keys. A rewrite leaves all other values alone, since the
+   * program has not asked for the rewrite. A new write leaves another value alone if that value's
+   * fence is above the fence of the holder's first session. @param own The fences of the sessions
+   * in the lease's record.
    */
   isOfAnother(
     key: Buffer,
@@ -79,9 +80,10 @@ export const FenceRules = {
   },
 
   /**
-   * Returns the current value, which a rewrite must keep, if the key has survived the lease's loss.
-   * Other clients' atomic operations keep the fence, and writing the old value would undo them.
-   * @param earlier The fences of this holder's sessions.
+   * Returns the current value if the key has survived the lease's loss. A rewrite must keep that
+   * value: other clients' atomic operations may have changed it without changing the fence, and
+   * writing the old value would undo their changes. @param earlier The fences of this holder's
+   * sessions.
    */
   keptValue(key: Buffer, keyState: KeyState, earlier: readonly Moment[]): StoredValue | undefined {
     const { value, fence } = keyState
@@ -90,10 +92,10 @@ export const FenceRules = {
   },
 
   /**
-   * The rule for the end of a session. A key without a value gets the higher fence too, so that it
-   * refuses a write that is still in flight. Another writer's value must keep its fence, so such a
-   * late write can still replace it. The `LeaseKeeper` therefore applies this rule again once no
-   * write can be in flight. The result is whether a value was deleted.
+   * The rule for the end of a session. A key without a value also gets F + 1, so that it refuses a
+   * write of the session that is still in flight. A key with another writer's value must keep its
+   * fence, so such a late write can still replace that value. The `LeaseKeeper` therefore applies
+   * this rule again once no write can be in flight. The result is whether a value was deleted.
    */
   end(keyState: KeyState, fence: Moment, hasOwners: boolean): Effect {
     const ended = FenceRules.afterEnd(fence)

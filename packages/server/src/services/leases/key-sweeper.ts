@@ -14,10 +14,14 @@ import type { SerialService } from '../../replication/paxos/serial-service'
 import { FenceRules } from './fence-rules'
 import type { LeaseStore } from './lease-store'
 
-/** The time limit for sweeping one key. It includes the work on other keys of the same batch. */
+/** The time limit for deleting one key, including work on other keys of its batch. */
 const KEY_MS_MAX = 4_000
 
-/** Deletes the keys of ended lease sessions. A second pass catches writes that were in flight. */
+/**
+ * Deletes the keys of ended lease sessions. A session is one period in which a lease is held, and
+ * its fence is its fencing token. A first pass over the session's keys deletes them. A second pass
+ * catches the writes that were in flight during the first.
+ */
 export class KeySweeper {
   /** How many values this sweeper has deleted. */
   deleted = 0
@@ -64,7 +68,7 @@ export class KeySweeper {
     return this.forEachKey(session, isOver, work, true)
   }
 
-  /** Changes nothing. @throws unless every key that may still be the session's is writable. */
+  /** Checks, without a change, that the keys still open to the session are writable. */
   probe(session: LeaseSession, isOver: () => boolean): Promise<void> {
     return this.forEachKey(session, isOver, async (key, deadlineMs) => {
       const isOpen = await this.isOpen(key, session, deadlineMs)
@@ -105,7 +109,7 @@ export class KeySweeper {
 
 /** The bounds of the window: how many keys are worked on at a time, over all leases. */
 export const WAVE_KEYS = { min: 128, max: 512 }
-/** A key slower than this halves the window, so heartbeats get through. Faster keys widen it. */
+/** A slower key halves the window, to let lease heartbeats through. Faster keys widen it. */
 const SLOW_MS = 300
 
 export interface KeyPass {
@@ -131,8 +135,8 @@ interface Queued extends KeyPass {
  * in the same event loop turn, so they share their messages and disk syncs. The passes take turns
  * key by key, so a large lease does not delay small ones. Callers bound the number of passes.
  *
- * Rejected: beginning a key whenever another has ended. The operations would then drift apart, and
- * each would need its own messages.
+ * Rejected: beginning the next key as soon as any one key is done. The operations would then drift
+ * apart, and each would need its own messages.
  */
 export class KeyWaves {
   /** The passes that have keys to begin, in the order of their turns. */
@@ -221,7 +225,7 @@ export interface SweepPeer {
   sweep(call: { readonly ends: readonly SweptKey[] }): Promise<readonly boolean[]>
 }
 
-/** How long another node gets to delete its share of the keys. Then this node deletes them. */
+/** How long another node gets for its share of keys, before this node deletes them itself. */
 export const SHARE_MS_MAX = 2_000
 /** A call to another node costs more than it saves for fewer keys than this. */
 const SHARE_KEYS_MIN = 8

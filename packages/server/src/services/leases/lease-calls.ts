@@ -60,9 +60,10 @@ import { bytesValue, type LeaseStore } from './lease-store'
 const WRITES_OF_ONE_CALL = 128
 const LISTED_MAX = 1_000
 /**
- * When a client outside the home datacenters releases a lease, plain writes of the lease's keys are
- * first sent to the home, and the keys' deletes are then brought back. This is done for at most
- * this many keys. The other keys are replicated as usual.
+ * When a client outside the keyspace's home datacenters releases a lease, this node takes two extra
+ * steps. First it sends local plain (non-atomic) writes of the lease's keys to the home. Afterwards
+ * it copies the keys' deletes back from the home. It does so for at most this many keys. The other
+ * keys are replicated as usual.
  */
 const RETURNED_KEYS_MAX = 1_000
 
@@ -79,7 +80,7 @@ export interface SharedParts {
 export class LeaseCalls {
   /** Whether the keyspace is known to have had a lease. */
   isInUse = false
-  /** The map epoch at which `IN_USE_KEY` was last found. A later map may have lost its replicas. */
+  /** The map's epoch when `IN_USE_KEY` was last found. A new map may lose the key's replicas. */
   private markedEpoch: number | undefined
 
   constructor(
@@ -110,7 +111,7 @@ export class LeaseCalls {
         this.carryOut(call, untilMs),
       )
     if (method === 'lease-take') return inHome()
-    // Clients at a LOCAL level must find the changes in their own datacenter afterwards.
+    // A client with a LOCAL consistency level must find the changes in its own datacenter.
     const homeRequest = { level: levelIn(params), deadlineMs: untilMs, mayRunElsewhere: true }
     if (method === 'lease-release') {
       const changedBy = (deleted: unknown) => deleted as Buffer[]
@@ -134,7 +135,7 @@ export class LeaseCalls {
     return this.write(parseWriteParams(params, this.node.settings.valueBytesMax), untilMs, user)
   }
 
-  /** Caps the time of heartbeats and writes. `LeaseKeeper` relies on that for its last sweep. */
+  /** Caps the deadline of heartbeats and writes, so `LeaseKeeper` knows when none is in flight. */
   private limited(method: LeaseMethod, deadlineMs: number): number {
     if (method === 'lease-take' || method === 'lease-release') return deadlineMs
     return Math.min(deadlineMs, this.store.nowMs() + LEASE_CALL_MS_MAX)
@@ -164,8 +165,8 @@ export class LeaseCalls {
 
   /**
    * Writes `IN_USE_KEY`, which tells nodes to run a `LeaseKeeper`, also after a restart.
-   * @throws CassioError CASSIO_REFUSED if an older member might show the hidden keys to its
-   * clients.
+   * @throws CassioError CASSIO_REFUSED if a member may run a release without leases. Such a member
+   * would show the leases' internal keys to its clients.
    */
   private async enable(deadlineMs: number): Promise<void> {
     const { keyService, view } = this.node
@@ -211,9 +212,11 @@ export class LeaseCalls {
     const { fence, writes, token, firstFence, isRepeat = false } = params
     const record = await this.listKeys(params, deadlineMs, user)
     const listedAt = momentOf(store.serial.newToken())
-    const own = record.map((session) => session.fence)
+    const recordFences = record.map((session) => session.fence)
     const holder = holderOf(heldSession(record)!)
-    const earlier = record.filter((each) => holderOf(each) === holder).map((each) => each.fence)
+    const holderFences = record
+      .filter((each) => holderOf(each) === holder)
+      .map((each) => each.fence)
     const { hasOwners } = store
     const fenced: number[] = []
     const options = { tokens: [token], isRepeat }
@@ -229,13 +232,13 @@ export class LeaseCalls {
       }
       const operation = (keyState: KeyState, stamp: StampText) => {
         // A busy key's Paxos ballot, and so this stamp, may date from before `listKeys`. Then retry
-        // with a later stamp: restoring a backup relies on the record listing a key before the
-        // stamp of its first write.
+        // with a later stamp. Restoring a backup relies on this order: the record lists a key
+        // before the stamp of the session's first write to that key.
         if (keyState.fence !== fence && momentOf(stamp) < listedAt) return { result: 'again' }
         if (firstFence === undefined) return withinQuota(keyState, next)
-        if (FenceRules.isOfAnother(key, keyState, own, firstFence, isRewrite))
+        if (FenceRules.isOfAnother(key, keyState, recordFences, firstFence, isRewrite))
           return { result: false }
-        const kept = wasStored ? FenceRules.keptValue(key, keyState, earlier) : undefined
+        const kept = wasStored ? FenceRules.keptValue(key, keyState, holderFences) : undefined
         return withinQuota(keyState, kept ?? next)
       }
       let result: unknown = 'again'
@@ -350,7 +353,7 @@ export class LeaseCalls {
   }
 }
 
-/** How long heartbeats gather in a group. After 50 ms a client would ping the silent node. */
+/** How long heartbeats gather. It stays below 50 ms, after which a waiting client pings. */
 const GATHER_MS = 15
 
 /**

@@ -1,14 +1,14 @@
-/** If the `LeaseKeeper`'s own heartbeats pause this long, lease holders' may have failed too. */
+/** If a `LeaseKeeper` writes no heartbeat for this long, lease holders may be unable to, too. */
 const OWN_HEARTBEAT_LATE_MS = 2_500
 /** The bounds of the time between two reads of a heartbeat. A lease may end this much late. */
 const READ_EVERY_MS = { min: 250, max: 2_000 }
-/** A heartbeat is overdue after this share of the time to live. Holders send one every third. */
+/** A heartbeat is overdue after this share of the time to live (TTL). Holders send 3 per TTL. */
 const OVERDUE_SHARE = 0.5
 /** With fewer leases than this, a silent majority does not indicate a network fault. */
 const MANY_LEASES = 10
-/** The most extra time that leases get if most are silent. It delays removing dead programs. */
+/** The most extra time that leases get if most of them are silent. Dead holders get it too. */
 const MANY_SILENT_MS_MAX = 5_000
-/** Each key of an overdue lease shortens that time, so all keys are gone 15 s after the TTL. */
+/** Each overdue lease's key takes this off the extra time, so all are deleted by TTL + 15 s. */
 const MS_PER_KEY = 0.2
 
 /** What the `LeaseKeeper` knows about the heartbeats of one session of a lease. */
@@ -28,16 +28,17 @@ export interface Liveness {
  * Decides when a lease's session has been silent for its time to live. All times come from the
  * monotonic clock of the `LeaseKeeper` that reads the heartbeats, so no wall clock matters. Pure.
  *
- * Safety: a session is over only if two reads return the same heartbeat, and the second began
- * `ttlMs` after the first ended. That heartbeat was sent before the first read ended, and no later
- * heartbeat was acknowledged before the second began. So the holder already knows from its own
- * clock that the lease may be lost.
+ * Safety: a session is over only if two reads return the same heartbeat, and the second read began
+ * `ttlMs` after the first read ended. That heartbeat was sent before the first read ended, and no
+ * later heartbeat was acknowledged before the second began. So the holder already knows from its
+ * own clock that the lease may be lost.
  *
  * The other rules keep the keys of live programs through a fault of the cluster, until the programs
  * have taken their leases again. A session's time to live starts over
  *
  * - when the keeper's own heartbeat is late, because other heartbeats cannot have arrived either;
- * - when its heartbeat cannot be read or written, because only its partition may be at fault.
+ * - when the session's heartbeat cannot be read or written, because its partition may be failing
+ *   while the rest of the cluster works.
  *
  * If most leases are overdue together, the network is the likely cause, so they get extra time.
  */

@@ -20,18 +20,18 @@ export interface LeaseKeeperPorts {
   readonly repeatedLines: RepeatedLines
 }
 
-/** One period in which a lease is held, as `LeaseKeeper` tracks it. Keys are read on demand. */
+/** A session: one period in which a lease is held. Its keys are read only when needed. */
 interface TrackedSession {
   readonly name: string
   readonly fence: Moment
   /** Set while the session is held. */
   liveness: Liveness | undefined
-  /** When the keeper learnt that the session has ended or was replaced. */
+  /** When the keeper learnt that the session has ended or was replaced by a new session. */
   endedAtMs: number
   /** For a replaced session: since when its successor has been able to write all its keys. */
   writableSinceMs?: number | undefined
   isReplaced: boolean
-  /** Whether this keeper has begun, and has finished, the first sweep that deletes the keys. */
+  /** Whether this keeper has begun (`isBegun`) and finished (`isSwept`) the first sweep. */
   isBegun: boolean
   isSwept: boolean
   /** When its next step is due; Infinity during a step. */
@@ -44,7 +44,7 @@ const OWN_HEARTBEAT_MS = 1_000
 const POLL_MS = 2_000
 const CALL_MS = 1_500
 const RETRY_MS = 1_000
-/** How many heartbeats or records are read at a time, and how many sessions are swept. */
+/** How many heartbeats or records are read at a time. */
 const READS_AT_A_TIME = 256
 const SWEEPS_AT_A_TIME = 128
 /**
@@ -55,15 +55,16 @@ const TAKEOVER_MS = 5_000
 const IN_FLIGHT_MS = LEASE_CALL_MS_MAX + 1_000
 
 /**
- * Ends a keyspace's leases whose holders have fallen silent, and deletes their keys. One keeper is
- * the leader, and another is its standby. A lease's record lists its sessions, one for each time
- * that the lease was taken.
+ * Ends a keyspace's leases whose holders have fallen silent, and deletes their keys. Of the nodes'
+ * keepers, one is the leader, and another is its standby. A lease's record lists its sessions, one
+ * for each time that the lease was taken.
  *
  * 1. The keeper writes a heartbeat of its own every second (`KeeperElection`).
  * 2. It finds new sessions (`RecordFinder`), and polls the heartbeat of each held session.
- * 3. When `LeaseExpiry` says that a session is over, it marks the session as ended in the record.
+ * 3. When `LeaseExpiry` says that a session is over, the keeper marks it as ended in the record.
  *    Nodes refuse the session's heartbeats and writes from then on.
- * 4. It deletes the keys of each session that has ended or was replaced (`FenceRules.end`).
+ * 4. It sweeps (deletes) the keys of each session that has ended or was replaced
+ *    (`FenceRules.end`).
  * 5. Once no write of the session can be in flight, it repeats step 4 and removes the session.
  *
  * Every step may be repeated, also by another keeper. The standby changes nothing.
@@ -109,7 +110,7 @@ export class LeaseKeeper {
     return this.election.role === 'leader' && !this.closed
   }
 
-  /** How many leases it has in memory. */
+  /** How many leases this keeper tracks. */
   get size(): number {
     return this.leases.size
   }
@@ -158,7 +159,7 @@ export class LeaseKeeper {
     const { election, leases } = this
     const { role } = election
     await election.heartbeat()
-    // Keepers do not announce their own changes of records, so a new role needs a full scan.
+    // A keeper is not told of records that another keeper has changed, so rescan in a new role.
     if (election.role !== role) this.finder.reset()
     if (this.isLeader && role !== 'leader') {
       const { keyspaceId } = this.store
@@ -166,7 +167,7 @@ export class LeaseKeeper {
     }
     if (election.role !== 'none') this.onOwnHeartbeat(this.store.nowMs())
     else for (const name of [...leases.keys()]) this.follow(name, [])
-    // A failed report must not delay the next heartbeat, which reports again.
+    // Report whether the lease limit is reached. Do not wait: the next heartbeat reports again.
     if (this.isLeader) this.limit.report(this.deadlineMs()).catch(() => {})
     // Be due half a tick early, because the tick's timer may fire a little early.
     return beganMs + OWN_HEARTBEAT_MS - TICK_MS / 2
@@ -337,10 +338,10 @@ export class LeaseKeeper {
   }
 }
 
-/** The standby also tracks holders' heartbeats, so their timeouts survive a change of leader. */
+/** A standby also tracks holders' heartbeats, so it can take over without restarting TTLs. */
 export type KeeperRole = 'leader' | 'standby' | 'none'
 
-/** How long a role's key must stay unchanged before the standby or another node takes over. */
+/** How long a role's key must stay unchanged before a standby, or any other node, takes over. */
 const TAKEOVER_AFTER_MS = { standby: 2_000, others: 4_000 }
 
 /** The key of a role, and its last change as this node has seen it. */
@@ -398,8 +399,8 @@ export class KeeperElection {
       return value === undefined || value.bytes.equals(id) || !mustWait()
     }
     if (!isHeld) {
-      // Read first: a Paxos round would compete with the role holder's heartbeats. The read often
-      // finds replicas that disagree, while such a heartbeat is being written.
+      // Read first: a Paxos round would compete with the role holder's heartbeats. While one of
+      // those is being written, the replicas often disagree, and the read returns undefined.
       const found = await store.serial.lookUp(key, beganMs + CALL_MS)
       if (found === undefined ? mustWait() : !isFree(found)) return false
     }

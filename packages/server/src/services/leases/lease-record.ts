@@ -50,7 +50,7 @@ export function withSession(record: LeaseRecord, session: LeaseSession): LeaseRe
   return record.map((each) => (each.fence === session.fence ? session : each))
 }
 
-/** Adds keys, and removes those in `forget`. Returns the same object if nothing changes. */
+/** Adds keys. Drops `forget.keys` if `forget.sequence` is new. Returns `session` if unchanged. */
 export function withKeys(
   session: LeaseSession,
   added: readonly Buffer[],
@@ -66,8 +66,9 @@ export function withKeys(
   return { ...session, sequence, keys: packSessionKeys([...keys.values()]) }
 }
 
-// The hidden keys of leases consist of `LEASE_KEY_PREFIX`, a letter for the kind, and the rest.
-// They are given here as in keyspace 0; `LeaseStore` adds the prefix of its keyspace.
+// Leases store their own state in keys that are hidden from clients. Such a key consists of
+// `LEASE_KEY_PREFIX`, a letter for the kind of key, and the rest. The keys below are those of
+// keyspace 0; `LeaseStore` adds the prefix of its keyspace.
 
 /** The key of a lease's record. Given the start of a name, it returns a prefix for scans. */
 export function recordKeyOf(name: string): Buffer {

@@ -23,7 +23,7 @@ interface KeyspaceLeases {
   readonly store: LeaseStore
   readonly limit: LeaseLimit
   readonly calls: LeaseCalls
-  /** Only nodes in the keyspace's home have one. */
+  /** Only set on nodes in the keyspace's home datacenters. */
   keeper?: LeaseKeeper | undefined
 }
 
@@ -45,7 +45,7 @@ export class LeaseService {
   private readonly shared: SharedParts
   /** By keyspace id. */
   private readonly keyspaces = new Map<number, KeyspaceLeases>()
-  /** How many leases were ended by keepers that have been closed since. */
+  /** How many leases were ended by keepers that are now closed. */
   private endedBefore = 0
 
   constructor(
@@ -155,7 +155,7 @@ export class LeaseService {
     return this.node.coordinator.shared.keyspaces.refusalById(id) === undefined
   }
 
-  /** While the home moves, partitions have different homes. `IN_USE_KEY`'s partition decides. */
+  /** Whether this node is in the keyspace's home. While the home moves, `IN_USE_KEY` decides. */
   private isAtHome(store: LeaseStore): boolean {
     const { view } = this.node
     return !view.hasDatacenters || isAtHome(view, store.whole(IN_USE_KEY))

@@ -44,7 +44,7 @@ export interface RecordScan {
 const PAGE_CELLS = 2_000
 const NOTHING = Buffer.alloc(0)
 
-/** Reads and changes the hidden keys of a keyspace's leases. It throws the errors of requests. */
+/** Reads and changes the hidden keys that store a keyspace's leases. Failed requests throw. */
 export class LeaseStore {
   constructor(
     private readonly node: NodeContext,
@@ -78,9 +78,9 @@ export class LeaseStore {
   }
 
   /**
-   * Like `read`, but it does not wait for changes in progress that keep the session with this fence
-   * held. Only that session's state and user are reliable in the result. A session that has ended
-   * is never held again.
+   * Like `read`, but it does not wait for a change in progress if the session with this fence is
+   * held both before and after the change. Only that session's state and user are reliable in the
+   * result. A session that has ended is never held again.
    */
   async readWhileHeld(name: string, fence: Moment, deadlineMs: number): Promise<LeaseRecord> {
     const recordIn = ({ value }: KeyState) => decodeLeaseRecord(value?.bytes)
@@ -154,9 +154,9 @@ export class LeaseStore {
 
   /**
    * Tells the keepers that a record has changed, by changing one of the `NOTICE_KEYS`. The write is
-   * atomic, because a plain write from a slower clock would leave the stamp as it is. If a key has
-   * no majority, the next key is used. Nodes begin with different keys, because competing Paxos
-   * rounds are slow over a long link.
+   * atomic, because a plain write from a slower clock would leave the stamp as it is. If a majority
+   * of a key's replicas is unavailable, the next key is used. Nodes begin with different keys,
+   * because competing Paxos rounds are slow over a long link.
    */
   async notify(deadlineMs: number): Promise<void> {
     const operation = () => ({ next: bytesValue(NOTHING), result: null })
@@ -226,7 +226,7 @@ export interface RecordFollower {
   onRecord(name: string, record: LeaseRecord): void
 }
 
-/** How often to scan without a notice, to find the records of calls that failed halfway. */
+/** How often to scan even without a `notify`: a call may fail between its change and `notify`. */
 const UNPROMPTED_SCAN_MS = 60_000
 const CALL_MS = 1_500
 
@@ -251,7 +251,7 @@ export class RecordFinder {
     private readonly follower: RecordFollower,
   ) {}
 
-  /** Makes the next `poll` scan, and report the leases that the follower lacks. */
+  /** Makes the next `poll` run a scan, which reports the leases that the follower lacks. */
   reset(): void {
     this.resets += 1
     this.complete = undefined
@@ -266,7 +266,7 @@ export class RecordFinder {
     if (isSame && atMs - complete.atMs < UNPROMPTED_SCAN_MS) return
     // A scan without a notice is not repeated if it fails: the nodes may be overloaded.
     this.complete = isSame ? { ...complete, atMs } : undefined
-    // If a partition has no majority, scan at ONE. That only finds names; records are read again.
+    // If the QUORUM scan fails, scan at ONE. Scans only find names; `reread` reads the records.
     const quorumStamps = await this.stampsOfRecords('QUORUM').catch(() => undefined)
     await this.reread(quorumStamps ?? (await this.stampsOfRecords('ONE')))
     const isCompleteScan =

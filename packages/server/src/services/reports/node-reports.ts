@@ -132,7 +132,7 @@ export class NodeReports {
     }
   }
 
-  /** Call this once a second. @param lateMs How long timers have to wait for other work. */
+  /** Call this once a second. @param lateMs The delay of the event loop. */
   tick(nowMs: number, lateMs: number): void {
     const { counts } = this.loopDelays
     const bucket = bucketOf(lateMs)
@@ -154,7 +154,7 @@ export class NodeReports {
     this.health.noteJoin(address, reason, this.parts.time.nowMs)
   }
 
-  /** The addresses of the members that report keys with a reserved prefix. */
+  /** The addresses of the members that report leftovers: keys whose prefix is reserved. */
   withLeftovers(): string[] {
     const problems = this.health.problems(this.parts.time.nowMs)
     return problems.filter(({ kind }) => kind === 'reserved-keys').map(({ node }) => node)
@@ -238,7 +238,8 @@ export class NodeReports {
 
   /**
    * The latest slow requests of all live members, the latest first.
-   * @returns also the addresses of the members that have not answered, or have an earlier release.
+   * @returns also `missing`: the members that have not answered, or run a release without this
+   * call.
    * @throws like `trafficOfAll`.
    */
   async slowRequestsOfAll() {
@@ -277,7 +278,7 @@ export class NodeReports {
     )
   }
 
-  /** By the name of each other datacenter: the bytes exchanged with its nodes since the start. */
+  /** The bytes exchanged with each other datacenter since this node started, by its name. */
   remoteTraffic(): ReadonlyMap<string, Traffic> {
     const { view } = this.parts.membership
     return this.parts.peerTraffic.sumBy((nodeId) => {
@@ -329,7 +330,7 @@ function knownFields(report: unknown): typeof UNKNOWN_TRAFFIC | NodeTraffic {
 const NO_PARTITIONS: PartitionStates = Object.freeze({ whole: 0, degraded: 0, unavailable: 0 })
 const NO_TRAFFIC: Traffic = Object.freeze({ sentBytes: 0, receivedBytes: 0 })
 
-/** Sums a node's status up by datacenter, sorted by name. Pure. */
+/** Returns one summary of the status for each datacenter, sorted by name. Pure. */
 function datacenterStatuses(
   { nodeId, members, hints, scheme = [] }: NodeStatus,
   partitions: ReadonlyMap<string, PartitionStates>,

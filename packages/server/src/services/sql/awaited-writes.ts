@@ -17,17 +17,17 @@ import type { NodeView, SqlRequest } from './node-view'
 
 /**
  * Implements the SQL option `after` on nodes outside the home datacenters. The option makes a query
- * see earlier writes. A view (a node's SQLite copy of the tables) normally takes its freshness as
- * proof that it has a write. But a view that follows only its own datacenter counts as fresh even
- * without the writes that have not arrived there. So, for each write that `after` names by a token:
+ * see earlier writes, each named by a token. A view (a node's SQLite copy of the tables) normally
+ * assumes that it has a write if it has caught up since that write. But a view that follows only
+ * its own datacenter can catch up while the write has not yet arrived there. So, for each token:
  *
  * 1. If the view can prove that it has the write, nothing crosses the link to the home.
- * 2. Otherwise the write's keys are *fetched*. They are read in the home at LOCAL_QUORUM, which
- *    stores them in this datacenter. Then the view rereads them, because a watch does not report an
- *    old change that a Paxos round has written again.
+ * 2. Otherwise the keys that the token lists are *fetched*. They are read in the home at
+ *    LOCAL_QUORUM, which stores them in this datacenter. Then the view rereads them, because a
+ *    watch does not report an old change that a Paxos round has written again.
  * 3. If the token lists no keys, every key is fetched whose version in the home is missing from the
- *    view (`home-changes`). A view forgets deleted rows, so it lacks all old tombstones. To save
- *    reads, a version that this datacenter already has is not read in the home.
+ *    view (`home-changes`). That includes all old tombstones, because a view forgets deleted rows.
+ *    To save reads, a version that this datacenter already has is not read in the home.
  *
  * Afterwards the write is in this datacenter's replicas, so later queries see it too: without
  * `after`, while the link is cut, and in a new view.
@@ -130,7 +130,7 @@ export class AwaitedWrites {
 
   /**
    * @param nextDeadlineMs Returns the deadline of a step that begins now.
-   * @param remote Those of the keys that must be read in the home.
+   * @param remote The keys to read in the home. The view then rereads all of `keys`.
    */
   private async fetch(
     keys: readonly Buffer[],

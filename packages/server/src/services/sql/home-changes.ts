@@ -19,15 +19,15 @@ const WAIT_MS = 1_000
 const BACKLOG_BYTES_MAX = 1024 * 1024
 
 /**
- * Reports each SQL key's version in the home datacenters: first by a scan, then by a watch. After a
- * gap in the watch it scans again. It stores no keys, and resumes after a failure.
+ * Reports each SQL key's version in the home datacenters: first by a scan, then by a watch. If the
+ * watch has missed changes (a gap), it scans again. It stores no keys, and resumes after a failure.
  *
- * The scan includes tombstones and expired cells, because a datacenter that lacks a row's delete
- * may still get the row from a hint.
+ * The scan includes tombstones and expired cells. A datacenter that lacks a row must still learn of
+ * the row's delete, because a hint may bring the row later.
  */
 export class HomeChanges {
   private watcher: Watcher | undefined
-  /** Where the scan continues. Undefined if it has ended, and no gap has come since it began. */
+  /** Where the scan continues. Undefined once it has ended, until a gap restarts it. */
   private cursor: ScanCursor | undefined
   /** The changes that were taken from the watcher, and not passed on yet. */
   private taken: Buffer[] = []
@@ -37,15 +37,15 @@ export class HomeChanges {
   private next: Promise<void> | undefined
   private isClosed = false
 
-  /** @param onCells Gets packed cells without values. If it fails, it later gets them again. */
+  /** @param onCells Gets packed cells without values. If it throws, they are passed again. */
   constructor(
     private readonly node: NodeContext,
     private readonly onCells: (cells: Buffer) => Promise<void>,
   ) {}
 
   /**
-   * Resolves when `onCells` has had every write that is acknowledged by now, or a later version.
-   * Calls that come during a round share the next one.
+   * Resolves when `onCells` has received every write that is acknowledged by now, or a later
+   * version of its key. Calls that come during a round share the next round.
    * @throws CassioError; the errors of `onCells`.
    */
   catchUp(): Promise<void> {

@@ -36,7 +36,7 @@ export interface SqlRequest {
   readonly deadlineMs: number
 }
 
-/** Gets the events of a subscription. The first may come before `follow` has returned. */
+/** Gets a subscription's events. The first may come before `NodeView.follow` has returned. */
 export interface SqlListener {
   onEvent(event: Encoded): void
   /** The subscription has ended for this reason. */
@@ -78,8 +78,8 @@ const CLOSE_MS = 1_000
 
 /**
  * The node's side of a view, the SQLite copy of all SQL tables that runs on a worker thread. The
- * node answers each request by its deadline, even if the thread is busy. After its answer, a write
- * can no longer begin a commit, so `applied: 'none'` in an error is certain.
+ * node answers each request by its deadline, even if the thread is busy. Once the node has answered
+ * a write, that write can no longer begin a commit, so `applied: 'none'` in an error is certain.
  */
 export class NodeView {
   /** Resolves when the thread has ended. */
@@ -144,7 +144,8 @@ export class NodeView {
 
   /**
    * Subscribes. The subscription ends if the caller loses the permissions that it needs.
-   * @returns undefined if there is nothing to resume. @throws CassioError.
+   * @returns undefined if `method` is 'resume' and there is nothing to resume.
+   * @throws CassioError.
    */
   async follow(
     method: SubscribeMethod,
@@ -163,7 +164,7 @@ export class NodeView {
       }
     }
     const unfollow = login.permissions.isRoot ? () => {} : login.follow(recheck)
-    // The parameters may be large, and only the view needs them.
+    // Do not keep the parameters: they may be large, and only the thread needs them.
     this.followed.set(id, { request: { ...request, params: undefined }, listener, unfollow })
     const close = () => void this.forget(id)
     try {
@@ -329,6 +330,7 @@ export class NodeView {
     for (const id of [...this.pending.keys(), ...this.followed.keys()]) this.end(id, error)
   }
 
+  /** Removes a request from `pending` and returns it. The caller resolves or rejects it. */
   private settle(id: number): Pending | undefined {
     const request = this.pending.get(id)
     this.pending.delete(id)

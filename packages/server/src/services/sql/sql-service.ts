@@ -43,10 +43,11 @@ const REQUEST_METHODS = {
  *   that its option `after` names.
  * - `feeds` carries events to the SDK, and `unsent-output` limits what clients leave unread.
  *
- * Outside the home datacenters, a node with a LOCAL consistency level answers queries from a view
- * of its own datacenter. Writes get a second view, which follows the home. A unique index relies on
- * every writer having seen the home's schema within a lease period. The local view cannot ensure
- * that, because it looks fresh even while it is cut off.
+ * Outside the home datacenters, a node with a LOCAL consistency level answers queries from a local
+ * view, which follows its own datacenter. Writes get a second view, which follows the home. The
+ * reason: adding a unique index relies on every writer having seen the home's schema within the
+ * last `SCHEMA_LEASE_MS`. The local view cannot ensure that, because it looks fresh even while it
+ * is cut off from the home.
  */
 export class SqlService {
   writesInFlight = 0
@@ -104,7 +105,7 @@ export class SqlService {
     const isWrite = method === 'write' || method === 'applySchema'
     if (method === 'planSchema' || method === 'applySchema') checkSchemaChange(login, what)
     else checkReads(login, what, params)
-    // Do this for writes too: the SDK sends each `after` token to a node only once, in any call.
+    // Fetch the writes that `after` names, even for a write: the SDK sends a node each token once.
     const local = this.mayLack(request) ? await this.awaited.bring(request) : undefined
     const level = local && ConsistencyLevel.LOCAL_QUORUM
     if (!isWrite) return (await this.open(level).ask(method, local ?? request)).answer
@@ -131,7 +132,7 @@ export class SqlService {
     return this.open(level).follow(method, local ?? request, listener)
   }
 
-  /** Returns a queue that counts against the node's limit. The caller must finally empty it. */
+  /** Returns a queue for unsent output, limited node-wide. The caller must empty it in the end. */
   unsent<Item>(): UnsentOutput<Item> {
     return new UnsentOutput(this.total)
   }

@@ -10,8 +10,8 @@ import type { ManifestState } from '../../manifest/format'
 import { TableKind } from '../../table/table-info'
 
 /**
- * Free space is measured after this many written bytes, or after this share of the reserve (the
- * space that is kept free) if that is less.
+ * The reserve is the disk space that is kept free. Free space is measured after this many written
+ * bytes, or after `MEASURE_EVERY_SHARE` of the reserve if that is less.
  */
 const MEASURE_EVERY_BYTES_MAX = 8 * 1024 * 1024
 const MEASURE_EVERY_SHARE = 1 / 8
@@ -19,11 +19,11 @@ const MEASURE_EVERY_SHARE = 1 / 8
 const MEASURE_EVERY_MS = 1_000
 /** `freeBytes` starts a new measurement when the last one is older than this. */
 const FREE_BYTES_AGE_MS = 10_000
-/** Without a reserve, a disk stops counting as full once it has this much free space. */
+/** If the reserve is 0, a disk stops counting as full once it has this much free space. */
 const FREE_BYTES_MIN = 1024 * 1024
 /** Deletes may not use this share of the reserve: flushes and merges need it to free space. */
 const KEPT_SHARE = 1 / 4
-/** On a full disk a merge may always use this share of the free space to move values. */
+/** On a full disk, a merge may always use this share of the free space for value files. */
 const HEADROOM_SHARE = 1 / 4
 
 export interface SpacePorts {
@@ -48,7 +48,7 @@ export class DiskSpaceMonitor {
   /** Bytes that removals may still use while the disk is full. */
   private forRemovals = 0
   private sinceMeasured = 0
-  /** The sum of all amounts passed to `spend`, and the last one, which may not be on disk yet. */
+  /** The sum of the bytes passed to `spend`. The last amount may not be on disk yet. */
   private spentBytes = 0
   private lastSpentBytes = 0
   private measuredBytes: number | undefined
@@ -86,17 +86,15 @@ export class DiskSpaceMonitor {
   }
 
   /**
-   * Free bytes of the disk when last measured; undefined when the system does not report them.
-   * Measures again if that was long ago.
+   * Free bytes of the disk when last measured; undefined if the file system does not report them.
+   * Starts a new measurement if the last one is old.
    */
   get freeBytes(): number | undefined {
     if (this.ports.clock.monotonicMs() - this.measuredMs >= FREE_BYTES_AGE_MS) void this.measure()
     return this.measuredBytes
   }
 
-  /**
-   * Bytes of values that a merge may move before it frees any, according to the last measurement.
-   */
+  /** How many bytes of values a merge may copy to new files before it frees any space. */
   get headroomBytes(): number {
     const { reserveBytes, full, measuredBytes } = this
     if (measuredBytes === undefined) return full ? 0 : Number.POSITIVE_INFINITY
@@ -133,7 +131,7 @@ export class DiskSpaceMonitor {
       const free = await this.ports.disk.freeBytes(this.directory)
       this.measuredBytes = free
       const reserve = this.reserveNow()
-      // A full disk must exceed the reserve by a margin, so that the state does not flap.
+      // A disk stays full until its free space is well above the reserve, to avoid flapping.
       const enough = this.full ? Math.max(reserve * 1.25, FREE_BYTES_MIN) : reserve
       const keptBytes = (this.reserveBytes || FREE_BYTES_MIN) * KEPT_SHARE
       this.forRemovals = free - keptBytes - (this.spentBytes - writtenBytes)
@@ -184,7 +182,7 @@ export class DiskSpaceMonitor {
   private async measureAgain(): Promise<void> {
     this.timer = undefined
     await this.measure()
-    // Called here and not after each measurement, since `onFull` may cause measurements itself.
+    // `onFull` may start a measurement, so calling it after every measurement could loop.
     if (this.full && !this.closed) this.onFull()
   }
 

@@ -4,7 +4,7 @@ import type { StagingMemory } from '../flush/staging'
 import type { CellCache } from '../read/cell-cache'
 import { WAITING_MAX } from '../write/write-delay'
 
-/** The block cache shrinks each time the memtables grow by this much, as when a flush is late. */
+/** The block cache shrinks whenever memtables have grown by this much, as in a late flush. */
 const GROWTH_BYTES = 256 * 1024
 
 /** The share of the memory that is kept for threads, which need it for sorting and writing. */
@@ -16,7 +16,7 @@ const MEMTABLE_BYTES_HELD_MIN = 176 * 1024
 /** A memtable that is mostly overwritten may grow to this many times its usual size. */
 const REWRITTEN_GROWTH = 1.25
 const CACHE_BYTES_MIN = 64 * 1024
-/** The share of the memory for the cache of single cells. */
+/** The share of the memory for the cell cache, which holds single cells instead of blocks. */
 const CELLS_SHARE = 1 / 8
 /** The cached cells lie in one buffer, so stay well below Node.js 20's limit of 4 GiB. */
 const CELLS_BYTES_MAX = 2 ** 30
@@ -28,8 +28,8 @@ function memtableBytesHeld({ memtableBytes }: StoreSettings): number {
 
 /**
  * The size up to which a memtable may grow when most of it is overwritten. The store's memory must
- * fit two memtables of this size, a copy of one such memtable for its flush, one memtable of the
- * usual size, and the cache of single cells.
+ * be enough for two memtables of this size, a third as the copy that a flush makes, one memtable of
+ * the usual size, and the cell cache.
  */
 export function rewrittenBytesMax({ memtableBytes }: StoreSettings): number {
   const isTiny = memtableBytes * ALLOCATION_FACTOR < MEMTABLE_BYTES_HELD_MIN
@@ -45,7 +45,7 @@ export function cellCacheBytes({ memoryBytesMax }: StoreSettings): number {
   return Math.min(Math.floor(memoryBytesMax * CELLS_SHARE), CELLS_BYTES_MAX)
 }
 
-/** Memory for blocks, large values, filters and indexes, if all other users take `heldBytes`. */
+/** The block cache's size if the rest of the store takes `heldBytes` of memory. */
 export function cacheBytes(settings: StoreSettings, heldBytes: number): number {
   const bytes = settings.memoryBytesMax * (1 - WORKER_SHARE)
   return Math.max(CACHE_BYTES_MIN, Math.floor(bytes - heldBytes))
@@ -70,13 +70,13 @@ export class MemoryBudget {
     const { cache, settings, memtables, pool } = this.parts
     const usual = memtableBytesHeld(settings)
     const staged = Math.max(this.staging.bytes, memtables.length > 1 ? usual : 0)
-    // Pending writes also lie in memtables, on top of the size at which a memtable is full.
+    // A memtable can exceed its full size by the pending writes, which also lie in it.
     let growth = settings.pendingBytesMax
     for (const { memoryBytes } of memtables) growth += Math.max(0, usual - memoryBytes)
     // Memtables grow into the pool's free memory before they allocate more.
     const pooled = pool.bytesOutside(this.memtableBytes) + Math.max(0, growth - pool.bytes)
     const forWrites = staged + this.memtableBytes + pooled
-    // If flushes are far behind, pause the cell cache: lookups need filters and indexes more.
+    // If flushes lag, pause the cell cache: lookups need the memory for filters and indexes.
     const forCells = cellCacheBytes(settings)
     const isShort = cacheBytes(settings, forWrites + forCells) < forCells
     this.cells.setPaused(memtables.length > WAITING_MAX && isShort)

@@ -36,9 +36,9 @@ export interface CompactorParts {
   readonly logger: Logger
   readonly worker: WorkerHandle
   /**
-   * The worker for small merges that run beside a full merge (`SideMerges`). It is kept between
-   * full merges, because each new thread may use another arena of glibc's `malloc`, and an arena
-   * never returns the memory that it once needed.
+   * The worker for small merges that run beside a full merge (`SideMerges`). The worker is kept
+   * between full merges, because each new thread may use another arena of glibc's `malloc`, and an
+   * arena never returns its memory to the operating system.
    */
   readonly sideWorker: WorkerHandle
   readonly tables: TableSet
@@ -57,7 +57,7 @@ export interface CompactorParts {
  * - `Merger` runs a merge of data tables. `SideMerges` runs small merges during a full merge.
  * - `PurgeGate` checks that a finished job's purges are still safe.
  * - `ValueMover` picks value files to empty.
- * - `CompactionTimer` wakes the compactor when no flush does.
+ * - `CompactionTimer` wakes the compactor for work that becomes due without a flush.
  */
 export class Compactor {
   readonly counts: CompactionCounts = { compactions: 0, bytesCompacted: 0, tombstonesPurged: 0 }
@@ -67,9 +67,9 @@ export class Compactor {
   private closed = false
   /** The pause after a failure. */
   private readonly rest: Sleeper
-  /** Delete tables with nothing left to purge. They are skipped until something changes. */
+  /** Numbers of tombstone tables with nothing left to purge. Skipped until something changes. */
   private readonly tried = new Set<number>()
-  /** Counts the calls of `proofsMoved`. */
+  /** Counts the calls of `proofsMoved`, each of which may make more tombstones purgeable. */
   private proofChanges = 0
   private readonly gate: PurgeGate
   /** Set when `gate` has refused a purge. The next merge purges nothing, so it can finish. */
@@ -163,7 +163,7 @@ export class Compactor {
       for (const damage of result.damages) tables.quarantine(damage)
       return result
     } catch (error) {
-      // A merge that fails to install its outputs cancels all the worker's jobs. So try again.
+      // The job was cancelled by a merge on the same worker whose install failed. So try again.
       if (this.closed || systemCode(error) !== 'ECANCELED') throw error
     } finally {
       version.release()
@@ -218,7 +218,7 @@ export class Compactor {
           for (const file of compaction.moved ?? []) request?.moved.delete(file)
         }
       } catch (error) {
-        // Damaged tables are quarantined now, so try again without them.
+        // After damage (the table is quarantined) or a refused purge, the request is tried again.
         isAnswered = request !== undefined && !isDamage(error) && !(error instanceof PurgeRefused)
         if (isAnswered) request!.error = error
         if (!(await this.recoverFrom(error))) return

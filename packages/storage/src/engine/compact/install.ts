@@ -8,7 +8,7 @@ export interface MergeTarget {
   readonly inputs: ReadonlySet<number>
   /** Whether the merge reads all undamaged data tables. */
   readonly full: boolean
-  /** Delete tables that have now been applied to all data. */
+  /** The delete tables (tables of tombstones) that have now been applied to all data. */
   readonly applied: ReadonlySet<number> | undefined
 }
 
@@ -38,7 +38,7 @@ export function installFlush(
 /**
  * The state after a merge has written `infos`. The new tables replace the cells of the merge's
  * inputs up to `upTo`, or the whole inputs if `upTo` is undefined. Pure except for `deleteRun`,
- * which returns the run for the merge's delete tables.
+ * which returns the run for the delete tables that the merge writes.
  */
 export function installMerge(
   state: ManifestState,
@@ -65,7 +65,7 @@ export function installMerge(
       info,
       run: isData ? target.run : deleteRun(),
       after: undefined,
-      // The values that a tombstone covers are gone if the merge has read all data.
+      // If the merge has read all data, the values that these tombstones delete are gone.
       applied: !isData && target.full,
     })
   }
@@ -83,9 +83,9 @@ function withFiles(
 }
 
 /**
- * Whether the output of a merge of `inputs` may be added to a run. It may not if it would overlap
- * another table of the run that lies between the inputs. That can happen when only the tables at
- * both ends have expired. Pure.
+ * Whether the output of a merge of `inputs` may be added to a run. The output must not overlap the
+ * run's other tables. It would if such a table lies between two inputs, as when only the run's
+ * first and last tables have expired and are merged. Pure.
  */
 export function mayJoin(state: ManifestState, run: number, inputs: readonly number[]): boolean {
   const isInput = new Set(inputs)

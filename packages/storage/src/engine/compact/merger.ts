@@ -38,14 +38,14 @@ export interface MergerParts extends OutputParts {
   readonly worker: WorkerHandle
   readonly mover: ValueMover
   readonly counts: CompactionCounts
-  /** Confirms purges. If undefined, nothing is purged: each expired value becomes a tombstone. */
+  /** Approves purges. If undefined, expired values are not purged, but become tombstones. */
   readonly gate: PurgeGate | undefined
   /** Whether a caller waits for the merge. */
   readonly isRequested: boolean
   readonly onProgress: () => void
 }
 
-/** Ends a merge whose purges `PurgeGate` has refused. Its earlier outputs stay installed. */
+/** Thrown when `PurgeGate` refuses a merge's purges. The outputs installed so far remain. */
 export class PurgeRefused extends Error {}
 
 /** Runs one merge of data tables on a worker, and installs its outputs as they come. */
@@ -106,8 +106,8 @@ export class Merger {
   }
 
   /**
-   * Installs outputs in order, and stops at the first failure. Each step releases inputs, which is
-   * safe only if the outputs of all earlier steps are installed.
+   * Installs the outputs of one progress message, after those of all earlier messages. Stops at the
+   * first failure: an install releases inputs, which is safe only if no earlier output is missing.
    */
   private install(message: MergeProgress, applied?: ReadonlySet<number>): Promise<void> {
     const { tables, worker, counts, onProgress } = this.parts
@@ -130,14 +130,14 @@ export class Merger {
 
   /**
    * All delete tables that one merge writes share a run, since they do not overlap. The merge
-   * writes one for each data table, and a run for each would slow down reads and writes meanwhile.
+   * writes one delete table per data table, and that many runs would slow down reads and writes.
    */
   private readonly takeDeleteRun = (): number => {
     this.deleteRun ??= this.parts.tables.takeRun()
     return this.deleteRun
   }
 
-  /** @throws PurgeRefused, also if `beforePurge` fails: merging then goes on without purging. */
+  /** @throws PurgeRefused if `gate` refuses or fails. The next merge then purges nothing. */
   private async admit(purged: Purged): Promise<void> {
     const { gate, logger } = this.parts
     try {

@@ -8,9 +8,9 @@ import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import type { TableSet } from '../versions/table-set'
 import { plainSizeOf } from './job-tables'
 
-/** Value files may have this many memtables' worth of garbage before they are compacted. */
+/** Value files hold large values. Their garbage may reach this many times a memtable's size. */
 const GARBAGE_MEMTABLES = 8
-/** A merge must read this share of a memtable or more to move large values out of tables. */
+/** Only merges of at least this share of a memtable's size move large values out of tables. */
 const VALUES_MEMTABLES = 0.25
 /**
  * The data is spread over about this many value files, each at least as large as a memtable. Larger
@@ -83,7 +83,7 @@ export class ValueMover {
     const fileBytes = Math.max(settings.memtableBytes, Math.ceil(stored / FILES_WANTED))
     return {
       directories: tables.values.directories,
-      // Small merges leave values in the tables, or a few values would get a file of their own.
+      // Small merges leave values in the tables. Otherwise a few values would get their own file.
       bytesMin: isLarge || from.length > 0 ? settings.valueFileBytesMin : 0,
       fileBytes: Math.max(Math.min(FILE_BYTES_MAX, fileBytes), gatheredBytes),
       from,
@@ -96,8 +96,8 @@ export class ValueMover {
   }
 
   /**
-   * @throws an error with code ENOSPC if value files are switched off, but the disk had no space to
-   *   move these values back into tables.
+   * Checks that the values of `files` are back in tables, if value files are switched off.
+   * @throws an error with code ENOSPC if the disk had no space to move the values.
    */
   checkMovedToTables(files: readonly ValueFileId[]): void {
     if (this.parts.settings.valueFileBytesMin > 0) return
@@ -107,7 +107,7 @@ export class ValueMover {
     throw Object.assign(new Error(message), { code: 'ENOSPC' })
   }
 
-  /** Called after partitions were dropped: damage that kept files stuck may no longer matter. */
+  /** Called after a drop of partitions, which may have removed the damage that kept files stuck. */
   dropped(): void {
     this.stuck.clear()
   }

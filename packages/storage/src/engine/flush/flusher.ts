@@ -31,12 +31,12 @@ const RETRY_MS = 100
 /** Table numbers for one flush: a table of values and one of tombstones. */
 const NUMBERS_PER_FLUSH = 2
 /**
- * A flush is paced to take this share of the time that its memtable took to fill. It pauses in
- * between, but works at least `WORK_SHARE_MIN` of the time.
+ * A flush is paced to take this share of the time that its memtable took to fill. The flush job
+ * pauses to stretch its work, but works at least `WORK_SHARE_MIN` of the time.
  */
 const FILL_SHARE = 0.3
 const WORK_SHARE_MIN = 0.25
-/** Flushed cells are cached if the reads since the last flush reach this share of their number. */
+/** A flush caches its cells if there were this many reads per key since the previous flush. */
 const READS_SHARE = 1 / 8
 
 export interface FlusherParts {
@@ -118,7 +118,7 @@ export class Flusher {
     await this.running
   }
 
-  /** Runs `action`. Meanwhile, memtables are flushed at full speed and never rewritten. */
+  /** Runs `action`. Meanwhile, every full memtable is written to tables, at full speed. */
   async intoTables(action: () => Promise<void>): Promise<void> {
     this.awaited += 1
     this.hurryWhereNeeded()
@@ -167,17 +167,15 @@ export class Flusher {
           onFailed(error)
           return
         }
-        // The flush reads large values from the log, which may be what failed. The memtable has
-        // these values too, so take them from there next time.
+        // The flush reads large values from the log, and that read may be what failed. The memtable
+        // has these values too, so take them from the memtable next time.
         memtables[0]!.locations.clear()
         await sleep(timers, backoffMs(attempts, RETRY_MS, Number.POSITIVE_INFINITY))
       }
     }
   }
 
-  /**
-   * Caches the flushed cells if there were many reads: then these keys will probably be read soon.
-   */
+  /** Caches the flushed cells if the store had many reads, as they will probably be read soon. */
   private async warmCacheIfRead({ memtable }: MemtableWithLog): Promise<void> {
     const { reads, cells, timers, memtables, tables } = this.parts
     const readsSince = reads() - this.readsBefore
@@ -333,8 +331,8 @@ export class FullDiskFlusher {
   work(): void {
     const { settings, memtables, flush } = this.parts
     const { usedBytes, memtable } = memtables.at(-1)!
-    // After a failed flush, a memtable waits for free space. But perhaps only that flush can free
-    // any, so try it again.
+    // After a failed flush, a memtable waits for free space. But flushing that memtable may be the
+    // only way to free space, so try again.
     const isWaiting = memtables.length > 1
     const isUseful = isWaiting || usedBytes >= settings.memtableBytes || memtable.tombstones > 0
     if (!isUseful || this.flushing) return

@@ -13,21 +13,21 @@ const CELLS_PER_TURN = 2_048
 /** The share of `pendingBytesMax` that one turn may copy: clients' writes need the rest. */
 const PENDING_SHARE = 1 / 16
 /**
- * To *rewrite* a full memtable is to copy its live cells to the current memtable, instead of
- * flushing it. That happens when the current memtable is this full. The longer the wait, the more
- * of the old keys have been overwritten. But enough space must remain to take writes during a
- * flush, in case one is needed after all.
+ * To *rewrite* a full (old) memtable is to copy its live cells to the current memtable, instead of
+ * flushing it. The rewrite waits until the current memtable is filled to this share. The longer the
+ * wait, the more of the old keys have been overwritten. But enough space must remain to take writes
+ * during a flush, in case a flush is needed after all.
  */
 const FILL_SHARE = 0.6
 /**
- * The old memtable is flushed if its live cells still exceed this share of a memtable by then: keys
- * that are written only once belong in tables.
+ * The old memtable is flushed if, after that wait, its live cells still exceed this share of a
+ * memtable's size: keys that are written only once belong in tables.
  */
 const LIVE_SHARE_MAX = 1 / 5
 /**
- * The rewriter waits for the current memtable to fill. It waits this many times as long as the old
- * memtable took, and at least `WAIT_MS_MIN`. After that the load has probably ended, so there is
- * time for a flush. The minimum covers loads that pause or switch to reads for some seconds.
+ * The wait for the current memtable ends after this many times the time that the old memtable took
+ * to fill, but not before `WAIT_MS_MIN`. By then the load has probably ended, so there is time for
+ * a flush. The minimum covers loads that pause or switch to reads for some seconds.
  */
 const WAIT_FACTOR = 2
 const WAIT_MS_MIN = 10_000
@@ -66,9 +66,6 @@ export interface RewriteParts {
  * @see RocksDB, "MemPurge: In-Memory Garbage Collection", 2021, for the idea.
  */
 export class MemtableRewriter {
-  /**
-   * A lower bound for the stamps of the cells that are moving from the old memtable to the new one.
-   */
   private movingMinStamp: Buffer | undefined
   private readonly rest: Sleeper
   private lastMs: number
@@ -204,6 +201,7 @@ export class MemtableRewriter {
     return size
   }
 
+  /** Whether the current memtable is full enough for the rewrite to begin. */
   private isTime(): boolean {
     const { memtables, settings } = this.parts
     return memtables.at(-1)!.usedBytes >= settings.memtableBytes * FILL_SHARE

@@ -62,7 +62,7 @@ export class StagingMemory {
   }
 }
 
-/** Bytes copied per turn of the event loop. More would take milliseconds in fresh memory. */
+/** Bytes copied per turn of the event loop. Copying more to new memory takes milliseconds. */
 const BYTES_PER_TURN = 256 * 1024
 /** This many pages of a memtable's index have about `BYTES_PER_TURN` bytes. */
 const PAGES_PER_TURN = 3

@@ -9,19 +9,19 @@ import { closed } from '../store-errors'
 import type { Committer } from '../write/committer'
 import { Pin } from './pin'
 
-/** While backups pin files, free space is measured this often, and after each merged table. */
+/** How often free space is measured while backups pin files. Merge progress also triggers it. */
 const CHECK_EVERY_MS = 1_000
 
 /**
  * Manages holds and pins, with which a backup reads the store as of one moment. A *hold* briefly
  * pauses commits, and a *pin* keeps the cells of that moment readable. A hold has these steps:
  *
- * 1. Begin a new memtable. Pending batches still go to the old one, all later ones to the new one.
+ * 1. Begin a new memtable. Pending batches still go to the old memtable, later batches to the new.
  * 2. Wait until the pending batches are visible. The old memtables never change again.
- * 3. Pin the old memtables and the tables, in constant time. Commit nothing until the release.
+ * 3. Pin the old memtables and the tables, in constant time. Commit nothing until the hold ends.
  *
- * The flusher then writes the old memtables to tables as usual. It may not rewrite them into the
- * new memtable, because that would mix their cells with later cells.
+ * The flusher then writes the old memtables to tables as usual. It must not copy their live cells
+ * into the new memtable instead (`MemtableRewriter`), because that would mix them with later cells.
  *
  * Rejected: a snapshot by hard links, which seals the log and links its files while writes wait.
  * That took up to 950 ms on a busy machine, and the links outlive a crash.

@@ -5,7 +5,7 @@ import { compareBytes, sharedBytes } from '../../memtable/key-bytes'
 const BELOW_ALL: Buffer = Buffer.alloc(0)
 const ABOVE_ALL: Buffer = Buffer.alloc(KEY_BYTES_MAX + 1, 0xff)
 
-/** The keys of a short range and its direction, shared by the cursors of one read. Pure. */
+/** The bounds and the direction of a key range, shared by the cursors of one read. Pure. */
 export class RangeBounds {
   partition = 0
   lower: Buffer = BELOW_ALL
@@ -76,12 +76,12 @@ function compareKey(cell: Buffer, at: number, key: Buffer): number {
 
 /** Walks over the cells of one memtable or run within a short range, in the range's direction. */
 export interface RangeCursor {
-  /** Whether there is no further cell. Known once `settle` has returned true. */
+  /** Whether there is no further cell. Valid only after `settle` has returned true. */
   readonly ended: boolean
   /** The current cell lies at `buffer[at]`. */
   readonly buffer: Buffer
   readonly at: number
-  /** Whether this is the last cell that the cursor can return, although the range may have more. */
+  /** Whether the cursor can go no further than this cell, though the range may have more. */
   readonly isAtHorizon: boolean
   /** Leaves the current cell. Call `settle` next. */
   advance(): void

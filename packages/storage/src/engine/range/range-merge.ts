@@ -18,17 +18,18 @@ import { RANGE_KEYS_MAX, type ShortRange } from './short-range'
 const LOAD_BYTES_MIN = 4 * 1024
 
 /**
- * Merges memtables and runs into one page of a short range. For each key:
+ * Merges memtables and runs into one page of a key range, with one cursor for each. Per key:
  *
  * 1. Let all cursors find their current cells.
  * 2. Choose the first key in the range's direction, and the newest of its cells.
- * 3. Skip that cell, or copy it to the page (from its value file, if the cell is a reference).
+ * 3. Copy that cell to the page, unless it is deleted or expired and such cells are skipped. If the
+ *    cell is a reference to a large value, copy the value from its value file.
  * 4. Stop if the page is full. Otherwise advance the cursors that had the key.
  *
- * Steps 1 and 3 may need a load from disk, after which `step` begins again with step 1. The cursors
- * do not advance once the page is full, so no block beyond its last cell is read. Few cursors have
- * cells in a short range, so step 2 simply compares them all. (`MergeIterator` keeps its cursors
- * sorted instead, but only runs forwards.)
+ * Steps 1 and 3 may need a load from disk, after which the method `step` begins again with step 1.
+ * The cursors do not advance once the page is full, so no block beyond the page's last cell is
+ * read. Few cursors have cells in a short range, so step 2 simply compares them all.
+ * (`MergeIterator` keeps its cursors sorted instead, but only runs forwards.)
  *
  * The object is reused, so a read that needs no load allocates no cursor and no page.
  */
@@ -42,7 +43,7 @@ export class RangeMerge {
   private bytesMax = 0
   private withTombstones = false
   private keysOnly = false
-  /** Read from the clock when the first cell needs it; -1 until then. */
+  /** The time against which expiry is checked; -1 until the first cell with an expiry is seen. */
   private wallMs = -1
   private version: Version | undefined
   /** The memtables that `detach` has retained. If set, `version` is retained too. */
@@ -130,9 +131,10 @@ export class RangeMerge {
    * Keeps the read's view of the store valid for later turns of the event loop. Call this in the
    * same turn as `open`; later calls do nothing.
    *
-   * Tables never change, so retaining the version is enough for them. Each memtable cursor lists as
-   * many cells as could fill the page alone. If the merge reaches the end of such a list and the
-   * page is not full, because tables had newer cells, the page ends there.
+   * Tables never change, so retaining the version is enough for them. Memtables do change, so each
+   * memtable cursor makes a list of its next cells, enough to fill the page alone. Newer cells in
+   * tables may hide some of these. So the merge may reach the end of a list before the page is
+   * full, and then the page ends there.
    */
   detach(memtables: readonly MemtableWithLog[]): void {
     if (this.retained !== undefined) return
@@ -153,7 +155,7 @@ export class RangeMerge {
     }
   }
 
-  /** Releases the page and the snapshot. */
+  /** Releases the page, and the memtables and tables that the read has used. */
   clear(): void {
     for (let i = 0; i < this.memtables; i += 1) this.inMemory[i]!.close()
     for (let i = 0; i < this.runs; i += 1) this.inTables[i]!.close()

@@ -12,8 +12,8 @@ import type { RangeSink, ShortRange } from './short-range'
 /** At most this many `RangeMerge` objects are kept for reuse. */
 const POOL_MAX = 16
 /** Bytes that one read may load synchronously per turn: 64 blocks, or half a millisecond. */
-const IN_PLACE_BYTES_MAX = 256 * 1024
-/** A new read sorts only this many memtable keys if others wait to sort, to keep turns short. */
+const SYNC_LOAD_BYTES_MAX = 256 * 1024
+/** If other reads wait to sort memtable keys, a new read sorts only this many in its turn. */
 const SORTED_BESIDE_OTHERS = 16
 
 export interface RangeReaderParts {
@@ -31,10 +31,10 @@ interface WaitingRead {
 }
 
 /**
- * Reads short ranges:
+ * Reads short ranges. A memtable has one slot per key, and sorts its slots only on demand.
  *
- * 1. Bring the partition's sorted order up to date in each memtable. Usually few or no slots (one
- *    for each key) are new. The first read of a large partition waits in `sorting` for some turns
+ * 1. In each memtable, sort the partition's slots that were added since the last read. Usually
+ *    there are few or none. The first read of a large partition waits in `sorting` for some turns
  *    of the event loop.
  * 2. Open a `RangeMerge` over the memtables and the current tables. This is the read's snapshot.
  * 3. Fill the page from memory, and with synchronous file reads as long as these are quick.
@@ -57,7 +57,7 @@ export class RangeReader {
 
   /**
    * @param writes The number of cells that the store has written so far.
-   * @param onSorted Called when the orders of memtables may have taken more memory.
+   * @param onSorted Called when sorting may have made the memtables take more memory.
    */
   constructor(
     private readonly parts: RangeReaderParts,
@@ -94,7 +94,7 @@ export class RangeReader {
     return isFull
   }
 
-  /** Lets waiting reads fail, and resolves when none is left. No read may begin afterwards. */
+  /** Makes waiting reads fail, and resolves when none is left. No read may begin afterwards. */
   async close(): Promise<void> {
     if (this.waiting === 0) return
     await new Promise<void>((resolve) => {
@@ -189,7 +189,7 @@ export class RangeReader {
     const { inlineReads } = this
     for (let bytes = 0; !merge.step(); ) {
       bytes += merge.wantedBytes
-      if (bytes > IN_PLACE_BYTES_MAX || !inlineReads.isQuick) return false
+      if (bytes > SYNC_LOAD_BYTES_MAX || !inlineReads.isQuick) return false
       const startedMs = this.parts.ports.clock.monotonicMs()
       try {
         merge.source!.loadSync()

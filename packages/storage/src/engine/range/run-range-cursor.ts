@@ -26,9 +26,9 @@ type Stage = (typeof Stage)[keyof typeof Stage]
 
 /**
  * A cursor over a sorted run of tables. It reads blocks directly in the cache, without a copy. It
- * opens only blocks that may have keys of the range: any other block may be uncached, or may have
- * damage in a partition that was dropped. The caller must retain the `Version` that the run belongs
- * to. Reused for many reads.
+ * opens only blocks that may have keys of the range. Opening any other block could cost a disk
+ * read, or fail on damage in a partition that was dropped. The caller must retain the `Version`
+ * that the run belongs to. The cursor is reused for many reads.
  */
 export class RunRangeCursor implements RangeCursor {
   ended = true
@@ -38,7 +38,7 @@ export class RunRangeCursor implements RangeCursor {
   private stage: Stage = Stage.settled
   private tables = NO_TABLES
   private tableNumber = 0
-  /** In this table and partition, cells up to this key were merged elsewhere and do not count. */
+  /** A merge has moved the table's cells up to this key to other tables, so they are ignored. */
   private floor: Buffer | undefined = undefined
   private block = 0
   private readonly reader = new BlockReader()
@@ -51,7 +51,7 @@ export class RunRangeCursor implements RangeCursor {
     private readonly cache: BlockCache,
   ) {}
 
-  /** The table with the current cell, or the one that must load something. */
+  /** The table that has the current cell, or that must load a block or its index. */
   get table(): Table {
     return this.tables[this.tableNumber]!.table
   }
@@ -194,7 +194,7 @@ export class RunRangeCursor implements RangeCursor {
     this.buffer = bytes
     this.at = at
     if (isWanted) this.stage = Stage.settled
-    // Below the floor, the previous table has the cells that count.
+    // Also for a cell up to `floor` (in a reverse read): the previous table has the valid cells.
     else this.leaveTable()
   }
 }

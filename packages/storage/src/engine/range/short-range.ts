@@ -1,8 +1,8 @@
 import type { CassioError } from '@cassiopeia/protocol'
 
 /**
- * A page covers at most this many keys, whether it returns their cells or skips them. Merging them
- * takes about a millisecond.
+ * A page of a range read covers at most this many keys, including keys whose cells it skips.
+ * Merging that many keys takes about a millisecond.
  */
 export const RANGE_KEYS_MAX = 10_000
 

@@ -12,10 +12,10 @@ import { sameBytes } from '../../memtable/key-bytes'
 const USUAL_CELL_BYTES = 128
 /** Cells larger than this share of the cache are not cached: they would evict too many others. */
 const CELL_SHARE_MAX = 1 / 64
-/** The number of slots that a key can use. With only one, a third of the keys would collide. */
+/** The slots that a key may use. With one slot per key, a third of the keys would collide. */
 const WAYS = 4
 const NONE = 0
-/** The cache's initial size. Each time it is full, it is emptied and grows by a factor `GROWTH`. */
+/** The cache's initial size. When full below its limit, it is emptied and grows by `GROWTH`. */
 const BYTES_FIRST = 64 * 1024
 const GROWTH = 4
 
@@ -23,10 +23,10 @@ const GROWTH = 4
  * Caches single cells that reads have found in tables, so that the next read of the key searches no
  * table. Once the cache is full, a cell is added when its key is read for the second time.
  *
- * Invariant: a cached cell is the newest version of its key that the tables have. Tables get new
- * versions only from memtables. So `forget` is called when a memtable gets a key that it lacked,
- * and `add` is never called for a key that a memtable has. Reads search the memtables first.
- * Tombstones and cells with an expiry are not cached, because merges may remove them.
+ * Invariant: a cached cell is the newest version of its key in any table. Tables get new versions
+ * only from memtables. So `forget` is called when a key is first written to a memtable, and `add`
+ * is never called for a key that is in a memtable. Reads search the memtables first. Tombstones and
+ * cells with an expiry are not cached, because merges may remove them.
  *
  * The cells lie in a ring buffer, in which new cells overwrite the oldest. Pure.
  */
@@ -36,8 +36,8 @@ export class CellCache {
   /** Indexed by slot: the low bits of the key's hash. */
   private tags = new Uint32Array(0)
   /**
-   * Indexed by slot: the cell's address plus 1, or NONE. Addresses count all bytes that were ever
-   * written to the ring.
+   * Indexed by slot: the cell's address plus 1, or NONE. An address is the number of bytes that had
+   * been written to the ring before the cell, so it does not wrap around.
    */
   private addresses = new Float64Array(0)
   /** The low bits of the hashes of keys that were read once. */
@@ -54,7 +54,7 @@ export class CellCache {
 
   /**
    * @param bytesMax The most memory for cells and slots. It is allocated as cells are added.
-   * @param onGrown Called when the cache has taken more memory, so that others can be reduced.
+   * @param onGrown Called when the cache has grown, so that the store can shrink other caches.
    */
   constructor(
     private readonly bytesMax: number,
@@ -99,8 +99,8 @@ export class CellCache {
 
   /** Grows, within its limit, until `cells` cells of `bytes` bytes in total fit. */
   prepare(cells: number, bytes: number): void {
-    // Slots need a part of the memory. With twice as many slots as cells, few cells evict each
-    // other.
+    // The factor 1.25 leaves memory for the slots. With twice as many slots as cells, few cells
+    // evict each other.
     const wanted = Math.ceil(Math.max(bytes * 1.25, cells * 2 * USUAL_CELL_BYTES))
     const size = Math.min(this.bytesMax, wanted)
     if (size > this.size && !this.isPaused) this.begin(size)
@@ -189,7 +189,7 @@ export class CellCache {
     return -1
   }
 
-  /** The slot with this tag, or else the one with the oldest cell. */
+  /** The slot with this tag, or else the slot with the oldest cell among the tag's `WAYS`. */
   private slotFor(tag: number): number {
     const same = this.slotOf(tag)
     if (same >= 0) return same

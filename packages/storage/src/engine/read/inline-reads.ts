@@ -13,9 +13,9 @@ const COUNTED_MS_MAX = 0.4
 /** One read that blocks the event loop this long is enough to switch to asynchronous reads. */
 const LONG_MS = 5
 /**
- * This many reads in a row that each take `UNCOUNTED_MS` or more mean a slow disk, even if the
- * operating system counts no disk reads, as on some network file systems. A busy processor would
- * not delay all of them.
+ * A disk counts as slow after this many reads in a row that each take `UNCOUNTED_MS` or more, even
+ * if the operating system reports no disk access, as on some network file systems. A busy processor
+ * could delay one read that long, but not all of them.
  */
 const UNCOUNTED_READS = 3
 const UNCOUNTED_MS = 20
@@ -27,11 +27,12 @@ const RETRY_MS = 1_000
 /**
  * Decides whether blocks are read synchronously on the event loop. That is done as long as such
  * reads usually take less time than handing them to another thread. A slow read counts only if the
- * operating system has really read from the disk since the previous slow read. Otherwise the
- * processor was busy, and another thread would make that worse.
+ * operating system has really read from the disk since the previous slow read. Otherwise the delay
+ * came from a busy processor, and using another thread would make that worse.
  *
- * Node.js cannot ask whether a read would block, so the only way to measure a quick disk is to try.
- * A slow disk is not tried again until asynchronous reads have become quick: see `DiskPace`.
+ * Node.js cannot ask whether a read would block, so the only way to find out is to try a
+ * synchronous read. Once a disk is known to be slow, no synchronous read is tried until the
+ * asynchronous reads have become quick: see `DiskPace`.
  */
 export class InlineReads {
   private usualMs = 0

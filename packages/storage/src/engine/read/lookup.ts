@@ -7,6 +7,7 @@ import type { ValueFile } from '../versions/value-files'
 import type { Version } from '../versions/version'
 import type { CellCache } from './cell-cache'
 
+/** The result of `Lookup.step`, which continues the search for one key. */
 export const Step = Object.freeze({
   /** `Lookup.best` is the newest cell; undefined when the key has none. */
   done: 0,
@@ -35,7 +36,7 @@ export class Lookup {
   bestAt = 0
   /** The table or value file that must load something before the next step. */
   source: Loadable | undefined
-  /** `source` is one of these two. */
+  /** The table or the value file that `source` was last set to. */
   private table: Table | undefined
   private values: ValueFile | undefined
   version!: Version
@@ -86,9 +87,7 @@ export class Lookup {
     return true
   }
 
-  /**
-   * Caches the key's newest cell in tables. For a reference, caches the reference, not the value.
-   */
+  /** Caches the cell found in tables. If it refers to a value file, the value is not cached. */
   addToCache(cells: CellCache): void {
     if (this.values !== undefined) cells.add(this.hash, this.scratch, 0)
     else if (this.best !== undefined) cells.add(this.hash, this.best, this.bestAt)
@@ -123,7 +122,7 @@ export class Lookup {
 
   /** Replaces the reference that was found by the cell to which it refers. */
   private stepValue(reference: Buffer): Step {
-    // The next call into the cache may overwrite the reference, so copy it.
+    // The next use of the block cache may overwrite the reference, so copy it.
     this.copyBest(reference, this.bestAt)
     const location = locationOf(this.scratch, 0)
     const values = this.version.valueFiles.get(location.file)
@@ -137,7 +136,7 @@ export class Lookup {
     return Step.done
   }
 
-  /** Size of the value that the last step needs; 0 when it needs something else. */
+  /** Size of the value that `step` is waiting for; 0 if it waits for a table's data instead. */
   get wantedBytes(): number {
     return this.source === this.values ? (this.values?.wantedBytes ?? 0) : 0
   }

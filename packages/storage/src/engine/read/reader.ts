@@ -9,12 +9,12 @@ import { Lookup, Step } from './lookup'
 
 /** At most this many ended lookups are kept for reuse. */
 const POOL_MAX = 1_024
-/** Larger values are read asynchronously. This size takes about 50 µs from the page cache. */
+/** Larger values are read asynchronously. The page cache delivers this much in about 50 µs. */
 const IN_PLACE_BYTES_MAX = 256 * 1024
 
 /**
- * The disk counts as behind if more lookups than this wait, and the oldest has waited for
- * `BEHIND_MS`. A disk with 50 ms latency serves about this many lookups in a second.
+ * The disk counts as behind with its reads if more lookups than this are waiting, and the oldest
+ * has waited for `BEHIND_MS`. A disk with 50 ms latency serves about this many lookups a second.
  */
 const BEHIND_LOOKUPS = 1_024
 const BEHIND_MS = 500
@@ -48,8 +48,8 @@ class WaitingLookup {
  * 3. If no memtable has the key, search the cache of single cells.
  * 4. Search the tables, newest stamps first, and skip those that cannot have a newer stamp.
  *
- * The sink is called before `read` returns if everything is in memory or can be read quickly.
- * Otherwise it is called later.
+ * The result goes to the caller's `ReadSink`: before `read` returns if everything is in memory or
+ * can be read quickly, and otherwise later.
  */
 export class Reader {
   /** Lookups that wait for the disk, the oldest first. */
@@ -160,7 +160,7 @@ export class Reader {
     }
   }
 
-  /** The time of the newest stamp outside `mem`. A cell with a later stamp is its key's newest. */
+  /** The time of the newest stamp outside `mem`. A later cell in `mem` needs no `readNewer`. */
   newestMsOutside(mem: MemtableWithLog): number {
     let newest = this.tables.version.maxStampMs
     for (const other of this.memtables) {
@@ -183,7 +183,7 @@ export class Reader {
     return new Promise((resolve) => this.whenIdle.push(resolve))
   }
 
-  /** Searches the memtables. @returns whether no table can have a newer cell. */
+  /** Searches the memtables. @returns true if it found a cell newer than all cells in tables. */
   private lookInMemory(lookup: Lookup, except: MemtableWithLog | undefined): boolean {
     const { memtables } = this
     for (let i = memtables.length - 1; i >= 0; i -= 1) {

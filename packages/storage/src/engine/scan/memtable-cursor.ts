@@ -13,7 +13,7 @@ import type { SkippingCursor } from '../../merge/cell-cursor'
 import type { ScanSpan } from './scan-span'
 
 const NOTHING: Buffer = Buffer.alloc(0)
-/** If a partition has more slots (one per key) than this, its sorted order is kept for reuse. */
+/** A partition with more slots (one per key) is large: its sorted order is kept for reuse. */
 const SMALL_PARTITION = 512
 /** Sorting one slot into a partition's order takes as long as visiting this many slots. */
 const SORTING_COST = 4
@@ -29,10 +29,10 @@ export class MemtableCursor implements SkippingCursor {
   buffer: Buffer = NOTHING
   at = 0
   partition = 0
-  /** The sorted slots of the current partition, and how many it had when `entry` was found. */
+  /** The sorted slots of the current partition, and the tree's size when `entry` was found. */
   private tree: SlotTree | undefined
   private treeSize = 0
-  /** The sorted slots of a partition without a tree. */
+  /** The sorted slots of the current partition if it is small, and so has no `tree`. */
   private slots: readonly number[] = []
   /** The current entry of `tree`, or index in `slots`. */
   private entry = 0
@@ -82,7 +82,7 @@ export class MemtableCursor implements SkippingCursor {
   /** Sorts the slots that exist now. Does not wait for slots that are added later. */
   private async sort(order: SortedSlots): Promise<void> {
     const newest = this.memtable.firstLink(this.goal)
-    // Another scan may be sorting already, but only the slots that existed when it began.
+    // Another scan's sorting may be under way, and it covers no slots added since it began.
     while (order.seen < newest) {
       await nextTurn(this.timers)
       order.sort(SORTED_PER_STEP)
@@ -171,8 +171,8 @@ export class MemtableCursor implements SkippingCursor {
 
   /**
    * Sorts the slots of a small partition that are in the span. Returns undefined if the partition
-   * is large enough to keep its order in `orders`. That threshold is far lower for a scan with key
-   * bounds, because more such scans are likely to follow.
+   * is large enough to keep its order in `orders`. For a scan with key bounds, far fewer slots
+   * count as large, because more such scans are likely to follow and reuse the order.
    */
   private sortSmall(partition: number, from: Buffer): number[] | undefined {
     const { memtable } = this

@@ -18,27 +18,28 @@ const NO_MEMORY: Buffer = Buffer.alloc(0)
 const READ_AHEAD_BYTES_MAX = 64 * 1024
 /** If a seek skips at most this many blocks, the cursor reads ahead instead of block by block. */
 const HOP_BLOCKS_MAX = 16
-/** The cost of reading a block, as a number of visited cells. */
+/** A scan counts its work in visited cells. Reading a block counts as this many. */
 const READ_WORK = 10
 /** Inflating this many bytes costs as much as visiting a cell. */
 const INFLATED_BYTES_PER_WORK = 256
 
 /**
- * Walks over the cells of a `ScanSpan` in the tables of a run. It uses the store's cache for
- * indexes, and for blocks that it seeks. Consecutive blocks are read ahead without the cache, so
- * that a long scan does not evict everything else.
+ * Walks over the cells of a `ScanSpan` (a key range in some partitions) in the tables of a run. The
+ * store's cache is used for indexes, and for blocks that the cursor seeks. Consecutive blocks are
+ * read ahead without the cache, so that a long scan does not evict everything else.
  *
  * The *goal* is the position at which the next cell is sought. The cursor repeats these steps until
  * a cell is in the span or something must be loaded:
  *
- * 1. Choose the table. Skip partitions that were dropped from it, or that have no keys of the span
- *    according to its outlines (Bloom filters of key prefixes).
+ * 1. Choose the table. Skip partitions that were dropped from the table, or that have no keys of
+ *    the span according to the table's outlines (Bloom filters of key prefixes).
  * 2. Find the block with the goal, by the table's index.
  * 3. Open the block, from the read-ahead memory, the cache or the file.
  * 4. Seek the goal in the block.
  *
  * `skipTo`, `advance` and `load` throw CASSIO_CORRUPT with the field `table`, and the disk's own
- * errors. If `isSkipped` accepts the error, the cursor continues after the damaged piece instead.
+ * errors. If the constructor's `isSkipped` returns true for the error, the cursor continues after
+ * the damage instead.
  */
 export class RunCursor implements SkippingCursor {
   ended = true
@@ -48,9 +49,7 @@ export class RunCursor implements SkippingCursor {
   /** The current table, which is retained. */
   private live: LiveTable | undefined
   private tableNumber = 0
-  /**
-   * Set if the table's first cells were already merged elsewhere: the first position after them.
-   */
+  /** The first position that counts, if a merge has moved the table's earlier cells elsewhere. */
   private floor: Position | undefined
   private readonly indexes: ScanIndex
   /** Set when the search needs an asynchronous read-ahead: the index that locates the blocks. */
@@ -65,7 +64,7 @@ export class RunCursor implements SkippingCursor {
   private walks = false
   /** The block of this table that the last seek has opened; -1 if there is none. */
   private soughtBlock = -1
-  /** The cursor looks for the first cell at or above this position. */
+  /** The goal's partition and key: the cursor looks for the first cell at or above them. */
   private goal = 0
   private goalKey = NO_MEMORY
   /** Whether the goal must still be sought in `block`. */
@@ -151,7 +150,7 @@ export class RunCursor implements SkippingCursor {
     if (this.live === undefined || number !== this.tableNumber) this.enter(number)
   }
 
-  /** Moves to the first wanted cell. @returns false when something must be loaded first. */
+  /** Moves to the next cell in the span. @returns false when something must be loaded first. */
   private arrive(): boolean {
     this.aheadBy = undefined
     this.ended = !this.findIntact()
@@ -201,7 +200,7 @@ export class RunCursor implements SkippingCursor {
     this.isBorrowed = false
   }
 
-  /** @returns whether the current cell is wanted. */
+  /** Runs steps 1 to 4. @returns whether the cursor has reached a cell in the span. */
   private find(): boolean {
     const { slice, indexes } = this
     while (this.live !== undefined && !slice.isOver) {

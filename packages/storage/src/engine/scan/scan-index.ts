@@ -19,18 +19,18 @@ export const Outlined = Object.freeze({
 })
 export type Outlined = (typeof Outlined)[keyof typeof Outlined]
 
-/** An outline is probed with at most this many prefixes (`Beginnings`), the longest first. */
+/** An outline is probed with at most this many key prefixes (*beginnings*), longest first. */
 const BEGINNINGS_ASKED = 3
-/** If a table has more partitions per block than this, reading it beats probing its outlines. */
+/** With more partitions per block, reading a table is cheaper than probing its outlines. */
 const PARTITIONS_PER_BLOCK_MAX = 128
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 const NO_BEGINNINGS: Int32Array = new Int32Array(0)
 
 /**
  * A scan's view of the index and the outlines of one table at a time. It holds on to the index, so
- * that other reads cannot evict it. In table format 1, that is the whole index. In format 2, a
- * table is split into sections, each with its own piece of the index. Then this class holds the top
- * index, which lists the sections, and a copy of one piece.
+ * that other reads cannot evict the index from the cache. In table format 1, it holds the whole
+ * index. In format 2, a table is split into sections, each with its own piece of the index. Then
+ * this class holds the top index, which lists the sections, and a copy of one piece.
  *
  * When a method says that something must be loaded, call `loadSync` or `load` of the table. Methods
  * throw CASSIO_CORRUPT for a damaged index.
@@ -42,7 +42,7 @@ export class ScanIndex {
   private memory = NO_MEMORY
   /** The section that `piece` belongs to; -1 if `piece` holds nothing of this table. */
   private section = -1
-  /** The hashed `Beginnings` of the prefix that the span's keys share; undefined until needed. */
+  /** The hashes of the beginnings that all keys of the span share; undefined until needed. */
   private beginnings: Int32Array | undefined
   private isOutside = false
   /** The partition that was probed last, and how many beginnings its outline has confirmed. */
@@ -91,9 +91,9 @@ export class ScanIndex {
   }
 
   /**
-   * The first block after the damage that an index lookup or the read of `block` has met. Infinity
-   * if the table has no such block.
-   * @param block -1 if the search for the position has failed.
+   * Returns the first block after the damage; Infinity if the table has no such block.
+   * @param block The block that could not be read, or -1 if the damage was met while searching the
+   * index for `partition` and `key`.
    */
   blockAfterDamage(block: number, partition: number, key: Buffer): number {
     const { meta } = this
@@ -122,7 +122,7 @@ export class ScanIndex {
     const { sections } = top
     const section = sections.find(partition, key, 0, key.length)
     const next = section + 1
-    // If the next section begins within the range, the range very likely has keys.
+    // If the next section begins within the span, the table very likely has keys of the span.
     if (next < sections.endBlock && sections.partitionOf(next) === partition) {
       const upper = span.upper!
       if (sections.find(partition, upper, 0, upper.length) !== section) return Outlined.maybe
@@ -131,7 +131,7 @@ export class ScanIndex {
   }
 
   private ask(top: TopIndex, section: number, partition: number, all: Int32Array): Outlined {
-    // Keep the progress across loads: in a small cache, pieces could evict each other for ever.
+    // Keep the count across loads. Else outlines could evict each other from the cache for ever.
     if (partition !== this.asked) this.confirmed = 0
     this.asked = partition
     const depth = Math.min(all.length, top.outlineDepth(section))

@@ -21,11 +21,11 @@ import type { TimeSlice } from './time-slice'
  * the background, the buffers live so long that garbage collection takes half of the time.
  */
 const AHEAD_BYTES_MAX = 128 * 1024
-/** Reading this many bytes of a value costs as much as visiting a cell. */
+/** A scan counts its work in visited cells. Reading this many value bytes counts as one cell. */
 const BYTES_PER_CELL = 2_048
 const NO_MEMORY = Buffer.alloc(0)
 
-/** Bytes of a file from the offset `from` on. */
+/** The bytes that were read from a value file, from the offset `from` on. */
 interface Window {
   readonly file: ValueFileId
   readonly from: number
@@ -36,8 +36,8 @@ interface Window {
 const NOTHING: Window = { file: -1, from: 0, memory: NO_MEMORY, filled: 0 }
 
 /**
- * Reads large values from value files for a scan. It does not add them to the cache, so that a long
- * scan does not evict everything else. It reads ahead where values are consecutive.
+ * Reads large values from value files for a scan. The values are not added to the cache, so that a
+ * long scan does not evict everything else. Reads ahead where values are consecutive.
  */
 export class ScanValues {
   /** The last cell that was found, valid until the next call. */
@@ -62,7 +62,7 @@ export class ScanValues {
   ) {}
 
   /**
-   * Finds the cell to which a reference refers.
+   * Finds a cell in its value file, given the reference that a table holds in place of the cell.
    * @param table The table with the reference.
    * @param partition The partition of the key.
    * @returns a promise when the caller must wait until `buffer` has the cell.
@@ -164,7 +164,7 @@ export class ScannedCells {
 
   /**
    * @param inTables The cursors over tables. In `merged`, they begin at index `firstInTables`.
-   * @param valuesAboveMs Values in value files are read only for cells with later stamps than this.
+   * @param valuesAboveMs Cells with stamps up to this time come without their large values.
    */
   constructor(
     readonly merged: SkippingMerge,

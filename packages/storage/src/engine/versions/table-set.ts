@@ -70,8 +70,9 @@ export class TableSet {
   private nextNumber: number
   private nextRun: number
   /**
-   * The dropped partitions of the current manifest, or of the next manifest while it is written. A
-   * job that begins meanwhile must see the new drops, because its output outlasts both manifests.
+   * The dropped partitions of the current manifest, or of the next manifest while that is being
+   * written. A job that begins meanwhile must already see the new drops, because they will not hide
+   * any cells in the tables that the job writes.
    */
   private drops: Drops
   private closed = false
@@ -114,9 +115,9 @@ export class TableSet {
   }
 
   /**
-   * Removes table and value files that the manifest does not name, as a crash leaves them. Keeps
-   * them if a file that the manifest does name is missing: the manifest may then be an old copy
-   * that was restored, and the unnamed files may have the data.
+   * Removes table and value files that the manifest does not list, such as a crash leaves behind.
+   * Keeps them if a file that the manifest does list is missing: the manifest may then be an old
+   * copy that was restored, and the unlisted files may have the data.
    */
   async removeOrphans(): Promise<void> {
     const { disk, directory, logDirectory, logger } = this.parts
@@ -134,8 +135,8 @@ export class TableSet {
       const path = `${directory}/${name}`
       const number = tableNumberOf(name) ?? valueFileNumberOf(name)
       if (number === undefined || named.has(path)) continue
-      // Never use this number again. The file's writer may be an earlier process of this store that
-      // is only paused. When it continues, it deletes its output by name.
+      // Never use this number again. An earlier process of this store may have written the file,
+      // and may only be paused. When that process continues, it deletes the file with this number.
       this.nextNumber = Math.max(this.nextNumber, number + 1)
       if (missing === undefined) await disk.unlink(path)
       else {
@@ -193,12 +194,12 @@ export class TableSet {
   }
 
   /**
-   * Hides all cells of these partitions, which must be in rising order, in the current tables.
-   * Merges leave them out from then on. Running merges may do so even when the call fails.
+   * Hides all cells of `partitions` (in rising order) in the current tables. Merges leave these
+   * cells out from then on. A merge that begins during the call may do so even if the call fails.
    */
   drop(partitions: readonly number[], onSwap: () => void): Promise<void> {
     return this.edit((state) => {
-      // The outputs of running jobs have lower numbers, so their cells are hidden too.
+      // The drop applies to all tables below `nextNumber`, including the outputs of running jobs.
       this.drops = state.drops.with(partitions, this.nextNumber)
       return { ...state, drops: this.drops }
     }, onSwap)
@@ -226,7 +227,7 @@ export class TableSet {
   }
 
   /**
-   * Returns a version for a backup's pin: `base` plus the tables that a flush has just added.
+   * Returns a version for a backup to read: `base` plus the tables that a flush has just added.
    * Partitions dropped during that flush stay visible in the added tables. The caller releases the
    * version.
    */
@@ -265,7 +266,7 @@ export class TableSet {
     }
   }
 
-  /** Quarantines damage that was not found by a lookup. */
+  /** Marks a piece of a table as damaged. For damage that a job or a scan has found. */
   quarantine(damage: TableDamage): void {
     const opened = this.opened.get(damage.table)
     // Damage that names a partition is in a single value, so the table itself is intact.
@@ -312,7 +313,7 @@ export class TableSet {
   ): Promise<void> {
     const { manifest } = this.parts
     // After one write of the manifest has failed, a later write may be lost even if it reports
-    // success. This edit would then have removed files that the previous manifest needs.
+    // success. This edit could then remove files that the manifest on disk still needs.
     if (this.inDoubt) throw new Error('an earlier write of the manifest has failed')
     const known = new Set(manifest.state.valueFiles.map(({ file }) => file))
     const changed = change(manifest.state)
@@ -324,8 +325,8 @@ export class TableSet {
     let version: Version
     try {
       for (const { info } of added) await this.openTable(info)
-      // `versionOf` checks invariants before the write: a manifest that breaks one could never be
-      // opened again.
+      // Call `versionOf` before the write, because it checks invariants. A manifest that breaks an
+      // invariant could never be opened again.
       version = this.versionOf(state)
       await manifest.write(state)
     } catch (error) {

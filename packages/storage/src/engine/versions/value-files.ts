@@ -26,7 +26,7 @@ export class ValueFiles {
     this.opened = new OpenFiles(disk, directories)
   }
 
-  /** Maps the ids to their files. `retain` the result before creating the next version. */
+  /** Maps the ids to their files. Pass the result to `retain` before the next call. */
   of(files: readonly ValueFileInfo[]): ReadonlyMap<ValueFileId, ValueFile> {
     return new Map(files.map(({ file }) => [file, this.fileOf(file)]))
   }
@@ -168,7 +168,7 @@ export class ValueFile implements CacheOwner {
     )
   }
 
-  /** Removes its cells from the cache and closes the file. */
+  /** Removes this file's cells from the cache and closes the file. */
   release(): void {
     for (const entry of this.entries.values()) this.cache.remove(entry)
     this.entries.clear()
@@ -196,7 +196,7 @@ export class ValueFile implements CacheOwner {
     if (fault !== undefined) this.faults.set(at, fault)
     else if (!this.entries.has(at)) {
       this.cache.reads += 1
-      // `find` will count a hit when it is called again, but this lookup needed the file.
+      // The lookup will call `find` again, which counts a hit. Cancel that out: it was a miss.
       this.cache.hits -= 1
       if (cell.length >= LENT_BYTES_MIN) this.lendable.add(cell.buffer)
       // `| 0` because the cache stores piece numbers as signed 32-bit integers.

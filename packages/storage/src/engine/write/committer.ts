@@ -12,16 +12,14 @@ import { type ApplyParts, applyBatch, NewerLookups } from './apply-batch'
 import { Batch } from './batch'
 import { type DelayParts, WAITING_MAX, WriteDelay } from './write-delay'
 
-/**
- * When the log is idle, a batch of this size is committed before the turn of the event loop ends.
- */
+/** While the log is idle, a batch of this many cells is committed before the turn ends. */
 const EARLY_CELLS = 128
 
 export interface CommitterParts extends DelayParts {
   readonly log: LogWriter
   readonly reader: Reader
   readonly cells: CellCache
-  /** Starts a new memtable. The previous one can be flushed once all its batches are applied. */
+  /** Starts a new memtable. The previous one can be flushed once all its batches are visible. */
   readonly onRotated: () => void
   /** Called when new cells have become visible. */
   readonly onApplied: () => void
@@ -35,10 +33,10 @@ export interface CommitterParts extends DelayParts {
  *
  * 1. `gathering`: each cell is copied to the arena of the current memtable. The batch is closed at
  *    the end of the turn of the event loop, or earlier when it has many cells.
- * 2. `inFlight`: the log writes the batch from the arena, and syncs it if the mode demands that.
+ * 2. `inFlight`: the log writes the batch from the arena, and syncs it if the sync mode says so.
  *    Only one batch is in flight; later cells gather meanwhile, so that they share the next sync.
- * 3. `written`: the cells enter the memtable's index in the order of arrival, and their sinks are
- *    called. Meanwhile the log writes the next batch.
+ * 3. `written`: the batch is *applied*: its cells enter the memtable's index in the order of
+ *    arrival, and their sinks are called. Meanwhile the log writes the next batch.
  *
  * Cells become visible only in step 3. So every visible cell is as durable as the sync mode
  * promises.
@@ -63,7 +61,7 @@ export class Committer {
   private begun = 0
   private stopped: CassioError | undefined
   private readonly delay: WriteDelay
-  /** Durable writes whose answer waits for a search for a newer version of their key. */
+  /** Searches for newer versions of written keys. A write is answered after its search ends. */
   private readonly newer: NewerLookups
   private readonly applying: ApplyParts
   /** A batch with this many cells is committed before the turn ends. */
@@ -106,7 +104,7 @@ export class Committer {
     this.take(cell, at, size, partition, hash, this.rewrites, 0)
   }
 
-  /** @returns false when the cell is refused. Its sink is called at the end of the turn. */
+  /** @returns false if the cell is refused. The sink then gets the error at the turn's end. */
   private take(
     cell: Buffer,
     at: number,
@@ -143,7 +141,8 @@ export class Committer {
   /** Reserves memory for the next cell; -1 when it must be encoded elsewhere. See `CellStore`. */
   reserve(size: number): number {
     const { mem } = this.gathering
-    // Checked as a value. On a full disk a tombstone gets -1 too, but `write` may accept it.
+    // The cell is not known yet, so assume that it is no tombstone. On a full disk a tombstone
+    // therefore gets -1 too, although `write` may accept it.
     if (mem === undefined || this.refusalOf(size, false) !== undefined) return -1
     return mem.arena.reserve(size)
   }
@@ -152,13 +151,13 @@ export class Committer {
     return this.gathering.mem?.arena.tailBuffer
   }
 
-  /** Adds all cells that `give` writes to one batch, or none. They have at most `bytes` bytes. */
-  group(bytes: number, give: () => void, isRemoval: boolean): CassioError | undefined {
+  /** Puts all cells that `writeCells` writes in one batch, or none. `bytes` bounds their size. */
+  group(bytes: number, writeCells: () => void, isRemoval: boolean): CassioError | undefined {
     const refusal = this.refusalOf(bytes, isRemoval)
     if (refusal !== undefined) return refusal
     this.inGroup = true
     try {
-      give()
+      writeCells()
     } finally {
       this.inGroup = false
     }
@@ -189,7 +188,7 @@ export class Committer {
     this.delay.end()
   }
 
-  /** Ends the current delay: memory has become free, or the store is closing. */
+  /** Ends the throttle's current delay: memory has become free, or the store is closing. */
   hurry(): void {
     this.delay.wake()
   }
@@ -219,8 +218,9 @@ export class Committer {
   }
 
   /**
-   * Makes an empty memtable receive all batches that have not begun. So the next action that is
-   * passed to `between` finds all earlier writes in the older memtables, and no later writes.
+   * Directs all batches that have not begun to an empty memtable. So the next action that is passed
+   * to `between` finds all earlier writes in the older memtables, and no later write in any
+   * memtable.
    * @returns false if there is no memory for another memtable.
    */
   rotateNow(): boolean {
@@ -240,7 +240,7 @@ export class Committer {
     await this.newer.idle()
   }
 
-  /** Like `drain`, but without delays. */
+  /** Like `drain`, but without the throttle's delays. */
   finish(): Promise<void> {
     this.delay.end()
     return this.drain()
@@ -248,8 +248,8 @@ export class Committer {
 
   /**
    * Fails all pending writes. A write that was already passed to the log may or may not be durable.
-   * @param none For writes that the log never got.
-   * @param unknown For the others.
+   * @param none The error for writes that the log never got.
+   * @param unknown The error for writes that were passed to the log.
    */
   abandon(none: CassioError, unknown: CassioError): void {
     this.written.answerRest(unknown)

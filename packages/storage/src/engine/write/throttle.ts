@@ -2,9 +2,9 @@
 const RUNS_SLOW = 12
 const RUNS_SLOWEST = 32
 /**
- * Writes are also slowed when the upper runs (all but the largest, the bottom run) exceed both this
- * share of the bottom run and `UPPER_MEMTABLES_SLOW` memtables. Writes are slowest at
- * `UPPER_SLOWEST` times that size.
+ * The largest run is the bottom run, and the others are the upper runs. Writes are also slowed when
+ * the upper runs exceed both this share of the bottom run and the size of `UPPER_MEMTABLES_SLOW`
+ * memtables. Writes are slowest at `UPPER_SLOWEST` times that threshold.
  */
 const UPPER_SHARE_SLOW = 0.34
 const UPPER_MEMTABLES_SLOW = 3.4
@@ -15,7 +15,7 @@ const SLOWEST_BYTES_PER_MS = 500
 const FLUSH_BYTES_PER_MS_FIRST = 50_000
 /** The weight of the newest flush in the estimate of that speed. */
 const WEIGHT = 0.3
-/** The longest single delay, because acknowledgements wait for it. */
+/** The longest delay of one batch. It is short because clients wait for their answers. */
 const PAUSE_MS_MAX = 50
 /** A batch that waits for memory is checked again after this time, or when a flush ends. */
 const STUCK_MS = 50
@@ -34,7 +34,7 @@ export interface WriteLoad {
   readonly bytes: number
   /** The memtables that wait for a flush, as a share of the most that may wait: 0 to 1. */
   readonly waiting: number
-  /** How full the current memtable is: 0 to 1, or more when it cannot be replaced yet. */
+  /** How full the current memtable is: 0 to 1, or more while no new memtable may be started. */
   readonly fill: number
   readonly backlog: Backlog
 }
@@ -50,7 +50,7 @@ export interface WriteLoad {
 export class Throttle {
   /** Milliseconds by which batches have been delayed. */
   throttledMs = 0
-  /** Accumulated delay. Timers count whole milliseconds, so small batches share one delay. */
+  /** Delay that is owed. Timers count whole milliseconds, so shorter delays are added up. */
   private owedMs = 0
   /** Whether the next batch has been delayed already. It may still have to wait for memory. */
   private isPaid = false
@@ -90,7 +90,7 @@ export class Throttle {
   }
 
   /**
-   * Call it when a batch has been delayed. It is not delayed again, unless it waits for memory.
+   * Call it after a batch's delay. The batch is not delayed again, unless it lacks memory.
    *
    * @param load The load before the delay.
    */
@@ -107,15 +107,18 @@ export class Throttle {
     return Math.min(PAUSE_MS_MAX, Math.max(this.forFlush(bytes, waiting, fill), forCompaction))
   }
 
-  /** While the last allowed memtable fills, writes must not outrun the running flush. */
+  /** The delay that keeps writes from outrunning the flush while the last memtable fills. */
   private forFlush(bytes: number, waiting: number, fill: number): number {
     if (waiting < 1 || fill < 0.1) return 0
-    // At half full, accept bytes as fast as flushes write them; then fewer and fewer.
+    // With the memtable half full, writes get the speed of flushes. The fuller, the slower.
     const share = Math.max(0.02, Math.min(1.5, 2 * (1 - fill)))
     return bytes / (this.flushBytesPerMs * share)
   }
 
-  /** As `late` goes from 0 to 1, the rate falls exponentially from flush speed to the slowest. */
+  /**
+   * The allowed write rate. It falls exponentially from the speed of flushes to the slowest rate as
+   * `late` (how far compaction is behind) goes from 0 to 1.
+   */
   private rateAt(late: number): number {
     const { flushBytesPerMs } = this
     return flushBytesPerMs * Math.min(1, SLOWEST_BYTES_PER_MS / flushBytesPerMs) ** late

@@ -1,16 +1,17 @@
 /**
- * Chooses the *beginnings* of keys: the prefixes that go into an outline. An outline is the Bloom
- * filter that lets a scan for a prefix skip partitions without matching keys. Pure.
+ * A rule that chooses the *beginnings* of keys: the prefixes that go into an *outline*. An outline
+ * is a table's Bloom filter that lets a prefix scan skip partitions without matching keys. Pure.
  *
- * An outline may say "absent" only because of this invariant: **every beginning of a scan's prefix
- * is also a beginning of each key with that prefix, and has the same index among that key's
- * beginnings.** It holds because:
+ * A scan applies the rules to its prefix as if that were a key, and looks up the resulting
+ * beginnings. It can trust the answer "absent" because of this invariant: **every beginning of a
+ * scan's prefix is also a beginning of each key with that prefix, and has the same index among that
+ * key's beginnings.** It holds because:
  *
  * - whether a beginning ends after a byte depends only on the bytes up to there;
- * - a prefix has no beginnings if keys that start with it could fall under another rule;
+ * - a scan's prefix gets no beginnings if keys that start with it could fall under different rules;
  * - each table stores the rules with which it was written, and is searched with those.
  *
- * The rules are data and not a function, because threads write the tables, and tables store them.
+ * The rules are data, not a function, because they are sent to threads and stored in tables.
  */
 export interface BeginningRule {
   /** The rule applies to keys that begin with these bytes (at most 255). The longest match wins. */
@@ -18,7 +19,7 @@ export interface BeginningRule {
   /** A key has a beginning at each of these lengths: in rising order, 1 to 255. */
   readonly lengths: readonly number[]
   /**
-   * Whether the key is text after the last of `lengths`. In the first 64 bytes of that text, a
+   * Whether the bytes after the last of `lengths` are text. In the first 64 bytes of that text, a
    * beginning ends after 1, 2, 4 and 8 bytes, and after each ASCII character that is not a letter.
    */
   readonly text: boolean
@@ -36,8 +37,8 @@ const BYTE_MAX = 255
 const TEXT_BYTES = 64
 const TEXT_LENGTHS: readonly number[] = [1, 2, 4, 8]
 /**
- * For each offset in a key, one of these values says whether a beginning ends after that byte. It
- * does if the value is greater than `IS_LETTER[byte]`.
+ * Each offset in a key has one of these values. A beginning ends after the byte at that offset if
+ * the offset's value is greater than `IS_LETTER[byte]`.
  */
 const End = Object.freeze({ never: 0, unlessLetter: 1, always: 2 })
 const IS_LETTER = Uint8Array.from({ length: 256 }, (_, byte) =>
@@ -89,7 +90,7 @@ export function decodeRules(bytes: Buffer): readonly BeginningRule[] | undefined
 export class Beginnings {
   /** The 32-bit FNV-1a hashes of the last key's beginnings, shortest first. */
   readonly hashes: Int32Array = new Int32Array(BEGINNINGS_MAX)
-  /** The last key's number of beginnings, and how many of them the key before it also had. */
+  /** The last key has `count` beginnings. It shares the first `known` with the key before it. */
   count = 0
   known = 0
   /** Longest prefix first. `ends` has an `End` for each offset in a key. */
@@ -119,8 +120,8 @@ export class Beginnings {
   }
 
   /**
-   * Finds the first `countMax` beginnings of `key[from..to)`.
-   * @param shared The length of its common prefix with the last key; 0 if `countMax` has changed.
+   * Finds the first `countMax` beginnings of `key[from..to)`, and sets `hashes` and `count`.
+   * @param shared How many leading bytes it shares with the last key; 0 if `countMax` has changed.
    */
   ofKey(key: Buffer, from: number, to: number, shared: number, countMax: number): void {
     const { hashes, hashAt, countAt } = this

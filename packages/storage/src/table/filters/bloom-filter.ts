@@ -1,4 +1,4 @@
-// Deep imports: the library's main module would load all its other structures and lodash.
+// Deep imports: the main module of `bloom-filters` would load all its structures and lodash.
 import BloomFilter from 'bloom-filters/dist/bloom/bloom-filter'
 import Hashing from 'bloom-filters/dist/hashing/hashing'
 
@@ -17,12 +17,12 @@ const BITS_STEP = 64
 /** Bit numbers stay below 2^31, so that integer arithmetic stays quick. */
 const BITS_MAX = 2 ** 31 - BITS_STEP
 const PROBES_MAX = 16
-/** A dummy for the element that the library expects. Only `FilterHashing.hash` is used. */
+/** A dummy for the library's `element` argument. The key's hash goes in `FilterHashing.hash`. */
 const UNUSED = ''
 
 /**
  * Selects the bits for a hash that the caller has already computed, by double hashing into a reused
- * array. The library's own method hashes a string, which takes 6.6 µs for a key; this takes 10 ns.
+ * array. This takes 10 ns per key. The library's own method, which hashes a string, takes 6.6 µs.
  *
  * @see Kirsch and Mitzenmacher, "Less hashing, same performance", ESA 2006.
  */
@@ -52,8 +52,8 @@ class FilterHashing extends Hashing {
 
 /**
  * Wraps the library's Bloom filter. With a million keys at 10 bits each, `has` takes 30 ns and
- * `add` 31 ns, with 0.84 % false positives. Our own loop over the same bits took 20 ns, which was
- * not worth a second implementation.
+ * `add` 31 ns, with 0.84 % false positives. Our own loop over the same bits took 20 ns, too small a
+ * gain to justify a second implementation.
  */
 export class KeyFilter {
   private readonly hashing = new FilterHashing()

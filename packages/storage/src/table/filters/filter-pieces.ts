@@ -1,9 +1,10 @@
 /**
- * The Bloom filters, locators (`locator.ts`) and outlines (`outline.ts`) of table format 2. Each is
- * divided into pieces of equal size, and a hash chooses one piece. A search reads that piece in
- * place in the cache, so a cached piece needs no object of its own. Pure.
+ * The Bloom filters, locators (hash tables, `locator.ts`) and outlines (filters of key prefixes,
+ * `outline.ts`) of table format 2. Each is divided into pieces of equal size, and a hash chooses
+ * one piece. A search reads that piece in place in the cache, so a cached piece needs no object of
+ * its own. Pure.
  *
- * All functions take *mixed* hashes: 32 bits, of which the highest choose the piece.
+ * A *mixed* hash is a hash scrambled to 32 bits (`mixHash`). Its highest bits choose the piece.
  * @see docs/internals/formats/table.md
  */
 import { LOCATOR_BLOCK_CELLS_MAX, mixHash, NO_LOCATION, slotsFor } from './locator'
@@ -18,7 +19,7 @@ export const LOCATOR_PROBES = 0
 
 const GOLDEN = 0x9e3779b1 | 0
 const SLOT_BYTES = 4
-/** Average keys per locator piece of 128 slots. About 1 piece in 2 million then overflows. */
+/** Average keys per 128-slot locator piece. At this load, 1 piece in about 2 million overflows. */
 const LOCATOR_PIECE_KEYS = 80
 
 /** The number and size of the pieces, and how they are searched. */
@@ -90,7 +91,7 @@ function byteOf(word: number, length: number): number {
 }
 
 /**
- * Builds a locator, whose slots are those of `KeyLocator`.
+ * Builds a locator in pieces. Its slots have the same layout as those of `KeyLocator`.
  *
  * @param hashes The hashes of all keys in their order, not mixed.
  * @param blockCells The number of keys in each block.
@@ -123,7 +124,7 @@ export function locatorPieces(hashes: Float64Array, blockCells: Float64Array): P
   return { pieces, pieceBytes, probes: LOCATOR_PROBES, bytes }
 }
 
-/** Like `KeyLocator.find`, in one piece. Blocks are counted from the first one of the section. */
+/** Like `KeyLocator.find`, in one piece. Block numbers are relative to the locator's section. */
 export function locate(bytes: Buffer, base: number, length: number, mixed: number): number {
   const tag = mixed & 0xff
   let at = homeOf(mixed, length)
@@ -135,7 +136,7 @@ export function locate(bytes: Buffer, base: number, length: number, mixed: numbe
   return NO_LOCATION
 }
 
-/** The offset of a hash's home slot in its piece. */
+/** The offset in the piece of a hash's home slot, where the search begins. */
 function homeOf(mixed: number, pieceBytes: number): number {
   return scaled(Math.imul(mixed, GOLDEN), pieceBytes / SLOT_BYTES) * SLOT_BYTES
 }

@@ -1,10 +1,11 @@
 import { bytesOfWords, wordsOf } from '../../words'
 
 /**
- * A *locator* finds the keys of a delete table. It is a hash table with open addressing, in place
- * of a Bloom filter. It says that a key is not in the table, or names a block and a cell in it. It
- * stores only 8 bits of each key's hash, the *tag*. So the cell may belong to another key with the
- * same tag, and the caller must read it and compare the keys. Pure.
+ * A *locator* finds the keys of a delete table (a table of tombstones), where it replaces the Bloom
+ * filter. It is a hash table with open addressing. A lookup either says that the key is not in the
+ * table, or names a block and a cell in that block. The locator stores only 8 bits of each key's
+ * hash, the *tag*. So the cell may belong to another key with the same tag, and the caller must
+ * read the cell and compare the keys. Pure.
  *
  * The payload consists of u32 slots. Their number is a power of two, and at least a quarter of them
  * are empty. An empty slot is 0; others have these bits, from the highest on:
@@ -13,8 +14,8 @@ import { bytesOfWords, wordsOf } from '../../words'
  *   16 bits  number of the block, plus 1
  *    8 bits  number of the cell in its block
  *
- * A key goes into the first empty slot at or after its home slot, wrapping around at the end. A
- * loaded payload is used without a copy.
+ * A key's hash chooses its *home slot*. The key goes into the first empty slot from there on,
+ * wrapping around at the end. A loaded payload is used without a copy.
  * @see docs/internals/formats/table.md for how a hash determines the home slot and the tag.
  */
 export const LOCATOR_BLOCKS_MAX = 0xffff
@@ -51,8 +52,8 @@ export class KeyLocator {
   }
 
   /**
-   * Finds the first key whose hash has the same tag. In all but a few percent of cases that is the
-   * key itself.
+   * Finds the first slot, from the home slot on, that has the hash's tag. If the wanted key is in
+   * the table, that is its slot in all but a few percent of cases.
    * @param hash 0 to 2^52 − 1.
    * @returns a number for `locatedBlock` and `locatedCell`, or NO_LOCATION.
    */
@@ -72,7 +73,6 @@ export function locatedBlock(location: number): number {
   return (location >>> BLOCK_SHIFT) - 1
 }
 
-/** The cell's number in its block. */
 export function locatedCell(location: number): number {
   return location & CELL_MASK
 }
@@ -103,7 +103,7 @@ export function encodeLocator(hashes: Float64Array, blockCells: Float64Array): B
   return bytesOfWords(slots)
 }
 
-/** The number of slots for `keys` keys: more than 3/8 and at most 3/4 of them are used. */
+/** The number of slots for `keys` keys, such that between 3/8 and 3/4 of the slots are used. */
 export function slotsFor(keys: number): number {
   let slots = SLOTS_MIN
   while (slots * 3 < keys * 4) slots *= 2
@@ -116,15 +116,15 @@ function homeShift(slots: number): number {
 }
 
 /**
- * Mixes a hash to 32 bits, of which the highest give the home slot and the lowest the tag. It must
- * mix well, because the keys of a table may share the bits of their hashes that chose the
- * partition.
+ * Mixes a hash to 32 bits, of which the highest give the home slot and the lowest the tag. The
+ * mixing must be thorough: some bits of the hash choose the partition, so they may be equal for all
+ * keys of a table.
  */
 export function mixHash(hash: number): number {
   return scramble(hash ^ Math.imul(hash / 0x1_0000_0000, 0xc2b2ae3d))
 }
 
-/** @see Wellons, "Prospecting for hash functions", 2018: this is its `lowbias32`. */
+/** The hash function `lowbias32`. @see Wellons, "Prospecting for hash functions", 2018. */
 export function scramble(word: number): number {
   let mixed = Math.imul(word ^ (word >>> 16), 0x7feb352d)
   mixed = Math.imul(mixed ^ (mixed >>> 15), 0x846ca68b)

@@ -5,24 +5,26 @@ import { scramble } from './locator'
 
 /**
  * An *outline* is a Bloom filter whose entries are selected prefixes of keys, their *beginnings*.
- * Its size limit is `ENTRIES_PER_KEY` for each key plus `ENTRIES_PER_PARTITION` for each partition.
- * Four per key cover decimal ids: with 4,096 partitions, only about the last 3.6 digits of an id
- * make beginnings that no other key of its partition has. Each partition also needs its own entries
- * for the beginnings that all keys share.
+ * It has at most `ENTRIES_PER_KEY` entries per key, plus `ENTRIES_PER_PARTITION` per partition.
+ *
+ * Four entries per key are enough for consecutive decimal ids, where each digit ends a beginning.
+ * With 4,096 partitions, neighbours in a partition are about 4,096 apart, so only their last 3.6
+ * digits or so make new beginnings. The entries per partition are for the beginnings that all keys
+ * share, which are stored once for each partition.
  */
 const ENTRIES_PER_KEY = 4
 const ENTRIES_PER_PARTITION = 8
-/** An outline below its limit spends up to this many times `bitsPerKey` on each entry. */
+/** An outline with fewer entries than its limit gives each up to this many times `bitsPerKey`. */
 const BITS_FACTOR_MAX = 1.6
-/** More probes would make a flush slower, and save few reads. */
+/** The most bits that one entry sets. More would make a flush slower, and save few reads. */
 const PROBES_MAX = 3
 
-/** An outline's pieces. It holds the first `depth` beginnings of each key. */
+/** The pieces of an outline that holds the first `depth` beginnings of each key. */
 export interface Outline extends Pieces {
   readonly depth: number
 }
 
-/** The mixed hash under which an outline holds a beginning. */
+/** The filter's hash for a beginning in a partition. `beginning` is the beginning's own hash. */
 export function outlineHash(beginning: number, partition: number): number {
   return scramble(beginning ^ Math.imul(partition, 0x9e3779b1))
 }
@@ -45,7 +47,7 @@ export class OutlineBuilder {
   private readonly counts = new Uint32Array(BEGINNINGS_MAX)
   private entriesMax = 0
   private partition = -1
-  /** Beginnings of higher rank are not even hashed: the previous outline had no space for them. */
+  /** Only this many beginnings of a key are hashed: the previous outline had no space for more. */
   private depthMax = BEGINNINGS_MAX
 
   constructor(rules: readonly BeginningRule[]) {

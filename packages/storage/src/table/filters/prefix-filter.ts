@@ -4,14 +4,15 @@ import { KeyFilter } from './bloom-filter'
 /** A prefix filter is a Bloom filter that contains each key's prefixes of these lengths. */
 const LENGTHS: readonly number[] = [1, 2, 4, 8]
 /**
- * It also contains the prefixes that end with a separator (any character but a letter or digit, as
- * in `cart:42:apples`): at most `PARTS_MAX` of them, within the first `PARTS_BYTES_MAX` bytes.
+ * The filter also contains each key's *parts*: the prefixes that end with a separator (any
+ * character but a letter or digit, as in `cart:42:apples`). It takes at most `PARTS_MAX` parts of a
+ * key, within the first `PARTS_BYTES_MAX` bytes.
  */
 const PARTS_MAX = 6
 const PARTS_BYTES_MAX = 64
 
 const NO_KEY = Buffer.alloc(0)
-/** Most keys have one or two prefixes that no other key has. */
+/** The filter is sized for this many prefixes per key. Most keys add only one or two new ones. */
 const PREFIXES_PER_KEY = 2
 const BITS_PER_PREFIX = 8
 const CELLS_MIN = 1_024
@@ -29,8 +30,9 @@ export function prefixFilterBytes(cells: number): number {
 /**
  * Tells whether a table may have keys in a range, so that scans can skip the table. Pure.
  *
- * All keys of a range share a common prefix. The filter selects prefixes of that common prefix as
- * it does for a key. If any of them is missing from the filter, the table has no key in the range.
+ * All keys of a range share a common prefix. The filter treats that common prefix like a key, and
+ * looks up the prefixes that it would store for such a key. If any of them is missing from the
+ * filter, the table has no key in the range.
  */
 export class PrefixFilter {
   /** Its memory in bytes, roughly. */

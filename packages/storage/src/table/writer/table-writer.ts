@@ -48,8 +48,8 @@ import { WriterMemory, type WriterTools } from './writer-memory'
 const DRAIN_BYTES = 1024 * 1024
 
 /**
- * A table is synced each time this much was written. Otherwise the next sync of the log would wait
- * until the disk has written a whole table.
+ * The file is synced each time this many bytes were written. Otherwise unsynced bytes would pile
+ * up, and the next sync of the commit log would wait until the disk has written a whole table.
  */
 const SYNC_BYTES = 1024 * 1024
 
@@ -66,8 +66,8 @@ export interface NewTable extends TableHeader {
  * follow at the end.
  *
  * Methods throw the disk's own errors, after which only `abandon` may be called. A failed sync
- * rejects with code 'ESYNC', whose cause is the disk's error: then it is unknown what the disk
- * holds.
+ * rejects with an error whose `code` is 'ESYNC' and whose `cause` is the disk's error. After that
+ * it is unknown what the disk holds.
  */
 export class TableWriter implements FrameOutput {
   cells = 0
@@ -149,8 +149,8 @@ export class TableWriter implements FrameOutput {
   }
 
   /**
-   * Adds a copy of the cell of `size` bytes at `cell[at]`. It must be valid, and above all earlier
-   * cells by partition, then by key.
+   * Adds a copy of the cell of `size` bytes at `cell[at]`. The cell must be valid, and must sort
+   * after all earlier cells, by partition and then by key.
    *
    * @param hash `keyHash` of its key.
    */
@@ -159,8 +159,8 @@ export class TableWriter implements FrameOutput {
     const keyAt = at + CELL_HEADER_BYTES
     const keyEnd = keyAt + cellKeyLength(cell, at)
     if (this.cells === 0) this.begin(partition, cell, keyAt, keyEnd)
-    // The separator is a block's key in the index. It is the shortest prefix of the block's first
-    // key that is above the previous key. It is empty in a new partition.
+    // The separator is a block's key in the index: the shortest prefix of the block's first key
+    // that sorts after the previous key. It is empty if the block begins a new partition.
     let separatorEnd = keyAt
     if (partition !== this.lastPartition) {
       if (partition < this.lastPartition) this.refuseOrder()
@@ -245,7 +245,7 @@ export class TableWriter implements FrameOutput {
     this.sections?.addBound(cell, keyAt, keyEnd)
   }
 
-  /** Notes the last key of a partition and the first key of the next one. */
+  /** Offers the keys on both sides of a partition change as the table's lowest or highest key. */
   private noteBounds(sections: SectionWriter, cell: Buffer, keyAt: number, keyEnd: number): void {
     const { payload, lastAt } = this.builder
     const lastKeyAt = lastAt + CELL_HEADER_BYTES
@@ -276,7 +276,7 @@ export class TableWriter implements FrameOutput {
 
   /** Collects what `TableInfo` and the filter or locator need to know about the cell. */
   private note(hash: number, cell: Buffer, at: number): void {
-    // For most stamps the milliseconds show that they are neither the smallest nor the largest.
+    // Compare whole stamps only if the milliseconds do not rule out a new minimum or maximum.
     const stampAt = at + CELL_STAMP_AT
     const ms = stampMs(cell, stampAt)
     if (ms <= this.minMs && compareStamps(cell, stampAt, this.minStamp, 0) < 0) {

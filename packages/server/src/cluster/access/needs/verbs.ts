@@ -18,7 +18,8 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   scan: 'read',
   items: 'read',
   watch: 'read',
-  // Needs 'read' for each table, and 'update' for changed rows or, with --schema, sql/.schema.
+  // Needs 'read' for each table, and 'update' for the rows that it changes. With --schema it needs
+  // 'update' for the key sql/.schema.
   sql: 'read',
   // With --prefix it needs 'read' for all keys with that prefix.
   export: 'read-all',
@@ -27,7 +28,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   backup: 'backup',
   // This command reads only the bucket.
   backups: 'anyone',
-  // With --prefix it needs 'update' for those keys; with --to, nothing; to restore users, 'root'.
+  // With --prefix: 'update' for those keys. With --to: no permission. To restore users: 'root'.
   restore: 'write-all',
   put: 'write-files',
   fetch: 'read-files',
@@ -45,7 +46,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   event: 'update',
   barrier: 'update',
   workers: 'update',
-  // Leases are left out if the user may not write their name or one of their keys.
+  // The list omits a lease unless the user may write its name and all of its keys.
   leases: 'login',
   // With --probe it also needs 'write', to store the results of its probes.
   render: 'read',
@@ -78,7 +79,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'users refusals': 'users',
   grant: 'users',
   revoke: 'users',
-  // Another user's token needs 'users'. Without --user the token is computed from the secret.
+  // A token for another user needs 'users'. Without --user it is computed from the secret.
   token: 'login',
   'token narrow': 'anyone',
   'token show': 'anyone',
@@ -93,7 +94,7 @@ export const VERB_NEEDS: Readonly<Record<string, Need>> = {
   'cert create-ca': 'anyone',
   'cert create-node': 'anyone',
   'cert create-client': 'anyone',
-  // A node proves the secret to the others.
+  // A node proves the secret to the other nodes, and so acts as the root user.
   node: 'root',
   cluster: 'anyone',
   'cluster start': 'root',

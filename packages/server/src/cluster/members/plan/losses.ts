@@ -24,9 +24,9 @@ export interface Losses {
 }
 
 /**
- * Finds partitions that have lost a quorum of their replicas, in the home or in another datacenter.
- * An acknowledged write survives any smaller loss. Replicas of former members count as lost too
- * until their partition has moved, because `--recover` removes members without moving data.
+ * Finds partitions that have lost a quorum of their replicas: see `hasLostQuorum`. An acknowledged
+ * write survives any smaller loss. Replicas on former members count as lost too until their
+ * partition has moved, because `--recover` removes members without moving data.
  */
 export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   const members = new Set(map.members.map(({ id }) => id))
@@ -40,7 +40,7 @@ export function lossesOf(map: ClusterMap, { dead, isLive }: LossFacts): Losses {
   for (const [partition, row] of allRows(map)) {
     const { holders } = row
     if (!holders.some((seat) => isGone[seat])) continue
-    // A silent node may come back, but a change that removes other replicas must not rely on it.
+    // A change that removes replicas of this partition must not count on a silent node.
     const mustAnswer = holders.some((seat) => isDead[seat])
     const isLeft = (seat: number) => !isGone[seat] && (!mustAnswer || isLive(seat))
     const left = holders.filter(isLeft).length
@@ -98,7 +98,7 @@ export function acceptLossCommand(map: ClusterMap): string {
   const lost = datacentersOf(tables).filter((name) => !datacentersOf(members).includes(name))
   if (lost.length > 0) return lostCommand(map, lost)
   const joined = members.filter(({ phase }) => phase === 'joined').map(({ address }) => address)
-  // A node that has lost its disk twice is in the list twice.
+  // A node that has lost its disk twice has joined twice at one address.
   const addresses = [...new Set(joined)].join(' ')
   if (addresses !== '') return `cassio members --add ${addresses} --accept-loss`
   if (scheme !== undefined) {

@@ -13,8 +13,8 @@ type Check = (value: unknown) => boolean
 const isText: Check = (value) => typeof value === 'string'
 const isNumber: Check = (value) => typeof value === 'number'
 
-/** The type of each field of a requested change. `planChange` checks whether it is possible. */
-const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
+/** The type check for each field of a request. `planChange` checks the values later. */
+const FIELD_CHECKS: Readonly<Record<keyof MembersRequest, Check>> = {
   add: arrayOf(isText),
   drain: arrayOf(isText),
   remove: arrayOf(isText),
@@ -39,8 +39,9 @@ const PARTS: Readonly<Record<keyof MembersRequest, Check>> = {
 export function parseRequest(value: unknown): MembersRequest {
   if (!isObject(value)) throw invalidChange('it is not an object')
   for (const [name, part] of Object.entries(value)) {
-    if (!Object.hasOwn(PARTS, name)) throw invalidChange(`there is no field '${name.slice(0, 40)}'`)
-    if (part !== undefined && !PARTS[name as keyof MembersRequest](part))
+    if (!Object.hasOwn(FIELD_CHECKS, name))
+      throw invalidChange(`there is no field '${name.slice(0, 40)}'`)
+    if (part !== undefined && !FIELD_CHECKS[name as keyof MembersRequest](part))
       throw invalidChange(`'${name}' has the wrong type`)
   }
   return value
@@ -54,8 +55,9 @@ export function usesDatacenters(map: ClusterMap, requested: MembersRequest): boo
 }
 
 /**
- * Whether a name in a list of nodes stands for a datacenter. A name such as 'dc1' may also begin an
- * id. It then means that node, unless the cluster or the request has replicas by datacenter.
+ * Whether a name in a list of nodes stands for a datacenter. A name such as 'dc1' may also be the
+ * prefix of a node id. The name then means that node, unless the cluster or the request sets
+ * replicas by datacenter.
  */
 export function namesDatacenter(map: ClusterMap, requested: MembersRequest, name: string): boolean {
   if (!map.members.some(({ datacenter }) => datacenter === name)) return false
@@ -126,8 +128,8 @@ export function stillAnswers(datacenter: string, addresses: string): CassioError
 /**
  * Finds a member by its address, in upper or lower case, or by the beginning of its id.
  *
- * @param isMeant Decides between members with the same address: a node that lost its disk joins
- * again at its old address.
+ * @param isMeant Decides between members with the same address. That happens when a node has lost
+ * its disk and joins again at its old address.
  * @throws CassioError CASSIO_REFUSED with a list of the members.
  */
 export function findMember(
@@ -157,7 +159,6 @@ export function findMember(
   throw refuse(`${subject} ${why}. Members: ${listOf(map.members)}${others}`)
 }
 
-/** Lists the addresses of the first `LISTED_MAX` members. */
 export function listOf(members: readonly ClusterMember[], withIds = false): string {
   const names = members
     .slice(0, LISTED_MAX)

@@ -21,6 +21,8 @@ import {
 } from './replications'
 
 /**
+ * Refuses a `goal` (the members and replication factors after a change) that has too few nodes.
+ *
  * @param earlier The present target placement, then any earlier ones. A cluster that already has
  * too few nodes may still change, if `goal` is no worse than one of these placements.
  * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
@@ -55,7 +57,7 @@ function describeTooFew(keyspace: Replication, site: Site, left: number): string
   return `${subject} needs ${needs}, ${left} would be left: add nodes, or ${first}`
 }
 
-/** Refuses more replicas than fit a bit mask, which holds the old and new ones during a move. */
+/** Refuses too many replicas: during a move, the old and new ones must fit one bit mask. */
 function refuseTooMany(keyspace: Replication, present: Sharing): void {
   const { id, replicationFactor, scheme } = keyspace
   const isFactor = Number.isInteger(replicationFactor) && replicationFactor > 0
@@ -66,7 +68,7 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
   if (scheme === undefined) return
   const former = replicationsOf(present).find((each) => each.id === id)
   const parts = [...scheme, ...(former?.scheme ?? [])]
-  // Without a scheme, the present replicas may be in any datacenter.
+  // Without a scheme (replicas by datacenter), the present replicas may be anywhere.
   const anywhere = former?.scheme === undefined ? (former?.replicationFactor ?? 0) : 0
   const most = (name: string) =>
     Math.max(...parts.filter(({ datacenter }) => datacenter === name).map(({ factor }) => factor))
@@ -95,7 +97,7 @@ export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: Membe
   )
 }
 
-/** Says since when nothing has arrived from a datacenter that is given up. */
+/** Describes how long a datacenter has been silent, for an operator who declares it lost. */
 export function describeSilence(datacenter: string, facts: PlanFacts): string {
   const silentMs = facts.silentMs?.(datacenter)
   const since =
@@ -131,8 +133,8 @@ export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly s
 }
 
 /**
- * @param present The change that is under way. A new change may be meant to relieve a full node, so
- * it is accepted if it sends that node no more data than `present` does.
+ * @param present The plan of the change that is under way. The new `plan` may be meant to relieve a
+ * full node, so it is accepted if it sends that node no more data than `present` does.
  * @throws CassioError CASSIO_REFUSED when a node would receive more than its disk has space for.
  */
 export function refuseFullDisks(

@@ -18,10 +18,10 @@ export type Replicas = Omit<Sharing, 'members'>
 export type SchemeRequest = Pick<MembersRequest, 'factors' | 'home'>
 
 /**
- * Returns the factors and schemes after a change of members. `--rf` and `--home` (the datacenters
- * that decide on QUORUM) change the default keyspace. Other keyspaces change here only when the
- * cluster gets its first scheme, and when a datacenter is lost. For its return, see
- * `withReplicasBack`.
+ * Returns the factors and schemes after a change of members. The options `--rf` and `--home` change
+ * the default keyspace. The home is the set of datacenters that decide on QUORUM. Other keyspaces
+ * change here only when the cluster gets its first scheme, and when a datacenter is lost.
+ * `withReplicasBack` handles a lost datacenter that returns.
  *
  * @throws CassioError CASSIO_REFUSED if the request is impossible.
  */
@@ -47,7 +47,9 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
   const isFirst = map.scheme === undefined
   if (map.keyspaces === undefined || !(isFirst || lost.length > 0)) return replicasOf(scheme)
   const keyspaces = map.keyspaces.map((keyspace): Keyspace => {
-    const own = isFirst ? followedScheme(map, keyspace, scheme) : without(lost, keyspace, scheme)
+    const own = isFirst
+      ? followedScheme(map, keyspace, scheme)
+      : schemeWithout(lost, keyspace, scheme)
     const recorded = recordsLostReplicas(map) ? withLossRecorded(keyspace, lost) : keyspace
     return { ...recorded, ...replicasOf(own) }
   })
@@ -55,8 +57,8 @@ export function plannedReplicas(map: ClusterMap, requested: MembersRequest): Rep
 }
 
 /**
- * A scheme after `--rf` and `--home`. Only the datacenters that they name change; a factor of 0
- * removes one.
+ * Applies `--rf` and `--home` to a scheme. Only the datacenters that they name change; a factor of
+ * 0 removes the datacenter.
  *
  * @throws CassioError CASSIO_REFUSED for unknown names, and if no home would be left.
  */
@@ -91,8 +93,9 @@ export function changedScheme(
 }
 
 /**
- * The scheme that the first `--rf` by datacenter starts from. If all data is in one datacenter, it
- * keeps the factor and is the home. Otherwise the request must name every datacenter with data.
+ * The scheme to start from when replicas are first set by datacenter. If all data is in one
+ * datacenter, that datacenter gets the cluster's factor and is the home. Otherwise the scheme is
+ * empty, and the request must name every datacenter with data.
  */
 function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
   const holding = holdingDatacenters(map.members)
@@ -109,15 +112,19 @@ function firstScheme(map: ClusterMap, { factors = {} }: SchemeRequest): Scheme {
 
 /**
  * The first scheme of a non-default keyspace. The keyspace has used all members so far, so it gets
- * the datacenters and the home of the default keyspace's scheme (`first`). If both keyspaces had
- * the same factor, it gets the factors of `first` too. Otherwise it keeps its own factor, but at
- * most that of `first` in each datacenter. This cap does not apply to a datacenter that held all
- * data.
+ * the datacenters and the home of the default keyspace's scheme. If both keyspaces had the same
+ * factor, it gets that scheme's factors too. Otherwise it keeps its own factor in each datacenter,
+ * capped at the default keyspace's factor there. The cap does not apply to a datacenter that held
+ * all data.
  */
-function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first: Scheme): Scheme {
-  if (replicationFactor === map.replicationFactor) return first
+function followedScheme(
+  map: ClusterMap,
+  { replicationFactor }: Keyspace,
+  defaultScheme: Scheme,
+): Scheme {
+  if (replicationFactor === map.replicationFactor) return defaultScheme
   const holding = holdingDatacenters(map.members)
-  return first.map((part) => {
+  return defaultScheme.map((part) => {
     const heldAll = holding.length === 1 && holding[0] === part.datacenter
     const factor = heldAll ? replicationFactor : Math.min(replicationFactor, part.factor)
     return { ...part, factor }
@@ -126,17 +133,18 @@ function followedScheme(map: ClusterMap, { replicationFactor }: Keyspace, first:
 
 /**
  * A keyspace's scheme without the lost datacenters. If its home was lost, the new home is that of
- * the default keyspace (`first`), or else the datacenter with most replicas. A keyspace that has
- * lost all its replicas starts again in the home of the default keyspace.
+ * the default keyspace, provided that this keyspace has replicas there. Otherwise it is the
+ * datacenter with the most replicas. A keyspace that has lost all its replicas starts again in the
+ * home of the default keyspace.
  */
-function without(lost: readonly string[], keyspace: Keyspace, first: Scheme): Scheme {
+function schemeWithout(lost: readonly string[], keyspace: Keyspace, defaultScheme: Scheme): Scheme {
   const left = keyspace.scheme!.filter(({ datacenter }) => !lost.includes(datacenter))
   if (left.some(({ isHome }) => isHome)) return left
-  const homes = first.filter(({ isHome }) => isHome)
+  const homes = defaultScheme.filter(({ isHome }) => isHome)
   if (left.length === 0) {
     return [{ ...homes[0]!, factor: Math.min(keyspace.replicationFactor, homes[0]!.factor) }]
   }
-  const shared = left.filter(({ datacenter }) => homeOf(first).includes(datacenter))
+  const shared = left.filter(({ datacenter }) => homeOf(defaultScheme).includes(datacenter))
   const largest = left.reduce((one, other) => (other.factor > one.factor ? other : one))
   const chosen = shared.length > 0 ? shared : [largest]
   return left.map((part) => ({ ...part, isHome: chosen.includes(part) }))

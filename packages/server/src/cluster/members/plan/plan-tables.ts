@@ -27,10 +27,12 @@ export interface TableOptions {
 }
 
 /**
- * Computes the placement tables for a goal, so that the least data moves. Each site (a datacenter,
- * or else the whole cluster) has one table for all keyspaces. A keyspace with replication factor N
- * uses the first N nodes of each partition. While the members stay the same, a keyspace whose
- * factor is unchanged keeps its replicas. An unchanged table keeps its buffer. Pure.
+ * Computes the placement tables for a goal (the members and replication factors after a change), so
+ * that the least data moves. A table lists the nodes of each partition. Each site has one table for
+ * all keyspaces; a site is a datacenter, or the whole cluster if replicas are not set by
+ * datacenter. A keyspace with replication factor N uses the first N nodes of each partition. While
+ * the members stay the same, a keyspace whose factor is unchanged keeps its replicas. An unchanged
+ * table is returned as the same buffer. Pure.
  *
  * @param goal Each site in it must have a member that takes data: see `refuseTooFew`.
  */
@@ -64,8 +66,10 @@ function nextTable(map: ClusterMap, goal: Sharing, site: Site, options: TableOpt
 }
 
 /**
- * Returns the keyspaces whose replicas should stay in place when `factor` is placed anew: one
- * keyspace that has this factor already, or else all whose new factor is at most `factor`.
+ * Returns the keyspaces whose replicas should stay in place when the first `factor` nodes of each
+ * partition are chosen anew. If a keyspace has this factor both now and in `goal`, returns only
+ * that keyspace. Otherwise returns all whose new factor is at most `factor`, or none if no existing
+ * keyspace gets exactly this factor.
  */
 function keyspacesToFollow(
   map: ClusterMap,
@@ -118,7 +122,7 @@ export function placedIds(target: Tables): string[] {
 interface HoldingsOptions extends Pick<TableOptions, 'heirs'> {
   /**
    * Ids of members that stay. A partition that is being copied to such a member counts as held by
-   * that member, and not by the one that it leaves.
+   * that member, and not by the member that the partition is leaving.
    */
   readonly staying?: ReadonlySet<string>
 }

@@ -28,7 +28,7 @@ import { nextTables } from './plan-tables'
 import { changeTo, nextTarget, targetOf } from './plan-target'
 import { replicasOf, replicationsOf, type Sharing, sitesOf } from './replications'
 
-const PERMANENT =
+const PERMANENT_NAMES_NOTE =
   'the datacenters and racks of all nodes become permanent: correct wrong ones first, with --place'
 
 export interface PlannedChange {
@@ -59,7 +59,7 @@ export function planChange(
   const { members, dead, heirs } = plannedMembers(map, parseRequest(requested), facts)
   const asked = { ...targetOf(map), members, ...plannedReplicas(map, requested) }
   if (isSameSharing(asked, map) && !namesFormerMembers(map)) throw refuse('nothing would change')
-  // This check precedes `withReplicasBack`, so a returning datacenter still needs `--rf`.
+  // This check precedes `withReplicasBack`, so a lost datacenter that returns needs `--rf`.
   refuseIdleNodes(map, asked, requested)
   const goal = withReplicasBack(map, asked)
   refuseTooFew(goal, [map])
@@ -74,7 +74,7 @@ export function planChange(
   const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
   const notes = [
     ...silences,
-    ...(isFirstScheme ? [PERMANENT] : []),
+    ...(isFirstScheme ? [PERMANENT_NAMES_NOTE] : []),
     ...keyspaceNotes(map, goal, losses),
   ]
   return {
@@ -94,9 +94,9 @@ export function planChange(
 }
 
 /**
- * The change that restores the target from before the current change. Members that were removed
- * meanwhile stay out, because their ids are banned. Nodes that have joined since stay members
- * without data, and keyspaces that were created since stay as they are.
+ * Returns the change that cancels the change under way, by restoring the earlier target placement.
+ * Members that were removed meanwhile stay out, because their ids are banned. Nodes that have
+ * joined since remain members, but get no data. Keyspaces that were created since are unchanged.
  *
  * @param isRepeat The client may have sent this request before.
  * @returns undefined for a repeated request that has been carried out.
@@ -154,7 +154,7 @@ function asBefore(map: ClusterMap, member: ClusterMember, before: TargetPlacemen
   return { ...rest, ...names, weight, ...(phase === undefined ? {} : { phase }) }
 }
 
-/** @param b Has the same keyspaces as `a`. */
+/** Whether members and factors are the same. @param b Must have the keyspaces of `a`. */
 function isSameSharing(a: Sharing, b: Sharing): boolean {
   const fields = ['id', 'phase', 'weight', 'datacenter', 'rack'] as const
   const others = replicationsOf(b)

@@ -29,21 +29,24 @@ const ROWS_MAX = 64
  * Rebuilds damaged replicas. A row is a partition's entry in the cluster map, with its replicas.
  *
  * 1. The damaged replica leaves its row. A write may have been acknowledged by just the damaged
- *    replica and one other. So this move compares the remaining replicas, and all of them have that
- *    write before step 2.
+ *    replica and one other. So the remaining replicas first compare their data, and all of them
+ *    have that write before step 2.
  * 2. The target placement still lists the node, so the `Rebalancer` soon moves the partition back.
  *    The node empties its replica and fills it from the others, like any new replica.
  *
- * A rebuild begins only if all other replicas exist and answer. With replicas by datacenter (a
- * scheme), this means the replica's own group: the home datacenters, or else its datacenter.
+ * A row may have a scheme (replicas by datacenter). Its replicas then form *groups*: one for the
+ * home datacenters, which decide on QUORUM, and one for each other datacenter. Without a scheme,
+ * all replicas are one group. A rebuild begins only if all other replicas of the damaged replica's
+ * group exist and answer.
  *
- * A move that is under way ends first, since it can do without the damaged replica. But a change of
- * the scheme may depend on that replica, so it is interrupted.
+ * If the row is already moving, the rebuild waits, since that move can do without the damaged
+ * replica. But a change of the scheme may depend on that replica, so the rebuild interrupts it.
  *
  * A replica that is alone in its group cannot simply leave. An **exclusion** replaces step 1: the
  * usual scheme changes remove the replica's datacenter from the row, and move the home if
- * necessary. Their comparisons salvage its cells (`repair/salvage.ts`). Only the Raft leader knows
- * of an exclusion. A new leader moves the row back, until the damage is reported again.
+ * necessary. These changes compare the replicas, which salvages the damaged replica's cells
+ * (`repair/salvage.ts`). Only the Raft leader knows of an exclusion. A new leader moves the row
+ * back, until the damage is reported again.
  */
 export class DamagedReplicas {
   /** By partition: the damaged node's seat (member number), and the row version it reported. */
@@ -93,7 +96,7 @@ export class DamagedReplicas {
   }
 }
 
-/** Starts an exclusion for a row that is at its target: returns the row with the first move. */
+/** Starts an exclusion for a row that matches the placement: adds the first move to it. */
 function firstStep(row: ReplicaRow, damaged: number, siteOf: SiteOf): ReplicaRow {
   const goal = withoutDatacenter(row, siteOf(damaged), siteOf)
   const seats = { siteOf: (seat: number) => siteOf(seat)!, isMember: () => true }

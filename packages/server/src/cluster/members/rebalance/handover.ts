@@ -14,8 +14,9 @@ import {
   type SiteOf,
 } from './row-moves'
 
-/** A condition on which replicas take part in a comparison. Only `replicas` can help meet it. */
+/** A condition on the set of replicas that compare their data before a move finishes. */
 interface Need {
+  /** The replicas that can help meet the condition, as a bit mask. */
   readonly replicas: number
   isMet(taking: number): boolean
 }
@@ -23,19 +24,22 @@ interface Need {
 /**
  * Decides which replicas must compare their data before a partition's move may finish. Pure.
  *
+ * A partition may have a *scheme*: a number of replicas for each datacenter. A datacenter *counts*
+ * if the scheme lists it. The scheme marks some datacenters as the *home*.
+ *
  * Each consistency level that promises anything needs a majority of one *group* of replicas. For
- * QUORUM the group is the home datacenters. For LOCAL_QUORUM it is the client's datacenter. But if
- * that datacenter is part of the home, or does not *count* (the partition's scheme of replicas by
- * datacenter omits it), the group is the home. EACH_QUORUM and ALL include a majority of each of
- * these groups. A set of replicas *witnesses* a group if it intersects every majority of the group.
+ * QUORUM the group is the home. For LOCAL_QUORUM it is the client's datacenter. But if that
+ * datacenter is part of the home, or does not count, the group is the home. EACH_QUORUM and ALL
+ * include a majority of each of these groups. A set of replicas *witnesses* a group if it
+ * intersects every majority of the group.
  *
  * **If a move changes any client's group, the participants of the comparison must witness the
  * present group, and include a majority of the next.** Then that client sees its earlier writes:
  *
  * - A write made under an earlier version of the partition's row (its entry in the cluster map) is
- *   on a majority of the present group, and so on some participant. That participant took it before
- *   the comparison, because it refuses that version afterwards. The comparison copies the write to
- *   all participants, so a majority of the next group has it.
+ *   on a majority of the present group, and so on some participant. That participant stored the
+ *   write before the comparison, because it refuses writes of that version afterwards. The
+ *   comparison copies the write to all participants, so a majority of the next group has it.
  * - A write made in the move's joint stage ('joining') needs a majority of both groups anyway.
  * - A group that stays the same needs nothing.
  *
@@ -44,8 +48,8 @@ interface Need {
  *
  * Two more conditions arise only with datacenters:
  *
- * - Before a datacenter serves its own clients, all its replicas and a majority of the home take
- *   part. It may have been in the home, and still hold the cell of an undecided Paxos round.
+ * - Before a datacenter starts counting, all its replicas and a majority of the home take part. The
+ *   datacenter may have been in the home, and still hold the cell of an undecided Paxos round.
  * - A home that is lost has no witnesses. All other groups are witnessed instead, so the next home
  *   has every write that the surviving datacenters have acknowledged.
  *
@@ -61,8 +65,8 @@ export class Handover {
   private readonly needs: Need[] = []
 
   /**
-   * @param isMember false for a removed node. It can never come back with older data, so a
-   * majority of the next group may be smaller by one.
+   * @param isMember false for a removed node. A removed node can never come back with older data,
+   * so it counts towards a majority of the next group without taking part.
    */
   constructor(
     private readonly row: MovingRow,
@@ -107,8 +111,8 @@ export class Handover {
    * The replicas that take part if they can: those that enter or leave the quorums. A write at ONE
    * may be on just one of them, and a read at ONE may ask just one of them.
    *
-   * A replica that is alone in its group may be damaged. So if a change of the scheme changes that
-   * group, all members take part: any of them may have a write that the replica lost.
+   * If the move changes only the scheme, and affects a group with a single replica, all members
+   * take part. That replica may be damaged, and any other member may have a write that it has lost.
    */
   get desired(): number {
     if (this.isRecovery) return this.members
@@ -122,8 +126,9 @@ export class Handover {
   }
 
   /**
-   * Whether the live replicas can give a majority of each next group, as requests in the joint
-   * stage need. A group whose members are all live passes too, because waiting would not help.
+   * Whether the live replicas include a majority of each next group, which requests need in the
+   * joint stage. A group whose remaining members are all live passes too, because waiting would not
+   * help.
    */
   isServed(live: number): boolean {
     return this.changes.every(
@@ -140,6 +145,7 @@ export class Handover {
     })
   }
 
+  /** Requires that a majority of this group takes part, and so inherits the data. */
   private needHeirs(next: ReplicaQuorum): void {
     const isMet = (participants: number) => {
       const counted = participants | ~this.members
@@ -174,9 +180,9 @@ export function groupsOf(row: MovingRow, siteOf: SiteOf | undefined, own: string
 }
 
 /**
- * Returns the node that carries out a partition's move and reports when it is done: the joining
- * node, or if none joins, a live replica of a group that changes. If two nodes disagree on which
- * one that is, both do the work, which is harmless.
+ * Returns the seat of the node that carries out a partition's move and reports when it is done.
+ * That is the joining node, or if none joins, a live replica of a group that changes. If two nodes
+ * each consider themselves the worker, both do the work, which is harmless.
  *
  * @returns -1 when nothing moves, or no such node answers.
  */

@@ -9,7 +9,7 @@ export interface MisplacedRow extends RowDifference {
   readonly goal: ReplicaRow
   /** Set if the row has a scheme (replicas by datacenter). */
   readonly steps?: SchemeSteps
-  /** Set if too many replicas were removed for a move to be safe. */
+  /** Set if the row has lost so many replicas that no move is safe. */
   readonly isLost?: boolean
   /** The row's next state, if it can change without a move. */
   readonly corrected?: ReplicaRow | undefined
@@ -24,23 +24,23 @@ export interface DatacenterExclusion {
 
 /** Tracks the partitions whose replicas differ from the target placement, from map to map. */
 export class MisplacedRows {
-  /** By partition: rows with a move under way. */
+  /** By partition: the misplaced rows that have a move under way. */
   readonly moving = new Map<number, MisplacedRow>()
   /** Rows that need a move and have none yet. */
   readonly waiting = new Map<number, MisplacedRow>()
   /**
-   * Rows that change without a move, because they already match the placement or have lost too many
-   * replicas. Some are also in `moving`.
+   * Rows that are corrected without a move, because they already have the right replicas or have
+   * lost too many. Some are also in `moving`.
    */
   readonly mending = new Map<number, MisplacedRow>()
   /**
-   * By partition. During an exclusion, the row's goal lacks the damaged replica's datacenter. That
-   * holds from the row's next change until the damaged replica has left.
+   * By partition. During an exclusion, the row's goal omits the damaged replica's datacenter. This
+   * applies from the row's next change until the damaged replica has left the row.
    */
   readonly exclusions = new Map<number, DatacenterExclusion>()
   /** Rises whenever all rows are compared with the placement anew. */
   goalsSeen = 0
-  /** By seat (member number): how many misplaced rows the node holds or joins. */
+  /** By seat (member number): in how many misplaced rows the node has or gets a replica. */
   private uses: number[] = []
   private map: ClusterMap | undefined
   private goal: GoalRows | undefined

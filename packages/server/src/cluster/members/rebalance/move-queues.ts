@@ -4,16 +4,16 @@ import type { NodeLiveness } from './node-liveness'
 import { RackSpread } from './rack-spread'
 import { moveOf, type RowDifference } from './row-moves'
 
-/** Each choice compares this many partitions, and takes the one whose replicas are least busy. */
+/** The next partition to move is the one with the least busy replicas among this many. */
 const COMPARED = 8
 
-/** One pass skips at most this many blocked partitions per priority. The next sees the rest. */
+/** One `pick` skips at most this many blocked partitions per priority; the next goes on. */
 const STALLED_MAX = 1_024
 
 /** How many partitions (rows of the cluster map) one call of `pick` may choose. */
 export interface PickLimits {
   readonly rows: number
-  /** The limit for rows that have all the live replicas they need. */
+  /** A lower limit for rows that lack no live replica, because they are less urgent. */
   readonly wholeRows: number
 }
 
@@ -21,8 +21,9 @@ export interface PickLimits {
  * Chooses the next partitions (rows of the cluster map) to move. Those with the fewest live
  * replicas come first. Moves are spread, so that no node receives or sends much more than others.
  *
- * Rows are grouped by how many live replicas they lack, and queued by the joining node. There may
- * be tens of thousands, so the queues are kept until a node falls silent or comes back.
+ * Rows are grouped by how many live replicas they lack. Each group has one queue for each *joiner*,
+ * the node that is to receive the row. There may be tens of thousands of rows, so the queues are
+ * kept between calls, until a node falls silent or comes back.
  */
 export class MoveQueues {
   private groups: Map<number, Queue>[] = []
@@ -45,7 +46,7 @@ export class MoveQueues {
       let stalled = 0
       while (picked.size < limit && queues.size > 0 && stalled < STALLED_MAX) {
         const joiner = leastOf(queues.keys(), loads.incoming)
-        // A row that has changed since it was queued is in another queue too.
+        // A row that changed while queued may now have another joiner; its old entry is skipped.
         const partition = queues.get(joiner)!.take(
           (each) => !picked.has(each) && this.joiners.get(each) === joiner && waiting.has(each),
           (each) => loads.of(waiting.get(each)!.row.holders),
@@ -214,8 +215,8 @@ interface MoveSeats {
 }
 
 /**
- * Chooses the node that joins a row next, and the one that leaves it. Of the moves that keep the
- * racks apart, it prefers, in this order:
+ * Chooses the node that joins a row next (joiner), and the node that leaves it (leaver). Among the
+ * moves that keep the replicas in different racks, it prefers, in this order:
  *
  * 1. a leaver that was removed or is silent, the longest silence first;
  * 2. the move that leaves the smallest share of the replicas in one rack;
@@ -223,7 +224,7 @@ interface MoveSeats {
  * 4. a leaver that is being drained, then any leaver;
  * 5. the joiner with the least load.
  *
- * @param joiners The candidates, of which those that answer count; -1 stands for no joiner.
+ * @param joiners The candidates; silent ones are skipped. -1 stands for no joiner.
  * @param loads By seat.
  * @returns undefined if the row has to wait.
  */

@@ -7,8 +7,8 @@ export type Racks = readonly (string | undefined)[]
  * How one partition's replicas are spread over the racks, and which moves keep them apart.
  *
  * A rack is *short* if it holds fewer of these replicas than the target placement gives it, and
- * *over* if it holds more. Removed nodes form a rack that is over. A move within one rack changes
- * nothing. Every other move follows three rules:
+ * *over* if it holds more. All removed nodes together count as one rack, which is over. A move
+ * within one rack is always allowed. Every other move follows three rules:
  *
  * 1. The joining node is in the emptiest of the short racks.
  * 2. The leaving node is in a rack that is over.
@@ -17,10 +17,10 @@ export type Racks = readonly (string | undefined)[]
  * So each rack's count only moves towards its target. If the replicas are in different racks before
  * and after a change, then they are in different racks at every step between.
  *
- * Any replica that the target does not want can leave next, so a dead one blocks nothing. If its
- * rack lacks a wanted node, that node replaces it. Otherwise its rack is over. Then a node of a
- * short rack replaces it, or it leaves without a replacement if no rack is short. A move waits only
- * while the nodes that may join do not answer.
+ * The rules let any unwanted replica leave next, so a dead replica blocks nothing. If the target
+ * adds a node in the same rack, that node replaces the replica. Otherwise the rack is over. Then a
+ * node of a short rack replaces the replica, or the replica just leaves if no rack is short. A move
+ * waits only while the nodes that may join do not answer.
  */
 export class RackSpread {
   constructor(

@@ -38,8 +38,9 @@ export interface RebalancerOptions {
 type ChangedRow = readonly [partition: number, row: ReplicaRow]
 
 /**
- * Nodes report when rows are ready for their next stage. A report changes the map immediately only
- * if this share of the moving rows can advance. Waiting otherwise keeps the number of maps small.
+ * Nodes report when rows are ready for the next stage of their move. A report changes the map
+ * immediately only if at least this share of the moving rows can advance. Otherwise the change
+ * waits, which keeps the number of maps small.
  */
 const REPORTED_SHARE_MIN = 1 / 8
 
@@ -50,24 +51,24 @@ export const ROWS_MOVING_MAX = 1_024
 const OPENED_MAX = 256
 
 /**
- * Each change of the map costs every node time in proportion to all misplaced rows. With many of
- * them, changes should be fewer and larger. So the two limits above are multiplied by the number of
- * keyspaces that these rows would fill, but at most by this factor.
+ * Each change of the map costs every node time in proportion to the number of misplaced rows. With
+ * many such rows, changes should be fewer and larger. So `rowsMovingMax` and `OPENED_MAX` are
+ * multiplied by (misplaced rows / partitions per keyspace), but at most by this factor.
  */
 const SCALE_MAX = 8
 
 /**
  * Moves the replicas of all partitions to the nodes of the target placement. A *row* is a
  * partition's entry in the cluster map: its *holders* (the present replicas) and its move, if any.
- * Each call of `next` returns one change of the cluster map:
+ * Each call of `next` returns one change of the cluster map, made in these steps:
  *
- * 1. Advance: a row goes to its next stage once the node that carries out the move has reported. If
- *    too many of its replicas are silent, it goes back.
+ * 1. Advance: a row goes to the next stage of its move once the node that carries out the move has
+ *    reported. If too many of the row's replicas are silent, the row goes back.
  * 2. Mend: a row that has lost most of its holders for good continues with those that are left. A
  *    row that already has the right holders gets the new replication factor.
  * 3. Open: other rows begin to move, those with the fewest live replicas first.
  * 4. Finish: when no row can change, drained nodes leave the cluster. When all rows match the
- *    placement, the change can no longer be cancelled.
+ *    placement, the operator can no longer cancel the change of members.
  *
  * The stages of one row; from each stage it can go back to its present holders:
  *
@@ -77,18 +78,18 @@ const SCALE_MAX = 8
  * While copying, the new node gets writes but is in no quorum. While joining, a request needs a
  * quorum of both the present and the next holders.
  *
- * `SchemeSteps` finds the moves of rows with a scheme (replicas by datacenter). Such a move may
- * change only the scheme; its first stage then compares the replicas instead of copying. A node
- * that joins a datacenter outside the scheme needs no joining stage.
+ * `SchemeSteps` finds the moves of rows with a scheme (replicas by datacenter). Some of these moves
+ * change only the scheme; their first stage compares the replicas instead of copying. A node that
+ * joins in a datacenter outside the scheme needs no joining stage.
  *
  * Invariants:
  *
- * - Two successive versions of a row both require a majority of the same set: of the holders until
- *   the joining stage, of the next holders from then on. Two such majorities share a replica, so
- *   later requests see what earlier ones wrote.
+ * - Two successive versions of a row both require a majority of the same set. That set is the
+ *   present holders up to the joining stage, and the next holders from then on. Two such majorities
+ *   share a replica, so later requests see what earlier ones wrote.
  * - A row advances only after a report about this very version of the row.
  * - No step crowds replicas into one rack: see `RackSpread`.
- * - All progress is in the cluster map. What is stored here only saves time.
+ * - All progress is in the cluster map. The state of this class only saves time.
  *
  * Rejected: keeping progress in the leader's memory, because the next leader would have to begin
  * again. Also rejected: one change for each report, because every node receives every change.
@@ -124,8 +125,8 @@ export class Rebalancer {
 
   /**
    * Returns the next change of the map; undefined while there is nothing to do. Call it after each
-   * new map and each report. Also call it every second, because nodes fall silent, and a few
-   * reports alone cause no change.
+   * new map and each report. Also call it every second, to notice silent nodes, and to act on
+   * reports that were too few to cause a change immediately.
    */
   next(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
     const isReport = this.hasNewReports
@@ -144,7 +145,7 @@ export class Rebalancer {
     return { epoch: map.epoch, rows }
   }
 
-  /** The exclusions of `MisplacedRows`, to which `DamagedReplicas` adds. */
+  /** Datacenters that are taken out of a row for now, because of a damaged replica. */
   get exclusions(): Map<number, DatacenterExclusion> {
     return this.misplaced.exclusions
   }
@@ -155,7 +156,7 @@ export class Rebalancer {
     this.misplaced.forgetExclusions()
   }
 
-  /** Whether to wait for more reports, because examining all moving rows after each is too slow. */
+  /** Whether to wait for more reports. Examining all moving rows per report is too slow. */
   private get awaitsReports(): boolean {
     const { size } = this.misplaced.moving
     const reported = [...this.reports.values()].reduce((sum, each) => sum + each.size, 0)
@@ -269,7 +270,6 @@ function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness): boolean {
   return isForDamage(part) || new RackSpread(part, nodes.racks).allows(joiner, leaver)
 }
 
-/** Asserts the invariants for the rows of a change. */
 function checkRows(rows: readonly ChangedRow[], siteOf: SiteOf): void {
   invariant(new Map(rows).size === rows.length, 'a change has one row for a partition')
   for (const [, row] of rows) {

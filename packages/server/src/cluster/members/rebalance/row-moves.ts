@@ -10,7 +10,7 @@ import {
   type Sites,
 } from '@cassiopeia/protocol'
 
-/** The holders (replicas) after a move. A row is a partition's entry in the cluster map. */
+/** A row's holders (replicas) after its move. A row is a partition's entry in the map. */
 export function nextHolders({ holders, move }: ReplicaRow): readonly number[] {
   if (move === undefined) return holders
   const staying = holders.filter((seat) => seat !== move.leaver)
@@ -44,7 +44,7 @@ export type SiteOf = Sites['of']
 /** A row as the cluster map has it, or a node's view of it. */
 export type MovingRow = Omit<ReplicaRow, 'move'> & { readonly move?: RowMove | undefined }
 
-/** Whether a holder is alone in its quorum: that of the home datacenters, or of its own. */
+/** Whether a holder is the only replica in the home (QUORUM) datacenters, or else its own. */
 export function isAloneInGroup(
   { holders, factor, scheme }: MovingRow,
   seat: number,
@@ -56,8 +56,9 @@ export function isAloneInGroup(
 }
 
 /**
- * Removes a datacenter from a goal. If it was the only home, the datacenter with most replicas
- * becomes the home. Returns `goal` itself if it has no other datacenter.
+ * Removes a datacenter from a goal (a row as the placement wants it). If that datacenter was the
+ * only home, the one with the most replicas becomes the home. Returns `goal` itself if it has no
+ * other datacenter.
  */
 export function withoutDatacenter(
   goal: ReplicaRow,
@@ -137,9 +138,9 @@ export function leadsToGoal(difference: RowDifference): boolean {
 }
 
 /**
- * The next move of a row that does not move yet. It adds one node, removes one, or both. The move's
- * replication factor is never below the number of holders after it. Otherwise two quorums of these
- * holders might not share a replica.
+ * The next move of a row that does not move yet. The move adds one node, removes one, or both. Its
+ * replication factor is never below the number of holders after the move. Otherwise two quorums of
+ * these holders might not share a replica.
  *
  * @param joiner -1 if no node joins.
  * @param factor The replication factor of the placement.

@@ -28,9 +28,10 @@ export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
  * Finds the steps that take one partition (row) to its goal, if the row has a *scheme*: a number of
  * replicas for each datacenter. Pure.
  *
- * A datacenter *counts* if the row's scheme lists it, so that quorums use its replicas. The *home*
- * datacenters decide on QUORUM and Paxos. Replicas join and leave within their datacenter, one at a
- * time, as they do without schemes. Other steps change only the scheme:
+ * A datacenter *counts* if the row's scheme lists it; only then do quorums use its replicas. The
+ * *home* datacenters decide on QUORUM and Paxos. Replicas join and leave within their datacenter,
+ * one at a time, as they do without schemes. Other steps change only the scheme. A datacenter goes
+ * through these states:
  *
  *                  fill                  prove, count
  *   no replicas ─────────▶ not counting ─────────────▶ counting
@@ -38,16 +39,16 @@ export type SchemeRow = ReplicaRow & { readonly scheme: Scheme }
  *                  clear      ▼    │       uncount
  *                              home
  *
- * - To *prove* a datacenter is to compare its replicas with the others.
- * - A datacenter that does not count is in no quorum, so it is filled and cleared without a stage
- *   of joint quorums. Its clients are served by the home.
+ * - To *prove* a datacenter is to compare its replicas with those of the other datacenters.
+ * - A datacenter that does not count is in no quorum, so it is filled and cleared without a joint
+ *   stage (in which requests need both the old and the new quorum). The home serves its clients.
  * - No datacenter stops counting before all replicas of the goal have arrived.
- * - A datacenter enters and leaves the home only by way of not counting. So its replicas never
- *   serve LOCAL_QUORUM by themselves while they may hold cells of undecided Paxos rounds. Only the
- *   successor of a lost home enters directly, because no round can run then.
+ * - A datacenter enters and leaves the home only through the state "not counting". So its replicas
+ *   never serve LOCAL_QUORUM by themselves while they may hold cells of undecided Paxos rounds.
+ *   Only the successor of a lost home enters directly, because no round can run then.
  *
- * Rejected: moving the home in one joint stage. A round that reaches only the old home would leave
- * its cell on a majority there, and local reads would return it afterwards.
+ * Rejected: moving the home in one joint stage. A Paxos round that reaches only the old home would
+ * leave its undecided cell on a majority there, and local reads would return that cell afterwards.
  */
 export class SchemeSteps {
   private readonly isHomeLost: boolean
@@ -104,7 +105,7 @@ export class SchemeSteps {
     return next !== undefined && isSameScheme(next, this.row.move!.scheme!)
   }
 
-  /** The datacenters in which replicas may move now: the home, others that count, then the rest. */
+  /** The datacenters whose replicas may move now: the home first, those not counting last. */
   get datacenters(): string[] {
     if (this.isHomeLost) return []
     const rank = (datacenter: string) => {
@@ -183,7 +184,7 @@ export class SchemeSteps {
     return able.find(({ datacenter }) => shareOf(this.goal.scheme, datacenter)?.isHome) ?? able[0]
   }
 
-  /** Whether the members of a datacenter have all writes that it has acknowledged. */
+  /** Whether a datacenter's remaining members have all writes that it has acknowledged. */
   private isIntact(datacenter: string): boolean {
     const { row, seats } = this
     const members = replicaBits(replicasOf(row), seats.isMember)

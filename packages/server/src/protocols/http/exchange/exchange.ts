@@ -17,7 +17,7 @@ const SAFE_HEADERS: Headers = {
   'Content-Security-Policy': "default-src 'none'; sandbox; frame-ancestors 'none'",
 }
 
-/** Output of up to this size is sent even if the memory budget for answers is exceeded. */
+/** Output up to this size is sent even if the memory budget for answers is exceeded. */
 const SMALL_BYTES = 16 * 1024
 
 /** One request and its answer. */
@@ -26,7 +26,7 @@ export class Exchange {
   private readonly onGone: (() => void)[] = []
   private isAborted = false
   private caller: Login | undefined
-  /** The checks that the request has passed. `checked` holds the permissions that they saw. */
+  /** The permission checks that the request has passed, with the permissions in `checked`. */
   private readonly checks: (() => void)[] = []
   private checked: Permissions | undefined
   /** The default keyspace, until the parameter `keyspace` is read. */
@@ -39,7 +39,7 @@ export class Exchange {
   onPermissions: (() => void) | undefined
   /** Whether the answer is a stream of server-sent events, which then also carries errors. */
   hasEvents = false
-  /** The error that ends an endless answer, such as a watch, after `stop`. May be absent. */
+  /** The error that was passed to `stop`, if any. It ends an endless answer, such as a watch. */
   stopProblem: HttpProblem | undefined
   private isStopped = false
   private onStop: (() => void) | undefined
@@ -62,7 +62,6 @@ export class Exchange {
     return this.isAborted
   }
 
-  /** Whether the client wants only the headers of the answer. */
   get isHead(): boolean {
     return this.request.method === 'HEAD'
   }
@@ -96,7 +95,8 @@ export class Exchange {
 
   /**
    * Runs the checks that all protocols share (`checkRequest`). `checkGrant` checks the caller's
-   * permissions. If they change, it runs again before the next part of the body or of the answer.
+   * permissions. If the permissions change, `checkGrant` runs again before the next part of the
+   * body or of the answer.
    */
   guard(use: KeyUse, checkGrant: (() => void) | undefined): void {
     checkRequest(this.node, use, this.keyspace, checkGrant)
@@ -125,13 +125,13 @@ export class Exchange {
     else this.onGone.push(run)
   }
 
-  /** Calls `end` at `stop`, or now if already stopped. Endless answers must register here. */
+  /** Registers `end`, which `stop` calls (or calls it now). Every endless answer must do so. */
   whenStopped(end: () => void): void {
     if (this.isStopped) end()
     else this.onStop = end
   }
 
-  /** Ends an endless answer, because the node or connection stops. Other answers complete. */
+  /** Ends an endless answer when the node or connection stops. Finite answers still complete. */
   stop(problem?: HttpProblem): void {
     if (this.isStopped) return
     this.isStopped = true
@@ -243,8 +243,8 @@ export class Exchange {
   }
 
   /**
-   * Resolves when more can be sent.
-   * @throws CallerGone; as `checkAgain`; CassioError CASSIO_OVERLOADED without memory.
+   * Sends a part of the body. Resolves when more can be sent.
+   * @throws CallerGone; what `checkAgain` throws; CassioError CASSIO_OVERLOADED if memory is short.
    */
   write(part: Buffer | string): Promise<void> {
     // Not async: a suspended function would keep `part` in memory besides its encoded bytes.
@@ -272,7 +272,7 @@ export class Exchange {
     if (this.isAborted) throw new CallerGone()
   }
 
-  /** @param error A last line of the answer. It is sent even if the login has ended. */
+  /** Ends the answer. @param error An optional last line, sent even if the login has ended. */
   end(error?: string): void {
     this.response.end(error)
   }

@@ -30,7 +30,7 @@ export interface HttpSessionOwner {
    * yet. A caller that exceeds it is disconnected after at most twice this time.
    */
   readonly requestMs: number
-  /** The same limit once data was requested. While a body arrives, it applies to each part. */
+  /** Replaces `requestMs` once data was requested. In a body, it applies to each part. */
   readonly clientRequestMs: number
   /** How long a connection may be idle after an answer. */
   readonly idleMs: number
@@ -51,8 +51,8 @@ export interface OpenExchange {
 
 /**
  * One HTTP connection. It is *anonymous* until it requests data, and then is admitted as a
- * *client*. An anonymous connection has less time for each request, and only a limited number may
- * be open.
+ * *client*. An anonymous connection has less time for each request, and only a limited number of
+ * them may be open.
  */
 export class HttpSession implements InboundConnection, Progress, OutputHolder, AnonymousReader {
   /** Whether a route is waiting for the next part of a body. */
@@ -148,12 +148,13 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     return isEnding && this.exchanges.size === 1 && this.refusal === undefined
   }
 
-  /** Whether an answer of this size may wait for the client to read it. */
+  /** Whether the memory budget allows one more unread answer of this size. */
   hasBudgetFor(bytes: number): boolean {
     this.isWoken = false
     if (this.share.admits(this.outputBytes + this.heldBytes + bytes, this.outputBytes)) return true
-    // Wait for twice the size: the route then reads the value again, and that read uses the same
-    // budget as the answer. With less, the read would block its own answer, again and again.
+    // Wait until there is memory for twice the size of the answer. Once woken, the route reads its
+    // value again, and that read uses the same budget as the answer. With less memory, the read
+    // would block its own answer, again and again.
     this.share.awaitedBytes += bytes
     return false
   }
@@ -217,8 +218,8 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   private idleFor(ms: number): Timer {
     return this.owner.timers.after(ms, () => {
       this.idleTimer = undefined
-      // If requests are in progress, `rest` restarts the timer. An arriving one is timed by
-      // `watch`.
+      // If requests are in progress, `rest` restarts the timer after them. A request that is still
+      // arriving is timed by `watch`.
       if (this.exchanges.size > 0 || this.stream.isAssembling) return
       const leftMs = this.idleFromMs + this.owner.idleMs - this.owner.nowMs()
       if (leftMs > 0) this.idleTimer = this.idleFor(leftMs)
@@ -262,7 +263,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     this.stream.destroy()
     this.share.close()
     this.goOn()
-    // The stream does not report its end to answers that wait behind others.
+    // Answers that wait behind others are not notified of the stream's end, so abort them here.
     for (const exchange of this.exchanges) exchange.abort()
     this.owner.onGone(this)
   }
@@ -272,7 +273,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     this.end()
   }
 
-  /** @param problem The error for endless answers, and for a request with incomplete headers. */
+  /** Like `leave`. @param problem The error for endless answers and half-received headers. */
   private end(problem?: HttpProblem): void {
     if (this.exchanges.size > 0) {
       this.isLeaving = true
@@ -306,6 +307,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     else this.owner.anonymousOutput.count(this)
   }
 
+  /** Called when memory may have become free. Wakes the callers of `untilBudgetFrees`. */
   goOn(): void {
     this.isWoken = true
     const { waiting } = this
@@ -315,14 +317,14 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
 
   onStalled(): void {
     this.stream.destroy()
-    // After a last answer, the stream alone would keep the connection open for reading.
+    // After a last answer, destroying only the stream would leave the connection open to read.
     this.connection.destroy()
   }
 
   private watchFor(requestMs: number): ProgressWatch {
     const drop = () => this.stream.destroy()
     const late = () => {
-      // The client may not read the error below either, so a second watch drops it then.
+      // The client may not read the error below. In that case, this second watch drops the client.
       this.watch = new ProgressWatch(this.owner.timers, requestMs, this, drop, drop)
       const [first] = this.exchanges
       if (first === undefined) this.leave()

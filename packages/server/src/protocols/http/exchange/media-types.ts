@@ -39,9 +39,8 @@ export interface Body {
  * Converts a stored value to the body of an answer. Texts and bytes stay as they are, anything else
  * becomes JSON.
  *
- * @param accept The media types that the client accepts. MessagePack is sent only if it is named. A
- *   client that accepts nothing but JSON, or nothing but MessagePack, also gets texts and bytes in
- *   this form.
+ * @param accept The client's Accept header. MessagePack is sent only if the header names it. If the
+ * header allows only JSON, or only MessagePack, texts and bytes are converted to that format too.
  */
 export function bodyOf(kind: ValueKind, bytes: Buffer, accept: string, json: JsonForm): Body {
   const takesPacked = accept.includes('msgpack')
@@ -105,9 +104,9 @@ function isNotation(text: string, error: unknown): boolean {
 }
 
 /**
- * Converts a body in MessagePack. It is stored unchanged, because other languages have types of
- * numbers and keys that JavaScript would change. But a body that is just a text or bytes is
- * unpacked, so that all other clients see it correctly.
+ * Converts a MessagePack body to the value to store. The body is stored unchanged, because other
+ * languages have types of numbers and keys that JavaScript would change. But a body that is just a
+ * text or bytes is unpacked, so that all other clients see it correctly.
  */
 function parsePacked(bytes: Buffer): EncodedValue {
   const value = unpacked(bytes)
@@ -117,7 +116,7 @@ function parsePacked(bytes: Buffer): EncodedValue {
   return { kind: ValueKind.messagePack, bytes }
 }
 
-/** Refuses values that other clients cannot read. They would also break scans. */
+/** Decodes MessagePack. Refuses values that would break scans and other clients' reads. */
 function unpacked(bytes: Buffer): unknown {
   const fault = messagePackFault(bytes)
   if (fault !== undefined) {

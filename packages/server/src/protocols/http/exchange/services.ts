@@ -34,17 +34,17 @@ export interface Received {
   readonly deadlineMs: number
 }
 
-/** What the routes share: deadlines, and memory and time for bodies and pages of lists. */
+/** What the routes share: deadlines, memory for request bodies, and paced reading of lists. */
 export class HttpServices {
   private readonly bodies: RequestBudget
   private readonly slices: TimeSlices
 
   constructor(readonly node: NodeContext) {
     const { timers, time, turnClock } = node.transport
-    // Bodies have their own budget, apart from the key service's budget for writes. A body holds
-    // its memory until its client has sent it. With one budget, a few slow uploads would stop all
-    // writes of the node, also those by Redis. A request's timeout covers the waits for both
-    // budgets.
+    // Bodies have their own memory budget, separate from the key service's budget for writes. A
+    // body holds its memory for as long as its client takes to send it. With a shared budget, a few
+    // slow uploads would stop all writes of the node, including those of Redis clients. A request's
+    // timeout covers the waits for both budgets.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
@@ -66,11 +66,12 @@ export class HttpServices {
     const { session } = exchange
     const job = this.slices.newJob()
     for (;;) {
-      // A page holds no memory while it awaits its time slice, or waiting pages would use it all.
+      // Wait for a share of the event loop's time. Release reserved memory first, or waiting pages
+      // would use it all.
       session.trim()
       await this.slices.wait(job)
       if (exchange.isOver) throw new CallerGone()
-      // A page's size is unknown until it is read.
+      // A page's size is unknown until it is read, so the maximum is reserved.
       if (session.hasBudgetFor(PAGE_BYTES_MAX)) return session.holding(PAGE_BYTES_MAX, read)
       await session.untilBudgetFrees()
     }

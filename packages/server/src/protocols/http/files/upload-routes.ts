@@ -146,7 +146,8 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
     if (record === undefined) throw noUpload()
     checkOffset(wanted, offsetOf(record))
     const earlier = kept.take(id)
-    // `resume` takes the upload from any request that still writes, so the offset is checked first.
+    // `resume` takes the upload away from any request that is still writing. That is why the offset
+    // was checked above.
     const writer = earlier?.goesOn(record) ? earlier : await files.resume(id, 'end')
     if (writer === undefined) throw noUpload()
     if (!(writer instanceof FileWriter)) return completedHeaders(record.size, writer)
@@ -202,7 +203,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       throw new HttpProblem(405, message, { Allow: 'GET, HEAD, PATCH, DELETE' }, INVALID)
     },
   })
-  const abilities = ['/v1/uploads', '/v1/uploads/{key}'].map((path) =>
+  const optionsRoutes = ['/v1/uploads', '/v1/uploads/{key}'].map((path) =>
     route({
       ...hidden,
       method: 'OPTIONS',
@@ -213,7 +214,7 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
   )
 
   const commonHeaders = () => ({ ...TUS, 'Tus-Max-Size': files.bytesMax })
-  const routes = [create, progress, patch, del, overridden, ...abilities]
+  const routes = [create, progress, patch, del, overridden, ...optionsRoutes]
   return routes.map((each) => ({ ...each, commonHeaders }))
 }
 
@@ -284,14 +285,13 @@ function noUpload(): HttpProblem {
   return new HttpProblem(404, 'there is no such upload')
 }
 
-/** The limit of `KeptWriters`. It is low, because each writer holds a chunk in memory. */
+/** The most writers that `KeptWriters` keeps. It is low: each holds a chunk in memory. */
 const KEPT_MAX = 16
 
 /**
- * Keeps the writers of uploads that arrive in several requests, between these requests. A writer
- * has hashed the file from its beginning. Without it, the whole file must be read again for its
- * hash when the upload is complete. The caller must check that the upload has not changed since.
- * Pure.
+ * Keeps an upload's writer from one request to the next. The writer has hashed the file from its
+ * beginning. Without the writer, the whole file must be read again for its hash when the upload is
+ * complete. The caller of `take` must check that the upload has not changed since `keep`. Pure.
  */
 export class KeptWriters {
   /** By the upload's id in hexadecimal digits, the oldest first. */

@@ -18,7 +18,7 @@ export interface SqlParameters {
 interface ResumableSubscription {
   readonly user: string
   readonly name: string
-  /** The parsed parameter `table`, as JSON: its substrings would keep the whole URL in memory. */
+  /** The parsed parameter `table`. Kept as JSON, since substrings would pin the whole URL. */
   readonly tables: string | undefined
 }
 
@@ -27,7 +27,7 @@ const BODY_BYTES_MAX = 2 * 1024 * 1024
 const TIMEOUT_MS = 10_000
 /** The most subscription ids that are remembered. The least recently used are dropped. */
 const IDS_MAX = 20_000
-/** The limit for the `tables` of all remembered subscriptions together. */
+/** The size limit for the `tables` fields of all remembered subscriptions together. */
 const IDS_BYTES_MAX = 8 * 1024 * 1024
 /** About this many bytes of a subscription's events are sent at a time. */
 const WRITE_BYTES = 256 * 1024
@@ -64,7 +64,8 @@ export class SqlAnswers {
   async answer(exchange: Exchange, method: RequestMethod, request: SqlRequest): Promise<void> {
     const answer = await this.sql().ask(method, request)
     const unsent = this.sql().unsent<Encoded>()
-    // Only a query is refused for lack of memory. After a write, an error would imply no change.
+    // Only a query is refused for lack of memory. A write has already happened, and an error would
+    // suggest that it has not.
     const full = method === 'query' ? unsent.add(answer, answer) : undefined
     if (full !== undefined) throw full
     try {
@@ -76,7 +77,7 @@ export class SqlAnswers {
     }
   }
 
-  /** Returns the parameters that resume a subscription; an empty id unless it is the caller's. */
+  /** Returns the parameters that resume a subscription. Another user's id yields an empty id. */
   resumeParamsOf(exchange: Exchange, id: string): object {
     const known = this.ids.get(id)
     return known?.user === exchange.login.user
@@ -123,7 +124,7 @@ export class SqlAnswers {
         if (events.length === 0) await new Promise<void>((resolve) => (wake = resolve))
       }
       if (exchange.isOver) throw new CallerGone()
-      // Clients give up after an error line, so a stopping node sends none and they try again.
+      // An error line makes clients give up. A stopping node sends none, so that clients retry.
       if (error === undefined || error.code === 'CASSIO_CLOSED') exchange.end()
       else exchange.end(`${JSON.stringify({ error: error.message })}\n`)
       stream.close()
@@ -152,7 +153,7 @@ function unknownSubscription(): HttpProblem {
   return new HttpProblem(404, message, {}, { advice: 'Subscribe again: POST /v1/subscriptions.' })
 }
 
-/** A number without a unit means seconds, as in Corrosion. */
+/** Parses a timeout. A number without a unit means seconds, as in Corrosion. */
 function timeoutOf(text: string | undefined): number {
   try {
     if (text === undefined) return TIMEOUT_MS

@@ -1,7 +1,7 @@
 import { ownRefusal } from '@cassiopeia/protocol'
 
 /**
- * The longest pattern, in bytes. At this length matching takes at most 32 steps for each byte of a
+ * The longest pattern, in bytes. At this length, matching takes at most 32 steps for each byte of a
  * key, so no pattern can block the event loop while a page of keys is matched.
  */
 export const PATTERN_BYTES_MAX = 1023
@@ -31,8 +31,8 @@ export class Glob {
   /** Every match begins with these bytes. */
   readonly prefix: Buffer
   /**
-   * The cost of `matches` per byte of a key. It is 0 if nothing follows a `*`, or there is no `*`.
-   * The cost of such a pattern is bounded by its length, however long the key is.
+   * The cost of `matches` per byte of a key. It is 0 if the pattern has no `*`, or only at its end:
+   * the cost is then bounded by the pattern's length, however long the key is.
    */
   readonly searchSteps: number
   /** The length of each bitmap of pattern positions, in 32-bit words. */
@@ -42,6 +42,7 @@ export class Glob {
   /** The positions at which a `*` may skip bytes. */
   private readonly stars: Int32Array
   private readonly state: Int32Array
+  /** The pattern's last position. A key matches if this bit of `state` is set at its end. */
   private readonly end: number
 
   /** @throws ReplyError if the pattern is too long. */

@@ -3,7 +3,7 @@ import { type MemoryPage, MemoryPages } from '../../../base/common/memory-pages'
 
 const EMPTY = Buffer.alloc(0)
 const CRLF = Buffer.from('\r\n')
-/** `takeCopied` copies only runs of reply bytes below this size, a quarter of a page. */
+/** `takeCopied` copies only byte ranges below this size, which is a quarter of a page. */
 const COPIED_BYTES_MAX = 16 * 1024
 const CR = 13
 const LF = 10
@@ -22,12 +22,12 @@ export class ReplyPages extends MemoryPages {
  * the end of a turn of the event loop, or earlier if there are many.
  */
 export class ReplyBuffer {
-  /** The page in which `reserve` last reserved space. Valid until the next call of `reserve`. */
+  /** The page into which the last call of `reserve` points. Valid until the next call. */
   buffer: Buffer = EMPTY
   private runs: Buffer[] = []
   private runsBytes = 0
   private from = 0
-  /** The pages of all runs that were not released yet, including those that were taken. */
+  /** The pages that this buffer has used since the last `release`, including taken runs. */
   private readonly used: MemoryPage[] = []
 
   constructor(private readonly pages: ReplyPages) {}
@@ -103,8 +103,8 @@ export class ReplyBuffer {
   }
 
   /**
-   * Like `take`, for a client that reads slowly. Short runs are copied, because each would
-   * otherwise pin a whole page while it waits.
+   * Like `take`, for a client that reads slowly. Short runs are copied, because a short run would
+   * otherwise pin a whole page until it is sent.
    */
   takeCopied(): Buffer[] {
     return this.take().map((run) => {

@@ -3,19 +3,19 @@ import { READ_ONLY_ERROR } from '../../../services/keys/guards'
 import { NodeRefusal, ReplyError } from './reply'
 
 /**
- * The first word of each error, by which Redis clients decide what to do. Codes that are not listed
- * get ERR. Redis sends TRYAGAIN and CLUSTERDOWN only before it has done anything, so clients retry
- * such requests automatically.
+ * By our error code: the first word of the error's text, by which Redis clients decide what to do.
+ * Codes that are not listed get ERR. Redis sends TRYAGAIN and CLUSTERDOWN only before it has done
+ * anything, so clients retry such requests automatically.
  */
 const WORDS: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_UNAUTHORIZED: 'NOAUTH',
   CASSIO_FORBIDDEN: 'NOPERM',
   CASSIO_OVERLOADED: 'TRYAGAIN',
-  // Redis clients send no stamps, so the stamp came from this node's clock, which the other nodes
-  // will soon correct.
+  // Redis clients send no stamps, so it is this node's clock that is ahead. The other nodes will
+  // soon correct it, so a retry can succeed.
   CASSIO_STAMP_AHEAD: 'TRYAGAIN',
   CASSIO_UNAVAILABLE: 'CLUSTERDOWN',
-  // Redis refuses writes with OOM at its memory limit, and likewise still allows deletes.
+  // Redis refuses writes with OOM at its memory limit. Like a quota, it still allows deletes.
   CASSIO_QUOTA: 'OOM',
 })
 /** Redis clients that know several nodes try another one when they get this text. */
@@ -52,8 +52,8 @@ export function closingError({ code, message }: CassioError, isUnderWay: boolean
 }
 
 /**
- * Replaces TRYAGAIN or CLUSTERDOWN by ERR, so that clients do not retry automatically. Some would
- * retry more than the part that failed.
+ * Replaces TRYAGAIN or CLUSTERDOWN by ERR, so that clients do not retry automatically. Some clients
+ * would repeat a whole pipeline or transaction, and not just the command that failed.
  */
 export function unrepeatable(error: ReplyError): ReplyError {
   return RETRIED_BY_CLIENTS.test(error.message)
@@ -61,13 +61,13 @@ export function unrepeatable(error: ReplyError): ReplyError {
     : error
 }
 
-/** Errors are counted by first word. As in Redis the words are limited: scripts can invent any. */
+/** The most distinct first words of errors that are counted. Scripts can invent any number. */
 const WORDS_MAX = 128
 const FIRST_WORD = /^[!-9;-~]{1,32}(?= |$)/
 
 /**
- * Counts the errors that clients received, by first word and by our error code, which Redis' own
- * texts do not contain. Words beyond `WORDS_MAX`, or unfit for INFO, count as ERR. Pure.
+ * Counts the errors that clients received, both by first word and by our error code. A word counts
+ * as ERR if INFO cannot print it, or if `WORDS_MAX` other words are counted already. Pure.
  */
 export class ErrorCounts {
   all = 0

@@ -8,7 +8,10 @@ const MASK = IN_FLIGHT_MAX - 1
 /** Used in place of a key's hash: the request runs alone, after all earlier ones have ended. */
 export const EVERY_KEY = -1
 
-/** Like `EVERY_KEY`, for transactions. They may overlap: their executor keeps their order. */
+/**
+ * Used in place of a key's hash, for a transaction. Transactions do not overlap with other
+ * requests, but may overlap with each other, because their executor keeps them in order.
+ */
 export const IN_ORDER = -2
 
 /**
@@ -35,7 +38,7 @@ export class ReplyOrder {
   /**
    * Whether a request may begin now.
    * @param hash The hash of its key, or EVERY_KEY or IN_ORDER.
-   * @param ahead How many requests were admitted and will begin before this one.
+   * @param ahead How many earlier requests were admitted but have not called `begin` yet.
    */
   admits(hash: number, ahead = 0): boolean {
     const { head, tail, hashes, answers } = this

@@ -13,8 +13,8 @@ export interface RequestLimits {
 }
 
 /**
- * While a request waits for others, up to this many bytes of later requests are kept in memory.
- * More wait in the socket.
+ * While a request is *held* (it waits for earlier requests), up to this many bytes of later
+ * requests are kept in memory. The rest waits in the socket.
  */
 export const HELD_BYTES_MAX: number = 16 * 1024
 
@@ -35,14 +35,17 @@ const MALFORMED = -2
 /** A length has at most this many digits. */
 const DIGITS_MAX = 10
 const INLINE_BYTES_MAX = 64 * 1024
-/** The step in which input is copied to an incomplete request whose length is still unknown. */
+/** How many bytes are copied at a time to a request whose missing length is still unknown. */
 const STEP_BYTES = 4 * 1024
-/** The buffer of a copied request has at most this many free bytes for each byte received. */
+/**
+ * A request that arrives in several chunks is copied to a growing buffer. That buffer has at most
+ * this many free bytes for each byte received.
+ */
 const GROWTH = 8
 /**
- * A request can reach this size before the node's memory budget for input stops it. Up to this size
- * its buffer only doubles, instead of growing by `GROWTH`, because any number of connections may be
- * waiting for that budget.
+ * A request can reach this size before the node's memory budget for input stops it. Any number of
+ * connections may be stopped there, so their buffers must stay tight: up to this size a buffer only
+ * doubles, instead of growing by `GROWTH`.
  */
 const UNADMITTED_BYTES_MAX = 2 * INPUT_FREE_BYTES
 /** An idle connection keeps space for the offsets of this many arguments. */
@@ -71,7 +74,7 @@ export class RequestReader {
    */
   fault: string | undefined
   private lastName = ''
-  /** Whether the client speaks HTTP to this port. */
+  /** Whether the client has sent an HTTP request instead of a Redis request. */
   isHttp = false
   /** Counts complete requests, so the owner can detect a client that never finishes one. */
   requests = 0
@@ -86,7 +89,7 @@ export class RequestReader {
   private index = 0
   /** Whether this reader has reserved `buffer` itself. Then there may be free space after `end`. */
   private isOwn = false
-  /** The latest chunk, unless it is `buffer`. Bytes before `restAt` are already in `buffer`. */
+  /** The latest chunk, if it is not read in place. Bytes before `restAt` are in `buffer` too. */
   private rest: Buffer = EMPTY
   private restAt = 0
   /** How many bytes the current argument still lacks; 0 if unknown. */
@@ -199,7 +202,7 @@ export class RequestReader {
     return copies
   }
 
-  /** Returns the request's first word in lower case. A repeated name needs no new string. */
+  /** Returns the request's first word in lower case. Reuses the string if the name repeats. */
   commandName(): string {
     const { source, lastName } = this
     const from = this.starts[0]!
@@ -222,7 +225,8 @@ export class RequestReader {
 
   /**
    * Frees the memory of earlier requests, which must no longer be in use.
-   * @param isHeld Whether the current request is still needed. Then its page and later ones stay.
+   * @param isHeld Whether the current request is still needed. If so, its page and later pages
+   * stay.
    */
   settle(isHeld: boolean): void {
     const { used } = this
@@ -392,7 +396,7 @@ export class RequestReader {
   /** Reserves at least this much memory, which does not change until `settle`. */
   private reserve(bytes: number): Buffer {
     const { pages, used } = this
-    // A large page is not shared, because a small request of a slow client would keep all of it.
+    // A large page is not shared, or a slow client's small request could pin the whole page.
     if (bytes > PAGE_BYTES) {
       const page = pages.take(bytes)
       used.push(page)
@@ -406,8 +410,8 @@ export class RequestReader {
 
   /**
    * Moves the bytes that have arrived to a buffer that this reader reserves, with free space for
-   * `bytes` more. Its size depends on how much has arrived, never on a length that was only
-   * announced.
+   * `bytes` more. The buffer's size is bounded by how much has arrived, so a client cannot claim
+   * memory just by announcing a length.
    */
   private move(bytes: number, isHeld: boolean): void {
     const { buffer, end, starts, ends } = this

@@ -8,26 +8,26 @@ import type { ClusterView } from '../../../cluster/topology/cluster-view'
 /**
  * Lets PUBLISH skip the nodes that have no subscribers, from feature level 2 on.
  *
- * A node without subscribers *promises* another node to announce its first subscriber. It makes
- * that promise in its WELCOME handshake, and in its answer to a published message. While the other
- * node holds the promise (in `QuietNodes`), it sends no messages to this node. Without a promise,
- * it sends every message, so forgetting a promise is always safe.
+ * A node without subscribers gives another node a *promise*: "I will tell you when I get my first
+ * subscriber". It gives that promise in its WELCOME handshake, and in its answer to a published
+ * message. While the other node holds the promise (in `QuietNodes`), it sends no messages to this
+ * node. Without a promise, it sends every message, so forgetting a promise is always safe.
  *
  * The rule: **when SUBSCRIBE is answered, no other node holds a promise from this node.**
- * `Announcer` calls every member that may hold a promise; after this node starts, that is all
- * members. SUBSCRIBE waits for each member until one of these is true:
+ * `Announcer` calls every member that may hold a promise. After a restart, every member may hold
+ * one. SUBSCRIBE waits for each member until one of these is true:
  *
- * 1. The member has answered, directly or through a third node, which covers a broken link.
+ * 1. The member has answered, directly or (if the link is broken) through a third node.
  * 2. The member's port is closed. Its process is gone, and promises are kept in memory only.
- * 3. This node has suspected the member of having failed for `SUSPECTED_MS`. If the member is cut
- *    off, it suspects this node by then, and has dropped the promise. If it was paused, it drops
- *    all promises before publishing.
+ * 3. This node has suspected for `SUSPECTED_MS` that the member has failed. A member that is cut
+ *    off suspects this node too by then, and has dropped the promise. A member that was paused
+ *    drops all promises before publishing.
  * 4. `WAIT_MS_MAX` has passed, which only happens if failures are detected slowly.
  *
  * The calls are repeated until they are answered. Nothing is sent when the last subscriber leaves:
  * the answer to the next published message carries a new promise.
  *
- * Rejected: promises that expire. Renewing them takes messages to all nodes, however idle they are.
+ * Rejected: promises that expire. Renewing them takes messages to all nodes, even idle ones.
  */
 
 export interface AnnouncementPorts {
@@ -57,9 +57,9 @@ interface Announcement {
   suspectedMs: number | undefined
 }
 
-/** How often announcements and promises are checked. A check may be late by as much again. */
+/** How often announcements and promises are checked. A check may be up to one tick late. */
 export const TICK_MS = 200
-/** The timeout of calls about subscribers. A slower node's subscribers are not counted. */
+/** The timeout of calls about subscribers. Subscribers on a node that misses it go uncounted. */
 export const CALL_MS = 1_000
 /** An announcement also goes through a third node if it has had no answer for this long. */
 const RELAY_MS = 200
@@ -85,11 +85,11 @@ export class Announcer {
     private readonly ports: AnnouncementPorts,
   ) {}
 
-  /** Promises a node to announce the first subscriber. Returns false if it cannot promise. */
+  /** Gives `nodeId` a promise (see the top of the file). Returns false if that is not possible. */
   promise(nodeId: string): boolean {
     if (this.hasSubscribers()) return false
     const view = this.ports.view()
-    // A node without a map is founding or joining a cluster. It announces once it has a map.
+    // A node without a map is founding or joining a cluster. It may promise, and announces later.
     if (view !== undefined && !(hasAnnouncements(view) && view.seatOf(nodeId) >= 0)) return false
     const error = view?.peers[view.seatOf(nodeId)]?.lastError
     if (error !== undefined) this.outdated.add(error)
@@ -128,7 +128,7 @@ export class Announcer {
     return this.wait?.done
   }
 
-  /** Repeats an announcement now, because the member has been reached. */
+  /** Called when a member has connected. Repeats a pending announcement to it now. */
   onConnected(nodeId: string): void {
     if (this.pending.get(nodeId)?.isCalling === false) this.call(this.ports.view()!, nodeId)
   }

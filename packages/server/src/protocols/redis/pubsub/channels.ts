@@ -13,7 +13,7 @@ export interface Subscriber {
   readonly login: Login
   readonly version: RespVersion
   readonly account: ClientAccount
-  /** Undefined until it subscribes. Only `Channels` changes it. */
+  /** Undefined until the client subscribes. Only `Channels` changes this field. */
   subscribed: Subscriptions | undefined
   deliver(message: Message): void
 }
@@ -49,11 +49,11 @@ const SUBSCRIPTION_BYTES = 320
 export const NAMES_PER_TURN = 2_048
 /** Limits a subscribed name's length. V8 hashes longer strings by length, so they would collide. */
 const SUBSCRIBED_BYTES_MAX = 16_383
-/** Long enough for the notifications of any key. */
+/** The longest channel name for PUBLISH. It fits the keyspace notifications of any key. */
 const CHANNEL_BYTES_MAX = '__keyspace@0__:'.length + KEY_BYTES_MAX
 /**
- * Limits the sum of `Glob.searchSteps` over all patterns. Matching the longest channel against all
- * of them then takes about as long as a script may run.
+ * Limits the total matching cost (`Glob.searchSteps`) of all patterns. At the limit, matching the
+ * longest channel name against all patterns takes about as long as a script may run.
  */
 const SEARCH_STEPS_MAX = 8_192
 
@@ -71,7 +71,10 @@ export class Channels {
   private readonly byName = new Map<string, Set<Subscriptions>>()
   private readonly patterns = new Map<string, Pattern>()
   private searchSteps = 0
-  /** How many subscriptions need notifications: without and with `notify-keyspace-events`. */
+  /**
+   * How many subscriptions need keyspace notifications. The second count applies if
+   * `notify-keyspace-events` is set: then broad patterns such as `*` need them too.
+   */
   private aboutKeys = 0
   private aboutKeysIfAsked = 0
   /** Clients that have left and whose subscriptions are still being removed, oldest first. */
@@ -88,7 +91,6 @@ export class Channels {
     private readonly keyspace: ClientKeyspace,
   ) {}
 
-  /** Whether no client has subscribed to anything. */
   get isEmpty(): boolean {
     return this.byName.size === 0 && this.patterns.size === 0
   }
@@ -242,7 +244,7 @@ export class Channels {
     if (left === 0) this.onUnwatched()
   }
 
-  /** Updates both counts of subscriptions about keys. Returns whether either counts `name`. */
+  /** Adjusts `aboutKeys` and `aboutKeysIfAsked`. Returns whether `name` is in either count. */
   private countAboutKeys(name: string, change: 1 | -1): boolean {
     if (!isAboutKeys(name, true)) return false
     this.aboutKeysIfAsked += change
@@ -250,7 +252,7 @@ export class Channels {
     return true
   }
 
-  /** Removes up to `max` names of a client. @returns how many. */
+  /** Removes up to `max` subscriptions of a client. @returns how many it has removed. */
   private removeSome(own: Subscriptions, max: number): number {
     let count = 0
     for (const kind of ['channels', 'patterns'] as const) {

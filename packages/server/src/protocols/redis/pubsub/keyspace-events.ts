@@ -21,17 +21,17 @@ import { ChangeFollower } from './change-follower'
 
 /** The prefix of all channels of keyspace notifications. */
 export const EVENT_CHANNELS = '__key'
-/** The longest prefix that `EVENT_CHANNEL` can match. */
+/** The length of the longest prefix that `EVENT_CHANNEL` can match. */
 const EVENT_CHANNEL_BYTES_MAX = '__keyspace@63__:'.length
 const EVENT_CHANNEL = /^__key(space|event)@(0|[1-9]\d?)__:/
 /** The events that are reported for a change, whichever command has made it. */
 const EVENTS: readonly string[] = ['set', 'del', 'expired']
-/** Used in place of a keyspace's number for a pattern that names no number. */
+/** Stands for the keyspace number of a pattern that names no particular keyspace. */
 const ANY_KEYSPACE = 'any'
 
 /** The parsed prefix of a notification channel, such as `__keyspace@1__:`. */
 export interface EventChannel {
-  /** If true, the channel names a key and its messages name events. If false, the reverse. */
+  /** True for `__keyspace@`, which names a key. False for `__keyevent@`, which names an event. */
   readonly hasKey: boolean
   /** The number of the keyspace. */
   readonly number: number
@@ -57,7 +57,7 @@ export function isAboutKeys(name: string, isAskedFor = false): boolean {
   return isAskedFor && beginning !== name && EVENT_CHANNELS.startsWith(beginning!)
 }
 
-/** @throws ReplyError for an event that is never sent, so that no client waits for it in vain. */
+/** @throws ReplyError if the channel names an event that is never sent, so no client waits. */
 export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
   const found = eventChannelOf(channel)
   if (found === undefined || found.hasKey || keyspace.at(found.number) === undefined) return
@@ -69,7 +69,7 @@ export function checkChannel(channel: Buffer, keyspace: ClientKeyspace): void {
 /**
  * Publishes keyspace notifications. While this node has subscribers, it follows all changes in the
  * keyspaces that they have named. A change is reported as `set` or `del`, whichever command has
- * made it, and a key that expires as `expired`.
+ * made it. An expired key is reported as `expired`.
  */
 export class KeyspaceEvents {
   /** By the id of the keyspace. */
@@ -171,8 +171,8 @@ export class KeyspaceEvents {
 
 /**
  * The letters of `notify-keyspace-events` that select a class of changes: `g` for deletes, `x` for
- * expired keys, and the others for the type of the value that was written. The letters K and E
- * select the two kinds of channels.
+ * expired keys, and the others for the type of the value that was written. `A` stands for all of
+ * these classes. The letters K and E select the two kinds of channels.
  *
  * @see Redis, `keyspaceEventsStringToFlags`
  */

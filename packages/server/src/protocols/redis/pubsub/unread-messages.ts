@@ -1,6 +1,6 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** From this size on, all subscribers share one buffer for a message instead of a copy each. */
+/** A message of at least this size is one buffer for all subscribers. Others are copied. */
 const SHARED_BYTES_MIN = 4 * 1024
 
 /** An encoded message on its way to subscribers. */
@@ -36,7 +36,7 @@ interface Backlog {
 
 /**
  * Limits the messages that the subscribers of a node have not read. A publisher cannot wait for
- * them, so the subscribers that are furthest behind are disconnected, as in Redis. A message that
+ * slow subscribers, so those that are furthest behind are disconnected, as in Redis. A message that
  * many subscribers share counts once.
  *
  * No event reports that a message was read. The counts are therefore upper bounds, which `settle`
@@ -78,7 +78,7 @@ export class UnreadMessages {
     backlog.copiedBytes -= readBytes
     this.bytes -= readBytes
     let count = 0
-    // Output is sent in order, so a message was read if the later ones make up all that is left.
+    // Output is sent in order. So if later messages fill the unread output, this one was read.
     for (const { size, use } of shared) {
       if (backlog.sharedBytes - size < outputBytes) break
       backlog.sharedBytes -= size

@@ -37,7 +37,7 @@ interface PromiseWaiter {
  *
  * - `prepare` promises durably to accept nothing older than the ballot, and returns the key's cell.
  * - `accept` stores the round's cell, unless a newer ballot is promised. It may also promise the
- *   coordinator's next ballot, which saves the next round its prepare.
+ *   coordinator's next ballot, so that the next round needs no prepare.
  * - `change` is an accept whose cell arrives as a difference from an earlier cell.
  * - `look` returns the cell, and promises nothing.
  */
@@ -52,8 +52,9 @@ export class SerialReplica {
     const { kind, key, partition } = step
     const hash = keyHash(key, 0, key.length)
     if (kind === StepKind.accept) this.accept(step, hash, sink, token)
-    // A closed partition may still have cells from an earlier time when this node held it. They may
-    // have been deleted elsewhere since.
+    // A closed partition is one that this node is joining and must empty first. It may still have
+    // cells from an earlier time when this node held it, which may have been deleted elsewhere
+    // since.
     else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
     else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
     else new Reading(this.parts, step, hash, sink, token).begin()
@@ -138,7 +139,7 @@ export class SerialReplica {
     return log.keep(promise)
   }
 
-  /** All steps whose promises share a write of the log also share the wait for it. */
+  /** Calls `waiter` when `kept`, a write of the promise log that many steps may share, ends. */
   private afterKept(kept: Promise<void>, waiter: PromiseWaiter): void {
     if (kept === this.kept) {
       this.waiting.push(waiter)
@@ -203,7 +204,8 @@ class Reading implements ReadSink, PromiseWaiter {
         answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
       } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
-    // Call `forgottenMs` after the read, to cover a tombstone purged just before the read.
+    // `forgottenMs` says up to what time the key's tombstones may have been purged. Call it after
+    // the read, to cover a tombstone that was purged just before the read.
     if (ballot !== undefined)
       answer.forgottenMs = this.parts.local.forgottenMs(partition, this.hash)
     this.sink.onAnswer(this.token, answer)
@@ -247,8 +249,8 @@ class Writing implements WriteSink, PromiseWaiter {
 }
 
 /**
- * An equal ballot is allowed too: earlier releases repeat a prepare with the same ballot if the
- * cell did not fit into the answer.
+ * Whether `ballot` may replace the promise: it is later, or equal. Equal is allowed because earlier
+ * releases repeat a prepare with the same ballot if the cell did not fit into the answer.
  */
 function mayReplace(promise: OpenPromise, ballot: Buffer): boolean {
   return isLater(ballot, 0, promise.ballot, 0) || ballot.equals(promise.ballot)

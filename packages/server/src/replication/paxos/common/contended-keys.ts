@@ -3,7 +3,7 @@ import { STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 
 /** Keys are hashed into this many slots, so a key may seem contended because another is. */
 const SLOTS = 4_096
-/** How long a key counts as contended after two changes of it have conflicted. */
+/** How long a key counts as contended after two nodes have changed it at the same time. */
 const CONTENDED_MS = 10_000
 /** If a ballot older than this is refused, that is no sign of a concurrent change. */
 const BALLOT_AGE_MS_MAX = 5_000
@@ -11,10 +11,10 @@ const BALLOT_AGE_MS_MAX = 5_000
 const TAG_AT = STAMP_BYTES / 2
 
 /**
- * Whether the refusal of a Paxos round shows that another node changes the key at the same time. It
- * does not if the refusal comes from a plain write of this node. Nor does it if the ballot is old:
- * it was then promised in advance, and a replica has ended that promise since. A wrong answer only
- * costs time.
+ * Whether the refusal of a Paxos round shows that another node is changing the key at the same
+ * time. A refusal shows no such thing if its cause is a plain write of this node, or if the ballot
+ * is old. An old ballot was promised in advance, and a replica has ended that promise since. A
+ * wrong result of this function only costs time.
  * @param above The stamps that the replicas have reported with their refusals.
  */
 export function showsContention(ballot: Buffer, above: readonly Buffer[], wallMs: number): boolean {
@@ -54,7 +54,7 @@ const WINDOW_TRIPS = 16
 
 /**
  * Finds keys that this node changes again and again. For these, replicas promise the next ballot in
- * advance, which saves the next Paxos round its prepare.
+ * advance, so that the next Paxos round can skip its prepare phase.
  */
 export class BusyKeys {
   private readonly sinceMs = new Float64Array(SLOTS)

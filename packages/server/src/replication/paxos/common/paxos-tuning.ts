@@ -5,13 +5,13 @@ import { REMEMBERED_MAX } from '../operations/advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB
-/** Limits for the cache of busy keys' latest cells: in bytes, and as a share of all memory. */
+/** Limits for the cache of often changed keys' cells: in bytes, and as a share of all memory. */
 const CACHE_BYTES_MAX = 16 * MIB
 const CACHE_SHARE_MAX = 1 / 128
 
 /** The thresholds and shortcuts of atomic operations. They affect only cost, not results. */
 export interface PaxosTuning {
-  /** If set, a busy key's accept also promises the next ballot, which saves the next prepare. */
+  /** If set, a busy key's accept also promises the next ballot, so the next prepare is skipped. */
   readonly promisesAhead: boolean
   /** A key with this many changes within a second will probably change again soon. */
   readonly busyChanges: number
@@ -19,9 +19,9 @@ export interface PaxosTuning {
   readonly lastCellsBytes: number
 
   /**
-   * The length of two delays. A prepare waits this long before it also asks the replicas beyond a
-   * majority (`Hedges`). A decided cell waits this long before it is sent to other datacenters, in
-   * case a newer one replaces it (`CellSpreader`).
+   * The length of two delays. A prepare asks a majority first, and the other replicas after this
+   * time (`Hedges`). A decided cell waits this long before it is sent to other datacenters, in case
+   * a newer cell replaces it (`CellSpreader`).
    */
   readonly holdMs: number
   /** `CellSpreader` sends its cells early once more than this many wait. */
@@ -29,18 +29,18 @@ export interface PaxosTuning {
   /** The most bytes of cells in the answer to a batch of calls from an earlier release. */
   readonly batchBytes: number
 
-  /** If set, a key's only replica uses neither promises nor locks. */
+  /** If set, a node that is a key's only replica uses neither promises nor locks. */
   readonly usesSoleReplica: boolean
-  /** If set, a key's only replica also skips the queue for a key that is not in use. */
+  /** If set, such a node also bypasses the key's queue of operations if the key is not in use. */
   readonly runsImmediately: boolean
-  /** If set, a key is read before any round if the last operation on it changed nothing. */
+  /** If set, a key whose last operation changed nothing is read first, which may save a round. */
   readonly remembersIdleKeys: boolean
   /** If set, the SDK's operations are passed to the first live replica of their key. */
   readonly hasLeaders: boolean
 
   /** The most operations in a round. The key's `SerialRecord` must be able to list them all. */
   readonly roundOperations: number
-  /** After this time a round begins no further operation, because it blocks the event loop. */
+  /** A round begins no more operations after this time, as they block the event loop. */
   readonly roundWorkMs: number
   /** Replicas that answer this much later than the others are not waited for. */
   readonly patienceMs: number

@@ -23,14 +23,14 @@ import { acceptorsOf } from './home-replicas'
  * a local read may return it. If they got proposals, a read could return the value of a failed
  * `SETNX`.
  *
- * 1. A cell waits for `holdMs`, and a newer cell of its key replaces it. The header of a large
- *    collection does not wait, or its elements would arrive before it. If the home were lost then,
- *    the elements would not match the last header that has arrived.
+ * 1. A cell waits for `holdMs`, so that a newer cell of its key can replace it. The header of a
+ *    large collection does not wait, because its elements would arrive first. If the home were lost
+ *    at that point, the elements would not match the last header that has arrived.
  * 2. The cell is sent to one replica of each datacenter, which passes it on to the others there.
  * 3. Replicas that miss the cell get a hint.
  *
- * Cells with a transaction's lock stay in the home. They would keep out plain writes, also while
- * the home is unreachable, and the cell that ends the lock follows anyway.
+ * Cells with a transaction's lock stay in the home. Outside it, they would block plain writes, even
+ * while the home is unreachable. The cell that ends the lock is sent anyway.
  */
 
 /** The waiting cells are sent before `holdMs` is over once they exceed this many bytes. */
@@ -72,8 +72,8 @@ export class CellSpreader {
     const name = cellKey(cell, 0).toString('latin1')
     const earlier = this.waiting.get(name)
     this.bytes += cell.length - (earlier?.cell.length ?? 0)
-    // If the new cell only rewrites the cell that it replaces, watches must still learn of that
-    // cell's change. So the earlier parent is kept.
+    // If the new cell only rewrites the waiting cell that it replaces, watches must still learn of
+    // the waiting cell's change. They detect a change by the parent, so the earlier parent is kept.
     const isSame = earlier !== undefined && parent === versionOf(cell, 0)
     this.waiting.set(name, { partition, cell, parent: isSame ? earlier.parent : parent })
     const { heldCells, holdMs } = this.parts.tuning

@@ -51,22 +51,23 @@ import { PlainGuard } from './plain-guard'
 /**
  * Atomic operations in a cluster with datacenters. Only the replicas in a key's home datacenters
  * take part in Paxos rounds (`home-replicas.ts`). The replicas outside the home get decided cells
- * (`cell-spreader.ts`). At the LOCAL levels they also acknowledge plain writes that the home has
- * not seen yet, and answer reads without the home. Three rules keep plain and atomic operations in
- * order for their clients:
+ * (`cell-spreader.ts`). At the LOCAL consistency levels these replicas also acknowledge plain
+ * writes that the home has not seen yet, and answer reads without the home. Three rules keep a
+ * client's plain and atomic operations in order:
  *
  * 1. Before an atomic operation, the client's node reads the keys at the client's level, and sends
  *    the newest plain cells along. The home applies each such cell first, if it is newer than the
  *    key's last change (`Task.plain`). Otherwise `SET` and then `EXPIRE` would find no key.
  * 2. The decided cells come back with the answer, and are stored at the client's level before the
  *    client gets the answer. Otherwise `GET` after `INCR` would return the old number.
- * 3. A replica outside the home refuses an atomic cell that would hide a newer plain write, and
- *    sends that write to the home (`plain-guard.ts`). Otherwise even a refused `SETNX` of any other
- *    client would undo the write.
+ * 3. A replica outside the home refuses an atomic cell that would overwrite a plain write which is
+ *    newer than the cell's last change. It sends that write to the home (`plain-guard.ts`).
+ *    Otherwise even a refused `SETNX` of any other client would undo the write.
  *
- * A node outside the home forwards an operation whole (`home-call.ts`), so it crosses the link
- * between the datacenters once. An operation that is a closure on this node cannot be forwarded.
- * The node then runs the rounds itself, under the same rules, and each phase crosses the link.
+ * A node outside the home forwards an operation whole (`home-call.ts`), so the operation crosses
+ * the link between the datacenters once. An operation that is a closure on this node cannot be
+ * forwarded. The node then runs the rounds itself, under the same rules, and each phase crosses the
+ * link.
  *
  * @see docs/internals/datacenters.md
  */
@@ -117,7 +118,7 @@ export interface HomeRequest<Result> {
   readonly isRepeat?: boolean | undefined
   /** Returns the keys that the operation has changed, which may be more than `keys`. */
   readonly changedBy?: ((result: Result) => Iterable<Buffer>) | undefined
-  /** Another node may run the rounds, so the cells that this node sees decided may be stale. */
+  /** Another node may run the rounds, so the last cells that this node has decided may be stale. */
   readonly mayRunElsewhere?: boolean
 }
 
@@ -126,11 +127,12 @@ export type HomeScope = Pick<HomeRequest<unknown>, 'keys' | 'keyspaceId'>
 
 /** Cells beyond this size travel in calls of their own, so that each message fits into a frame. */
 const CELL_BYTES_MAX = 1024 * 1024
-/** The most plain cells that rule 3 sends to the home at a time. Each is called a rescue. */
+/** The most rescues at a time. A rescue sends a plain cell to the home, under rule 3. */
 const RESCUES_MAX = 1_024
 /**
- * Limits on the operations that wait for another datacenter. Such operations do not count at the
- * `RequestGate`: otherwise a cut link would stop local requests until the cut is noticed.
+ * Limits on the operations that wait for another datacenter. They need their own limits, because
+ * admission control (`RequestGate`) does not count them. If it did, they would crowd out local
+ * requests when a link is cut, until the cut is noticed.
  */
 const REQUESTS_MAX = 4_096
 const SENT_BYTES_MAX = 32 * 1024 * 1024
@@ -223,9 +225,10 @@ export class Home {
   }
 
   /**
-   * Returns the node that should carry out a change of these keys: the leader of the lowest key.
-   * Undefined if this node should. If the home has several datacenters, changes go to the leader
-   * even without contention, because a few colliding rounds there use up a client's whole timeout.
+   * Returns the node that should carry out a change of these keys: the leader (first live replica
+   * in the home) of the lowest key. Undefined if this node should. If the home has several
+   * datacenters, changes go to the leader even without contention, because a few colliding rounds
+   * there use up a client's whole timeout.
    */
   leaderFor(keys: readonly Buffer[]): PeerLink | undefined {
     if (keys.length === 0) return undefined
@@ -291,7 +294,7 @@ export class Home {
   /**
    * Runs an operation from a node outside the home, and does that node's part of rules 1 and 2.
    * @param travel Carries the operation out, through `send` or `carryOut`. It is called again if
-   * the answer says `isMapOld`.
+   * the answer says that this node's cluster map was too old (`isMapOld`).
    * @throws the errors of `travel`; CassioError.
    */
   async runFromOutside<Result>(
@@ -348,8 +351,8 @@ export class Home {
     { deadlineMs, isRepeat, changedBy, mayRunElsewhere = false }: Omit<HomeRequest<Result>, 'keys'>,
     work: () => Promise<Result>,
   ): Promise<HomeAnswer<Result>> {
-    // The sender's map is too old. Under the newer map, the sender's datacenter may hold writes
-    // that it has not read for rule 1.
+    // The sender's cluster map is too old. Under the newer map, the sender's datacenter may hold
+    // writes that the sender has not read for rule 1.
     if (wantsCells && this.versionOf(keys) > epoch) {
       const version = this.versionOf(keys)
       return { result: null as Result, cells: [], left: [], version, isMapOld: true }

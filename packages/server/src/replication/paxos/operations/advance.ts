@@ -32,22 +32,23 @@ import { isLater } from '../../replica/promises'
 
 /**
  * Carries out the operations of a Paxos round on the newest cell of a key, and builds the next
- * cell. A cell of an atomic operation has a record (`SerialRecord`), which lists the key's recent
- * operations by name, with their results. For each operation, in order:
+ * cell. Each operation has a name, which is a unique token. A cell of an atomic operation has a
+ * record (`SerialRecord`), which lists the names and results of the key's recent operations. For
+ * each operation, in order:
  *
  * 1. If another transaction has locked the key, the operation waits.
  * 2. If the record lists the operation already, the recorded result is returned. So an operation
  *    that is retried takes effect once.
- * 3. If the operation is a retry, and the record no longer goes back to its first attempt, it is
- *    unknown whether it was done. It is not run, because a second run could not be undone.
+ * 3. If the operation is a retry, and its first attempt is older than the record reaches back, the
+ *    outcome of that attempt is unknown. The retry is not run, since it might be a second run.
  * 4. Otherwise it runs on the value that the operations before it have left, and gets a stamp of
  *    its own. An operation that throws changes nothing.
  *
  * The next cell has the value, the lock, the fencing token and the record. Its stamp is the ballot.
- * It must be written even if no operation has changed anything: perhaps only a minority of the
- * replicas has the newest cell, and what was read from it must not disappear.
+ * The cell must be written even if no operation has changed anything: perhaps only a minority of
+ * the replicas has the newest cell, and what was read from that cell must not disappear.
  *
- * A `Moment` is the time half of a stamp, without the node's tag.
+ * A stamp has two halves: the time, called a `Moment`, and a tag that identifies the node.
  */
 
 /** A transaction's lock on a key, as an operation finds it. */
@@ -89,8 +90,8 @@ export interface Effect {
    */
   readonly isDoneBefore?: boolean
   /**
-   * The write's fencing token, if it has one. Only a plain write may lower the key's token. Without
-   * `next`, this only raises the key's token, and the key keeps its version.
+   * The write's fencing token, if it has one. Only a plain write may lower the key's fencing token.
+   * Without `next`, the operation only raises that token, and the key keeps its version.
    */
   readonly fence?: Moment
   /** The owner of `next`. By default `ownerAfter` chooses it. */
@@ -107,8 +108,8 @@ export interface Effect {
 
 export interface Task {
   /**
-   * The names (unique tokens) of the operation, the same in each attempt. A plain write has one for
-   * each stamp that it has tried.
+   * The names (unique tokens) of the operation, the same in each attempt. Most operations have one
+   * name. A plain write has one for each stamp under which it was sent.
    */
   readonly tokens: readonly StampText[]
   /** This node has chosen the name, and no other node knows it. See `KeyQueue.takeBefore`. */
@@ -120,10 +121,10 @@ export interface Task {
   /** Whether running the operation twice does no harm. */
   readonly mayRepeat: boolean
   /**
-   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown, so
-   * any plain write since that attempt began may be that attempt. The write runs again if only
-   * plain writes have changed the key since. If an atomic operation has built on one of them, it
-   * must not run again.
+   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown. So
+   * any plain write of the key since that attempt began may be the attempt itself. If only plain
+   * writes have changed the key in that time, the write runs again. If an atomic operation has
+   * built on one of them, the write must not run again.
    */
   readonly isPlain?: boolean | undefined
   /**
@@ -140,7 +141,7 @@ export interface Task {
    * ballot in advance. False: this operation is no reason for such a promise, even on a busy key.
    */
   readonly comesBack?: boolean | undefined
-  /** The result if it is no longer known whether the operation was done. Unset: an error. */
+  /** The result to return in step 3, when the outcome is unknown. If unset, that is an error. */
   readonly ifForgotten?: unknown
   /**
    * A plain cell from outside the home datacenters (rule 1 of `home.ts`). If its stamp is above
@@ -157,8 +158,8 @@ export interface Task {
 }
 
 /**
- * 'unknown': the operation may have taken effect earlier, which is no longer known, so it was not
- * run. 'locked': it must wait for a transaction.
+ * 'unknown': the operation was not run, because an earlier attempt may have taken effect (step 3).
+ * 'locked': the operation must wait for a transaction.
  */
 export type TaskOutcome =
   | { readonly state: 'locked' }
@@ -168,11 +169,11 @@ export type TaskOutcome =
 
 /** A key's record lists at most this many operations, each for up to `REMEMBERED_MS`. */
 export const REMEMBERED_MAX = 64
-/** The node that coordinates a key remembers this many of its operations (see `newHistories`). */
+/** A key's `History`, which its coordinator keeps in memory, lists this many operations at most. */
 const HISTORY_MAX = 1_024
 const REMEMBERED_MS = 60_000
 const NOTHING = Buffer.alloc(0)
-/** The size of a plain write's recorded result. One extra byte marks it as a plain write's. */
+/** The size of a plain write's result in the record. It includes a byte that marks it as plain. */
 const PLAIN_RESULT_BYTES = 10
 
 export interface Advance {
@@ -201,11 +202,9 @@ export interface AdvanceInput {
   readonly wallMs: number
   /** Called between operations. Once it returns false, the remaining ones get no outcome. */
   readonly shouldContinue?: (() => boolean) | undefined
-  /** The lock on the key. */
   readonly held?: HeldLock | undefined
-  /** Adds operations that the record has dropped. Ignored unless it belongs to `newest`. */
+  /** Supplies operations that the record has dropped. Ignored unless it belongs to `newest`. */
   readonly history?: History | undefined
-  /** See `Task.run`. */
   readonly elements?: ElementSession | undefined
   /** Converts a changed value into the value that is stored. */
   readonly toStored?: ((value: StoredValue) => StoredValue) | undefined
@@ -242,8 +241,8 @@ export function advance(input: AdvanceInput): Advance {
     invariant(isLater(ballot, 0, plain, CELL_STAMP_AT), 'a plain cell is older than its round')
     const record = recordBefore(plain, NEVER)
     if (record.changed > (keyState.precedence ?? keyState.changed)) {
-      // If the key's last change yields to this older write (`Effect.yields`), watches have seen
-      // that change already. So the write needs a new version above it.
+      // The key's last change may be newer than this write, and yield to it (`Effect.yields`).
+      // Watches have seen that change already, so the write needs a new version above it.
       const isBehind = record.changed <= keyState.changed
       keyState = keyStateOf(plain, wallMs)
       if (isBehind) keyState = { ...keyState, changed: stamp, precedence: record.changed }
@@ -380,9 +379,10 @@ function belongsTo({ stamp }: History, cell: Buffer | undefined): boolean {
 
 /**
  * Returns the stamp of an operation that is followed by `others` operations in its round. Each
- * needs its own stamp. Otherwise a read between two of them would see a value with the stamp of the
- * next one, and a later write on condition of that stamp would wrongly succeed. The stamps differ
- * only in their random tags, so no stamp of another node lies between them.
+ * operation needs its own stamp. With a shared stamp, a read between two operations would see the
+ * earlier value under the stamp of the later one. A write on condition of that stamp would then
+ * wrongly succeed. The stamps differ only in their random tags, so no stamp of another node lies
+ * between them.
  */
 function stampBefore(last: StampText, others: number): StampText {
   if (others === 0) return last
@@ -446,9 +446,9 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
 
 /** Whether the record begins with a plain write, and lists only plain writes after it. */
 function isAllPlain({ since, done }: SerialRecord): boolean {
-  // A plain cell's entry comes first, and its `at` equals the moment of its name. In a later entry,
-  // this equality only means that an atomic operation got its ballot and its name in the same
-  // millisecond.
+  // A plain cell's entry comes first, and is recognised by an `at` that equals the moment of its
+  // name. Later entries need the mark in their result: there, the equality may also come from an
+  // atomic operation that got its ballot and its name in the same millisecond.
   const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
     (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
   return done[0]?.at === since && done.every(isPlain)
@@ -461,8 +461,8 @@ function resultToKeep({ isPlain, isNamed }: Task, result: unknown, stamp: StampT
 
 /**
  * Encodes a result for the record, with compact forms for common results. An answer with only
- * `applied` and the stamp becomes a 0 and the stamp's tag. An answer with only `applied` and a
- * number becomes that number.
+ * `applied` and the stamp becomes a zero byte followed by the stamp's tag. An answer with only
+ * `applied` and a number becomes that number.
  */
 function keptResult(result: unknown, stamp: StampText): Buffer {
   const { applied, stamp: kept, number, ...more } = (result ?? {}) as Partial<SerialAnswer>
@@ -497,9 +497,9 @@ export interface History {
 const OPERATIONS_MAX = 16_384
 
 /**
- * Remembers operations on frequently changed keys, whose own records soon drop them. A key's
- * history comes from this node's last round on the key. With it, a client that retries an operation
- * learns whether it was done, even if hundreds of operations came together.
+ * Returns a cache of histories for frequently changed keys, whose records soon drop old operations.
+ * A key's history comes from this node's last round on the key. With the history, a retry can find
+ * its first attempt even if hundreds of other operations came in between.
  */
 export function newHistories(): BoundedMap<History> {
   return new BoundedMap({ weightMax: OPERATIONS_MAX, weigh: ({ done }) => done.length })

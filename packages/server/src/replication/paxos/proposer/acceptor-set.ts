@@ -21,21 +21,22 @@ export interface AcceptorSet {
   readonly version: number
   readonly partition: number
   readonly replicas: readonly Acceptor[]
-  /** Met by a majority. During a move, by majorities of the present and the next replicas. */
+  /** Met by a majority. While the partition moves, by majorities of old and of new replicas. */
   readonly quorum: ReplicaQuorum
   /** Set if some replicas are asked only when they are needed: see `hedges.ts`. */
   readonly spares?: Spares | undefined
   /** The usual time until a quorum has answered, if some replicas are in another datacenter. */
   readonly tripMs?: number | undefined
   /**
-   * Called when a replica has not answered an accept. The cell becomes a hint for that replica,
-   * which is no different from an accept that the network has delayed.
+   * Called when a replica has not answered an accept. The cell becomes a hint for that replica.
+   * That is safe, because a hint is no different from an accept that the network has delayed.
    */
   readonly onMissed?: (replica: number, cell: Buffer) => void
   /**
-   * Set if the partition has replicas by datacenter. Called with each decided cell, to pass it to
-   * the replicas outside the home (the datacenters that run Paxos). If this is set, `onMissed` also
-   * gets only decided cells, because a replica may leave the home before its hints arrive.
+   * Set if the partition's replicas are placed by datacenter. Called with each decided cell, to
+   * pass it to the replicas outside the home (the datacenters that run Paxos). Such replicas may
+   * hold only decided cells. So if this is set, `onMissed` too gets only decided cells: a replica
+   * may leave the home before its hints arrive.
    */
   readonly onDecided?: ((cell: Buffer, parent: StampText) => void) | undefined
 }
@@ -101,9 +102,9 @@ export function acceptorSetOf(
   const isCalm =
     row.move === undefined &&
     (inHome ? view.liveAmong(seats) : liveReplicas) === ~(-1 << seats.length)
-  // A spare replica (see `hedges.ts`) may get a transaction's lock without a prepare. A replica of
-  // an earlier release may forget the lock's promise when it restarts. So there are no spares while
-  // any replica runs such a release.
+  // A spare replica is one that a prepare usually skips (`hedges.ts`), so it may get a
+  // transaction's lock without a prepare. A replica of an earlier release may forget the lock's
+  // promise when it restarts. So there are no spares while any replica runs such a release.
   const isCurrent = (seat: number) =>
     seat === view.ownIndex || keepsPromiseOfLock(view.peers[seat]!)
   const hasSpares = isCalm && level === ConsistencyLevel.QUORUM

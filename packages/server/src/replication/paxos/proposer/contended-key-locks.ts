@@ -11,30 +11,32 @@ import {
 
 /**
  * Advisory locks for contended keys whose Paxos replicas span several datacenters. There a round
- * takes long, and any later prepare during that time makes it fail. A transaction needs several
- * rounds in a row. The rounds that unlock its keys fail too, so its locks stay, and the operations
- * that wait for these locks make further rounds fail.
+ * takes long, and any later prepare during that time makes it fail. This hits transactions hardest,
+ * because they need several rounds in a row. Even the rounds that unlock a transaction's keys fail.
+ * So its locks stay, and the operations that wait for these locks make further rounds fail.
  *
  * An *advisory lock* (`ContendedKeyLock`) exists only in the memory of the node that grants it. It
  * is not a transaction's lock, which is stored in a cell.
  *
  * 1. A key is contended for `CONTENDED_MS` after a conflict, or after a wait for its advisory lock.
  * 2. A node takes an advisory lock before a transaction's attempt on such keys, and before any
- *    other round on such a key. The first live node of the key's home datacenters grants the
- *    advisory locks, in order of arrival.
+ *    other round on such a key. The first live node of the key's home datacenters (those that run
+ *    Paxos) grants the advisory locks, in order of arrival.
  * 3. The node releases the advisory lock after the attempt or the round. Rounds that unlock a
- *    transaction's keys never wait for it, because its holder may be waiting for those rounds.
+ *    transaction's keys take no advisory lock, because its holder may be waiting for those rounds.
  * 4. An attempt that finds further contended keys starts again, with one advisory lock for all.
  *
  * An attempt that began before the first conflict has no advisory lock. It does not wait for one,
  * but fails and starts again as in step 4. Otherwise it would keep a key locked while it waits
  * behind a node that needs that key.
  *
- * This cannot affect safety: an advisory lock only delays rounds, and no replica knows of it. If
- * two nodes grant them, or none can be reached, rounds collide and back off as usual.
+ * None of this affects safety: an advisory lock only delays rounds, and no replica knows of it. If
+ * two nodes grant advisory locks, or no granting node can be reached, rounds collide and back off
+ * as usual.
  *
  * Rejected:
- * - Letting attempts go on without an advisory lock. First collisions took about twice as long.
+ * - Letting an attempt that has no advisory lock go on. The first collision on a key then took
+ *   about twice as long.
  * - A longer backoff. It also delays the unlocks.
  * - Forwarding everything to one node. Many transactions are closures, which cannot be sent.
  */
@@ -44,7 +46,7 @@ const CONTENDED_MS = 10_000
 const CONTENDED_MAX = 4_096
 /** Limits the keys of an advisory lock, which bounds the message and the queue's memory. */
 const KEYS_MAX = 64
-/** An advisory lock lasts this many round trips: as long as nodes wait for a transaction's lock. */
+/** An advisory lock expires after this many round trips, like a wait for a transaction's lock. */
 const HOLD_TRIPS = 16
 const HOLD_MS_MIN = 1_000
 /** Limits how long an advisory lock is awaited, and how long it is held. */
@@ -120,8 +122,8 @@ export class ContendedKeyLocks {
   isContended(key: Buffer): boolean {
     if (this.untilMs.size === 0) return false
     const { time, isWide } = this.parts
-    // Check `isWide` again: the home may have shrunk to one datacenter, which needs no advisory
-    // locks, but waits for them would keep the key contended.
+    // Check again that the home has several datacenters. If it has shrunk to one, advisory locks
+    // are needless, but each wait for one would mark the key as contended anew.
     return (this.untilMs.get(hashOf(key)) ?? 0) > time.nowMs && isWide(key)
   }
 

@@ -4,22 +4,22 @@ import { Deadlines } from '../../../base/common/deadlines'
 
 /**
  * A Paxos prepare or a look (a read without a promise) asks only a majority first, as a plain read
- * does. The other replicas are **spare**. They are asked if a replica of that majority refuses,
- * fails or disagrees, or has not answered after `holdMs`. A replica that was this slow becomes the
- * spare from then on.
+ * does. The other replicas are **spare**. They are asked too (a hedge) if a replica of that
+ * majority refuses, fails or disagrees, or has not answered after `holdMs`. A replica that has
+ * missed this time limit becomes a spare in later rounds.
  *
  * This cannot affect safety: a request that is sent late, or never, looks like one that the network
  * has delayed or lost. Accepts always go to all replicas.
  */
 
-/** If this node's own replica was slow, all replicas are asked for this long. */
+/** After this node's own replica has been slow, there are no spares for this long. */
 const PAUSE_MS = 1_000
 
 /** The spare replicas of a round or a look. */
 export interface Spares {
   /** The spare replicas, as bits. */
   readonly replicas: number
-  /** The seat of each replica of the round. */
+  /** The seat (number in the cluster map) of each replica of the round. */
   readonly seats: readonly number[]
   readonly holdMs: number
   readonly hedges: Hedges
@@ -61,7 +61,7 @@ export class Hedges {
   }
 
   /**
-   * Called when a quorum has answered after `holdMs`. Notes which replicas were slow.
+   * Called when a quorum has needed longer than `holdMs`. Notes which replicas were slow.
    * @param answered The replicas that have answered, as bits.
    */
   onLate({ replicas, seats }: Spares, answered: number): void {
@@ -77,8 +77,8 @@ export class Hedges {
 
   /**
    * Returns the index of the replica, other than this node, that was slow most recently. If none
-   * was, it counts the seats from this node's seat on, wrapping around, and takes the last replica.
-   * So each node prefers different replicas.
+   * was slow, returns the replica whose seat comes last when counting from this node's seat and
+   * wrapping around. So each node has different spares.
    * @param chosen Indexes to leave out, as bits.
    */
   private slowest(

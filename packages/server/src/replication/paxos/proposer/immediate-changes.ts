@@ -31,7 +31,7 @@ export interface ImmediateChangesParts {
 
 /** How often deadlines are checked, and thus how late a timeout may be noticed. */
 const POLL_INTERVAL_MS = 20
-/** Operations of `ImmediateChanges` are never retried by name, so they need no unique token. */
+/** The name (token) for operations here. It need not be unique, since no retry looks for it. */
 const UNNAMED = Object.freeze([NO_STAMP])
 
 /**

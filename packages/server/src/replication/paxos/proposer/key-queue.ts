@@ -21,7 +21,7 @@ export interface Job {
    * true once it is certain that no round has carried the operation out.
    */
   isUndone?: (() => boolean) | undefined
-  /** Replaces the task's `tokens` with earlier ones: see `KeyQueue.takeBefore`. */
+  /** Replaces the task's `tokens` with tokens of an earlier time: see `KeyQueue.takeBefore`. */
   backdated?: readonly StampText[] | undefined
   isOver: boolean
   resolve(result: unknown): void
@@ -88,15 +88,16 @@ export class KeyQueue {
   }
 
   /**
-   * Takes the operations that a round with this ballot may run. An operation's name (its token)
-   * contains a time, and the operation must not take effect before that time: a retry uses it to
-   * find out whether the key's record may have dropped the operation. So operations whose name is
-   * later than the ballot's `moment` wait for a later ballot.
+   * Takes the operations that a round may run. `moment` is the time of the round's ballot. An
+   * operation's name (its token) contains a time too, and the operation must not take effect before
+   * that time. A retry relies on this to tell whether the key's record of recent operations may
+   * have dropped the operation. So operations whose name is later than `moment` wait for a later
+   * ballot.
    *
-   * A ballot that was promised in advance is older than the operations that arrive afterwards. If
-   * this node has chosen such an operation's name, it backdates the name. That is safe as long as
-   * the operation cannot have taken effect under its other name. An earlier name only makes a retry
-   * give up sooner.
+   * A ballot that was promised in advance is older than the operations that arrive afterwards, so
+   * these could never use it. If this node has chosen such an operation's name, it therefore
+   * backdates the name. That is safe as long as the operation cannot have taken effect under its
+   * previous name. An earlier name only makes a retry give up sooner.
    *
    * @param earlier The time for backdated names, before `moment`. Undefined: no name is changed.
    */
@@ -122,8 +123,9 @@ export class KeyQueue {
   }
 
   /**
-   * Ends the operations that try to lock the key without waiting, except those that may have locked
-   * it already. They get the result undefined. @returns whether any were ended.
+   * Ends the operations that try to lock the key without waiting, and gives them the result
+   * undefined. Operations that may have locked the key already are left alone.
+   * @returns whether any were ended.
    */
   declineLocks(): boolean {
     const isTry = ({ task }: Job) => task.seesLocks === true && task.comesBack === true

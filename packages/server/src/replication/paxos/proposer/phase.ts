@@ -28,6 +28,7 @@ abstract class Phase<Result> implements StepSink, Due {
   protected isOver = false
   /** The replicas that were not asked yet, as bits. */
   private unasked = 0
+  /** The replicas that were asked first took too long, so the spare replicas were asked too. */
   private isLate = false
   private lastCell: Buffer | undefined = undefined
   private resolve: ((result: Result) => void) | undefined = undefined
@@ -90,7 +91,7 @@ abstract class Phase<Result> implements StepSink, Due {
     return this.lastCell
   }
 
-  /** Reentrant: an answer may come before `send` returns, and may ask further replicas. */
+  /** Reentrant: an answer may arrive before `send` returns, and its handler may call `ask`. */
   private ask(bits: number): void {
     const { replicas } = this.acceptors
     for (let replica = 0; replica < replicas.length; replica += 1) {
@@ -108,7 +109,7 @@ abstract class Phase<Result> implements StepSink, Due {
 export class Vote extends Phase<boolean> {
   /** The cells of the replicas that have agreed to a prepare. A replica may have none. */
   readonly cells: Buffer[] = []
-  /** The highest `StepAnswer.forgottenMs` of these replicas. */
+  /** The highest `StepAnswer.forgottenMs` among the replicas that have agreed. */
   forgottenMs = 0
   /** The newer stamps that replicas have reported in refusals. Late answers are still added. */
   readonly above: Buffer[] = []
@@ -167,9 +168,9 @@ export class Vote extends Phase<boolean> {
   }
 
   /**
-   * Reports failed replicas, so that they get hints. With datacenters, it waits until the cell is
-   * decided. A replica may have left Paxos when its hint arrives, and may then get only decided
-   * cells.
+   * Reports failed replicas, so that they get the cell as a hint. With datacenters, the report
+   * waits until the cell is decided: by the time that the hint arrives, the replica's datacenter
+   * may no longer run Paxos, and such replicas must get only decided cells.
    */
   private reportMissed(): void {
     const { missed, acceptors } = this
@@ -291,10 +292,10 @@ export function askQuorum(
   })
 }
 
-/** Counts the replicas that agree. */
 export class Tally {
   /** One bit for each replica that has agreed. */
   agreed = 0
+  /** One bit for each replica that has refused or failed. */
   private lost = 0
 
   constructor(private readonly quorum: ReplicaQuorum) {}
@@ -313,7 +314,7 @@ export class Tally {
     return this.quorum.isMet(this.agreed)
   }
 
-  /** Whether the replicas that have not answered can still complete the quorum. */
+  /** Whether the quorum can still be reached if all replicas that have not answered agree. */
   get isPossible(): boolean {
     return this.quorum.isMet(~this.lost)
   }

@@ -68,7 +68,7 @@ export class Work implements RoundWork {
   constructor(
     private readonly queue: KeyQueue,
     private readonly moment: Moment,
-    /** See `KeyQueue.takeBefore`. */
+    /** The time to which operations may be backdated: see `KeyQueue.takeBefore`. */
     private readonly earlier: Moment | undefined,
     private readonly time: { refresh(): number },
     private readonly turnClock: TurnClock,
@@ -96,7 +96,8 @@ export class Work implements RoundWork {
     const nowMs = this.time.refresh()
     invariant(this.endMs === Number.POSITIVE_INFINITY, 'a round takes its operations once')
     this.endMs = this.turnClock.endOfSlice(nowMs, this.tuning.roundWorkMs)
-    // After a pause of this process, callers may have given up and asked another node.
+    // Do not run overdue operations. If this process was paused, their callers may have given up
+    // and asked another node.
     this.queue.rejectLate(nowMs, late)
     this.taken = this.queue.takeBefore(this.moment, this.tuning.roundOperations, this.earlier)
     invariant(this.taken.length <= REMEMBERED_MAX, 'the record lists all operations of a round')
@@ -172,7 +173,7 @@ export class Work implements RoundWork {
     return outcomes.some(({ state }) => state === 'locked')
   }
 
-  /** Returns the operations to the queue. @param isUndone From the refused round's result. */
+  /** Requeues the operations of a refused round. `isUndone` comes from its `RoundResult`. */
   putBack(isUndone: (() => boolean) | undefined): void {
     for (const job of this.begun) job.isUndone = isUndone
     this.queue.putBack(this.taken)
@@ -192,6 +193,7 @@ function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): v
   }
 }
 
+/** Returns the error for an operation whose deadline has passed. */
 export function late(job: Pick<Job, 'mayBeDone' | 'isUndone'>): CassioError {
   const message = 'no majority of the replicas has decided in time'
   return new CassioError('CASSIO_TIMEOUT', message, {

@@ -50,12 +50,12 @@ import { type StragglerWait, Vote } from './phase'
  * later ballot. A refused round may still have left its cell on a minority of the replicas. A later
  * round that finds this cell continues from it, so the operations may still take effect.
  *
- * A node that will write the key again has its next ballot promised in step 3, and then skips step
- * 1 (`runNextRound`).
+ * If a node will write the key again, it asks the replicas in step 3 to promise its next ballot.
+ * Its next round then skips step 1 (`runNextRound`).
  *
  * A stamp has two halves: the moment (time and counter) and the node's tag. Each ballot of a key
- * needs a later moment than the previous one. Rejected: ballots that differ only by the tag.
- * Fencing tokens and recorded results contain only the moment, so two operations could share them.
+ * needs a later moment than the previous ballot. A different tag is not enough: fencing tokens and
+ * recorded results contain only the moment, so two operations could get the same token or result.
  */
 
 export type RoundResult =
@@ -68,7 +68,7 @@ export type RoundResult =
       readonly history: History | undefined
       /** The lock that the round has found on the key. */
       readonly lock: HeldLock | undefined
-      /** The cell that is decided now, if the round has one, and whether it has a new value. */
+      /** The decided cell, if the round wrote one, and whether the key has a new value. */
       readonly decided?: Pick<Advance, 'cell' | 'isChanged'>
     }
   | {
@@ -95,20 +95,20 @@ const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
 /** The operations of a round, and how to carry them out. */
 export interface RoundWork {
   /**
-   * Called once the newest cell is known. Returns all operations that wait by then. They may take
-   * effect even if the round is refused.
+   * Called once the newest cell is known. Returns the operations that are waiting at that time.
+   * From then on they may take effect, even if the round is refused.
    */
   readonly tasks: () => readonly Task[]
   /** See `AdvanceInput.shouldContinue`. */
   readonly shouldContinue?: () => boolean
   readonly history?: History | undefined
-  /** Whether the accept also promises the next ballot. By default, if a task has `comesBack`. */
+  /** Whether the accept also promises the next ballot. Default: if any task sets `comesBack`. */
   readonly comesBack?: boolean | undefined
   /** The operations' access to large collections. */
   readonly elements?: ElementSession | undefined
   /**
-   * Called if the operations have run on elements that `elements` has only guessed.
-   * @returns whether their results count. Otherwise the same operations must run again.
+   * Called if the operations have run on guessed elements of a collection, to check the guesses.
+   * @returns whether the operations' results are valid. If not, the operations must run again.
    * @throws CassioError if the elements cannot be read.
    */
   readonly confirm?: () => Promise<boolean>
@@ -238,8 +238,8 @@ export function newestOf(cells: readonly Buffer[]): Buffer | undefined {
 
 /**
  * Returns the transaction's lock, if any, in the newest cell that an atomic operation has written.
- * That need not be `newest`: a replica that the lock has not reached may have a newer plain write.
- * A majority never has such a write.
+ * That cell need not be `newest`: a replica that has missed the lock may have taken a newer plain
+ * write. Such a write never reaches a majority of the replicas.
  */
 function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLock | undefined {
   if (newest === undefined) return undefined
@@ -249,8 +249,8 @@ function lockAmong(cells: readonly Buffer[], newest: Buffer | undefined): HeldLo
 }
 
 /**
- * Converts `fenceMs` to a moment. `fenceMs` is the time up to which a key's tombstone may have been
- * purged. If the key has no cell, its operations up to that moment may have been forgotten.
+ * Converts `forgottenMs`, the time up to which a key's tombstone may have been purged, to a moment.
+ * If the key has no cell, its operations up to that moment may have been forgotten.
  */
 export function forgottenBy(forgottenMs: number): Moment {
   if (forgottenMs <= 0) return momentOf(NO_STAMP)

@@ -59,7 +59,7 @@ export interface SerialCoordinatorParts {
   readonly isPromised?: (key: Buffer, hash: number, ballot: Buffer) => boolean
   /** Without it, operations cannot open large collections. */
   readonly headers?: Headers
-  /** Returns undefined as long as the cluster has no datacenters. */
+  /** Returns the advisory locks for contended keys; undefined without datacenters. */
   readonly contendedLocks?: () => ContendedKeyLocks | undefined
   /** Called when another node changes a key at the same time. */
   readonly onRefused?: (key: Buffer) => void
@@ -78,15 +78,15 @@ type RoundEnd = 'done' | 'refused' | HeldLock
 /**
  * After a round that was refused or found a lock, the node backs off for a random time. The upper
  * limit of that time begins at `REST_MS_MIN`, and doubles each time up to `REST_MS_MAX`. Across
- * datacenters the limit grows further: to `REST_TRIPS` round trips after a lock (a round takes
- * two), and to `REFUSED_TRIPS` after a refusal, which leaves time for the rounds of several other
- * nodes.
+ * datacenters the limit grows further. After a lock, it grows to `REST_TRIPS` round trips (a Paxos
+ * round takes two). After a refusal, it grows to `REFUSED_TRIPS` round trips, which leaves time for
+ * the rounds of several other nodes.
  */
 const REST_MS_MIN = 1
 const REST_MS_MAX = 64
 const REST_TRIPS = 4
 const REFUSED_TRIPS = 16
-/** Only a ballot up to this age may backdate operations' names: see `KeyQueue.takeBefore`. */
+/** Operations are backdated only for a ballot that is at most this old: see `earlierMoment`. */
 const BACKDATED_MS_MAX = 1_000
 
 /**
@@ -158,7 +158,7 @@ export class SerialCoordinator {
     return this.queues.has(name) || this.lastCells.has(name)
   }
 
-  /** Whether rounds are changing the key, or have left anything that its next round must know. */
+  /** Whether the key has rounds in progress, or state that earlier rounds left for the next. */
   hasRounds(key: Buffer): boolean {
     const { queues, lastCells, histories } = this
     const { headers } = this.parts
@@ -183,7 +183,7 @@ export class SerialCoordinator {
     }
   }
 
-  /** Whether a round on this key would have to wait for an advisory lock, unless it unlocks. */
+  /** Whether rounds on this key need an advisory lock, except those that end a transaction. */
   lacksContendedLock(key: Buffer): boolean {
     if (this.parts.contendedLocks?.()?.isContended(key) !== true) return false
     return !this.sharedLocks.has(key.toString('latin1'))
@@ -231,7 +231,7 @@ export class SerialCoordinator {
         } finally {
           lock?.end()
         }
-        // The wait for the advisory lock replaces the backoff.
+        // Retry without a backoff: the retry will wait for the advisory lock instead.
         if (end === 'refused' && lock === undefined && this.needsContendedLock(queue)) continue
         if (end === 'done') {
           // After a conflict, pause even on success, so that the other node gets its round through.
@@ -374,8 +374,8 @@ export class SerialCoordinator {
       const { cell, isChanged = false } = result.decided ?? {}
       if (cell !== undefined) this.parts.headers?.onDecided(key, cell, isChanged)
       if (cell !== undefined) this.parts.onDecided?.(key, cell)
-      // If the round took no operation, all their names (times) are later than this node's stamps.
-      // Rounds on a sole replica never wait, so pause here to let the stamps catch up.
+      // A round takes no operation if the times in all their tokens are later than its ballot.
+      // Rounds on a sole replica never wait, so pause here to let this node's stamps catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
       return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
     }
@@ -392,16 +392,16 @@ export class SerialCoordinator {
   }
 
   /**
-   * Returns the moment to which operations' names may be backdated, so that they can use the ballot
-   * that was promised in advance (`KeyQueue.takeBefore`). Undefined if another write has probably
-   * come since: the round would be refused, and a retry with so early a name might not find out
-   * whether it was done.
+   * Returns the moment to which the tokens of operations may be backdated, so that the operations
+   * can use a ballot that was promised before they arrived (`KeyQueue.takeBefore`). Returns
+   * undefined if the key has probably been written since that promise. The round would then be
+   * refused, and a retry with a backdated token might not find out whether its operation was done.
    */
   private earlierMoment(key: Buffer, hash: number, { next }: LastCell): Moment | undefined {
     const isRecent = this.parts.wallMs() - stampMs(next, 0) <= BACKDATED_MS_MAX
     if (!isRecent || this.parts.isPromised?.(key, hash, next) !== true) return undefined
-    // Use the latest moment before the ballot's. If the last cell's moment were used, a retry would
-    // give up as soon as the key's record has dropped one operation of the last round.
+    // Use the latest moment before the ballot. With the last cell's moment, a retry would give up
+    // as soon as the key's record of past operations has dropped any operation of the last round.
     const earlier = copyOfStamp(next, 0)
     let at = STAMP_BYTES / 2 - 1
     for (; earlier[at] === 0; at -= 1) earlier[at] = 0xff

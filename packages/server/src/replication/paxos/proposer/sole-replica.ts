@@ -40,9 +40,9 @@ const LOADS_MAX = 4
  * 3. The store takes all cells of a call as one group: they become visible together, and survive a
  *    crash together.
  *
- * Plain writes and Paxos rounds may use the same keys at the same time. A plain write with an older
- * stamp that arrives later finds the atomic operation's cell above it, and is then finished as an
- * atomic operation. A round with an older ballot is refused.
+ * Plain writes and Paxos rounds may use the same keys at the same time. If a plain write arrives
+ * after an atomic operation but has an older stamp, that write is finished as an atomic operation
+ * itself. A round whose ballot is older than the atomic operation's cell is refused.
  */
 export class SoleReplica {
   constructor(private readonly parts: SoleReplicaParts) {}
@@ -50,7 +50,7 @@ export class SoleReplica {
   /** @returns undefined if the cell cannot be read synchronously: see `load`. */
   find(key: Buffer, partition: number, hash: number): OwnCell | undefined {
     const { store, local } = this.parts
-    // A closed partition may still hold old cells that have been deleted elsewhere.
+    // A partition that this node is still joining may hold old cells that were deleted elsewhere.
     if (local.closed.has(partition) || store.isPending(hash)) return undefined
     let found: OwnCell | undefined
     const sink: ReadSink = {

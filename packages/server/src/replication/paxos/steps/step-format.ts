@@ -17,8 +17,11 @@ import { copyOfStamp } from '../../replica/promises'
 import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
 
 /**
- * The wire format of Paxos requests (`Step`) and their answers. The message STEP begins like CALL,
- * and both take their ids from the same sequence. A step that fails is answered by FAULT.
+ * The wire format of Paxos requests (`Step`) and their answers. A request has the message type
+ * STEP. Its first two fields are those of a CALL message, and both types take their ids from the
+ * same sequence. The answer is a STEP_ACK message, or a FAULT message if the step fails.
+ *
+ * STEP:
  *
  *    0  u32  id
  *    4  f64  deadline, by the receiver's monotonic clock
@@ -142,7 +145,7 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   return answer
 }
 
-/** Validates a field of a general call, which may have any type. */
+/** Whether a field of a CALL message, which may have any type, is a valid key. */
 export function isKey(key: unknown): boolean {
   return Buffer.isBuffer(key) && key.length > 0 && key.length <= KEY_BYTES_MAX
 }

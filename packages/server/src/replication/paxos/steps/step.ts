@@ -8,11 +8,11 @@ import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/p
  *     └───── step-sender <─ STEP_ACK <─ step-service <───┘
  *
  * Steps travel as plain reads and writes do. All steps for a node from one turn of the event loop
- * form a group. They share a frame and a write to the socket, and on the replica one write and sync
- * of each log. Answers go to a `StepSink`, so a step needs no `Promise` and no timer of its own.
+ * form a group. They share a frame and a write to the socket. On the replica, they share one write
+ * and one sync of each log. Answers go to a `StepSink`, so a step needs no `Promise` and no timer.
  *
  * Rejected: one message and one answer for a whole group. A key that must be read from disk, or a
- * large cell, would hold up all others, and the frame already gathers them at no cost.
+ * large cell, would hold up the other steps, and the frame already batches them at no cost.
  */
 
 /** How long a step waits for its answer. A round needs only a majority of the answers. */
@@ -49,12 +49,12 @@ export class Step {
   ballot: Buffer | undefined = undefined
   cell: Buffer | undefined = undefined
   /**
-   * The key's version on which the round has built (`versionOf`). Watches learn from it which
-   * versions have taken effect. Earlier releases send none.
+   * The version of the key (`versionOf`) to which the round has applied its operations. Watches
+   * learn from this field which versions have taken effect. Earlier releases do not send it.
    *
    * A round that only confirms an earlier round's change (`Advance.confirms`) sends its own ballot
-   * instead. Watches then report the change as new, because they may have begun after the earlier
-   * round.
+   * instead. Watches then report the change as new. That is needed because a watch may have begun
+   * after the earlier round.
    */
   parent: StampText | undefined = undefined
 
@@ -111,7 +111,7 @@ export interface Acceptor {
   send(step: Step, sink: StepSink, token: number): void
 }
 
-/** Sends one step, as a promise. The answer's cell is a copy. @throws CassioError. */
+/** Sends one step, and resolves to the answer, with a copy of its cell. @throws CassioError. */
 export function askReplica(replica: Pick<Acceptor, 'send'>, step: Step): Promise<StepAnswer> {
   return new Promise((resolve, reject) => {
     const onAnswer = (_: number, answer: StepAnswer) => {

@@ -13,14 +13,15 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
 
 /**
  * Releases up to 0.3.0 store any key, and hash it to its partition. That includes keys whose first
- * bytes are now reserved to name a keyspace or a partition. Such a **leftover** stays in its hashed
- * partition. Repair and moves copy it; scans, watches and backups leave it out. The store's
- * look-ups assume that a key has one partition, so a read of exactly this key, in the keyspace that
- * its bytes name, may still find it. `services/compat` reports such keys, holds the feature level
- * back for them, and renames them.
+ * bytes are now reserved to name a keyspace or a partition. Such a key is a **leftover**, and stays
+ * in its hashed partition. Repair and moves copy it; scans, watches and backups leave it out. The
+ * store's look-ups assume that a key has one partition, so a read of exactly this key, in the
+ * keyspace that its bytes name, may still find it. `services/compat` reports leftovers, keeps the
+ * feature level from rising while they exist, and renames them.
  *
- * Only tables record a cell's partition. The store's `PartitionRule` handles the leftovers in an
- * old release's commit log. A leftover that is copied later is flushed before it is acknowledged.
+ * Only the store's tables record a cell's partition; its commit log does not. For an old release's
+ * commit log, the store's `PartitionRule` finds the partitions of leftovers. A leftover that is
+ * copied to this node later is flushed to a table before it is acknowledged.
  */
 
 /** Whether a cell lies in a different partition than this release computes for its key. */

@@ -1,7 +1,10 @@
 import type { Timers } from '@cassiopeia/env'
 import { CassioError, errorToWire, type SqlAccess, type WireError } from '@cassiopeia/protocol'
 
-/** The messages between a node and the thread of its SQL view. Times are by the node's clock. */
+/**
+ * Messages between a node and the thread of its view, a SQLite copy of all SQL tables. Times are by
+ * the node's clock.
+ */
 
 /** The job that the thread runs for as long as the view is open. */
 export interface ViewJob {
@@ -45,17 +48,18 @@ export type ToView =
   | { readonly type: 'recheck'; readonly id: number; readonly access: SqlAccess }
   | { readonly type: 'unsubscribe'; readonly id: number }
   | { readonly type: 'result'; readonly id: number; readonly result: unknown }
-  /** A `StoreCall` has failed. If it succeeds, the message is 'result'. */
+  /** A `StoreCall` has failed. One that succeeds is answered by 'result' instead. */
   | { readonly type: 'fault'; readonly id: number; readonly error: WireError }
   | { readonly type: 'ping' }
   | { readonly type: 'close' }
 
-/** What the view asks of the cluster. `cursor` names one watch or scan. */
+/** What the view asks of the cluster. `cursor` is the id of one watch or scan. */
 export type StoreCall =
   | { readonly do: 'watch' | 'scan'; readonly cursor: number; readonly prefix: Buffer }
   | { readonly do: 'end'; readonly cursor: number }
+  /** Makes a watch ask for its changes now. */
   | { readonly do: 'hurry'; readonly cursor: number }
-  /** Reads a key at the view's consistency level, as a cell for the view's mirror of the keys. */
+  /** Reads a key at the view's consistency level, and returns its cell for the view's copy. */
   | { readonly do: 'get'; readonly key: Buffer }
   /** Reads a key atomically, with the stamp that a commit checks. */
   | { readonly do: 'read'; readonly key: Buffer; readonly timeoutMs: number }
@@ -75,7 +79,7 @@ export interface Answered {
   readonly seen?: string | undefined
   /** For each write in `after` that the view may lack: its keys (`SqlEngine.unproven`). */
   readonly unproven?: readonly (readonly string[])[]
-  /** The keys whose given version is missing from the view (`SqlEngine.lacking`). */
+  /** For 'lacking': the keys whose version in the request is missing from the view. */
   readonly lacking?: readonly Buffer[]
 }
 

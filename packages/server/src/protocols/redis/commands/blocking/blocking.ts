@@ -32,12 +32,12 @@ import {
   popFirst,
 } from './pop-operations'
 
-/** The names of the types for the TYPE command. */
+/** The type name that the TYPE command reports, by command group. */
 const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /** How often a waiting command reads again, to find changes made through other nodes. */
 const POLL_EVERY_MS = 50
-/** One poll in this many uses the client's consistency level. The others ask one replica. */
+/** Every Nth poll uses the client's consistency level. The other polls ask one replica. */
 const QUORUM_POLL_EVERY = 8
 /** The memory overhead of each awaited key, besides its name, which is stored twice. */
 const KEY_BYTES = 512
@@ -54,9 +54,10 @@ const RESET_WAIT_MS = 50
  * element is put back. So an element is lost only if the client disconnects while the answer is on
  * its way, or if the node stops before it has put the element back.
  *
- * A command's first attempt to pop is made even if the sending side is closed, because a client may
- * send its requests, close that side and then read the answers. To find out whether such a client
- * has closed the whole connection, the node must send it something: see `beginAnswer`.
+ * There is one exception. A command's first attempt to pop is made even if the sending side is
+ * closed, because a client may send its requests, close that side and then read the answers. To
+ * find out whether such a client has closed the whole connection, the node must send it something:
+ * see `beginAnswer`.
  */
 export const BLOCKING_COMMANDS: readonly CommandSpec[] = [
   popping(
@@ -237,7 +238,7 @@ async function takeFrom(
   const restore = putBack(taken)
   const restoreWithExpiry: KeyOperation<Reply> = (found) => {
     const effect = restore(found)
-    // Taking the last element deleted the key, so its expiry time must be restored too.
+    // If the pop took the last element, it deleted the key. Then restore the expiry time too.
     if (found !== undefined || !effect.next) return effect
     return { ...effect, next: { ...effect.next, expiryMs } }
   }
@@ -252,8 +253,9 @@ async function takeFrom(
 }
 
 /**
- * Sends the first two bytes of an answer to a client that has closed its sending side. If it has
- * closed the whole connection, the first byte causes a TCP reset, and sending the second one fails.
+ * Sends the first two bytes of an answer to a client that has closed its sending side. If the
+ * client has closed the whole connection, the first byte causes a TCP reset, and sending the second
+ * byte fails.
  * @returns the rest of the answer; undefined if the client is gone.
  */
 async function beginAnswer(session: RespSession, answer: Reply): Promise<Reply> {
@@ -292,8 +294,8 @@ async function waitFor(
 }
 
 /**
- * Whether a key seems to have something for a waiting command. A hit at the nearest replica is
- * enough, because the command then asks a quorum itself. A miss is checked again at `level`.
+ * Whether a key seems to have something for a waiting command. A yes from the nearest replica is
+ * enough, because the command then reads the key again itself. A no is checked again at `level`.
  */
 export async function seemsToHold(
   session: RespSession,
@@ -307,20 +309,20 @@ export async function seemsToHold(
   return level !== nearest && keyService.readInPlace(key, level, isThere)
 }
 
-/** The level that asks one replica, and stays in the datacenter if the client does. */
+/** The consistency level that asks one replica. It is local if the client's level is local. */
 function nearestLevel({ level }: RespSession): ConsistencyCode {
   return isLocalLevel(level) ? ConsistencyLevel.LOCAL_ONE : ConsistencyLevel.ONE
 }
 
 /**
- * Polls with `find` until it finds something or the timeout passes: at regular intervals, and
- * immediately when one of the keys is changed through this node. Polling stops when the client has
- * closed its sending side. It fails when the client loses a permission that the command needs, or
- * when TLS becomes required and the connection lacks it.
+ * Polls with `find` until it finds something or the timeout passes. A poll is made at regular
+ * intervals, and immediately when one of the keys is changed through this node. Polling stops when
+ * the client has closed its sending side. Polling fails when the client loses a permission that the
+ * command needs, or when TLS becomes required and the connection is unencrypted.
  *
  * @param find Gets the consistency level to read at. Most polls ask only the nearest replica. The
- * first poll uses the client's level. So does a poll after a change, which the nearest replica may
- * not have yet.
+ * first poll uses the client's level. So does a poll after a change, because the nearest replica
+ * may not have the change yet.
  */
 export async function waitUntil(
   session: RespSession,
@@ -340,7 +342,7 @@ export async function waitUntil(
     if (first !== undefined || session.executing) return first ?? NO_ARRAY
     session.isBlocked = true
     waiters.clients += 1
-    // Lets the connection take this command's bytes off the input budget.
+    // `account` now pays for this command, so let the connection recount its input budget.
     if (bytes > INPUT_FREE_BYTES) session.goOn()
     for (let attempt = 1; ; attempt += 1) {
       // No attempt is in progress here, so the client can rely on nothing having been taken.

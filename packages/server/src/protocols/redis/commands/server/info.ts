@@ -32,9 +32,9 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
       if (!node.coordinator.shared.view?.map.keyspaces?.length) {
         return new Verbatim(infoText(all, names))
       }
-      // Nodes report only the number of keys in all keyspaces together. Counting them by keyspace
-      // takes scans. A bare INFO skips the scans, because client libraries send it on each
-      // connection.
+      // Nodes report only the number of keys in all keyspaces together. Counting the keys of each
+      // keyspace takes scans. INFO without arguments skips the scans, because client libraries send
+      // it on each connection.
       const isAsked = names.some((name) => /^(keyspace|all|everything)$/i.test(name.toString()))
       const Keyspace = isAsked ? await keysByKeyspace(session) : {}
       return new Verbatim(infoText({ ...all, Keyspace }, names))
@@ -42,7 +42,7 @@ export const INFO_COMMANDS: readonly CommandSpec[] = [
   },
 ]
 
-/** Returns the fields for users without the privilege 'metrics': what client libraries need. */
+/** Keeps only what client libraries need. For users without the privilege 'metrics'. */
 function withoutMetrics(all: Readonly<Record<string, Fields>>): Readonly<Record<string, Fields>> {
   return {
     Server: all.Server!,
@@ -101,7 +101,7 @@ function sections(session: RespSession, status: NodeStatus): Readonly<Record<str
       maxmemory_policy: 'noeviction',
       number_of_cached_scripts: session.gateway.scripts.size,
     },
-    // A node accepts requests only after it has read its log.
+    // `loading` is always 0, because a node accepts requests only after it has read its log.
     Persistence: { loading: 0, aof_enabled: 1 },
     Stats: {
       total_connections_received: node.counters.connections,
@@ -196,7 +196,7 @@ async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
       node.access.own,
     )
     const { cells, next } = page as PackedScanPage
-    // The page ends somewhere within its last partition, so count half of that partition.
+    // `share` is the scanned fraction of all partitions. The page's last partition counts half.
     const share = next === undefined ? 1 : (next.partition - partition + 0.5) / partitionCount
     const keys = Math.round(unpackCells(cells).length / share)
     return keys === 0 ? [] : [[`db${number}`, keysField(keys)]]

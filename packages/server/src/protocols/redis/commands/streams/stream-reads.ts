@@ -120,7 +120,7 @@ const XREAD: CommandSpec = {
         if (attempt > 0 && !(await seemsToHold(session, key, level, has))) continue
         const read = (borrowed: FoundValue | undefined) => {
           const [, entries] = entriesAfter(key, streamOf(borrowed), from[i]!, countMax)[0] ?? []
-          // A large stream's elements stay valid, so the writer can encode a long reply later.
+          // A large stream's elements outlive this call, so a long reply can be encoded later.
           const isLater = size === undefined && borrowed?.kind === HEADER_KIND && isLong(entries)
           return entries === undefined || isLater
             ? entries
@@ -173,12 +173,13 @@ type Found = readonly [Buffer, Reply]
 /**
  * Returns the order in which XREAD first reads its streams: those with the id `$` come last.
  *
- * `$` stands for a stream's last id. For all streams it must refer to the same moment, but XREAD
- * looks up each last id separately. So its first attempt to find entries reads these streams again.
- * If it finds nothing new, all the ids were current at a moment between the two reads. If it finds
- * a new entry, the command counts as begun just before that entry, and returns it. It must then
- * report no further stream with `$`: an entry added there after that moment may have been mistaken
- * for an old one.
+ * `$` stands for a stream's last id. All `$` must refer to one moment, but XREAD looks up each last
+ * id separately. So after the lookups, the first attempt to find entries reads the `$` streams
+ * again:
+ * - If it finds nothing new, all the ids were current at a moment between the two reads.
+ * - If it finds a new entry, XREAD counts as begun just before that entry was added, and returns
+ *   the entry. XREAD must then skip the remaining `$` streams: the lookup of their last ids may
+ *   have counted a later entry as old.
  */
 function orderOfFirstReads(ids: readonly Buffer[]): readonly number[] {
   const all = [...ids.keys()]
@@ -295,7 +296,7 @@ function deliverOperation(
   }
 }
 
-/** Returns the operation that delivers entries. Its reply is undefined if none is new. */
+/** Returns the operation that delivers entries. Its reply is undefined if no entry is new. */
 function readGroupOperation(
   { group, consumer, count, noAck }: GroupRequest,
   key: Buffer,
