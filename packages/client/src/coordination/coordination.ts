@@ -114,7 +114,7 @@ export class Coordination {
    * Does some work once, however many programs ask for it: one caller does it, the others wait, and
    * all get its result. The key holds the result; after it is deleted or has expired, the next
    * caller does the work again.
-   * @param work Returns any value that `set` can store. If it throws, the next caller does the work.
+   * @param work Returns any value that `set` can store. If it throws, the next caller runs `work`.
    * @example
    * await client.coordination.once('soup:today', () => 'leek', { ttlMs: 86_400_000 }) // 'leek'
    */

@@ -1,4 +1,4 @@
-/** Sends HTTP requests whose bodies fit into memory. It follows no redirects, and repeats nothing. */
+/** Sends HTTP requests whose bodies fit into memory. It neither follows redirects nor retries. */
 export interface HttpClient {
   /**
    * Resolves with the complete response, whatever its status. Rejects with an error that has a

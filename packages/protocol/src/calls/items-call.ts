@@ -14,7 +14,7 @@ export interface ItemsParams {
   readonly cursor?: string
   /** How many items are wanted. A collection that is stored as one value is one page. */
   readonly limit: number
-  /** Whether the pages of a stream go from its end to its start. Each page is in the usual order. */
+  /** Whether the pages of a stream go from its end to its start. A page keeps the usual order. */
   readonly isReverse?: boolean
 }
 

@@ -275,7 +275,7 @@ export function mayHaveApplied({ code, applied }: CassioError): boolean {
 }
 
 /**
- * Returns a copy of the error with `applied: 'unknown'`. Other types of errors stay as they are.
+ * Returns the error with `applied: 'unknown'`, as a copy if needed. Other errors stay as they are.
  * @param changes Other fields to replace.
  */
 export function asUnknown<Thrown>(
@@ -283,6 +283,7 @@ export function asUnknown<Thrown>(
   changes?: Partial<WireError>,
 ): Thrown | CassioError {
   if (!(error instanceof CassioError)) return error
+  if (error.applied === 'unknown' && changes === undefined) return error
   const { code, message, ...details } = { ...errorToWire(error), ...changes }
   const cause = error.cause ?? error
   return new CassioError(code, message, { ...details, applied: 'unknown' }, { cause })
