@@ -11,7 +11,7 @@
  */
 export class Indexes {
   private readonly byTopic = new Map<string, number>()
-  /** The index that a topic had when it appeared. A topic is entered at its next change. */
+  /** The index that a topic had when it appeared. Set only once the topic has changed again. */
   private readonly firsts = new Map<string, number>()
   private readonly waiting = new Map<string, Set<() => void>>()
   private last = 0

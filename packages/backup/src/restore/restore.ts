@@ -243,6 +243,7 @@ class RestoreRun {
 
     const position = resumed ?? {
       restoreId: earlier?.restoreId ?? this.id,
+      // A restore into an empty cluster writes blindly, without comparing.
       isBlind: !hasData || (continues && earlier?.isBlind === true),
       after: undefined,
       fileBytes: 0,
@@ -400,13 +401,13 @@ class RestoreRun {
     write: () => Promise<void>,
   ): Promise<void> {
     const { target, id: run, isFull, request } = this
-    const after = (isFull ? known.fullRestore : known.partialRestore)?.run ?? ''
+    const previousRun = (isFull ? known.fullRestore : known.partialRestore)?.run ?? ''
     const position = formatPosition(pass.progress.position)
     const names = { run, request, from: this.source.address, point: point.name }
     await sendReport(target, {
       action: 'begin',
       isFull,
-      after,
+      after: previousRun,
       ...names,
       done: doneBefore,
       position,

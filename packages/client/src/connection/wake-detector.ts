@@ -1,9 +1,9 @@
 import type { Clock } from '@cassiopeia/env'
 
 /**
- * A longer gap between two checks, which normally come every second, counts as a sleep. The client
+ * Checks normally come every second. A gap longer than this counts as a sleep. The client
  * estimates the nodes' clocks from its last readings, and adds possible drift for the gap. After a
- * long gap, that would put the ids of atomic operations ahead of the nodes' clocks.
+ * long gap, the drift would put the ids of atomic operations ahead of the nodes' clocks.
  */
 const GAP_MAX_MS = 10_000
 /** If the wall clock gains more than this on the monotonic clock, the process has slept. */

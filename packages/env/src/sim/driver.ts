@@ -70,7 +70,7 @@ export class Driver {
     this.program = options.program
   }
 
-  /** Calls `work` inside the simulated world. If it returns, call `advance` or `until` next. */
+  /** Calls `work` inside the simulated world. Unless it throws, call `advance` or `until` next. */
   begin<Result>(work: () => Result): Result {
     if (this.program === undefined) return work()
     try {

@@ -1,4 +1,4 @@
-/** The slots of `PurgeTimes`: 128 KiB. After 1,000 purges, some 1 % of other keys seem purged. */
+/** This many slots take 128 KiB, and give about 1 % false positives after 1,000 purges. */
 export const PURGE_SLOTS = 16_384
 
 /**

@@ -47,9 +47,9 @@ export class Founding {
   private readonly repeats: Rotation<PeerLink>
   /** The `FoundingCore.version` that was last sent to all peers. */
   private sentVersion = 0
-  /** How many heartbeats after the founders' agreement it is this node's turn to make the map. */
+  /** Heartbeats left until this node may make the map. Counts down once the founders agree. */
   private beatsToTurn: number
-  /** The attempt to found the cluster that followed the guard's wait. */
+  /** This node's attempt to found the cluster, begun after the guard's wait. */
   private founded: Promise<void> | undefined
   private closed = false
 
@@ -108,7 +108,7 @@ export class Founding {
     void this.foundIfAgreed()
   }
 
-  /** Call it with each heartbeat. Repeats the message; a peer that has the map then sends it. */
+  /** Call it with each heartbeat. Repeats the message, so that a peer with a map sends the map. */
   tick(): void {
     if (this.isOver) return
     this.send(this.repeats.next(this.owner.peers, REPEATS_PER_BEAT))

@@ -7,7 +7,7 @@ import { type GoalRows, isSameBlockGoal } from './goal-rows'
  */
 const PARTITIONS_MAX = 2 ** 19
 
-/** The most keyspaces allowed, including the default one. Fewer above 13 partition bits. */
+/** The limit on keyspaces, with the default one. It is lower if `partitionBits` exceeds 13. */
 export function keyspacesMaxOf(partitionBits: number): number {
   return Math.max(1, Math.min(KEYSPACES_MAX, PARTITIONS_MAX / 2 ** partitionBits))
 }

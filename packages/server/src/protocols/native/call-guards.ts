@@ -2,9 +2,9 @@ import { isKeyspaceId, keyspaceIdOfKey } from '@cassiopeia/protocol'
 import { checkCall, keysOfCall } from '../../cluster/access/check-call'
 import type { Login } from '../../cluster/access/login'
 import type { KeyspaceRules } from '../../replication/coordinator/keyspace-rules'
-import { checkRequest, type KeyUse } from '../../services/keys/guards'
 import { isBeatOrLeave } from '../../services/keys/line-edits'
 import type { NodeContext } from '../../services/keys/node-context'
+import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
 
 /** Calls that read or change single keys. They wait at the `RequestGate`, like GET and PUT. */
 export const GATED_METHODS: ReadonlySet<string> = new Set([

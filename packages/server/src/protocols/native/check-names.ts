@@ -7,7 +7,7 @@ type Fields = Readonly<Record<string, unknown>>
 
 /**
  * Checks the names (unique ids) of the atomic operations in a call. A name begins with a time that
- * later stamps must exceed, so it is limited like a stamp: see `Stamper.isTooFarForUser`.
+ * later stamps must exceed, so that time must not be far ahead: see `Stamper.isTooFarForUser`.
  * @throws CassioError CASSIO_STAMP_AHEAD
  */
 export function checkNames(

@@ -1,7 +1,7 @@
 import { isKeyspaceKey } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
-import { passesGuards } from '../../services/keys/guards'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
+import { passesGuards } from '../../services/keys/request-guards'
 import { ChangeChains } from './change-chains'
 import { guardCommand } from './check-command'
 import type { FindCommand } from './command'

@@ -9,7 +9,7 @@ import {
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
-import { READ_ONLY_ERROR } from '../../services/keys/guards'
+import { READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import type { Command, MultiKeyOperation } from './command'

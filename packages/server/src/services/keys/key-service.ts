@@ -149,7 +149,7 @@ const READ_ATTEMPTS_MAX = 2
  * Reads and changes the cluster's keys for all protocols, with promises. Requests first wait here
  * until there is memory for their values, so the coordinator does not refuse them as overloaded.
  *
- * - `guards.ts` has the checks that a request passes, and `ClientKeyspace` adds its key prefix.
+ * - `request-guards.ts` has the checks that a request passes, and `ClientKeyspace` adds its key prefix.
  * - `RequestBudget` and `ValueBudget` limit the memory of writes and of reads.
  * - `KeyOperation` describes a change of one key, and `TransactionKeys` changes several.
  * - `CollectionReader` reads a large collection, whose key holds only a header, as one value.

@@ -29,8 +29,8 @@ export class MisplacedRows {
   /** Rows that need a move and have none yet. */
   readonly waiting = new Map<number, MisplacedRow>()
   /**
-   * Rows that are corrected without a move, because they already have the right replicas or have
-   * lost too many. Some are also in `moving`.
+   * Rows whose correction needs no move, because they already have the right replicas or have lost
+   * too many. A row with a move under way is also in `moving`.
    */
   readonly mending = new Map<number, MisplacedRow>()
   /**

@@ -1,5 +1,5 @@
 import type { Need } from '../../../cluster/access/needs/need'
-import type { KeyUse } from '../../../services/keys/guards'
+import type { KeyUse } from '../../../services/keys/request-guards'
 import type { Exchange } from './exchange'
 import { HttpProblem } from './problem'
 import { keyIn } from './services'

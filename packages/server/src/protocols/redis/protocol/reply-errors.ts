@@ -1,5 +1,5 @@
 import { CassioError, type ErrorCode } from '@cassiopeia/protocol'
-import { READ_ONLY_ERROR } from '../../../services/keys/guards'
+import { READ_ONLY_ERROR } from '../../../services/keys/request-guards'
 import { NodeRefusal, ReplyError } from './reply'
 
 /**

@@ -94,6 +94,7 @@ function commandsOf({ grants, withheld }: UserInfo): string[] {
   ]
 }
 
+/** @param row A key of `REDIS_NEEDS`: a command's name, or `command|subcommand`. */
 type IsInCategory = (row: string, spec: CommandSpec) => boolean
 
 const needs = (row: string, ...any: readonly string[]) =>

@@ -1,6 +1,6 @@
 import { readShebang, type Script } from '@cassiopeia/lua'
 import { refusal, withoutKeyspace } from '@cassiopeia/protocol'
-import { checkWritable } from '../../../../services/keys/guards'
+import { checkWritable } from '../../../../services/keys/request-guards'
 import { argument, KEY, many, optional } from '../../arguments/command-arguments'
 import { parseIndex } from '../../arguments/data-arguments'
 import type { Caller, CommandSpec, MultiKeyOperation } from '../../command'
