@@ -7,7 +7,7 @@ export type BucketAddress =
 
 /** An S3 key has at most 1,024 bytes. This leaves 256 for the object's name after the prefix. */
 const PREFIX_BYTES_MAX = 768
-/** Wider than AWS's rule for new buckets, because old buckets and other servers allow more. */
+/** More lenient than AWS's rule for new buckets: old buckets and other servers allow more. */
 const BUCKET_NAME = /^[a-z0-9][\w.-]{1,253}[a-z0-9]$/i
 /**
  * Matches a URL scheme. A scheme needs at least two letters, because `C:` is a Windows drive. One

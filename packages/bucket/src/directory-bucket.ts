@@ -11,9 +11,9 @@ import { checkFolder, checkName, checkObject, isOwnName } from './names'
 
 /** An object is first written to this folder, and is renamed into place once it is durable. */
 const PARTIAL = '.partial'
-/** A partial file of this age was left by a process that has died. */
+/** A file in `PARTIAL` that is older than this was left by a process that has died. */
 const PARTIAL_AGE_MAX_MS = 24 * 3_600_000
-/** `put` retries its rename, because a `delete` may remove the target folder while it is empty. */
+/** `put` retries its rename, because a concurrent `delete` may remove the empty target folder. */
 const RENAME_ATTEMPTS = 3
 const REFUSAL_CODES: readonly unknown[] = [
   'EACCES',
@@ -99,7 +99,7 @@ export class DirectoryBucket implements Bucket {
     const { disk } = this.ports
     await this.attempt('delete', name, options, async () => {
       await unlessMissing(disk.unlink(this.pathOf(name)))
-      // Callers rely on the order of their deletes, also after a power cut.
+      // Sync, because callers rely on their deletes taking effect in order, even in a power cut.
       await unlessMissing(disk.syncDirectory(this.pathOf(parentOf(name))))
     })
     try {

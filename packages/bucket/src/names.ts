@@ -2,7 +2,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { OBJECT_BYTES_MAX } from './bucket'
 
 /**
- * Rejects a name that could escape the bucket's prefix or directory. Names may come from manifests.
+ * Rejects an object name that could escape the bucket, since names may come from stored data.
  * @throws CassioError CASSIO_INVALID
  */
 export function checkName(name: string): void {

@@ -1,10 +1,10 @@
 import { join } from 'node:path'
 import { readBuiltIn } from '@cassiopeia/env'
 
-/** This package's directory: the parent of `src`, `dist` or `bundle`, wherever the code runs. */
+/** This package's directory. The code runs from its subfolder `src`, `dist` or `bundle`. */
 export const PACKAGE_DIRECTORY = join(__dirname, '..')
 
-/** The version in package.json, which is part of the bundle. */
+/** The version in package.json. The bundler includes that file in the bundle. */
 export function readVersion(): string {
   return (require('../package.json') as { version: string }).version
 }

@@ -4,8 +4,8 @@ import { type CommandLine, runCommandLine, runThisProcess, usageHint } from './p
 import { makeNodeProgram } from './program/node-command'
 
 /**
- * The entry point for `cassio node`, without the other commands. It has a bundle of its own,
- * because Node.js keeps the source text of the whole bundle in memory for as long as the node runs.
+ * The entry point for `cassio node`, without the other commands. It has a smaller bundle of its
+ * own, because Node.js keeps the source text of a whole bundle in memory while the node runs.
  */
 const COMMAND_LINE: CommandLine = { makeProgram: makeNodeProgram, hintFor: usageHint }
 
@@ -19,7 +19,7 @@ export function runProcess(): Promise<void> {
   return runThisProcess(COMMAND_LINE)
 }
 
-/** Gives the server package to the other commands' bundles, so that it is shipped only once. */
+/** Other commands' bundles load the server package through this, so it is shipped only once. */
 export function loadServer(): typeof import('@cassiopeia/server') {
   return require('@cassiopeia/server')
 }

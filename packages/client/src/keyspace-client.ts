@@ -6,7 +6,7 @@ import type { OperationOutcome } from './dispatch/operation-name'
 import type { ClientLeases } from './leases/client-leases'
 import { type KeyCalls, PrefixedClient } from './prefixed-client'
 
-/** The `CassioClient` whose calls on keys go to the keyspace. */
+/** A `CassioClient` that sends its key operations to this keyspace. */
 interface InnerClient extends KeyCalls, Pick<CoordinationClient, 'outcome'> {
   readonly coordination: Coordination
   readonly control: unknown
@@ -14,10 +14,10 @@ interface InnerClient extends KeyCalls, Pick<CoordinationClient, 'outcome'> {
 
 /**
  * A client for the keys of one keyspace, made by `client.keyspace`. It has all calls of a
- * `PrefixedClient`. It shares the connections of the client that made it, and ends with it.
+ * `PrefixedClient`. It shares its parent client's connections, and closes with the parent.
  *
- * Calls fail with CASSIO_NO_KEYSPACE while no keyspace has its name. If the keyspace is dropped and
- * created again, later calls use the new one; a scan, watch or lease that has begun fails.
+ * Calls fail with CASSIO_NO_KEYSPACE while the keyspace does not exist. If it is dropped and
+ * created again, later calls use the new one, but a running scan, watch or lease fails.
  */
 export class KeyspaceClient extends PrefixedClient {
   /** Locks, semaphores, leaders and the like, with their keys in this keyspace. */
@@ -36,16 +36,16 @@ export class KeyspaceClient extends PrefixedClient {
   }
 
   /**
-   * Fetches the latest cluster map, and checks that it has the keyspace. Other calls need no such
-   * check, but with it a program finds a wrong name when it starts.
-   * @throws CassioError CASSIO_NO_KEYSPACE, which lists the right names.
+   * Fetches the latest cluster map, and checks that the keyspace exists. The check is optional: it
+   * lets a program detect a wrong name at startup.
+   * @throws CassioError CASSIO_NO_KEYSPACE, which lists the existing keyspaces.
    */
   async check(options: CallOptions = {}): Promise<void> {
     checkNames(options, OptionNames.call)
     await this.caller.findKeyspace(options, true)
   }
 
-  /** Like `client.control`, but its calls on keys use this keyspace. Imports need it. @internal */
+  /** Like `client.control`, but in this keyspace. Used to import data. @internal */
   get control(): unknown {
     return this.inner.control
   }

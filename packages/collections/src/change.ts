@@ -11,7 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Items } from './items'
 
-/** What a command does to a small collection, which is stored as one value, and its reply. */
+/** A command's reply and its effect on a small collection, which is stored as a single value. */
 export interface Change<Reply> {
   /**
    * The new bytes. Undefined if nothing changes; null if the value is now empty, so that the key is

@@ -19,7 +19,7 @@ const COUNT_BYTES = 8
 export class ConsumerGroup implements Group {
   lastId: StreamId
   entriesRead: bigint
-  /** A consumer's index is its number, to which pending entries refer. */
+  /** A consumer's number is its index here. Pending entries refer to their consumer by number. */
   consumers: Consumer[]
 
   constructor(
@@ -91,6 +91,7 @@ export class ConsumerGroup implements Group {
     return number
   }
 
+  /** Removes a consumer and its pending entries. Returns how many entries were pending. */
   forget(number: number): number {
     const before = this.pending.count
     this.pending.reassign((index) => {

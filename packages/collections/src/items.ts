@@ -2,7 +2,7 @@ import { type DataType, ReplyError, StoredItems } from '@cassiopeia/protocol'
 
 export { DataType, itemsFault as fault } from '@cassiopeia/protocol'
 
-/** The items of a small collection. The constructor checks that it has the expected type. */
+/** The items of a small collection. The constructor checks the collection's type. */
 export class Items extends StoredItems {
   /**
    * @throws ReplyError if the value has another type.

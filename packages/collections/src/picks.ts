@@ -3,7 +3,7 @@ import { mix32, ownRefusal } from '@cassiopeia/protocol'
 /** Returns a random number from a uniform distribution, 0 <= n < 1. */
 export type Unit = () => number
 
-/** The most picks that may repeat (a negative count). A tiny request could ask for a huge reply. */
+/** Limits random picks that may repeat, or else a tiny request could ask for a huge reply. */
 export const REPEATED_MAX = 100_000
 
 /** Returns a function that draws a seed at its first call, and returns the same one afterwards. */

@@ -8,7 +8,7 @@ export interface ScoredMember {
 
 /** Each item begins with the member's score, a float64. */
 const SCORE_BYTES = 8
-/** From this many members on, `indexesOf` finds them all in one pass instead of one by one. */
+/** `indexesOf` looks for this many members or more in one pass, instead of one by one. */
 const TOGETHER_MIN = 16
 
 /** The items of a sorted set, sorted by score, then by member. */
@@ -73,7 +73,7 @@ export class ScoredItems extends Items {
     return names.map((name) => indexes.get(name)!)
   }
 
-  /** Binary search for the first index where `isPast` holds. It must hold for all later ones. */
+  /** Returns the first index where `isPast` is true. `isPast` must stay true for later indexes. */
   firstWhere(isPast: (index: number) => boolean): number {
     let low = 0
     let high = this.count

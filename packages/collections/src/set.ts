@@ -6,8 +6,8 @@ import { pick, pickCounted, pickDistinct, type Unit } from './picks'
 import { type ScanPage, type ScanRequest, scanItems } from './scan-items'
 
 /**
- * Commands on small sets, named as in Redis. `present` is the key's value, if it has one. Its items
- * are the members, sorted by their bytes.
+ * Commands on small sets, named as in Redis. `present` is the key's value, if the key exists. The
+ * stored items are the members, sorted by their bytes.
  */
 const open = (present: Buffer | undefined) => new Items(DataType.set, present)
 

@@ -77,7 +77,7 @@ export function App() {
   const permits = useMemo(() => permitsOf(latest), [latest])
   const byKeyspace = useMemo(() => permitsByKeyspace(latest), [latest])
   const names = [...byKeyspace.keys()]
-  // A keyspace stays chosen even after it is dropped, so that no edit goes to another by accident.
+  // A dropped keyspace stays chosen, so that no edit goes to another keyspace by accident.
   const keyspace = chosen ?? names[0] ?? DEFAULT_KEYSPACE
   const keyPermits = byKeyspace.get(keyspace) ?? NO_PERMITS
   const views = useMemo(
@@ -268,7 +268,7 @@ function shortcutsFor(
   return [...views, field, ...(mayWrite ? [create] : [])]
 }
 
-/** `round` counts theme changes. Charts depend on it, to repaint in the new colours. */
+/** `round` counts theme changes. Charts repaint in the new colours whenever `round` rises. */
 function useTheme(): { readonly round: number; readonly renew: () => void } {
   const [round, setRound] = useState(0)
   const renew = () => setRound((last) => last + 1)

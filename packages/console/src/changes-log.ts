@@ -9,7 +9,7 @@ export type Row = Reported & { readonly id: number }
 /** The changes and gaps that a watch reported, newest first. */
 export interface ChangesLog {
   readonly rows: readonly Row[]
-  /** Changes since the start, including those that are no longer shown. */
+  /** The number of changes since the start, including those that are no longer shown. */
   readonly count: number
   readonly nextId: number
 }

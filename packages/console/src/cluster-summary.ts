@@ -4,7 +4,7 @@ import { formatCount, formatSpan, plural } from './format'
 export interface Summary {
   readonly tone: 'good' | 'warn' | 'bad'
   readonly title: string
-  /** What this means for requests, if it is not obvious. */
+  /** What the cluster's state means for requests, if that is not obvious. */
   readonly detail?: string
 }
 
@@ -91,7 +91,7 @@ export function serviceOf({ partitions }: DatacenterStatus): { state: string; te
   return { state: 'stale', text: `${text}; ${formatCount(degraded)} miss a replica` }
 }
 
-/** Lists the steps that a rebalance has left in a datacenter; empty if there are none. */
+/** Lists a rebalance's remaining steps in a datacenter; empty if there are none. */
 export function stepsIn(name: string, move: MoveProgress | null): string {
   return (move?.steps ?? [])
     .filter(({ datacenter }) => datacenter === name)

@@ -20,7 +20,7 @@ export function formatBytes(bytes: number | null | undefined): string {
   return `${shorten(left)} ${UNITS[unit]}`
 }
 
-/** Three significant digits, or all digits before the decimal point. */
+/** Formats a number with three significant digits, but keeps all digits before the point. */
 export function shorten(value: number): string {
   if (value >= 100 || Number.isInteger(value)) return Math.round(value).toLocaleString('en')
   return value.toFixed(value >= 10 ? 1 : 2)
@@ -38,7 +38,7 @@ const SPANS = [
   ['s', 1_000],
 ] as const
 
-/** The two largest units: `3 d 4 h`. */
+/** Formats a duration in its two largest units: `3 d 4 h`. */
 export function formatSpan(ms: number | null | undefined): string {
   if (ms === null || ms === undefined) return NONE
   const first = SPANS.findIndex(([, size]) => ms >= size)
@@ -66,7 +66,7 @@ export function stampMs(stamp: string): number {
   return Number(stamp.split('-', 1)[0])
 }
 
-/** In the browser's time zone: `17:42:46`, with the date unless it is today. */
+/** Formats a time in the browser's time zone: `17:42:46`, with the date unless it is today. */
 export function formatTime(ms: number, nowMs = Date.now()): string {
   const date = new Date(ms)
   if (Number.isNaN(date.getTime())) return NONE

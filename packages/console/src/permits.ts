@@ -14,8 +14,8 @@ export interface Permits {
 }
 
 /**
- * Returns a session's permits. A node of an earlier release sends only `rights`, hence the
- * defaults. Such a node may answer behind a load balancer.
+ * Returns a session's permits. The defaults are for a node of an earlier release, which sends only
+ * `rights`. Behind a load balancer, such a node may answer the requests of a newer page.
  */
 export function permitsOf(session: Session | undefined): Permits {
   if (session === undefined) return { read: [], write: [], abilities: [] }
@@ -48,7 +48,7 @@ export function covers(prefixes: readonly KeyName[], key: KeyName): boolean {
   return prefixes.some((prefix) => bytesOf(prefix).every((byte, i) => bytes[i] === byte))
 }
 
-/** Whether some key begins with both `prefix` and one of the prefixes. */
+/** Whether a key can begin both with `prefix` and with one of `prefixes`. */
 export function overlaps(prefixes: readonly KeyName[], prefix: KeyName): boolean {
   return covers(prefixes, prefix) || prefixes.some((each) => covers([prefix], each))
 }

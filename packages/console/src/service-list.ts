@@ -16,8 +16,8 @@ export interface Instance {
 export const SERVICES_PREFIX: string = KEY_KINDS.service.prefix
 
 /**
- * Reads the record of a service for display. Any client with the grant can write anything, so no
- * field is trusted. Service agents check more strictly, and may ignore records shown here. Pure.
+ * Reads a service's record for display. No field is trusted, since clients with write access can
+ * store anything. Service agents check more strictly, and may ignore records shown here. Pure.
  * @returns undefined if the value does not have the form of a record.
  */
 export function instanceOf(key: KeyName, value: unknown): Instance | undefined {

@@ -4,7 +4,7 @@ import type { SqlCell, SqlLine } from './api/sql'
 export const ROWS_SHOWN_MAX = 1_000
 const CELL_LENGTH_MAX = 500
 
-/** The rows of a query, kept current by the lines of its answer. */
+/** The rows of a query. `take` updates them from each line of the node's answer. */
 export class SqlResult {
   columns: readonly string[] = []
   readonly rows = new Map<number, readonly SqlCell[]>()

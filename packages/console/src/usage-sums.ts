@@ -11,7 +11,7 @@ export interface UsagePage {
   readonly cursor?: string
 }
 
-/** A folder, or a single key outside all folders. */
+/** A folder (the keys that share a prefix up to a separator), or a key outside all folders. */
 export interface UsageRow {
   readonly name: KeyName
   readonly isFolder: boolean
@@ -24,7 +24,7 @@ export interface Usage {
   readonly bytes: number
   /** The largest first. */
   readonly rows: readonly UsageRow[]
-  /** Whether small folders were dropped. If one reappears, its sums lack its earlier keys. */
+  /** Whether small folders were dropped from `rows`. If one reappears, its sums are too low. */
   readonly isRough: boolean
   readonly progress: number
   readonly isComplete: boolean

@@ -1,12 +1,12 @@
 /** Says whether Node.js's timers and clocks are simulated now. See `sim/hosted-program.ts`. */
 export const ProgramScope = {
-  /** The simulated world whose event is running now, including the promise jobs that follow. */
+  /** The simulation whose event, or a promise job caused by that event, is running now. */
   current: undefined as object | undefined,
   /** Whether this process has real nodes or clients. Their callbacks must see the real time. */
   hasRealPorts: false,
 }
 
-/** Calls a function with the real timers and clocks, even from inside a simulated world. */
+/** Calls a function with the real timers and clocks, even from inside a simulation. */
 export function withRealTime<Result>(call: () => Result): Result {
   const { current } = ProgramScope
   if (current === undefined) return call()

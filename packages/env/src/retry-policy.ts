@@ -57,7 +57,6 @@ export class RetryPolicy {
     this.lastSuccessMs = this.clock.nowMs()
   }
 
-  /** Ends all retries. */
   stop(): void {
     this.isStopped = true
   }

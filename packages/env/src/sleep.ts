@@ -62,7 +62,6 @@ export class Sleeper {
     })
   }
 
-  /** Ends the current sleep, if there is one. */
   wake(): void {
     this.end?.()
   }

@@ -15,8 +15,8 @@ const descriptions: Readonly<Record<string, string>> = {
 }
 
 /**
- * An error shaped like the system errors of Node.js, for implementations that detect a failure
- * themselves.
+ * Builds an error like the system errors of Node.js, for a failure that our own code detects rather
+ * than the operating system.
  */
 export function systemError(code: string, syscall: string, subject: string): Error {
   const description = descriptions[code] ?? 'system error'

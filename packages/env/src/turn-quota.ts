@@ -5,7 +5,7 @@ export class TurnQuota {
   private readonly waiting = new Set<() => void>()
   private ranInTurn = 0
 
-  /** @param waitingMax If more jobs than this wait, the oldest runs even beyond the quota. */
+  /** @param waitingMax If more jobs than this wait, the oldest one is run despite the quota. */
   constructor(
     private readonly timers: Timers,
     private readonly quota: number,

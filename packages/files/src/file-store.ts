@@ -5,15 +5,15 @@ export interface RecordChange {
   readonly expiresAtMs?: number
 }
 
-/** Computes a transaction's writes from the values read. If it is rerun, the last run counts. */
+/** Computes a transaction's writes from the values read. On a retry, only the last call counts. */
 export type Decide<Result> = (found: readonly (Buffer | undefined)[]) => {
   readonly changes: readonly RecordChange[]
   readonly result: Result
 }
 
 /**
- * How many replicas a read asks. 'most' is a majority, which sees every acknowledged write. 'all'
- * also repairs any replica that differs.
+ * How many replicas a read asks. 'most' asks a majority, and so sees every acknowledged write.
+ * 'all' also repairs any replica that differs.
  */
 export type ReadScope = 'one' | 'most' | 'all'
 
@@ -23,8 +23,8 @@ export interface FoundRecord {
 }
 
 /**
- * The key-value operations that files are built on. Nodes and clients each implement them. Each
- * call has a deadline of its own, and fails with a CassioError.
+ * The key-value operations that files are built on. Nodes and clients have separate
+ * implementations. Each call has a deadline of its own, and fails with a CassioError.
  */
 export interface FileStore {
   /** The largest value that a key may have. */

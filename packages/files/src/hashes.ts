@@ -45,9 +45,9 @@ export interface ChainState {
 const NOTHING = Buffer.alloc(0)
 
 /**
- * A running hash of an upload that a later writer can continue, without storing the internal state
- * of SHA-256. `chain` covers the hashes of the full chunks, and `tail` is the hash of the bytes
- * after them.
+ * A running hash of an upload. A later writer can continue it from a `ChainState`, so SHA-256's
+ * internal state need not be stored. In that state, `chain` covers the hashes of the full chunks,
+ * and `tail` is the hash of the bytes after the last full chunk.
  */
 export class HashChain {
   private chunk: Hash = createHash('sha256')

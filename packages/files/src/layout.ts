@@ -6,12 +6,12 @@ export const HASH_BYTES = 32
 /** Limits the size of a chunk. Larger ones would be no faster, and would delay other requests. */
 export const CHUNK_BYTES_MAX = 512 * 1024
 const CHUNK_BYTES_MIN = 4 * 1024
-/** A file with up to this many chunks has their hashes in its record. */
+/** The hashes of up to this many chunks are stored directly in the file's record, without lists. */
 export const DIRECT_MAX = 64
 const LIST_HASHES_MAX = 4_096
 /**
- * Limits a file's hash lists. The file's record holds a hash of each list, and must stay small: it
- * also holds a name and a media type, and is written in transactions.
+ * Limits the number of hash lists per file. The file's record holds a hash of each list. The record
+ * must stay small: it also holds a name and a media type, and is written in transactions.
  */
 const LISTS_MAX = 1_024
 
@@ -23,7 +23,7 @@ export function chunkBytesFor(valueBytesMax: number): number {
   throw new CassioError('CASSIO_CONFIG', message, { advice })
 }
 
-/** A file up to this size is stored in its record. */
+/** A file up to this size is stored in its record, without chunks. */
 export function inlineBytesMax(chunkBytes: number): number {
   return Math.min(4 * 1024 - 1, chunkBytes / 4)
 }

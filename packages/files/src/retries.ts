@@ -37,15 +37,15 @@ export function withRetries<Result>(
     return failure
   }
   const mayRepeat = (error: unknown, attempt: number): boolean => {
-    // Retry a refused stamp, as each attempt gets a new one. A full disk would not clear in
-    // time.
+    // A write whose timestamp was refused is retried, because each attempt gets a new one. A full
+    // disk is not retried, because it would not clear in time.
     const code = error instanceof CassioError ? error.code : undefined
     const mayPass = (isTransient(error) && !isOfKind(code, 'space')) || isOfKind(code, 'stamp')
     return mayPass && attempt < ATTEMPTS_MAX && isWanted()
   }
   const clock = { nowMs: () => store.wallMs(), pause: (ms: number) => store.pause(ms) }
-  // Only the last error is marked. With an unknown outcome, the error of a closed client would look
-  // like that of a node that stops, and would be retried.
+  // Mark the outcome as unknown only after the last attempt. If marked earlier, the error of a
+  // closed client would look like the error of a stopping node, and would be retried.
   return new RetryPolicy(clock, mayRepeat, RETRYING_MS_MAX).run(call, explain).catch((error) => {
     throw mayBeDone ? errorOfRepeat(error) : error
   })

@@ -22,7 +22,7 @@ export class WritePipeline {
     this.running.add(run)
   }
 
-  /** Resolves when all work started so far has ended. @throws as `add`. */
+  /** Resolves when all work started so far has ended. @throws the first error of that work. */
   async settled(): Promise<void> {
     await Promise.all(this.running)
     this.check()

@@ -1,7 +1,7 @@
 import { BoundedMap, sha1Of } from '@cassiopeia/protocol'
 
 const BYTES_MAX = 16 * 1024 * 1024
-/** A script takes this much memory besides its source. */
+/** The memory that a cached script takes in addition to its source. */
 const SCRIPT_BYTES = 512
 
 /**

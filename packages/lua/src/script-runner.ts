@@ -11,7 +11,7 @@ import { LuaError, type LuaLimits, ScriptStopped } from './interpreter/lua-machi
 import { type WasmModule, WebAssembly } from './interpreter/wasm-host'
 import { type Script, type ScriptCall, ScriptState } from './script-state'
 
-/** A running script blocks the node. This many instructions take some tenths of a second. */
+/** A script blocks the node while it runs. The instruction limit equals some tenths of a second. */
 const LIMITS: LuaLimits = {
   memoryBytesMax: SCRIPT_BYTES_MAX,
   instructionsMax: 50_000_000,
@@ -52,7 +52,7 @@ export class ScriptRunner {
   private useState<Result>(use: (state: ScriptState) => Result): Result {
     this.module ??= new WebAssembly.Module(readLuaBinary())
     const state = this.state ?? new ScriptState(this.module, this.limits, this.monotonicMs)
-    // An interrupted script leaves the state unusable. `finally` puts a reusable state back.
+    // Take the state out, since an interrupted script ruins it. `finally` restores a usable one.
     this.state = undefined
     try {
       return use(state)

@@ -24,7 +24,7 @@ interface Saved {
   readonly file: DiskFile
   readonly digest: Buffer
   readonly version: number
-  /** The file's number of marks. A mark is a record of how fresh the saved data is. */
+  /** The number of *marks* in the file: records that say how fresh the saved data is. */
   marks: number
   markedMs: number
 }
@@ -36,8 +36,8 @@ const RETRY_MS = 10_000
 const PAUSE_FACTOR = 5
 
 /**
- * Loads a mirror from its file, starts the mirror, and keeps the file current. An error with the
- * file is reported, and never ends the mirror.
+ * Loads a mirror from its file, starts the mirror, and keeps the file current. File errors are
+ * reported, and never end the mirror.
  */
 export class MirrorSaver {
   private saved: Saved | undefined
@@ -92,7 +92,7 @@ export class MirrorSaver {
         await nextTurn(this.ports.timers)
       }
       const hostMs = this.ports.clock.wallMs()
-      // If the mark lies in the future, the clock was set back, so the copy's age is unknown.
+      // A mark from the future means that the clock was set back, so the data's age is unknown.
       if (hostMs < mark.currentWallMs) return { staleMs: Infinity, wallMs: undefined }
       const wallMs = Number.isNaN(mark.skewMs) ? undefined : hostMs + mark.skewMs
       return { staleMs: hostMs + 1 - mark.currentWallMs, wallMs }
@@ -106,7 +106,7 @@ export class MirrorSaver {
     }
   }
 
-  /** Rewrites the file if the data has changed, else appends a mark. False after a failure. */
+  /** Rewrites the file if the data has changed, else appends a mark if due. False on failure. */
   private async save(markEveryMs: number): Promise<boolean> {
     const { saved, store } = this
     if (!store.state.isComplete) return true
@@ -116,7 +116,7 @@ export class MirrorSaver {
       else if (nowMs - saved.markedMs >= markEveryMs) {
         saved.marks += 1
         saved.markedMs = nowMs
-        // A mark that a crash loses only makes the copy seem older, so it is not synced.
+        // A mark is not synced: if a crash loses it, the saved data only seems older.
         await saved.file.append([encodeMark(this.mark(), saved.digest)])
       }
       return true

@@ -5,7 +5,7 @@ import { type MirrorSink, type MirrorState, NEVER, type Removal } from './ports'
 /** Receives a mirror's changes, keeps the values, and notifies readers of changed keys. */
 export class MirrorStore implements MirrorSink {
   /**
-   * The cells by key name. Cells are latin1 strings, because a small Buffer takes 100 bytes more
+   * The cells, by key. They are held as latin1 strings, because a small Buffer takes 100 bytes more
    * and keeps its whole pool slab alive.
    */
   readonly cells = new KeyMap<string>()

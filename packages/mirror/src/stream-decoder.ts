@@ -17,14 +17,14 @@ export type StreamLine =
   | { readonly event: 'change'; readonly cell: Buffer }
   | {
       readonly event: 'begin' | 'ready' | 'heartbeat'
-      /** How far the sender's copy may lag behind the cluster. Infinity if that is unknown. */
+      /** How far the sender's data may lag behind the cluster. Infinity if that is unknown. */
       readonly staleMs: number
       readonly wallMs: number | undefined
       readonly elapsedMs: number
     }
 
 const HEAD_BYTES_MAX = 16 * 1024
-/** Fits a value of 16 MiB, for which JSON may need six characters per byte. */
+/** A line must fit a value of 16 MiB, for which JSON may need six characters per byte. */
 const LINE_BYTES_MAX = 100 * 1024 * 1024
 const NO_BYTES: Buffer = Buffer.alloc(0)
 const NEWLINE = 10
@@ -149,7 +149,7 @@ function cellOf({ key: given, value, stamp = 0, deleted, expired, expiresAtMs }:
   const { kind, bytes } = isDeleted
     ? { kind: ValueKind.bytes, bytes: NO_BYTES }
     : readValueNotation(value)
-  // A tombstone with any nonzero expiry means that the value expired, and was not deleted.
+  // In a tombstone, a nonzero expiry only records that the value expired rather than was deleted.
   const expiryMs = isDeleted ? Number(expired === true) : Number(expiresAtMs ?? 0)
   const flags = (isDeleted ? CellFlag.tombstone : 0) | (expiryMs > 0 ? CellFlag.expires : 0)
   const cell = Buffer.allocUnsafe(cellBytes(key.length, bytes.length))

@@ -4,7 +4,7 @@
  */
 export interface Holdings {
   readonly partitionBits: number
-  /** How many slots a partition has. */
+  /** How many slots a partition has. A slot names one replica, or is empty. */
   readonly replicationFactor: number
   /** The members' ids, without duplicates. */
   readonly memberIds: readonly string[]
@@ -14,7 +14,7 @@ export interface Holdings {
   replica(partition: number, slot: number): number
 }
 
-/** Returns a test of whether a member is joining: `before` lacks it, or calls it a newcomer. */
+/** Returns a function that says if a member is joining: absent from `before`, or a newcomer. */
 export function newcomersTo(before: Holdings | undefined): (id: string) => boolean {
   const knownIds = new Set(before?.memberIds)
   return (id) => !knownIds.has(id) || before?.newcomers?.has(id) === true

@@ -1,4 +1,4 @@
-// A separate file, to keep `fnv-plus` and its 360 KB of tables out of the SDK's bundle.
+// This is a separate file so that `fnv-plus`, with 360 KB of tables, stays out of the SDK's bundle.
 
 import { mix32 } from '@cassiopeia/protocol'
 import { fast1a64 } from 'fnv-plus'
@@ -14,13 +14,13 @@ const DRAWS_PER_GAUSSIAN = 12
 
 /**
  * Returns a node's `weight × 16` unit vectors. Each partition has a unit vector too. Where
- * placement has a choice, a node gets the partitions whose vectors are closest to its own. Each
+ * placement has a choice, a node gets the partitions whose vectors are closest to the node's. Each
  * vector is drawn from a Gaussian distribution and normalised, so the directions are spread evenly
  * over the sphere. The vectors depend only on the node's id. A higher weight adds vectors and keeps
  * the earlier ones.
  *
  * A Gaussian number is approximated by the sum of twelve uniform numbers minus six (Irwin–Hall).
- * That is close enough, and additions are exact, while `Math.log` and `Math.cos` are not.
+ * That is close enough, and gives the same result everywhere, unlike `Math.log` and `Math.cos`.
  */
 export function nodeVectors(nodeId: string, weight: number): Float64Array[] {
   // The library returns 16 hexadecimal digits here, although its types say number.

@@ -12,8 +12,8 @@ export interface MembershipPreview extends Balance {
 }
 
 /**
- * Simulates changes of members one after the other, so that an operator can see the balance and the
- * amount of moved data before a node joins or leaves.
+ * Simulates a series of membership changes, so that an operator can see the balance and the amount
+ * of moved data before a node joins or leaves.
  * @param table The table to begin with; `undefined` before the cluster is founded.
  * @param changes The members after each change.
  */

@@ -23,7 +23,7 @@ export interface Layout {
   readonly racks: readonly (readonly number[])[]
   /** How many replicas of a partition each rack must hold at least. */
   readonly rackLeast: readonly number[]
-  /** The sum of `rackLeast`; 0 if there are enough racks. */
+  /** The sum of `rackLeast`; 0 if there are at least as many racks as replicas. */
   readonly rackLeastSum: number
   /** How many replicas of a partition each rack may hold at most. */
   readonly rackMost: readonly number[]

@@ -8,9 +8,9 @@ export interface Sender {
   readonly term: number
   /** A random number that the sender draws at each start, to identify this incarnation. */
   readonly life: number
-  /** The number of the saved state that the sender started from; see `rollback-detector.ts`. */
+  /** The sequence number of the saved state that the sender started from (`State.saves`). */
   readonly born: number
-  /** The number of the sender's latest state (`State.saves`) when it sent the message. */
+  /** The sequence number of the sender's latest state. See `rollback-detector.ts`. */
   readonly saves: number
 }
 

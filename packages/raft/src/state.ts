@@ -11,7 +11,7 @@ export interface State<Command, Data> {
   readonly term: number
   /** The candidate that this node voted for in this term. */
   readonly vote: NodeId | null
-  /** Whether others have seen a later state than this disk has. The node must then stay out. */
+  /** Whether this node's disk is known to have lost state. The node then no longer takes part. */
   readonly outdated: boolean
   readonly snapshot: Snapshot<Data>
   readonly entries: readonly Entry<Command>[]

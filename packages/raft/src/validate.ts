@@ -3,7 +3,7 @@ import type { Entry, Snapshot } from './log'
 import type { Message } from './messages'
 import type { State } from './state'
 
-/** Far below 2^53, where adding one to a number stops working. */
+/** The largest number accepted. It is far below 2^53, from where `n + 1` may equal `n`. */
 const NUMBER_MAX = 2 ** 50
 const NODES_MAX = 1_000
 const ID_LENGTH_MAX = 1_000

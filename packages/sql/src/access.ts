@@ -3,7 +3,7 @@ import { prefixOf, SCHEMA_KEY } from './rows'
 
 const SCHEMA_BYTES = Buffer.from(SCHEMA_KEY)
 
-/** Whether the caller may read or write all keys with a prefix. Always true without `access`. */
+/** Whether the caller may read or write all keys with a prefix. True if `access` is undefined. */
 export function allows(
   access: SqlAccess | undefined,
   kind: keyof SqlAccess,

@@ -3,11 +3,11 @@ import type { Affinity, Collation } from './schema/schema'
 
 /**
  * Encodes an SQL value as a part of a key. Two values get the same part exactly if SQLite finds
- * them equal: 1 and 1.0 do, 1 and '1' do not, and 'a' and 'A' do under NOCASE.
+ * them equal: 1 equals 1.0 but not '1', and 'a' equals 'A' under NOCASE.
  *
- * A value is a number, a text or a BLOB, whose tags are `n:`, `t:` and `x:`. A part begins with its
- * tag, unless its kind is the usual one for the column's affinity. An untagged part cannot look
- * tagged, because a colon in a text is escaped.
+ * A value is a number, a text or a BLOB, whose tags are `n:`, `t:` and `x:`. A part begins with the
+ * tag, unless the value is of the usual kind for the column's affinity. An untagged part cannot
+ * look tagged, because a colon in a text is escaped.
  */
 
 type Tag = 'n' | 't' | 'x'
@@ -60,7 +60,7 @@ export function isConverted(value: SqlValue, affinity: Affinity): boolean {
 
 function decimalOf(value: number | bigint | null): string {
   if (typeof value !== 'number' || Number.isSafeInteger(value)) return String(value)
-  // `String` would round the digits of a large REAL, which may equal an INTEGER.
+  // A large REAL must get the same digits as an equal INTEGER, but `String` would round them.
   const isInteger = Number.isInteger(value) && value >= -INTEGER_LIMIT && value < INTEGER_LIMIT
   return String(isInteger ? BigInt(value) : value)
 }

@@ -2,7 +2,7 @@ const MIB = 1024 * 1024
 
 /** The limits of an SQL view. */
 export interface SqlLimits {
-  /** The memory for all tables. Beyond it, the largest table is refused. Default 512 MiB. */
+  /** The memory for all tables. If they need more, the largest is refused. Default 512 MiB. */
   readonly bytesMax: number
   /** The memory that a statement may use for sorting, grouping and the like. Default 256 MiB. */
   readonly queryBytesMax: number
@@ -10,7 +10,7 @@ export interface SqlLimits {
   readonly resultRowsMax: number
   /** How large a result may be. Default 64 MiB. */
   readonly resultBytesMax: number
-  /** The time limit of requests without their own, and of subscription runs. Default 10,000. */
+  /** The default time limit of a request, and the limit of a subscription's run. Default 10,000. */
   readonly timeoutMs: number
   /** How many different subscriptions there may be. Default 10,000. */
   readonly subscriptionsMax: number
@@ -29,7 +29,7 @@ export const SQL_DEFAULTS: SqlLimits = Object.freeze({
 })
 
 export interface SqlOptions extends Partial<SqlLimits> {
-  /** Tables over key prefixes that stay loaded even while unused, so `queryNow` can read them. */
+  /** Key prefixes, by table name. These tables stay loaded, so that `queryNow` can read them. */
   readonly keptTables?: Readonly<Record<string, string>> | undefined
   /** Called with each failure that the view will retry. */
   readonly onProblem?: ((error: Error) => void) | undefined

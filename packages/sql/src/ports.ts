@@ -9,7 +9,7 @@ export interface SqlPorts {
   readonly tuning?: Tuning | undefined
 }
 
-/** The result of reading a key at SERIAL. */
+/** The result of reading a key at the consistency level SERIAL. */
 export interface FoundKey {
   /** The stamp of the key's last change. */
   readonly stamp: StampText
@@ -18,7 +18,7 @@ export interface FoundKey {
 
 /** The engine's access to the cluster's keys. Nodes and clients implement it differently. */
 export interface SqlStore {
-  /** Returns a mirror source for the keys with a prefix. The source must have `reads`. */
+  /** Returns a source from which to mirror the keys with a prefix. Its `reads` must be set. */
   source(prefix: Buffer): MirrorSource
   /** Reads a key at SERIAL. */
   read(key: Buffer, timeoutMs: number): Promise<FoundKey>
@@ -29,6 +29,6 @@ export interface SqlStore {
    * @returns false if a key has changed since it was read. Nothing was written then.
    */
   commit(params: TransactionParams, timeoutMs: number, access?: SqlAccess): Promise<boolean>
-  /** Fails if the cluster's feature level is lower. Absent in clients, which apply no schemas. */
+  /** Fails if the cluster is below this feature level. Absent in clients, which set no schemas. */
   requireLevel?(level: number, feature: string): Promise<void>
 }

@@ -3,7 +3,7 @@ import { SqlEngine } from './engine'
 import type { SqlOptions } from './options'
 import type { SqlPorts, SqlStore } from './ports'
 
-/** An engine without its private members, whose types would differ between two packages. */
+/** `SqlEngine` without its private members, which would make its type differ between packages. */
 export type ViewEngine = Pick<SqlEngine, keyof SqlEngine>
 
 export interface Sqlite {

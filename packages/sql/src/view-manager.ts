@@ -14,7 +14,7 @@ import { View, type ViewOwner } from './view/view'
 import { hasSeen, type SeenToken } from './writes/seen'
 import type { WriterOwner } from './writes/writer'
 
-/** What a request needs from the view before it can run. */
+/** What a request needs from the view (the SQLite copy of the tables) before it can run. */
 export interface ViewRequirement {
   readonly tables: KeyTableNames
   readonly deadline: Deadline
@@ -23,10 +23,10 @@ export interface ViewRequirement {
   readonly currentMs?: number | undefined
 }
 
-/** A failure to reach the cluster is reported for this long. */
+/** How long after a failure to reach the cluster `problemFor` still reports that failure. */
 const PROBLEM_MS = 10_000
 
-/** Owns the view (the SQLite copy of the tables), replaces it if outdated, and wakes requests. */
+/** Owns the view, replaces an outdated view, and wakes the requests that wait for the view. */
 export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
   readonly oversized: OversizedTables
   readonly subscriptions = new Subscriptions(this)
@@ -83,13 +83,13 @@ export class ViewManager implements ViewOwner, WriterOwner, SubscriptionsOwner {
   ): Promise<Result> {
     const { tables, deadline, after = [], currentMs } = requirement
     const askedMs = this.nowMs()
-    let hurried: View | undefined
+    let viewAskedToCatchUp: View | undefined
     const isCurrent = (sinceMs: number) => {
       const { view } = this
       const parts = [view, ...tables.map(([, prefix]) => view.keyTable(prefix))]
       const lagging = parts.filter(({ state }) => state.currentMs < sinceMs)
-      if (hurried !== view) for (const part of lagging) part.catchUp()
-      hurried = view
+      if (viewAskedToCatchUp !== view) for (const part of lagging) part.catchUp()
+      viewAskedToCatchUp = view
       return lagging.length === 0
     }
     const isReady = () =>

@@ -5,8 +5,8 @@ export const SYNC_FAILED = 'ESYNC'
 
 /**
  * Syncs a file.
- * @throws Error with code 'ESYNC' for every failure, even ENOSPC: a sync must never be repeated,
- *   because the system may report success for pages that it has dropped.
+ * @throws Error with code 'ESYNC' for every failure, even ENOSPC. A failed sync must never be
+ * retried, because the operating system may report success for pages that it has dropped.
  */
 export async function syncFile(file: DiskFile): Promise<void> {
   try {

@@ -1,6 +1,6 @@
 import type { Clock } from '@cassiopeia/env'
 
-/** If a write on the event loop takes longer, all writes go to threads for `PAUSE_MS`. */
+/** If a write blocks the event loop for longer than this, writes go to threads for `PAUSE_MS`. */
 const WRITE_MS_MAX = 4
 const PAUSE_MS = 1_000
 

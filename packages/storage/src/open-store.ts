@@ -87,7 +87,7 @@ async function openLocked(
     manifest,
     cache,
     onFailed,
-    // Damage found during opening is not reported: the caller asks for it once afterwards.
+    // Damage found during opening is not reported: the caller checks for damage afterwards.
     onDamage: () => engine !== undefined && settings.onDamage(),
   })
   try {
@@ -100,7 +100,7 @@ async function openLocked(
     replayer.finish()
     const { memtables } = replayer
     await tables.removeOrphans()
-    // Raise the level last, so that older releases can still read a store that failed to open.
+    // Raise the feature level last, so that older releases can read the store if opening fails.
     await tables.raiseFeatureLevel(settings.featureLevelMax)
     const recovered = {
       ...report,
@@ -130,8 +130,8 @@ async function openLocked(
 }
 
 /**
- * Refuses a `featureLevelMax` below the store's level. The option promises that a downgrade to its
- * level stays possible, and such a store can no longer keep that promise.
+ * Refuses a `featureLevelMax` below the store's feature level. That option promises that a
+ * downgrade to the given level stays possible, but the store is already past that level.
  * @throws CassioError CASSIO_CONFIG.
  */
 export function checkFeatureLevelMax(directory: string, level: number, max: number): void {

@@ -10,6 +10,6 @@ export const storageEntry: WorkerEntry = Object.freeze({
   // the worker's entry is a separate file beside it.
   module: __filename.replace(/[^/\\]+(\.\w+)$/, 'worker-entry$1'),
   name: 'runStoreJob',
-  // A small young heap, as a store has up to four threads. It also frees buffers sooner.
+  // Keep the young heap small: a store has up to four threads, and buffers are freed sooner.
   youngHeapMib: 3,
 })

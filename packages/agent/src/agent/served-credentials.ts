@@ -9,7 +9,7 @@ export interface ListenerCredentials {
 export type ReadCredentials = () => ListenerCredentials | PromiseLike<ListenerCredentials>
 
 export const LISTENER_TOKEN = /^[!-~]{16,}$/
-/** Reading the credential files is cheap, and a new token is refused for up to this long. */
+/** Credentials are reread this often. Reading is cheap, and a new token is refused until read. */
 const READ_EVERY_MS = 5_000
 
 /**

@@ -9,7 +9,7 @@ export interface AgentStatus {
   readonly address: string
   /** Whether the cluster has the record of this host. */
   readonly isRegistered: boolean
-  /** The relays that the agent follows; empty if it follows the cluster. */
+  /** The other agents that this agent follows as relays; empty if it follows the cluster. */
   readonly from: readonly string[]
   readonly copies: readonly CopyStatus[]
   readonly services: readonly ServiceStatus[]
@@ -46,7 +46,7 @@ const CURRENT_MS_MAX = 20_000
 /** Whether the mirrors are current, the files are written and the host is registered. Pure. */
 export function isUpToDate(status: AgentStatus): boolean {
   const isCurrent = status.copies.every(({ prefix, staleMs }) =>
-    // The maintenance mirror may never fill: the grant for its prefix is optional.
+    // The mirror of maintenance keys may stay incomplete: the grant to read them is optional.
     staleMs === null ? prefix === KEY_KINDS.maintenance.prefix : staleMs <= CURRENT_MS_MAX,
   )
   // The obstacle 'spread' is no fault: it is a deliberate random delay of new values.

@@ -45,7 +45,7 @@ export class Catalog {
     return key.startsWith(HOSTS_PREFIX) ? this.applyHost(key, value) : undefined
   }
 
-  /** The sorted names of all services, healthy or not. The first instance decides the case. */
+  /** The sorted names of all services, healthy or not, each spelled as in its first instance. */
   names(): string[] {
     return [...this.groups.keys()].map((name) => this.all(name)[0]!.name).sort()
   }

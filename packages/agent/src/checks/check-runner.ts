@@ -36,7 +36,7 @@ export class CheckRunner {
     private readonly onChange: () => void,
     private readonly onReport?: (isChange: boolean) => void,
   ) {
-    // A ttl check's results come from the program itself, so the first failure counts.
+    // A ttl check's results come from the program itself, so one failure makes it critical.
     const failures = check.target.type === 'ttl' ? 1 : check.failures
     this.core = new CheckCore({ ...check, failures }, ports.clock.monotonicMs())
   }

@@ -1,7 +1,7 @@
 import type { ProbeResult, Probes } from '@cassiopeia/env'
 import type { HttpTarget } from './check'
 
-/** The limit of Go's HTTP client, which Consul's checks use. */
+/** The most requests in a chain of redirects. Consul's checks have this limit from Go. */
 const REQUESTS_MAX = 10
 const REDIRECTS: ReadonlySet<number> = new Set([301, 302, 303, 307, 308])
 /** These headers are dropped when a redirect leads to another host. */

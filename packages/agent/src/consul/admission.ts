@@ -11,7 +11,7 @@ import {
 
 /** Decides which HTTP requests the agent accepts, and what health checks may target. Pure. */
 
-/** The routes that honour the parameter `dc`. Clients rely on other routes ignoring it. */
+/** The routes that honour `dc` (the datacenter). Clients rely on other routes to ignore it. */
 const DATACENTER_ROUTES = /^\/v1\/(catalog\/(?!datacenters)|health\/|kv\/|session\/)/
 const NAMESPACE_ROUTES = /^\/v1\/agent\/(service|check|health)/
 const LOCAL_LIST = /^\/v1\/agent\/(services|checks|members)$/

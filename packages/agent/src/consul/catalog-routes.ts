@@ -24,7 +24,7 @@ export function catalogRoutes(reading: ReadContext): Routes {
       copies.hosts.requireComplete()
       return json(value())
     })
-  /** Keeps the catalog's order, since Traefik 2 pairs the items of two answers by position. */
+  /** Selects instances in catalog order: Traefik 2 pairs the items of two answers by position. */
   const select = (request: Request, name: string): Service[] => {
     const wanted = request.query.getAll('tag').filter((tag) => tag !== '')
     return catalog

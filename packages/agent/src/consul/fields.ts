@@ -45,8 +45,8 @@ export function isBlank(value: unknown): boolean {
 }
 
 /**
- * Go reads a duration from text with a unit, or from a number of nanoseconds.
- * @returns the text; undefined for a duration of 0, which stands for the default.
+ * Converts a Go duration, which is text with a unit or a number of nanoseconds, to text.
+ * @returns undefined for a duration of 0, which stands for the default.
  */
 export function durationText(value: unknown): string | undefined {
   const text = typeof value === 'number' ? `${Math.ceil(value / 1e6)}ms` : textOf(value ?? 0)

@@ -14,7 +14,7 @@ export interface WriteContext extends ReadContext {
 
 type Write = Exclude<Wanted, { do: 'reap' }>
 
-/** A write waits up to this long to reach the agent's mirror, so that it can be read back. */
+/** How long a write's answer waits for the mirror to get the write, so that reads see it. */
 const ECHO_MS = 1_000
 const DELETES_IN_FLIGHT_MAX = 32
 
@@ -77,7 +77,7 @@ async function deleteTree(writing: WriteContext, request: Request, prefix: strin
   return json(true)
 }
 
-/** Writes the key. If the key has or needs a record of its lock and flags, uses a transaction. */
+/** Writes the key. Uses a transaction if the key has or needs a record (its lock and flags). */
 async function perform(
   { client, copies, locks }: WriteContext,
   key: string,
@@ -120,7 +120,7 @@ function writeOf(
   }
   let ifStamp: string | null | undefined
   if (query.has('cas')) {
-    // `cas` is a Consul index. The mirror may be stale, so the cluster compares the stamp.
+    // `cas` is a Consul index. The cluster checks its stamp, since the mirror may be stale.
     const cas = Number(uint64Of('cas', query.get('cas')!))
     ifStamp = cas === 0 && hasValue ? null : copies.versionOfIndex(key, cas)
     if (ifStamp === undefined) return undefined

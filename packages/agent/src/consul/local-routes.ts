@@ -24,7 +24,7 @@ export interface LocalHost {
   readonly savedReports: Pick<SavedReports, 'written'>
   readonly datacenter: string
   readonly labels: Readonly<Record<string, string>>
-  /** The hosts that a remote caller may health-check, besides its own address. Undefined: any. */
+  /** The hosts that a remote caller may health-check besides itself. Undefined allows all. */
   readonly checkHosts: readonly string[] | undefined
 }
 

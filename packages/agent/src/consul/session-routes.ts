@@ -65,7 +65,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
       const topic = Topic.key(sessionKey(checked(id)))
       return blockingOnCluster(reading, request, topic, async (untilMs) => {
         const session = await sessions.find(id, untilMs)
-        // A session's index comes from its host's clock, so its end gets the highest index.
+        // An ended session gets the highest index, to exceed any index from its host's clock.
         if (session === undefined) return { ...json([]), index: Number.MAX_SAFE_INTEGER }
         return { ...json([sessionForm(session)]), index: session.index }
       })
@@ -75,7 +75,7 @@ export function sessionRoutes(reading: ReadContext, services: LocalServices): Ro
   }
 }
 
-/** Whether sessions tied to this check must end. `AGENT_CHECK` is left to the agent's lease. */
+/** Whether sessions tied to this check must end. For `AGENT_CHECK`, the agent's lease decides. */
 export function hasCheckFailed(services: LocalServices, id: string): boolean {
   if (id === AGENT_CHECK) return false
   const monitor = services.monitor(id)

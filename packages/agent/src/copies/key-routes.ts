@@ -9,8 +9,8 @@ const JSON_LINES = 'application/jsonl'
 const PIECE_CHARACTERS = 64 * 1024
 
 /**
- * The routes of a node's HTTP API that read keys, answered from the agent's mirrors. An agent
- * serves only these routes to the other agents that follow it.
+ * The routes that read keys. They are those of a node's HTTP API, but are answered from the agent's
+ * mirrors. Other agents that follow this agent can use only these routes.
  * @param further A mirror that is served although it is not among the agent's prefixes.
  */
 export function keyRoutes(copies: Copies, further?: Copy): Routes {

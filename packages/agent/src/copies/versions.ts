@@ -1,19 +1,19 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import { type Indexes, Topic } from './indexes'
 
-/** The last read is remembered for this many keys. Forgetting one only fails a check-and-set. */
+/** The most keys whose last read is remembered. A forgotten key at worst fails a check-and-set. */
 const KEYS_MAX = 10_000
 
 export interface Version {
   /** Undefined if the key has no value. */
   readonly stamp: string | undefined
-  /** The session that holds the key. If the lock record is deleted, only this field changes. */
+  /** The session that has locked the key. Deleting the lock changes this, but not the stamp. */
   readonly holder?: string | undefined
 }
 
 /**
- * Assigns Consul indexes to versions that were read from the cluster, which the mirror may not have
- * yet. An index never stands for two versions of a key, so `cas` can map it to a stamp. Pure.
+ * Assigns Consul indexes to key versions that were read from the cluster and may not be mirrored
+ * yet. An index never stands for two versions of a key, so it can be mapped back to a stamp. Pure.
  */
 export class Versions {
   private readonly lastRead = new BoundedMap<Version & { readonly index: number }>({
@@ -30,9 +30,9 @@ export class Versions {
   onRead(key: string, read: Version, copied: Version, wallMs: number) {
     const last = this.lastRead.get(key)
     if (last !== undefined && isSame(last, read)) return { index: last.index, isChange: false }
-    const ofCopy = this.indexes.of(Topic.key(key))
-    const isCopied = isSame(copied, read) && ofCopy > (last?.index ?? 0)
-    const index = isCopied ? ofCopy : this.indexes.next(wallMs)
+    const mirrorIndex = this.indexes.of(Topic.key(key))
+    const isCopied = isSame(copied, read) && mirrorIndex > (last?.index ?? 0)
+    const index = isCopied ? mirrorIndex : this.indexes.next(wallMs)
     this.lastRead.setNewest(key, { ...read, index })
     return { index, isChange: last !== undefined || !isCopied }
   }

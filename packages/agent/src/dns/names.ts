@@ -11,7 +11,7 @@ export interface Names {
   readonly serverAddress: string
 }
 
-/** What a name stands for: an address, or healthy instances in an array that may be modified. */
+/** What a name stands for: an address, or healthy instances. The caller may modify the array. */
 export type Meaning = { readonly address: string } | { readonly instances: Service[] }
 
 /**
@@ -21,7 +21,7 @@ export type Meaning = { readonly address: string } | { readonly instances: Servi
 const PARENT: Meaning = { instances: [] }
 
 /**
- * @param labels In lower case, without those of the domain.
+ * @param labels The labels of a DNS name, in lower case and without the domain.
  * @returns undefined if there is no such name.
  */
 export function meaningOf(
@@ -39,7 +39,7 @@ export function meaningOf(
   return kind === 'node' ? hostOf(rest.join('.'), catalog) : addressOf(rest.join('.'))
 }
 
-/** The last label, unless it is `service`, `node` or `addr`. It can only name a datacenter. */
+/** Returns the datacenter in a name: the last label, unless that is `service`, `node` or `addr`. */
 export function datacenterLabelOf(labels: readonly string[]): string | undefined {
   const last = labels.at(-1)
   return last === undefined || isKind(last) ? undefined : last

@@ -18,7 +18,7 @@ export interface OutsidePorts extends Pick<Ports, 'clock' | 'timers' | 'random'>
 const FRESH_MS = 5_000
 /** An answer waits this long for look-ups, then uses the cache. DNS clients wait 2 to 5 s. */
 const WAIT_MS = 1_000
-/** Node.js runs only two look-ups at a time. The other is kept free for cluster connections. */
+/** Node.js runs only two look-ups at a time. One is left free for connecting to the cluster. */
 const LOOK_UPS_AT_A_TIME = 1
 /** The most names that wait for a look-up, and the most answers that wait for names. */
 const WAITING_MAX = 256
@@ -30,7 +30,7 @@ interface Known {
 }
 
 export class OutsideNames {
-  /** Oldest first. */
+  /** The cached addresses of each host name, oldest entry first. */
   private readonly known = new BoundedMap<Known>({ entriesMax: NAMES_MAX })
   private readonly pending = new Map<string, Promise<void>>()
   private readonly limit = new ConcurrencyLimit(LOOK_UPS_AT_A_TIME)
@@ -44,7 +44,7 @@ export class OutsideNames {
   /** Answers immediately, unless a host name in the answer must be looked up first. */
   readonly answer: Answerer = (message, transport) => {
     const { random, timers } = this.ports
-    // A second attempt follows any look-ups. It reuses these numbers to pick the same instances.
+    // After any look-ups, a second attempt reuses these random numbers to pick the same instances.
     const drawn: number[] = []
     const attempt = (onName?: (name: string) => void) => {
       let count = 0

@@ -21,7 +21,7 @@ const CONNECTIONS_MAX = 10_000
 /** Consul's limit on the size of a value. */
 const BODY_BYTES_MAX = 512 * 1024
 const HEADER_BYTES_MAX = 16 * 1024
-/** A connection is closed after this time without a complete request. Go's clients use 90 s. */
+/** The time limit for the next complete request. Go's clients close idle connections after 90 s. */
 const IDLE_MS = 120_000
 /** The idle timeout before a connection's first request. */
 const FIRST_REQUEST_MS = 10_000

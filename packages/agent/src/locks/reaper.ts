@@ -4,15 +4,15 @@ import type { LockStore } from './lock-store'
 import { KEYS_PREFIX, SESSIONS_PREFIX, sessionKey } from './records'
 import type { LockPorts } from './retry'
 
-/** Each agent waits 1 to 2 times this long before it frees a key, so usually only one acts. */
+/** An agent waits 1 to 2 times this long to free a key, so usually only one agent does it. */
 const PAUSE_MS = 1_000
 const CHANGES_IN_FLIGHT_MAX = 16
 
 /**
- * Frees the keys of sessions that have ended, and removes the lock records of keys that other
- * clients have deleted. The mirrors only suggest candidates; a transaction on the cluster decides.
- * A read through an agent also frees such a key. So the reaper is only needed to wake clients that
- * wait for the key, and for clients that bypass the agent.
+ * Unlocks the keys of Consul sessions that have ended, and removes the lock records of deleted
+ * keys. The agent's mirrors (local copies) only suggest candidates; a transaction on the cluster
+ * decides. A read through an agent also unlocks such a key. So the reaper is only needed to wake
+ * clients that wait for the key, and for clients that bypass the agent.
  */
 export class Reaper {
   private readonly suspects = new Set<string>()

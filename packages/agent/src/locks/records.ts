@@ -34,9 +34,9 @@ export interface Session extends SessionTerms {
   readonly renewals: number
 }
 
-/** The value of `_consul/keys/KEY`. Only keys that have flags or have been locked have one. */
+/** The lock record of KEY, at `_consul/keys/KEY`. It exists only if KEY has flags or was locked. */
 export interface KeyRecord {
-  /** A number of 64 bits, in decimal digits. */
+  /** Consul's `Flags` of the key: a number of 64 bits, in decimal digits. */
   readonly flags: string
   /** How many times the key has been acquired. */
   readonly lockIndex: number
@@ -45,16 +45,16 @@ export interface KeyRecord {
   readonly change: string
 }
 
-/** A key's holder. It copies the session's terms, which are needed after the session is gone. */
+/** The session that holds a key. Its `EndTerms` are copied here, for use after it is gone. */
 export interface Holder extends EndTerms {
   readonly session: string
 }
 
 export const sessionKey = (id: string): string => SESSIONS_PREFIX + id
 export const recordKey = (key: string): string => KEYS_PREFIX + key
-/** This key names the former holder during the lock delay, and then expires. */
+/** The key that names the former holder of `key`. It expires at the end of the lock delay. */
 export const delayKey = (key: string): string => `${LOCKS_PREFIX}delays/${key}`
-/** This key lists the sessions that hold a key FOLDER/SESSION, as in Consul's semaphores. */
+/** The key that lists each SESSION that holds a key FOLDER/SESSION, as in Consul's semaphores. */
 export const contendersKey = (folder: string): string => `${LOCKS_PREFIX}contenders/${folder}`
 
 export function isSessionId(text: string): boolean {

@@ -2,7 +2,7 @@ import { InexactNumberError, readJson } from '@cassiopeia/protocol'
 import type { Liquid } from 'liquidjs'
 import { exactJson, fromInteger, integerIn, WideInteger, withWideIntegers } from './integers'
 
-/** Makes LiquidJS's literals, arithmetic and JSON exact for whole numbers of any size. */
+/** Makes literals, arithmetic and JSON exact for integers of any size in the LiquidJS engine. */
 
 type Engine = typeof import('liquidjs')
 type Filter = (this: unknown, value: unknown, ...rest: unknown[]) => unknown
@@ -23,7 +23,7 @@ const BINARY: Readonly<
   divided_by(a, b, isWhole) {
     if (b === 0n) return undefined
     const floor = (a - modulo(a, b)) / b
-    // From 2^53 on, the engine's `number` has no fraction either, so the floor is more exact.
+    // From 2^53 on, a `number` has no fraction either, so `floor` beats the engine's quotient.
     return isWhole || a % b === 0n || !Number.isSafeInteger(Number(floor)) ? floor : undefined
   },
 }
@@ -31,7 +31,7 @@ const BINARY: Readonly<
 export function addExactFilters(liquid: Liquid, engine: Engine): void {
   const wrap = (name: string, make: (original: Filter) => Filter) =>
     liquid.registerFilter(name, make(engine.filters[name] as Filter))
-  /** @param exact Gets the arguments; returns undefined to leave them to the engine. */
+  /** Wraps a filter: `exact` is tried first, and the engine's filter if it returns undefined. */
   const arithmetic = (name: string, exact: (a: bigint, ...rest: unknown[]) => bigint | undefined) =>
     wrap(name, (original) => {
       return function (value, ...rest) {

@@ -20,7 +20,7 @@ export class FileGuard {
   private restores = 0
   private restoredMs = Number.NEGATIVE_INFINITY
 
-  /** Records that the file differs from what the renderer wrote. @returns the pause in ms. */
+  /** Records that another program has changed the file. @returns the ms until it is restored. */
   changed(nowMs: number): number {
     if (nowMs - this.restoredMs >= INTACT_MS) this.restores = 0
     const excess = this.restores - QUICK_RESTORES

@@ -11,14 +11,14 @@ export interface RenderPorts
 
 const PROBE_EVERY_MS = 100
 const PROBE_TIMEOUT_MS = 2_000
-/** After a probe has passed, this many failures in a row end the observation early. */
+/** After one probe has passed, this many failed probes in a row end `observe` early. */
 const PROBE_FAILURES_MAX = 3
 
 /**
  * Controls the program that reads a rendered file. The *check* validates the file, the *reload*
- * makes the program read it, and the *probe* tests the program's health. Each returns its failure,
- * or undefined. Commands are run exactly as the user typed them: they get the file's path only
- * through the variable FILE, and never get any data.
+ * makes the program read it, and the *probe* tests the program's health. Each step returns its
+ * failure, or undefined. Commands are run exactly as the user typed them: they get the file's path
+ * only through the variable FILE, and never get any data from the cluster.
  */
 export class Program {
   constructor(

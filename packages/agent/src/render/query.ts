@@ -7,7 +7,7 @@ export interface QueryPorts extends Pick<Ports, 'clock' | 'timers' | 'logger'> {
   readonly sql: Pick<CassioClient['sql'], 'queryValues' | 'subscribe'>
 }
 
-/** A subscription does not show how stale a result is, so the query is also rerun this often. */
+/** The query is rerun at least this often, since a subscription does not report staleness. */
 const REPEAT_MS = 20_000
 /** The least time between two runs of a query whose tables keep changing. */
 const PAUSE_MS = 100
@@ -60,9 +60,9 @@ export class Query {
       } catch (error) {
         if (signal.aborted) return
         const { code, message } = error as CassioError
-        // A login that worked before may be renewed, so retry.
-        const mayPass = code === 'CASSIO_UNAUTHORIZED' && this.reading !== undefined
-        if (code === undefined || (isRejected(code) && !mayPass)) {
+        // If the login worked before, it may be renewed, so the query is retried.
+        const mayBeRenewed = code === 'CASSIO_UNAUTHORIZED' && this.reading !== undefined
+        if (code === undefined || (isRejected(code) && !mayBeRenewed)) {
           this.failure = error as Error
           return this.onChange(true)
         }
@@ -82,14 +82,14 @@ export class Query {
     const value = plainValue(named, 'the result of the query') as object[]
     const before = this.reading
     if (JSON.stringify(value) === JSON.stringify(before?.value)) return
-    // Each row counts as a key, so that a bad row stays blocked while other rows change.
+    // Version each row like a key, so a row that broke the file stays blocked if others change.
     const name = `sql/${fingerprint(this.text)}/`
     const versionOf = (row: object) => [name + fingerprint(JSON.stringify(row)), 'present'] as const
     this.reading = { value, versions: value.map(versionOf) }
     this.onChange(before === undefined)
   }
 
-  /** The subscription's initial rows also cause a run, which covers changes before it began. */
+  /** The subscription's initial rows also trigger a run, so that no earlier change is missed. */
   private async subscribe(): Promise<void> {
     const { signal } = this.closing
     this.isSubscribed = true

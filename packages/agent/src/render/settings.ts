@@ -6,7 +6,7 @@ import { PREFIXES_MAX } from './sources'
 export interface FileSettings {
   readonly template: string
   readonly file: string
-  /** Hosts that use the same name warn each other of changes that break the configured program. */
+  /** Hosts with the same `name` warn each other of changes that break the file's reader. */
   readonly name: string
   readonly check: string | undefined
   readonly run: string | undefined
@@ -14,7 +14,7 @@ export interface FileSettings {
   readonly timeoutMs: number
   readonly probe: string | undefined
   readonly probeMs: number
-  /** Changes are gathered until none has come for this long, but for `waitMaxMs` at most. */
+  /** Changes are batched until none has come for this long, or until `waitMaxMs` has passed. */
   readonly waitMinMs: number
   readonly waitMaxMs: number
   /** The longest random delay of new values, so that hosts change one after the other. */

@@ -9,7 +9,7 @@ import { parseVerdict, RENDERS_PREFIX, type Verdict } from './verdict'
 export interface BoardNames {
   readonly name: string
   readonly host: string
-  /** Whether rendering must be able to read verdicts (other hosts' reports of bad changes). */
+  /** Whether rendering fails if it may not read verdicts (hosts' reports of harmful changes). */
   readonly isNeeded: boolean
 }
 
@@ -54,7 +54,7 @@ export class VerdictBoard {
     }
   }
 
-  /** Publishes the verdict that is saved on disk. Once the cluster has it, drops it from disk. */
+  /** Publishes the verdict that is saved on disk, or drops it from disk if the cluster has it. */
   async keepUp(): Promise<void> {
     const { verdict } = this.target.state
     if (verdict === undefined) return

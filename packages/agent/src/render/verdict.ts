@@ -3,7 +3,7 @@ import { isHostName } from '../catalog/records'
 import { type Data, partsOf } from './data'
 import { newTraits, traitsOf } from './traits'
 
-/** A host's report that some changed values broke its program. Other hosts hold them back. */
+/** A host's report that changed values broke its program. Other hosts do not render the values. */
 export interface Verdict {
   readonly host: string
   /** The fingerprint of the template. Another template may cope with the same values. */
@@ -18,7 +18,7 @@ export const RENDERS_PREFIX: string = KEY_KINDS.render.prefix
 const ABSENT = 'absent'
 const PRESENT = 'present'
 
-/** Keeps a verdict small. Dropping keys is safe: it blocks data that matches all listed keys. */
+/** Keeps a verdict small. Dropping keys is safe: a verdict with fewer keys blocks no less data. */
 export const VERDICT_KEYS_MAX = 64
 
 export function parseVerdict(value: unknown): Verdict | undefined {
@@ -35,7 +35,7 @@ export function parseVerdict(value: unknown): Verdict | undefined {
   return isValid ? { host, template, changes, reason } : undefined
 }
 
-/** Maps each changed key or trait to its new version. Ignores instances that just come or go. */
+/** Returns the keys and traits that differ from `good`, except for instances that come or go. */
 export function valueChanges(data: Data, good: Data): Map<string, string> {
   const changes = new Map<string, string>()
   for (const [source, reading] of data) {

@@ -13,7 +13,7 @@ export interface Definition extends Omit<Service, 'host' | 'status' | 'reason'> 
   readonly checks: readonly Check[]
   /** The service leaves the catalog once its checks have been critical for this long. */
   readonly removeAfterMs?: number | undefined
-  /** Consul's EnableTagOverride. It is only shown, since no route overrides tags. */
+  /** Consul's EnableTagOverride. The API reports it, but it has no effect: nothing changes tags. */
   readonly allowsTagOverride?: boolean | undefined
 }
 
@@ -66,9 +66,9 @@ export function readDefinition(fields: unknown, identity: HostIdentity): Definit
   const id = fields.id ?? (port === 0 ? name : `${name}-${port}`)
   const record = { id, name, address, port, tags: listOf(tags), meta }
   const problems = serviceProblems({ ...record, host: identity.host, status: 'passing' })
-  // A default id is made of the name and the port, so do not report their mistakes twice.
-  const isOwn = (problem: string) => fields.id !== undefined || !problem.startsWith('id ')
-  mistakes.all.push(...problems.filter(isOwn))
+  // A default id is made of the name and the port, so a mistake in it is already reported.
+  const isNoDuplicate = (problem: string) => fields.id !== undefined || !problem.startsWith('id ')
+  mistakes.all.push(...problems.filter(isNoDuplicate))
   const terms = {
     everyMs: mistakes.duration('every', fields.every) ?? CHECK_DEFAULTS.everyMs,
     timeoutMs: mistakes.duration('timeout', fields.timeout, 1) ?? CHECK_DEFAULTS.timeoutMs,

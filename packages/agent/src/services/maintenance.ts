@@ -43,7 +43,7 @@ export function isReason(reason: unknown): reason is string {
   return typeof reason === 'string' && problemsOf('x', 'x', reason).length === 0
 }
 
-/** Applies this host's maintenance keys to its services, and calls `open` once all are loaded. */
+/** Applies this host's maintenance keys to its services, then calls `services.open()`. */
 export async function followMaintenance(
   mirror: Pick<Mirror, 'changes'>,
   services: LocalServices,

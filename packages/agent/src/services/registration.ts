@@ -20,7 +20,7 @@ export interface RegistrationOptions extends Omit<RegistrarOptions, 'leaseName'>
   readonly identity: HostIdentity
 }
 
-/** Maps the last part of a report's URL to the status that the program reports with it. */
+/** A program reports its health by calling a URL. This maps the URL's last part to the status. */
 export const REPORTS: Readonly<Record<string, CheckStatus>> = Object.freeze({
   pass: 'passing',
   warn: 'warning',

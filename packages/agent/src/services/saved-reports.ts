@@ -3,19 +3,19 @@ import type { CheckStatus } from '../checks/check'
 import type { LocalServices } from './local-services'
 import { SavedFile } from './saved-file'
 
-/** `atMs` is wall-clock time, since no other clock runs across a restart. */
+/** A program's report to its ttl check. `atMs` is wall-clock time, which survives a restart. */
 type SavedReport = readonly [checkId: string, status: CheckStatus, output: string, atMs: number]
 
-/** A report with an unchanged status is saved this much later, so that reports share a write. */
+/** A report that changes no status is saved after this delay, so that reports share a write. */
 const SAME_STATUS_MS = 1_000
-/** Keeps the file small, because it is written as a whole. */
+/** Keeps the file of saved reports small, because that file is always written as a whole. */
 const OUTPUT_CHARACTERS_MAX = 256
 const STATUSES: readonly unknown[] = ['passing', 'warning', 'critical']
 
 /**
  * Saves the last report to each ttl check in a file, so that after a restart the report stays valid
- * for the rest of its TTL. A crash can only make a check expire earlier, because a change of the
- * status is written before the report is answered.
+ * for the rest of its TTL. A report that changes the status is saved before it is answered. So a
+ * crash loses only renewals, which at worst makes a check expire early.
  */
 export class SavedReports {
   private readonly file: SavedFile

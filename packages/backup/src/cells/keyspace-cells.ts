@@ -36,10 +36,10 @@ export async function* pagesIn(
 }
 
 /**
- * Returns the records of the transactions that write keyspace `id`. Leaving out the others is safe,
- * because a locked key whose record is missing keeps its old value. If an earlier backup supplies
- * an older version of an omitted record, that version names another transaction, with the same
- * result.
+ * Returns the records of the transactions that write keyspace `id`. Leaving out the other records
+ * is safe: a locked key keeps its old value if its transaction's record is missing. An earlier
+ * backup may supply an older version of an omitted record. That version names another transaction,
+ * so the key again keeps its old value.
  */
 export async function* recordsFor(
   id: number,
@@ -69,7 +69,7 @@ function selected(
   return kept.bytes > 0 ? [kept.take()] : []
 }
 
-/** Returns a source with the cells of one keyspace, and the transaction records of all. */
+/** Returns a source with the cells of one keyspace, and all transaction records of `source`. */
 export function keyspaceCells(source: CellSource, id: number): CellSource {
   const { partitionBits } = source
   const first = keyspaceNumber(id) << partitionBits

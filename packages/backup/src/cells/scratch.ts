@@ -8,7 +8,7 @@ import { CassioError } from '@cassiopeia/protocol'
 export class Scratch {
   private readonly files = new Set<ScratchFile>()
 
-  /** @param directory It must exist once a file is needed. */
+  /** @param directory It need not exist until the first file is created. */
   constructor(
     private readonly ports: { readonly disk: Disk; readonly random: Random },
     private readonly directory: string,

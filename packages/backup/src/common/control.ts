@@ -16,7 +16,7 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
-  /** Runs an atomic operation on a key. `options` may have a `consistency`, as those of `set`. */
+  /** Runs an atomic operation on a key. As with `set`, `options` may have a `consistency`. */
   serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**
    * Returns a full client for the keyspace `name`, on the same connections.

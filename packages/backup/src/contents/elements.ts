@@ -1,11 +1,11 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { Extent, Scratch, ScratchFile } from '../cells/scratch'
 
-/** A block is closed as soon as it reaches this size. A lookup reads one block. */
+/** Elements are stored in blocks, each closed once it has this size. A lookup reads one block. */
 const BLOCK_BYTES = 32 * 1024
 /** Bounds both the blocks that stay in memory and the cache of recently read blocks. */
 const MEMORY_BYTES = 16 * 1024 * 1024
-/** An element begins with the length of its name and that of its value. */
+/** An element begins with two lengths: of its name (2 bytes) and of its value (4 bytes). */
 const LENGTHS_BYTES = 6
 
 export interface Element {
@@ -59,7 +59,7 @@ export class Elements {
     return this.pendingBytes >= BLOCK_BYTES
   }
 
-  /** Copies the added elements into a block. Call it after the last one, too. */
+  /** Copies the added elements into a block. Also call it after the last `add`. */
   async flush(): Promise<void> {
     const { pending, pendingBytes } = this
     if (pending.length === 0) return

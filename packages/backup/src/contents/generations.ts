@@ -3,7 +3,7 @@ import { COLOCATED_KEY_PREFIX, compareKeyOf, keyBeginsWith } from '@cassiopeia/p
 import { CellCursor } from '../cells/cell-pages'
 import type { CellSource } from '../cells/cell-source'
 
-/** After skipping this many pages, the source is reopened at the wanted partition instead. */
+/** The most pages to skip. Beyond that, the source is reopened at the wanted partition. */
 const SKIPPED_PAGES_MAX = 64
 
 /** Each buffer holds consecutive cells of one page. */
@@ -25,7 +25,7 @@ export class GenerationCursor {
     private readonly isSelective: boolean,
   ) {}
 
-  /** Yields the cells with this prefix. A step back to a lower prefix reopens the source. */
+  /** Yields the cells with this prefix. Reopens the source if the cursor is already past it. */
   async *cellsOf(prefix: Buffer): CellRuns {
     const partition = partitionOfKey(prefix, this.source.partitionBits)
     const { last } = this

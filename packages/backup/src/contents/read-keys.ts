@@ -21,7 +21,7 @@ import { CellKey, collectionPart } from './saved-key'
 import { readSessions, type Sessions } from './sessions'
 
 export interface KeysOptions {
-  /** Values that have expired by then are left out. */
+  /** Values that have expired by this time are left out. */
   readonly nowMs: number
   /** Default: 0. */
   readonly keyspaceId?: number | undefined
@@ -32,10 +32,10 @@ export interface KeysOptions {
 
 /**
  * Returns the keys that a scan would return, in the same order, including the keys of leases. It
- * makes one pass, but asks the source for each large collection separately. That is cheap for live
- * nodes, which filter the cells; for a saved backup use `readContents`. Only a collection above 16
- * MiB needs a scratch file. The lease records are read only if a key has an *inherited* fence: a
- * fencing token left by a former value of the key.
+ * makes one pass, plus one request to the source for each large collection. Such requests are cheap
+ * for live nodes, which filter the cells; for a saved backup use `readContents`. Only a collection
+ * above 16 MiB needs a scratch file. The lease records are read only if a key has an *inherited*
+ * fence: a fencing token left by a former value of the key.
  *
  * @throws CassioError as `readContents`.
  */
@@ -65,7 +65,7 @@ export async function* readKeys(
       fromPartition,
       withoutHidden: true,
     })) {
-      /** Runs of plain keys, separated by single cells: collection headers or inherited fences. */
+      /** Arrays of plain keys, and single cells that are collection headers or inherit a fence. */
       const found: (SavedKey[] | Buffer)[] = []
       const cells = page.cells.subarray(offsetAfter(page, afterKey, partitionBits))
       await visitLiveCells(cells, locks, (cell, at) => {
@@ -84,8 +84,8 @@ export async function* readKeys(
         }
         const isInherited = hasInheritedFence(each, 0)
         if (isInherited) sessions ??= await readSessions(source, keyspaceId, locks)
-        // `CellKey` lowers a fence that is in `avoided`, to detach the key from that lease. Only an
-        // inherited fence is lowered: a lease's own key must end with its lease.
+        // A fence ties a key to the lease with that token, so `CellKey` lowers a fence that is in
+        // `avoided`. Only inherited fences are lowered: a lease's own key must end with the lease.
         const avoided = isInherited ? sessions : undefined
         const place = placeOf(cellKey(each, 0))
         if (isHeaderCell(each, 0)) {

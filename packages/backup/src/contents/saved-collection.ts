@@ -22,15 +22,15 @@ export class DamagedCollection extends CassioError {}
 
 /**
  * Reads a large collection from its header and its element cells, with the same code as the nodes.
- * The header lists recent changes whose cells may not have been written yet; these override the
- * cells. The cells are read when they are first needed.
+ * The header lists recent changes whose cells may not have been written yet. Those changes override
+ * the cells. The cells are read when they are first needed.
  */
 export class SavedCollection {
   private readonly header: Header
   private readonly elements: Elements
   private loaded: Promise<void> | undefined
 
-  /** @param key With its 18-byte keyspace prefix. */
+  /** @param key The collection's key, with its 18-byte keyspace prefix. */
   constructor(
     private readonly key: Buffer,
     private readonly headerBytes: Buffer,
@@ -52,8 +52,8 @@ export class SavedCollection {
   async whole(): Promise<StoredValue | undefined> {
     if (this.bytes + this.count > DATA_TYPE_BYTES_MAX) return undefined
     await this.load()
-    // `this.bytes` omits a stream's consumer groups, so the page still needs a size limit. The
-    // limit is doubled, because the code that builds a page only estimates its size.
+    // Read all items as one page. `this.bytes` omits a stream's consumer groups, so the page still
+    // needs a size limit. That is doubled, because a page's size is only estimated.
     const { value, next } = this.page(undefined, Number.POSITIVE_INFINITY, 2 * DATA_TYPE_BYTES_MAX)
     if (next !== undefined) return undefined
     if (value === undefined) throw this.damaged('it has no elements')

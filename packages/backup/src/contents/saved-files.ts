@@ -8,27 +8,27 @@ import type { SavedFile } from './contents'
  * @see docs/internals/formats/files.md
  */
 
-/** The offset, in a key, of the letter for its kind. A file's hash or an upload id follows. */
+/** The offset of the letter that tells a key's kind. A file's hash or an upload id follows. */
 const LETTER_AT = FILE_KEY_PREFIX.length
 const UPLOAD_END = LETTER_AT + 1 + ID_BYTES
-const RECORD = 'f'.charCodeAt(0)
-const LIST = 'l'.charCodeAt(0)
-const COPY = 'b'.charCodeAt(0)
+const FILE_RECORD = 'f'.charCodeAt(0)
+const HASH_LIST = 'l'.charCodeAt(0)
+const BUCKET_COPY = 'b'.charCodeAt(0)
 const AFTER_ALL_LETTERS = Buffer.of(0xff)
 
 /**
- * Returns a key that sorts a file's cell by its upload, with the record last. Undefined for a cell
- * that no file needs: chunks, tails, records of uploads, SHA-1s, and retired copies.
+ * Returns a key that sorts a file's cell by its upload, with the file's record last. Undefined for
+ * other cells: chunks, partial chunks, upload records, SHA-1s, and retired bucket copies.
  */
 export function orderOfFileCell(cells: Buffer, at: number): Buffer | undefined {
   const key = cellKey(cells, at)
   const letter = key[LETTER_AT]
   const rest = key.subarray(LETTER_AT)
-  if (letter === RECORD) {
+  if (letter === FILE_RECORD) {
     const { upload } = decodeFile(cellValue(cells, at))
     return upload.length === 0 ? key : orderIn(upload, AFTER_ALL_LETTERS, rest)
   }
-  const isNeeded = letter === COPY ? key.length === UPLOAD_END : letter === LIST
+  const isNeeded = letter === BUCKET_COPY ? key.length === UPLOAD_END : letter === HASH_LIST
   return isNeeded && key.length >= UPLOAD_END ? orderIn(uploadIn(key), rest) : undefined
 }
 
@@ -38,10 +38,10 @@ export class UploadJoin {
   private lists: Buffer[] = []
   private copy: Buffer | undefined
 
-  /** @returns the file, if the cell is its record. */
+  /** @returns the assembled file if `cell` is a file's record, and otherwise undefined. */
   add(cell: Buffer): SavedFile | undefined {
     const [key, value] = [cellKey(cell, 0), cellValue(cell, 0)]
-    const record = key[LETTER_AT] === RECORD ? decodeFile(value) : undefined
+    const record = key[LETTER_AT] === FILE_RECORD ? decodeFile(value) : undefined
     const upload = record?.upload ?? uploadIn(key)
     if (this.upload?.equals(upload) !== true) {
       this.upload = upload
@@ -51,7 +51,7 @@ export class UploadJoin {
     if (record !== undefined) {
       return { sha256: key.subarray(LETTER_AT + 1), record, lists: this.lists, copy: this.copy }
     }
-    if (key[LETTER_AT] === LIST) this.lists.push(value)
+    if (key[LETTER_AT] === HASH_LIST) this.lists.push(value)
     else this.copy = value
     return undefined
   }
@@ -61,7 +61,7 @@ function uploadIn(key: Buffer): Buffer {
   return key.subarray(LETTER_AT + 1, UPLOAD_END)
 }
 
-/** Builds a key that names its partition, so that all cells of an upload sort together. */
+/** Builds a sort key whose partition depends only on the upload, so its cells sort together. */
 function orderIn(upload: Buffer, ...rest: Buffer[]): Buffer {
   return colocatedKey(upload.readUInt32BE(ID_BYTES - 4), Buffer.concat([upload, ...rest]))
 }

@@ -24,10 +24,10 @@ import type { Sessions } from './sessions'
 const KINDS = Object.keys(ValueKind) as StoredKind[]
 
 /**
- * A key may still carry the fence (fencing token) of a lease that wrote an earlier value. Restored
- * with that fence, the key would belong to the lease, and end with it. So the fence is lowered by
- * one. Leases have even fences, so the odd result belongs to no lease, and still refuses all
- * earlier leases.
+ * A key may still carry the fence (fencing token) of a lease that wrote an earlier value. If it
+ * were restored with that fence, the key would end with the lease. So the fence is lowered by one.
+ * Leases have even fences, so the odd result belongs to no lease, and still refuses all earlier
+ * leases.
  */
 function fenceToWrite(fence: string, sessions: Sessions | undefined): bigint {
   return BigInt(`0x${fence}`) - (sessions?.has(fence) ? 1n : 0n)
@@ -55,7 +55,7 @@ class CellFacts implements KeyFacts {
 
   get stamp(): string {
     const [cells, at] = [this.#cells, this.#at]
-    // An atomic operation stores the stamp of the last change in a record at the cell's end.
+    // A cell written by an atomic operation ends with a record that has its last change's stamp.
     const recordAt = at + cellSize(cells, at) - cellRecordBytes(cells, at)
     return formatStamp(cells, isSerial(cells, at) ? recordAt : at + CELL_STAMP_AT)
   }

@@ -11,7 +11,7 @@ import type { CellSource } from '../cells/cell-source'
 import type { LockResolver } from '../cells/lock-resolver'
 import { hasPrefix, visitLiveCells } from './live-cells'
 
-/** A session is one holding of a lease. Maps its fencing token (hex) to its keys (latin1). */
+/** The keys (latin1) of each session, one holding of a lease, by its fencing token (hex). */
 export type Sessions = Map<string, Set<string>>
 
 export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.from('r')])
@@ -19,13 +19,13 @@ export const LEASE_RECORDS: Buffer = Buffer.concat([LEASE_KEY_PREFIX, Buffer.fro
 export function addSessions(sessions: Sessions, record: Buffer): void {
   try {
     for (const session of decodeLeaseRecord(record)) {
-      // Two leases that were taken in the same millisecond may have the same fence.
+      // Two leases that were taken in the same millisecond may have the same fencing token.
       const keys = sessions.get(session.fence) ?? new KeySet()
       for (const key of keysOfSession(session)) keys.add(key.toString('latin1'))
       sessions.set(session.fence, keys)
     }
   } catch (error) {
-    // Skip a corrupt record. The nodes cannot end its lease either, so its keys are restored.
+    // Skip a corrupt record. Nodes cannot end that lease either, so the lease's keys are restored.
     if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
   }
 }

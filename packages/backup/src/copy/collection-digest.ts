@@ -13,7 +13,7 @@ const ID_BYTES = 16
 
 /**
  * A checksum of a collection's items, so that two collections can be compared in constant memory.
- * It does not depend on where pages end, nor on the order of the items, except for a list. Pure.
+ * The items are added in pages. Page boundaries do not matter, and order only in a list. Pure.
  *
  * For a stream it also covers the last id, groups, consumers and pending entries, without times.
  */
@@ -34,7 +34,7 @@ export class CollectionDigest {
     const end = items.count - groupsIn(items)
     for (let i = type === DataType.stream ? 1 : 0; i < end; i += step) {
       const hash = keyHash(page, items.startOf(i), items.startOf(i + step))
-      // The salt is the first item's size: it tells the field 'ab' = 'c' from 'a' = 'bc'.
+      // Salting with the field name's size tells the hash entry 'ab' = 'c' from 'a' = 'bc'.
       this.mixIn(hash, type === DataType.list ? this.count : items.sizeOf(i, i + 1))
       this.count += 1
     }
@@ -51,7 +51,7 @@ export class CollectionDigest {
     )
   }
 
-  /** Such as 'a list of 1,200 elements'. */
+  /** Describes the collection, such as 'a list of 1,200 elements'. */
   get text(): string {
     const { type, count } = this
     return type === 0

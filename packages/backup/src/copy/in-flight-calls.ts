@@ -7,7 +7,7 @@ import { KeyMap } from '@cassiopeia/protocol'
  * garbage collectors of client and node. Measured with `npm run bench:transfer`.
  */
 const CALLS_MAX = 2_048
-/** The most bytes of keys and values in concurrent calls. The last call may exceed it. */
+/** No call starts once the keys and values of the calls in progress have this size. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 interface Call {

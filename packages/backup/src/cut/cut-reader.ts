@@ -10,7 +10,7 @@ import { type MergedPage, mergeRuns, PageCollector } from './merge-runs'
 import type { PinnedNodes } from './pinned-nodes'
 import { ReplicaCursor } from './replica-cursor'
 
-/** The memory budget of one `read`. It is split among the nodes, with two pages for each. */
+/** The memory budget of one `CutReader.read`. It is split among the nodes, two pages each. */
 const READ_BYTES = 32 * 1024 * 1024
 const PAGE_BYTES_MAX = 1024 * 1024
 const PAGE_BYTES_MIN = 32 * 1024
@@ -18,7 +18,7 @@ const PAGE_BYTES_MIN = 32 * 1024
 export interface CutReaderParts {
   readonly nodes: PinnedNodes
   readonly fetch: (address: string, call: Omit<CutPageParams, 'id'>) => Promise<PackedPage>
-  /** Waits before another attempt. @throws if the cut is closed meanwhile. */
+  /** Waits before another attempt. @throws if the cut (the snapshot) is closed meanwhile. */
   readonly pause: (earlierFailures: number) => Promise<void>
 }
 
@@ -39,9 +39,9 @@ class NodeFailure extends Error {
 }
 
 /**
- * Reads a cut (a snapshot of all nodes' stores). Each node sends the partitions for which it was
- * chosen, in order, and the reader merges them. If a node fails, the reader chooses other nodes,
- * and continues after its last page. Switching is safe, because each key is read independently.
+ * Reads a cut (a snapshot of all nodes' stores). The reader chooses nodes for each partition, and
+ * merges the cells that they send. If a node fails, the reader chooses other nodes, and continues
+ * after the last merged page. Switching is safe, because each key is read independently.
  */
 export class CutReader {
   constructor(private readonly parts: CutReaderParts) {}
@@ -113,9 +113,10 @@ export class CutReader {
       nodes.onAnswer(node)
       return page
     } catch (error) {
-      // A refused login or an abort is not the node's fault: other nodes would give it too.
-      const isOfNode = error instanceof CassioError && !isOfKind(error.code, 'access', 'aborted')
-      throw isOfNode ? new NodeFailure(node, error) : error
+      // A refused login or an abort is not the node's fault: any other node would fail too.
+      const isNodesFault =
+        error instanceof CassioError && !isOfKind(error.code, 'access', 'aborted')
+      throw isNodesFault ? new NodeFailure(node, error) : error
     }
   }
 }

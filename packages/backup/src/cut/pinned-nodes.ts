@@ -1,6 +1,6 @@
 import { CassioError, type CutNode, type NodeCause, type ReadGroup } from '@cassiopeia/protocol'
 
-/** A node is given up after this many failed calls in a row. */
+/** A node is given up (no longer read from) after this many failed calls in a row. */
 export const FAILURES_MAX = 8
 /** This many partitions in a row are read from the same nodes, which saves them seeks. */
 const SAME_NODES_PARTITIONS = 16
@@ -54,8 +54,8 @@ export class PinnedNodes {
     const before = this.failures[node]!
     if (before >= FAILURES_MAX) return 0
     // A node whose snapshot is gone or damaged is given up immediately.
-    const hasLostPin = code === 'CASSIO_REFUSED' || code === 'CASSIO_CORRUPT'
-    this.failures[node] = hasLostPin ? FAILURES_MAX : before + 1
+    const hasLostSnapshot = code === 'CASSIO_REFUSED' || code === 'CASSIO_CORRUPT'
+    this.failures[node] = hasLostSnapshot ? FAILURES_MAX : before + 1
     this.causes.set(node, { node: this.all[node]!.address, code, message })
     return this.failures[node] === FAILURES_MAX ? 0 : before
   }

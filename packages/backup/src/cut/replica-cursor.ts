@@ -22,7 +22,7 @@ export class ReplicaCursor implements CellRun {
   end = 0
   partition = 0
   private ends = NOTHING
-  /** The next pair's offset in `ends`, which has a (partition, end offset) pair per partition. */
+  /** The read position in `ends`, which lists the page's (partition, end offset) pairs. */
   private endsAt = 0
   /** No later page has cells of the partitions below this one. */
   private completeBelow = 0
@@ -74,7 +74,7 @@ export class ReplicaCursor implements CellRun {
   private readAhead(afterKey: Buffer | undefined): void {
     const { partitions, first } = this
     this.next = this.fetch(partitions.slice(first, first + PARTITIONS_PER_CALL), afterKey)
-    // The reader may have gone before it needs this page.
+    // The page may never be loaded, so avoid an unhandled rejection.
     this.next.catch(() => {})
   }
 }

@@ -22,8 +22,8 @@ export async function forEach<Item>(
 }
 
 /**
- * A full backup and its increments (each a *point*), with their manifests. An increment names its
- * parent. That is usually the previous point, but two increments may have the same parent.
+ * A full backup and its increments, with their manifests. Each of these backups is a *point*. An
+ * increment names its parent: usually the previous point, but two increments may share a parent.
  */
 export class Chain {
   private constructor(
@@ -90,7 +90,7 @@ export async function filesOf(
   return files
 }
 
-/** Adds the files of a later point. If that point failed to copy a file, the old copy stays. */
+/** Adds a later point's files. If that point failed to copy a file, the earlier copy stays. */
 export function addFiles(files: Map<string, SavedFile>, later: readonly SavedFile[]): void {
   for (const file of later) {
     if (isSaved(file) || files.get(file.upload)?.sha256 !== file.sha256) {

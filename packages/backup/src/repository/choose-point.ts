@@ -4,11 +4,11 @@ import { type PointName, parseLineName, parsePointName } from './names'
 import type { Repository } from './repository'
 
 export interface PointChoice {
-  /** Chooses a line (one cluster's backups) if there are several. See `matchingLines`. */
+  /** Chooses among several lines (a line is one cluster's backups). See `matchingLines`. */
   readonly cluster?: string | undefined
   /** Chooses the last point (backup) taken at this time or earlier. Default: the latest. */
   readonly atMs?: number | undefined
-  /** LINE/CHAIN/POINT, in place of the other fields. */
+  /** A point's full name, LINE/CHAIN/POINT. If it is set, the other fields are ignored. */
   readonly name?: string | undefined
 }
 
@@ -73,7 +73,7 @@ export function labelOf(line: string, all: readonly string[], digits?: number): 
   return clusterId.slice(0, digits) + (isAlone && number === 1 ? '' : `.${number}`)
 }
 
-/** Only an unfinished restore asks for a point by its name. */
+/** The error's advice assumes an unfinished restore: nothing else asks for a point by name. */
 async function pointByName(repository: Repository, name: string): Promise<PointName> {
   const point = parsePointName(name)
   const listing = point && (await repository.listChain(point.chain))

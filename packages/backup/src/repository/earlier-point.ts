@@ -14,8 +14,8 @@ import type { Repository } from './repository'
 const DATED_POINTS_MAX = 1_440
 
 /**
- * Returns the last point before `before`, in the same line, that has all its objects.
- * @param without The name of an object that is known to be corrupt.
+ * Returns the last point before `before`, in the same line, that has all its bucket objects.
+ * @param without Skips the point that has this object, which is known to be corrupt.
  */
 export async function lastIntactPoint(
   repository: Repository,
@@ -37,9 +37,9 @@ export async function lastIntactPoint(
 }
 
 /**
- * Returns the last point that was taken up to `atMs` by both the cluster's clock and that of the
- * backup process (the runner). The cluster's clock alone may be wrong: a single node has no others
- * to confirm it, and two nodes that disagree cannot tell which is right.
+ * Returns the last point that was taken by `atMs` according to two clocks: the cluster's, and that
+ * of the backup process (the runner). The cluster's clock alone may be wrong: a single node has no
+ * others to confirm its time, and two nodes that disagree cannot tell which is right.
  */
 export async function lastPointByBothClocks(
   repository: Repository,
@@ -55,7 +55,7 @@ export async function lastPointByBothClocks(
   return undefined
 }
 
-/** When the point was taken by the runner's clock, as far as its manifest says. */
+/** When the point was taken, according to the runner's clock as recorded in the manifest. */
 export async function runnerTimeOf(repository: Repository, point: PointName): Promise<number> {
   const manifest = await repository.manifest(point.name).catch(undefinedIfUnreadable)
   return point.takenAtMs - (manifest?.clockAheadMs ?? 0)

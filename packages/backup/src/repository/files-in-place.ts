@@ -21,7 +21,7 @@ import { isSaved, type SavedFile } from './saved-files'
 
 export interface InPlaceReport {
   readonly count: number
-  /** How many of the files lack objects. */
+  /** How many of the files have lost objects from the bucket. */
   readonly gone: number
   /** Why the bucket could not be listed. `gone` may then be too low. */
   readonly problem?: CassioError | undefined
@@ -37,7 +37,7 @@ export class InPlaceCheck {
     private readonly signal?: AbortSignal,
   ) {}
 
-  /** @param copies For each file, the record of its objects; undefined if the backup has none. */
+  /** @param copies Each file's encoded `CopyRecord`; undefined if the backup lacks the record. */
   async check(copies: readonly (Buffer | undefined)[]): Promise<InPlaceReport> {
     let gone = 0
     let problem: CassioError | undefined

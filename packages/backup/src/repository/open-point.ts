@@ -62,7 +62,7 @@ export async function openPoint(
   }
 }
 
-/** Returns the index of the last point that has all cells of a keyspace. */
+/** Returns the index of the last point that saved the keyspace in full, not as an increment. */
 function lastWhole(id: number, manifests: readonly Manifest[], name: string): number {
   for (let at = manifests.length - 1; at >= 0; at -= 1) {
     const saved = manifests[at]!.keyspaces?.find((each) => each.id === id)
@@ -72,7 +72,7 @@ function lastWhole(id: number, manifests: readonly Manifest[], name: string): nu
   throw damaged(manifestName(name), 'continues a keyspace that its chain lacks')
 }
 
-/** The cells of one point in the keyspaces with these ids, without those of earlier points. */
+/** The cells that one point itself saved in these keyspaces, without those of earlier points. */
 function cellsOf(
   repository: Repository,
   { name, manifest }: Point,

@@ -6,11 +6,11 @@ import type { Repository } from './repository'
 /**
  * Keeps retention (`--keep`) from deleting a chain of backups that is being restored. The restore
  * and the backup job may run in different clusters, so they can communicate only through the
- * repository. The restore stores a mark in the chain's folder: an empty object whose name has the
- * time.
+ * repository. The restore stores a *mark* in the chain's folder: an empty object whose name says
+ * when it was written.
  */
 
-/** A mark outlasts its reader for this long, so that an interrupted restore can be continued. */
+/** A mark stays valid this long after it is written, so that an interrupted restore can resume. */
 export const MARK_LIFE_MS = 24 * 3_600_000
 const RENEW_EVERY_MS = 3_600_000
 /** The timeout for writing or deleting a mark, so that the bucket cannot stall a restore. */
@@ -50,7 +50,7 @@ export class ReaderMark {
     this.timer?.cancel()
   }
 
-  /** It may be called twice, and never rejects. */
+  /** Deletes the mark. It may be called twice, and never rejects. */
   async remove(): Promise<void> {
     this.leave()
     await this.writing

@@ -7,9 +7,9 @@ import type { Repository } from './repository'
 import type { WholeObject } from './seal'
 
 /**
- * Large files are saved outside the chains of backups. Each is split into objects called
- * *segments*, which are stored under the id of the file's upload. In each point (backup), the
- * stream `uploads` lists the segments of the files that the point adds.
+ * Large files are saved outside the chains of backups. Each file is split into objects called
+ * *segments*, which are stored under the id of the file's upload. Each point (backup) has a list,
+ * named `uploads`, of the files that the point adds and of their segments.
  *
  * @see docs/internals/formats/backup.md
  */
@@ -32,9 +32,9 @@ export interface SavedFile extends FileContent {
   readonly isInPlace: boolean
 }
 
+/** The random id in the name of a segment's object, and the object's size in the bucket. */
 export type Segment = readonly [copy: string, sealedBytes: number]
 
-/** Whether the file's content can be read. */
 export function isSaved({ segments, isInPlace }: SavedFile): boolean {
   return segments.length > 0 || isInPlace
 }
@@ -44,7 +44,7 @@ export function segmentBytesOf({ chunkBytes }: FileContent): number {
   return Math.max(1, Math.floor(SEGMENT_BYTES_MAX / chunkBytes)) * chunkBytes
 }
 
-/** Names a segment's object, and binds it to the file's hash: clients may reuse upload ids. */
+/** Identifies a segment's object. Includes the file's hash, since clients may reuse upload ids. */
 export function segmentObject(
   line: string,
   { upload, sha256, chunkBytes }: FileContent,

@@ -14,8 +14,8 @@ export interface SavedPoint extends CellSource, Moment, Pick<Manifest, 'clockAhe
   /** The part of `bytes` that is in large files. */
   readonly fileBytes: number
   /**
-   * The lowest `valueBytesMax` with which nodes accept all saved values. Collection headers, data
-   * types within their own limit, and the keys of files do not count.
+   * The lowest setting `valueBytesMax` with which nodes accept all saved values. This ignores
+   * collection headers, data types within their own size limit, and the keys that store files.
    */
   readonly valueBytesMax: number
   /**

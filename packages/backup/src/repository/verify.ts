@@ -34,8 +34,8 @@ export interface CheckOptions {
 }
 
 /**
- * Checks each point (backup) of a line, oldest first, and yields it with its problem, if any. A
- * point that retention deletes meanwhile is left out.
+ * Checks each point of a line (one cluster's backups), oldest first, and yields it with its
+ * problem, if any. A point that retention deletes meanwhile is left out.
  * @throws CassioError the bucket's errors.
  */
 export async function* checkPoints(
@@ -81,7 +81,7 @@ class PointReader {
     private readonly onRead: (bytes: number) => void,
   ) {}
 
-  /** Checks that a point's segments exist. The listing is cached, so it lacks any newer ones. */
+  /** Checks that a point's segments exist. Segments are listed once, so newer ones are missed. */
   async findSegments({ name, line, manifest }: Point): Promise<void> {
     for await (const file of readSavedFiles(this.repository, name, manifest)) {
       this.segments ??= await this.repository.listSegments(line)

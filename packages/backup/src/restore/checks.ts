@@ -9,7 +9,7 @@ import type { SavedPoint } from '../repository/saved-point'
 import type { RestoredKeyspaces } from './restored-keyspaces'
 import { accessOf } from './saved-users'
 
-/** The checks before a restore writes anything. Pure. */
+/** Checks that run before a restore writes anything. Pure. */
 
 const MIB = 1024 * 1024
 

@@ -13,8 +13,8 @@ const PARTIAL_KEPT_MS = 3_600_000
 /**
  * How long the saved position of an interrupted full restore is trusted. After that, programs may
  * be using the cluster, so the restore starts over and compares everything. With `--once`, such a
- * late run is refused if the cluster has data. An automated job retries within minutes, so the run
- * must be a new job, as after an upgrade, and a job cannot ask the user.
+ * late run is refused if the cluster has data. An automated job retries within minutes, so a late
+ * run is a new job (after an upgrade, for example), which cannot ask the user what to do.
  */
 const FULL_KEPT_MS = 2 * 3_600_000
 
@@ -36,7 +36,7 @@ export type Start =
   /** Resumes the recorded restore, but reads its backup again from the beginning. */
   | { readonly do: 'repeat'; readonly record: RestoreRecord }
   | { readonly do: 'begin' }
-  /** Begins without a record: the cluster has one for partial restores, and it is in use. */
+  /** Begins unrecorded: the cluster records only one partial restore, and another is running. */
   | { readonly do: 'begin-unrecorded' }
 
 /**

@@ -26,12 +26,12 @@ export interface ReplicaFit {
 
 /**
  * Gives each keyspace its saved replication, or else the nearest that the cluster can have. A
- * *home* is a datacenter whose replicas decide on QUORUM.
+ * *home* is a datacenter whose replicas count for the consistency level QUORUM.
  *
  * - There are never more replicas than nodes.
  * - In a cluster without datacenters, a keyspace gets as many replicas as its largest home had.
- * - A saved datacenter that the cluster lacks is mapped to one that the backup does not name. Homes
- *   are mapped first. If none is left, the saved datacenter is dropped.
+ * - A saved datacenter that the cluster lacks is mapped to an unused datacenter of the cluster.
+ *   Homes are mapped first. If no unused datacenter is left, the saved one is dropped.
  */
 export function fitReplicas(
   keyspaces: readonly Saved[],
@@ -123,7 +123,7 @@ function savedNames(saved: readonly Saved[]): string[] {
   return homesFirst(saved.flatMap(({ scheme = [] }) => scheme))
 }
 
-/** The datacenters that are a home most often come first. */
+/** Returns the datacenters' names, sorted by how often each is a home, most often first. */
 function homesFirst(parts: Scheme): string[] {
   const homes = (name: string) => parts.filter((at) => at.isHome && at.datacenter === name).length
   const names = [...new Set(parts.map(({ datacenter }) => datacenter))].sort()

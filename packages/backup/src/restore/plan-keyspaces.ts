@@ -74,7 +74,7 @@ function hasOnly(name: string): CassioError {
   })
 }
 
-/** Returns the options that create a keyspace, without its quota. */
+/** Returns the options to create a keyspace as it was saved, but without its quota. */
 export function creationOf(
   { saved }: Route,
   replicas: Replicas | undefined,

@@ -10,7 +10,7 @@ import type { RestoredKeyspaces } from './restored-keyspaces'
 import type { SavedNames } from './saved-names'
 import { onlyRestored, type Target } from './target'
 
-/** Concurrent file deletions. Few, as each needs transactions and deletes chunks in parallel. */
+/** The most concurrent file deletions. Each needs transactions and deletes chunks in parallel. */
 const FILE_REMOVALS_MAX = 16
 
 export interface PassParts {
@@ -20,15 +20,15 @@ export interface PassParts {
   readonly prefix: Buffer
   readonly keyspaces: RestoredKeyspaces
   readonly withFiles: boolean
-  /** Keys that have expired by then are left out. */
+  /** Keys that have expired by this time are left out. */
   readonly nowMs: number
   /** Where the pass begins. */
   readonly start: Position
-  /** The backup's keys and files. Set if the cluster's other keys and files are to be deleted. */
+  /** The names of the backup's keys and files. If set, the pass deletes any others. */
   readonly names: SavedNames | undefined
 }
 
-/** One pass over a backup: writes what differs, then deletes the rest. A dry pass only counts. */
+/** One pass over a backup: writes what differs, deletes extra keys. A dry pass only counts. */
 export class RestorePass {
   readonly changes: Changes = noChanges()
   private readonly writer: ContentsWriter
@@ -57,7 +57,7 @@ export class RestorePass {
     const [first, ...others] = keyspaces.all.keys()
     const keyspaceId = others.length === 0 ? first : undefined
     const options = { nowMs, prefix, keyspaceId, withoutFiles: !withFiles }
-    // The dry pass collects `names` for the real pass too. It needs all, even when resuming.
+    // The dry pass collects `names` for the real pass. A resumed pass needs the earlier names too.
     const collecting = mode.isDry ? names : undefined
     const { after } = start
     if (collecting !== undefined && after !== undefined) {

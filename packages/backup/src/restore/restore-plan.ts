@@ -5,14 +5,14 @@ import type { ReplicaFit } from './fit-replicas'
 import type { LineFacts } from './propose-line'
 
 /**
- * The questions that a restore has for its user. Each gets a proposed answer, with which the
- * planning goes on, so that the user decides only once. Pure.
+ * The questions that a restore has for its user. For each question, planning proposes an answer and
+ * goes on with it, so that the user can decide on all of them together. Pure.
  */
 
 export type Proposal =
   /** The repository has several lines. A line is the series of one cluster's backups. */
   | { readonly about: 'line'; readonly lines: readonly LineFacts[]; readonly proposed: LineFacts }
-  /** By the backup process's clock, the chosen point (backup) is from after the requested time. */
+  /** The chosen point (backup) is later than the requested time by the backup process's clock. */
   | {
       readonly about: 'time'
       readonly doubted: PointName
@@ -28,7 +28,7 @@ export type Proposal =
     }
   /** The point lacks keyspaces that earlier points have. The proposal is to restore the rest. */
   | { readonly about: 'lacking'; readonly keyspaces: readonly LackingKeyspace[] }
-  /** The cluster cannot have the saved replicas of these keyspaces. */
+  /** The cluster cannot replicate these keyspaces as the backup's settings say. */
   | { readonly about: 'replicas'; readonly fits: readonly ReplicaFit[] }
 
 /** A point, with the value of `--cluster` that chooses its line. */

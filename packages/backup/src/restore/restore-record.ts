@@ -32,7 +32,7 @@ export function formatPosition(position: Position): string {
   const { restoreId, isBlind, fileBytes, after = null, keyspaces, gaps } = position
   const rest = [after, keyspaces?.ids ?? null, keyspaces?.created ?? null, gaps || null]
   while (rest.at(-1) === null) rest.pop()
-  // Version 0.4.0 does not accept null for the list `created`.
+  // Version 0.4.0 does not accept null for the list `keyspaces.created`, so write [].
   if (rest.length > 2) rest[2] ??= []
   return JSON.stringify([restoreId, isBlind, fileBytes, ...rest])
 }
@@ -66,9 +66,9 @@ export function sendReport(target: Target, report: RestoreReport): Promise<Resto
 }
 
 /**
- * Saves the progress of one run of a restore in the cluster map. A failed report only means that
- * the next run repeats some work. A refused report ends this run, because another run has taken
- * over.
+ * Reports the progress of one run of a restore to the cluster, which saves it in the cluster map.
+ * If a report gets lost, the next run only repeats some work. If the cluster refuses a report,
+ * another run has taken over, so this run ends.
  */
 export class ProgressReporter {
   private timer: Timer | undefined
@@ -90,7 +90,7 @@ export class ProgressReporter {
     const { target, run } = this
     const { position, done } = this.read()
     const text = formatPosition(position)
-    // A position contains a key, which may be too long for the map. Then keep the previous one.
+    // A position contains a key, so it may be too long to save. If so, resend the previous one.
     if (text.length <= BACKUP_TEXT_LENGTH_MAX) this.position = text
     const report: RestoreReport = { action: 'progress', run, done, position: this.position }
     try {

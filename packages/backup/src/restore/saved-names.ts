@@ -9,9 +9,8 @@ import type { ContentPart, KeyFacts } from '../contents/contents'
 const NO_VALUE = Buffer.alloc(0)
 
 /**
- * The keys of a backup, including those of its files' records. They are sorted on disk into the
- * target cluster's scan order. A merge with a scan of that cluster then finds the keys that the
- * backup lacks.
+ * Finds the keys that a cluster has and a backup lacks. The backup's keys, including those of file
+ * records, are sorted on disk into the target cluster's scan order, and then merged with a scan.
  */
 export class SavedNames {
   private readonly sorter: CellSorter

@@ -39,8 +39,8 @@ export async function countUsers(
 
 /**
  * Restores all users of the backup in one change of the cluster map. It removes no user.
- * @param idOf Returns the id that a saved keyspace has now. Grants in keyspaces without one are
- * left out, since their saved ids may mean other keyspaces in this cluster.
+ * @param idOf Returns the id that a saved keyspace has now. If it returns undefined, grants in that
+ * keyspace are left out, since the saved id may mean another keyspace in this cluster.
  */
 export async function restoreUsers(
   target: Target,

@@ -6,7 +6,7 @@ import { type Control, controlOf } from '../common/control'
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
 export interface TargetOptions extends CallOptions {
-  /** Waits only for the home datacenters, whose replicas decide on QUORUM. */
+  /** Waits only for the home datacenters: those whose replicas count for the level QUORUM. */
   readonly isHomeOnly?: boolean | undefined
 }
 
@@ -41,12 +41,12 @@ export class Target {
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
-    // Reset the retry timer: time spent reading the backup or asking the user is no failure.
+    // Restart the time limit for retries, so that the time since the last call does not count.
     this.retryPolicy.succeeded()
     return this.retryPolicy.run(call)
   }
 
-  /** Ends all calls. The first reason is the one that `failure` returns. */
+  /** Aborts all calls. `failure` will return the first `reason` that was given here. */
   end(reason?: unknown): void {
     this.retryPolicy.stop()
     this.ending.abort(reason ?? null)
@@ -69,8 +69,9 @@ export class Target {
   }
 
   /**
-   * Returns the time against which expiry is judged: the earlier of ours and the cluster's. With a
-   * clock that is ahead, a restore would leave out keys that have not expired, and delete them.
+   * Returns the time for judging expiry: the earlier of our clock and the cluster's. If the time
+   * were ahead, a restore would leave out keys that have not expired, and delete them from the
+   * cluster.
    */
   async passedMs(): Promise<number> {
     return Math.min(await this.retried(() => this.stampTimeMs()), this.ports.clock.wallMs())

@@ -8,7 +8,7 @@ import { type RestoreOptions, restore } from './restore'
 
 export interface TestOptions
   extends Pick<RestoreOptions, 'ports' | 'scratch' | 'signal' | 'onPass' | 'ignoresSpace'> {
-  /** Checks the files that were left in the cluster's bucket. Without it they are only counted. */
+  /** Checks the files that the backup left in the cluster's bucket. Default: only count them. */
   readonly inPlace?: InPlaceCheck | undefined
 }
 
@@ -18,7 +18,7 @@ export interface TestResult {
   readonly restored: Changes
   /** What a second restore would change. */
   readonly compared: Changes
-  /** The keys, files, users and keyspaces that are missing, different or surplus. */
+  /** How many keys, files, users and keyspaces are missing, different or surplus. */
   readonly differences: number
   readonly inPlace: InPlaceReport
   readonly restoreMs: number

@@ -29,14 +29,14 @@ const SHA256_BYTES = 32
 export class CellSurvey {
   cellCount = 0
   cellBytes = 0
-  /** See `SavedPoint.valueBytesMax`. */
+  /** The limit on value size that these cells need. See `SavedPoint.valueBytesMax`. */
   valueBytesMax = 0
   /** The large files, by the id of their upload. */
   readonly files: Map<string, FileContent> = new Map()
-  /** By upload id: each version of the record of a file's bucket copy. Undefined: a delete. */
+  /** By upload id: all versions of the record of a file's bucket copy. Undefined is a delete. */
   readonly copies: Map<string, (CopyRecord | undefined)[]> = new Map()
 
-  /** Whether the cluster's own bucket has the file, however open transactions end. */
+  /** Whether the file is in the cluster's own bucket, no matter how open transactions end. */
   isInBucket(file: FileContent): boolean {
     const [upload, sha256] = [Buffer.from(file.upload, 'hex'), Buffer.from(file.sha256, 'hex')]
     const hasFile = (copy: CopyRecord | undefined) =>
@@ -92,7 +92,7 @@ export class CellSurvey {
   }
 }
 
-/** Ignores a damaged record: it is still saved as it is, but no content is copied for it. */
+/** Returns undefined for a damaged record. The backup saves it, but copies no content for it. */
 function decodedOrUndefined<Decoded>(
   decode: (value: Buffer) => Decoded,
   value: Buffer,

@@ -9,12 +9,12 @@ import { type ReportedBackup, reportBackup } from '../state/backup-state'
 import { hasNoted, letExpire, note } from './history'
 import type { LiveCluster, RunLock } from './live-cluster'
 
-/** The time to live of the lock that allows one backup at a time. A successor waits this long. */
+/** The TTL of the lock that allows one backup at a time. A dead holder blocks others this long. */
 const LOCK_TTL_MS = 30_000
 
 /** The `LiveCluster` that backups reach through an SDK client. It needs the grant `backup`. */
 export class ClientCluster implements LiveCluster {
-  /** The highest feature level that any node has reported. It never falls within a cluster. */
+  /** The highest feature level that any node has reported. A cluster's level never falls. */
   private known = { clusterId: '', featureLevel: 0 }
 
   constructor(
@@ -25,7 +25,7 @@ export class ClientCluster implements LiveCluster {
   async connect(keyspace?: string): Promise<string> {
     await this.client.connect()
     if (keyspace !== undefined) await this.client.keyspace(keyspace).check()
-    // Ask a node: until its next refresh, the client's map may be that of a lost cluster.
+    // Ask a node: the client's cached map may still describe a cluster that has been replaced.
     const { clusterId, featureLevel = 0 } = await this.client.status()
     this.learn(clusterId, featureLevel)
     if (clusterId !== '') return clusterId
@@ -33,8 +33,8 @@ export class ClientCluster implements LiveCluster {
   }
 
   /**
-   * The lock is a lease, because a restore does not bring leases back. Taking a lease displaces its
-   * holder: if two backup processes find it free at the same time, the later one goes on.
+   * Takes the lock for `address`, if it is free. The lock is a lease, so no restore brings it back.
+   * Taking a lease displaces its holder: if two processes both find it free, the later one wins.
    */
   async tryLock(address: string, stop?: AbortSignal): Promise<RunLock | undefined> {
     const { client } = this
@@ -82,7 +82,7 @@ export class ClientCluster implements LiveCluster {
     return this.hasHistory && this.patiently(() => hasNoted(this.client, point))
   }
 
-  /** Records a point (backup) in the cluster's own data. @returns false if it cannot. */
+  /** Notes a point (backup) in the cluster's own data. @returns false if it cannot. */
   async note(point: PointName): Promise<boolean> {
     if (!this.hasHistory) return false
     const attempt = () =>

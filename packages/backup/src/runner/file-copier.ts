@@ -13,7 +13,7 @@ import {
 import type { LiveCluster } from './live-cluster'
 import type { NoContent, PinnedFiles } from './pinned-files'
 
-/** A file of this size or more takes up to 32 MiB to copy, so `LARGE_COPIES_MAX` applies. */
+/** A file of this size or more takes up to 32 MiB of memory to copy, so such copies are limited. */
 const LARGE_BYTES = 1024 * 1024
 const LARGE_COPIES_MAX = 4
 
@@ -24,8 +24,8 @@ class UnreadableFile extends Error {
 }
 
 /**
- * Copies large files from the cluster to the repository, in parts called segments. It first reads
- * the segments of earlier runs, even interrupted ones, and copies only missing or unreadable ones.
+ * Copies large files from the cluster to the repository, in parts called segments. A segment that
+ * an earlier run has saved, even an interrupted run, is reused if it can still be read.
  */
 export class FileCopier {
   copiedBytes = 0
@@ -82,8 +82,8 @@ export class FileCopier {
         await this.repository.readObject(segmentObject(this.line, file, number, segment[0]))
         return segment
       } catch (error) {
-        // The copy may be archived, or encrypted with a key that the server has retired. If the
-        // bucket refuses more than this object, the new copy fails and says why.
+        // The copy may be archived, or encrypted with a retired key, so a refusal only skips it. If
+        // the bucket refuses every request, writing the new copy fails and says why.
         const isRefused = error instanceof CassioError && error.code === 'CASSIO_BUCKET_REFUSED'
         if (!isRefused && !isUnreadable(error)) throw error
       }
@@ -102,8 +102,8 @@ export class FileCopier {
 
   /**
    * Reads a range of a file from the live cluster, or else from the backup's snapshot. A live read
-   * needs only one replica, reaches the nodes' bucket, and works after the snapshot is gone. It
-   * finds the file by SHA-256, so a later upload of the same content serves too.
+   * needs only one replica, also finds content in the nodes' bucket, and works after the snapshot
+   * is gone. It finds the file by SHA-256, so a later upload of the same content serves too.
    */
   private async read(file: FileContent, start: number, end: number): Promise<Buffer> {
     const live = await this.readLive(file, start, end)

@@ -4,17 +4,17 @@ import type { PointName } from '../repository/names'
 
 /**
  * Notes each point (backup) in the cluster's own data, so that a cluster recognizes its backups:
- * see `lineage.ts`. Each chain (a full backup with its increments) has a key. Its value lists the
- * ids of the chain's last points. An id is the random suffix of a point's name. Each call makes one
- * attempt, and may be repeated.
+ * see `lineage.ts`. Each chain (a full backup with its increments) has a key, whose value lists the
+ * ids of the chain's last points. An id is the random suffix of a point's name. The functions here
+ * do not retry, but may safely be called again.
  *
  * @see docs/internals/formats/backup.md
  */
 
 const ID_DIGITS = 8
 /**
- * The most points that a key lists. Only the repository's last point is looked up, but later ones
- * may have been noted: by runs that then failed, or before the repository was reset to a copy.
+ * The most points that a key lists. Only the repository's last point is ever looked up. But later
+ * points may have been noted, if a run then failed or the repository was reset to an older copy.
  */
 const POINTS_MAX = 64
 /** The key of a chain stays for this long after a point of a later chain was noted. */
@@ -37,7 +37,7 @@ export async function letExpire(client: CassioClient, chain: string): Promise<vo
   await client.touch(keyOf(chain), { ttlMs: KEPT_MS })
 }
 
-/** The key omits the folder above the chain, so that folder may be moved or renamed. */
+/** The key omits the chain's parent folder, so that the folder can be moved or renamed. */
 function keyOf(chain: string): Buffer {
   return Buffer.concat([HISTORY_KEY_PREFIX, Buffer.from(chain.slice(chain.indexOf('/') + 1))])
 }

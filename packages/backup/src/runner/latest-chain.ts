@@ -11,7 +11,7 @@ import type { SavedFile } from '../repository/saved-files'
  * night always begins a new chain, even if it starts a little early.
  */
 export const CHAIN_MS = (24 * 60 - 10) * 60_000
-/** One day of points (backups) at one per minute. A restore has to merge them all. */
+/** The most points (backups) in a chain: a day at one per minute. A restore merges them all. */
 export const CHAIN_POINTS_MAX = 1_440
 
 /** What a cluster's next point builds on. */

@@ -18,8 +18,8 @@ import type { FileContent } from '../repository/saved-files'
 
 /**
  * Why a cut (the snapshot that a backup reads) has no content for a file:
- * - absent: the file does not exist in the cut. It is named only by a transaction that has ended,
- *   or by a value under a transaction's lock.
+ * - absent: the file does not exist in the cut. Its record was found only in a transaction that has
+ *   ended, or in a value that a transaction has locked.
  * - inBucket: the nodes had moved the content to their bucket.
  * - damaged: a part is missing, or has a wrong hash.
  */
@@ -31,7 +31,7 @@ class PartLost extends Error {}
 export class PinnedFiles {
   private readonly locks: LockResolver
 
-  /** @param source All cells of the cut, and not only those of an increment. */
+  /** @param source All cells of the cut, even if an incremental backup saves only some. */
   constructor(private readonly source: CellSource) {
     this.locks = new LockResolver(source)
   }

@@ -5,7 +5,7 @@ import type { RecentPoint, Runner, RunnerPorts, RunOptions, SavedBackup } from '
 /** The shortest and longest pause after a failed backup. No pause exceeds the backup interval. */
 const RETRY_MS_MIN = 5_000
 const RETRY_MS_MAX = 600_000
-/** A backup is skipped if another process has taken one within this share of the interval. */
+/** A backup is skipped if another process took one less than this share of the interval ago. */
 const RECENT_SHARE = 0.9
 /** Long pauses are split into steps of this length, as a timer can wait at most 24 days. */
 const PAUSE_MS_MAX = 86_400_000

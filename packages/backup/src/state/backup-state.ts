@@ -2,7 +2,7 @@ import type { CassioClient } from '@cassiopeia/client'
 import type { BackupReport, PointGaps } from '@cassiopeia/protocol'
 import { controlOf } from '../common/control'
 
-/** Call options for reports. A report needs a Raft leader, whose election may take seconds. */
+/** Call options for reports to the cluster. A report may wait seconds for a Raft election. */
 export const REPORT = Object.freeze({ timeoutMs: 15_000 })
 
 export interface ReportedBackup {
@@ -18,7 +18,7 @@ export interface ReportedBackup {
 
 /**
  * Reports a new backup or a schedule, so that the cluster notices when backups are late.
- * @throws CassioError CASSIO_UNAVAILABLE without a majority of the Raft voters.
+ * @throws CassioError CASSIO_UNAVAILABLE if no majority of the Raft voters can be reached.
  */
 export async function reportBackup(
   client: CassioClient,

@@ -3,16 +3,16 @@ import type { ServerSettings } from './settings'
 
 export const DEFAULT_REGION = 'us-east-1'
 
-/** Matches all Amazon hosts, even customers' machines. A redirect must match `AMAZON_S3`. */
+/** Matches all Amazon hosts, even customers' machines. Only `AMAZON_S3` is safe in a redirect. */
 const AMAZON = /\.amazonaws\.com(\.cn)?$/
 const AMAZON_S3 = /(^|\.)s3[.-]([\w-]+\.){0,2}amazonaws\.com(\.cn)?$/
 /** The usual domains in which anyone may register a name, such as `com` and `co.uk`. */
 const PUBLIC_DOMAIN = /^([^.]*|(ac|com?|edu|gov?|net?|org?)\.[a-z]{2})$/
 
 /**
- * Returns the bucket's URL. By default, for Amazon, the bucket's name goes into the host name if
- * Amazon's certificates cover that name. Otherwise it goes into the path, as it always does if the
- * server is an IP address.
+ * Returns the bucket's URL. By default, the bucket's name goes into the host name only for Amazon,
+ * and only if Amazon's certificates cover the resulting host name. Otherwise the bucket's name goes
+ * into the path. For a server that is an IP address, it always goes into the path.
  */
 export function bucketUrl(bucket: string, settings: ServerSettings): URL {
   const { endpoint, region = DEFAULT_REGION, addressing = 'auto' } = settings
@@ -50,7 +50,7 @@ export function redirectedUrl(
   return decoded(found) === decoded(key) ? new URL(`${to.origin}${parts.join('/')}/`) : undefined
 }
 
-/** Whether the other host's name shows that it has the same owner as the server. */
+/** Whether the host `other` belongs to the same owner as `server`, judging by their names. */
 function isSibling(server: URL, { hostname: other }: URL): boolean {
   const { hostname } = server
   if (other === hostname) return true

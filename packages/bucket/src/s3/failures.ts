@@ -116,7 +116,7 @@ export function judgeResponse(response: HttpClientResponse, region: string): Fai
       ? { next: 'set-clock', serverMs, reason, advice }
       : { next: 'refuse', reason, advice }
   }
-  // Go by the status: servers differ in their error code for a revoked or rotated access key.
+  // Use the HTTP status: servers differ in their error code for a revoked or rotated access key.
   const isDenied = status === 401 || status === 403
   const usual = ADVICE.get(code) ?? (isDenied ? CHECK_KEYS : CHECK_SERVER)
   const advice = /\bkms\b|encryption/i.test(text) ? CHECK_ENCRYPTION : usual

@@ -18,7 +18,7 @@ export interface IniLine {
   readonly number: number
 }
 
-/** Returns the lines with a value, in their order. It never throws. */
+/** Returns the lines that have a value, including invalid lines, in order. It never throws. */
 export function parseIni(bytes: Buffer): IniLine[] {
   const found: IniLine[] = []
   let section = ''

@@ -35,7 +35,7 @@ export async function withProfile(
       const lines = parseIni(await files.read(path))
       return lines.map((line) => ({ ...line, source: `line ${line.number} of ${path}` }))
     } catch (error) {
-      // A service often needs no profile, and its home directory may be unreadable.
+      // An unreadable file rarely matters: a daemon often has no profile and no readable home.
       const matters = needsEndpoint && (given ?? chosen) !== undefined
       if (!matters || ['ENOENT', 'ENOTDIR'].includes(systemCode(error) ?? '')) return []
       const advice = 'Let this user read it, or set AWS_ENDPOINT_URL.'
@@ -62,7 +62,7 @@ export async function withProfile(
   const caFile = find(profile, 'ca_bundle')
   return {
     endpoint: needsEndpoint ? endpointOf(profile, config) : settings.endpoint,
-    // The region is only a first guess, so a malformed region is ignored and stops no backup.
+    // The region is only a first guess, which the server corrects, so a malformed one is ignored.
     region: settings.region ?? (region !== undefined && isRegion(region) ? region : undefined),
     addressing: settings.addressing ?? parseAddressing(find(profile, 's3.addressing_style')),
     caFile:

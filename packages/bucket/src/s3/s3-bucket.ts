@@ -14,7 +14,7 @@ import { type S3Ports, S3Requests } from './s3-requests'
 import type { Variables } from './settings'
 import { elementsOf, textOf } from './xml'
 
-/** A page of a listing has at most 1,000 keys of 1,024 bytes each, which XML escaping inflates. */
+/** The size limit of a listing's page: up to 1,000 keys of 1,024 bytes, plus XML escapes. */
 const LISTING_BYTES_MAX = 8 * 1024 * 1024
 const NO_RESULT = Object.freeze({ result: undefined })
 
@@ -151,7 +151,7 @@ interface ListingPage {
 /**
  * Parses a page of a listing. If a truncated listing passed as complete, backup retention could
  * delete objects that backups still need. So a page must be whole and say whether it is the last.
- * @returns undefined for any other text.
+ * @returns undefined if `xml` is not such a page.
  */
 export function parseListing(xml: string): ListingPage | undefined {
   if (!xml.trimEnd().endsWith('</ListBucketResult>')) return undefined

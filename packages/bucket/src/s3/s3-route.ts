@@ -41,7 +41,7 @@ export class S3Route {
     this.settings = { ...this.settings, region }
   }
 
-  /** Switches to virtual-host addressing. False if the settings or the bucket's name forbid it. */
+  /** Moves the bucket's name into the host name. @returns false if that is not possible. */
   moveBucketToHost(): boolean {
     const { bucket, settings } = this
     const moved = { ...settings, addressing: 'virtual' } as const

@@ -34,7 +34,7 @@ const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const
 /** Objects of these storage classes cannot be read until they are restored. */
 const ARCHIVES = ['GLACIER', 'DEEP_ARCHIVE']
 
-/** Reads a variable and trims it: `echo` and CRLF files leave white space after a secret. */
+/** Reads a variable and trims it, since `echo` and CRLF files leave white space after a value. */
 export function variable(variables: Variables, name: string): Given | undefined {
   const text = variables[name]?.trim()
   return text ? { text, source: name } : undefined
@@ -95,7 +95,7 @@ function credentialsOf(read: (name: string) => string | undefined): AwsCredentia
   return { accessKeyId, secretAccessKey, ...(sessionToken !== undefined && { sessionToken }) }
 }
 
-/** Returns the storage class header. Servers have their own classes, so unknown names pass. */
+/** Returns the storage class header. Unknown classes are allowed: servers define their own. */
 function storageHeaders(given: Given | undefined): Record<string, string> {
   if (given === undefined) return {}
   const { text, source } = given

@@ -10,8 +10,8 @@ import type { VerbCall } from '../verbs/verb'
  *
  * @param kind 'write' includes reading.
  * @param given The prefix.
- * @param what The command or option, for the error.
- * @returns what the user may do.
+ * @param what The command or option that the error message names.
+ * @returns the user's permissions.
  * @throws CassioError CASSIO_FORBIDDEN
  */
 export async function requireKeys(

@@ -7,7 +7,7 @@ import { allowOptions, parseAction, reportChange } from './changes'
 
 const LIFE_MS_DEFAULT = 30 * 86_400_000
 const LIFE_MS_MIN = 1_000
-/** No warning is given if this machine's clock lags the token issuer's by less than this. */
+/** `narrow` warns if this machine's clock is more than this behind the token issuer's clock. */
 const CLOCK_SLACK_MS = 5_000
 /** The options that restrict a token. */
 const LIMITS = Object.freeze(['expires', 'read-only', 'prefix', 'keyspace', 'from', 'certificate'])
@@ -93,7 +93,7 @@ function limitsOf({ input }: VerbCall): TokenLimits {
     prefix,
     keyspace: input.text('keyspace'),
     from: input.text('from'),
-    // openssl prints "sha256 Fingerprint=AB:CD:…".
+    // Accept openssl's output, "sha256 Fingerprint=AB:CD:…", by dropping its label.
     certificate: input.text('certificate')?.replace(/^.*=/, ''),
   }
 }

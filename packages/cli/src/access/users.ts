@@ -113,7 +113,7 @@ function readLimits({ input }: VerbCall): UserLimits | undefined {
   )
 }
 
-/** Rethrows the error. If the change may have applied, first says how to get a new password. */
+/** Rethrows `error`. If the change may have been made, first says how to get a new password. */
 function adviseIfUnsure(error: CassioError, { note }: VerbCall, name: string): never {
   if (error.applied === 'unknown') {
     note(`The change may have been made. For a new password, type: cassio users password ${name}`)

@@ -128,7 +128,7 @@ async function sign(
 
 /**
  * Writes the certificate and its key: both files or neither. Never replaces a file.
- * @param advise Builds the closing advice from the flags that name the files.
+ * @param advise Builds the advice that is printed last. It gets the `--tls-*` flags for the files.
  */
 async function save(
   made: CertifiedKey,

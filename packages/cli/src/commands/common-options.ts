@@ -32,8 +32,7 @@ export function addToList(text: string, before: string | undefined): string {
 
 /**
  * Leaves `rareOptions` out of `--help`, and adds `--help-all`, which prints them too. They are
- * hidden only while help is printed, so that the library commander still suggests them after a
- * typo.
+ * hidden only while help is printed, so that Commander still suggests them after a typo.
  */
 export function addHelpAll(command: Command, rareOptions: readonly Option[]): void {
   command

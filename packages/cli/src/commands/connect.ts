@@ -24,7 +24,7 @@ const NO_CLUSTER_ADVICE =
 
 /** Long enough for a cluster that is starting, and short enough to report an error quickly. */
 const CONNECT_TIMEOUT_MS = 2_000
-/** The request timeout with --failover. It outlasts the 5 s after which the client fails over. */
+/** The request timeout with --failover: longer than the 5 s after which the client fails over. */
 const FAILOVER_TIMEOUT_MS = 12_000
 
 export interface ConnectFlags extends LoginFlags {
@@ -101,8 +101,8 @@ export async function findConnection(
 const LOGIN_VARIABLE = /^CASSIO_(USER|PASSWORD|TOKEN|TLS)/
 
 /**
- * Finds the cluster to use without --contact. In order: the node of the --config file, a local
- * cluster found from the current directory, or the system service on this machine.
+ * Finds the cluster to use if --contact is not given. It tries, in order: the node of the --config
+ * file, a local cluster found from the current directory, and this machine's system service.
  *
  * @throws CassioError CASSIO_CONFIG
  */

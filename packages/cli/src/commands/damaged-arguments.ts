@@ -26,7 +26,7 @@ export function refuseDamaged(args: readonly string[], commandLine: Buffer | und
   }
 }
 
-/** Escapes bytes for `--escapes`, within single quotes of a Unix shell. */
+/** Escapes bytes for `--escapes`, so that they can be typed in single quotes in a Unix shell. */
 function escaped(bytes: Buffer): string {
   return renderBytes(bytes).slice(2, -1).replaceAll("'", '\\x27')
 }

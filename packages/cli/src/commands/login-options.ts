@@ -1,6 +1,6 @@
 import type { VerbOption } from '../verbs/verb'
 
-/** The flags with which a command logs in and encrypts. `commands/credentials` reads them. Pure. */
+/** The flags for a command's login and TLS. `commands/credentials` reads them. Pure. */
 export const LOGIN_OPTIONS: readonly VerbOption[] = Object.freeze([
   {
     name: 'user',

@@ -52,7 +52,7 @@ export function openNodeLog(flags: LogFlags, io: Io): NodeLog {
   return {
     logger,
     isWatched,
-    // A parent process with an IPC channel gets errors as messages instead.
+    // False with an IPC channel, through which the parent process gets errors as messages.
     isElsewhere: file !== undefined && process.send === undefined,
     announcements: isForProgram ? 'json' : logShowsAnnouncements ? 'none' : 'sentences',
     reopen: () => reopen(file, logger),

@@ -2,8 +2,8 @@
  * Tunes the process of `cassio node` to the node's memory budget.
  *
  * glibc raises its mmap threshold whenever a large buffer is freed. It then allocates such buffers
- * from its heap and keeps their memory, which a small node cannot afford. The threshold can be
- * fixed only by an environment variable at process start, so a small node restarts itself.
+ * from its heap and keeps their memory, which a small node cannot afford. Only an environment
+ * variable at process start can pin the threshold, so a small node restarts itself with it.
  */
 import { statSync } from 'node:fs'
 import { collectWhenIdle, keepHeapTight, type Logger, NodeUsage, usesGlibc } from '@cassiopeia/env'
@@ -16,7 +16,7 @@ type Flags = Readonly<Record<string, string | undefined>>
 
 /** A node with less memory than this cannot afford the garbage that V8 and glibc would keep. */
 const TIGHT_BYTES = 2 ** 30
-/** The environment that fixes glibc's mmap threshold at its initial value. */
+/** The environment variables that pin glibc's mmap threshold to its initial value. */
 export const MMAP_THRESHOLD = Object.freeze({
   MALLOC_MMAP_THRESHOLD_: '131072',
   // Marks a restarted process, to prevent a restart loop. The variable above cannot serve as the
@@ -29,14 +29,14 @@ export function tuneMemory(total: Total): void {
   if (total.totalBytes < TIGHT_BYTES) keepHeapTight()
 }
 
-/** Whether a node needs `MMAP_THRESHOLD`: only if an option or a container limits its memory. */
+/** Whether a node needs `MMAP_THRESHOLD`: an option or a container gives it under 1 GiB. */
 export function needsMmapThreshold(total: Total, environment: Io['environment']): boolean {
   if (total.totalBytes >= TIGHT_BYTES || total.source === 'machine') return false
   const { MALLOC_MMAP_THRESHOLD_: threshold, GLIBC_TUNABLES: tunables = '' } = environment
   return !threshold && !tunables.includes('glibc.malloc.mmap_threshold=')
 }
 
-/** Whether this process must restart with `MMAP_THRESHOLD`. If it cannot restart, it only warns. */
+/** Whether to restart with `MMAP_THRESHOLD`. If a restart is needed but impossible, it warns. */
 export function mustRestart(total: Total, flags: Flags, io: Io, logger: Logger): boolean {
   if (!needsMmapThreshold(total, io.environment) || !usesGlibc()) return false
   const isFirst = io.environment.CASSIO_HAS_THRESHOLD === undefined

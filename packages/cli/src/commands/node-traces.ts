@@ -2,16 +2,16 @@ import type { Logger } from '@cassiopeia/env'
 import { type TraceOptions, traceViolations } from '@cassiopeia/server'
 import type { Io } from '../process/io'
 
-/** The longest that a timer can wait. OpenTelemetry lets us cut longer timeouts to this value. */
+/** The longest that a timer can wait. OpenTelemetry's specification allows this cap on timeouts. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1
 /** Matches the standard variables that affect traces, so that unsupported ones get a warning. */
 const TRACE_VARIABLE =
   /^OTEL_(EXPORTER_OTLP_(?!METRICS_|LOGS_|PROFILES_)|TRACES_|BSP_|SPAN_|ATTRIBUTE_|PROPAGATORS$)/
 
 /**
- * Reads OpenTelemetry's environment variables. As its specification asks, an empty variable counts
- * as absent. An invalid variable only causes a warning, because platforms set these variables for
- * all their programs.
+ * Reads OpenTelemetry's environment variables. As the specification asks, an empty variable counts
+ * as absent. An invalid variable only causes a warning, because a hosting platform may set these
+ * variables for all programs, not just for this node.
  *
  * @returns undefined if the node exports no traces.
  * @see https://opentelemetry.io/docs/specs/otel/protocol/exporter/
@@ -73,7 +73,7 @@ function readTransport(variables: Variables, endpoint: string): Omit<TraceOption
   }
 }
 
-/** Reads variables by their names without `OTEL_`, and tracks which were read. Logs no value. */
+/** Reads variables by their names without `OTEL_`, and tracks the reads. It never logs values. */
 class Variables {
   private readonly asked = new Set<string>()
 
@@ -87,7 +87,7 @@ class Variables {
     return this.environment[`OTEL_${name}`]?.trim() || undefined
   }
 
-  /** Returns the name of the variable for an exporter option: the one for traces, if it is set. */
+  /** Names the variable of an exporter option: the one for traces if set, else the common one. */
   ofExporter(option: string): string {
     const [own, common] = [`EXPORTER_OTLP_TRACES_${option}`, `EXPORTER_OTLP_${option}`]
     this.asked.add(`OTEL_${common}`)

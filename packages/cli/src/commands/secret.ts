@@ -21,7 +21,7 @@ export function readSecret(
 }
 
 /**
- * Reads the node options `secret` and `secretsAlso`.
+ * Reads a node's secret, and the further secrets that it accepts (`secretsAlso`).
  * @throws CassioError CASSIO_CONFIG
  */
 export function readNodeSecrets(

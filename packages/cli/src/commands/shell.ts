@@ -12,7 +12,7 @@ import { runScript } from '../shell/script'
 import { Session } from '../shell/session'
 import { type ConnectFlags, type ConnectSettings, findConnection, openClient } from './connect'
 
-/** The signal's number. It is part of the exit code when the output pipe has closed. */
+/** The number of SIGPIPE, which is part of the exit code if the output pipe has closed. */
 const SIGPIPE = 13
 
 interface ShellKeyspace {
@@ -90,8 +90,8 @@ export async function openShell(
     } catch (error) {
       const isForming = error instanceof CassioError && error.code === 'CASSIO_UNAVAILABLE'
       if (!isForming || !interactive) throw error
-      // At a prompt the user can still ask for the status, and continue once the cluster has
-      // formed. In a script every line would fail.
+      // The cluster has not formed yet. At a prompt, the user can still ask for the status and
+      // continue later. A script ends above, since each of its lines would fail.
       hasFormed = false
       say(io, renderError(error, io.errorStyle))
     }

@@ -18,7 +18,7 @@ const EXPIRES_MS_MAX = 3_650 * 86_400_000
 /** The options that restrict a user's token. A token made from the secret cannot have them. */
 const USER_TOKEN_LIMITS = Object.freeze(['prefix', 'from', 'certificate'])
 
-/** `cassio token`. Without an action or a user, it prints an HTTP token made from the secret. */
+/** `cassio token`. With no action and no user, it prints an HTTP token made from the secret. */
 export function runToken(
   verb: Verb,
   words: readonly string[],

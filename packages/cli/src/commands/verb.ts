@@ -26,7 +26,7 @@ export interface VerbFlags extends ConnectFlags {
   readonly escapes?: boolean
 }
 
-/** The extra options that a verb has when it runs as a command, and not in the shell. */
+/** The extra options of a verb (a request to the cluster) when it runs outside `cassio shell`. */
 const COMMAND_OPTIONS: readonly VerbOption[] = Object.freeze([
   ...CONNECT_OPTIONS,
   { name: 'escapes', summary: '' },
@@ -52,9 +52,9 @@ export async function runVerbCommand(
   const { client, connected } = verb.isOffline?.(input)
     ? { client: new CassioClient(), connected: Promise.resolve() }
     : openClient(await findConnection(ofLogin, io.environment, askHiddenOnTerminal(io)))
-  // A command under nohup has no terminal, and should survive SIGHUP.
-  const hasTerminal = verb.endsInOrder === true && io.errors.isTTY === true
-  const stop = new StopRequest(['SIGINT', 'SIGTERM', ...(hasTerminal ? ['SIGHUP' as const] : [])])
+  // Stop on SIGHUP only at a terminal, so that a command under nohup survives that signal.
+  const stopsOnHangUp = verb.endsInOrder === true && io.errors.isTTY === true
+  const stop = new StopRequest(['SIGINT', 'SIGTERM', ...(stopsOnHangUp ? ['SIGHUP' as const] : [])])
   const host = {
     client,
     connected,

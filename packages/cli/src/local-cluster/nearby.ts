@@ -14,7 +14,7 @@ export interface NearbyCluster {
   readonly secretFileAlso?: string | undefined
   /** The CAs of the nodes' certificates. */
   readonly caFile?: string | undefined
-  /** The node's certificate, if it is not derived from the secret. */
+  /** The nodes' certificate file. Absent if the certificate is derived from the secret. */
   readonly certificateFile?: string | undefined
 }
 
@@ -22,8 +22,8 @@ export interface NearbyCluster {
 const FOLDERS_MAX = 1_000
 
 /**
- * Finds the cluster for a command that names none. Looks in `directory`/data, then in `directory`,
- * then in its other subfolders, provided that only one of them has a running cluster.
+ * Finds a running cluster for a command that was given no address. Looks in `directory`/data, then
+ * in `directory`. Failing that, returns the cluster in another subfolder, if there is exactly one.
  */
 export function findNearbyCluster(directory: string): NearbyCluster | undefined {
   const known = runningIn(join(directory, 'data')) ?? runningIn(directory)

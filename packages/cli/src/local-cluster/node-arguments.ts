@@ -12,8 +12,8 @@ export interface ClusterPlan {
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
   /**
-   * By port: the settings that each existing node was founded with. Set once the cluster has
-   * formed. A node on any other port joins the existing nodes.
+   * By port: the settings of each existing node's first start. The map is absent until the cluster
+   * has formed. A node whose port is not in the map joins the existing nodes.
    */
   readonly known?: ReadonlyMap<number, FoundedWith>
   /** By port: the datacenter of each node, if the cluster uses several. */
@@ -60,8 +60,8 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
   const founded = known === undefined ? undefined : known.get(port)
   if (known !== undefined && !founded?.members.length) {
     const others = [...known.keys()].filter((each) => each !== port)
-    // If --join has no other node to name, the node names itself, and finds its cluster in its
-    // data.
+    // --join needs an address. If there is no other node, the node gets its own address, and reads
+    // its cluster from its data directory.
     return ['--join', (others.length === 0 ? [port] : others).map(addressOf).join(',')]
   }
   const members = founded?.members ?? ports.map(addressOf)
@@ -70,15 +70,15 @@ function membershipFlags({ ports, replicationFactor, known }: ClusterPlan, port:
     members.join(','),
     '--rf',
     String(founded?.replicationFactor ?? replicationFactor),
-    // The cluster is new, so its nodes need not wait to see if an existing cluster calls them.
+    // A starting node normally waits in case an existing cluster contacts it. This cluster is new.
     ...(known === undefined ? ['--found-immediately'] : []),
   ]
 }
 
-/** Variables that would give all nodes of a local cluster the same identity. */
+/** Environment variables that would give all nodes of a local cluster the same identity. */
 const NOT_INHERITED = Object.freeze(['CASSIO_ADVERTISE', 'CASSIO_CONTACT'])
 
-/** Returns the nodes' environment, inherited so that CASSIO_SYNC and the like apply. Pure. */
+/** Returns the nodes' environment. They inherit ours, so CASSIO_SYNC and the like apply. Pure. */
 export function nodeEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {

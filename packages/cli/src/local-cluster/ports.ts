@@ -1,7 +1,7 @@
 import { createServer } from 'node:net'
 import { CassioError } from '@cassiopeia/protocol'
 
-/** Local clusters can be reached only from this machine. */
+/** The address of all local nodes. It can be reached only from this machine. */
 export const LOCAL_HOST = '127.0.0.1'
 
 const PORT_MAX = 65_535
@@ -64,7 +64,7 @@ export async function requireFreePorts(ports: readonly number[], haveData = fals
   )
 }
 
-/** Tries a few higher base ports, and returns the first that has enough free ports. */
+/** Tries a few higher base ports. Returns the first one at which all needed ports are free. */
 async function freeBasePort(ports: readonly number[]): Promise<number | undefined> {
   for (let i = 1; i <= SUGGESTIONS_MAX; i += 1) {
     const base = ports[0]! + 10 * i

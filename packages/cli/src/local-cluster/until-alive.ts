@@ -5,9 +5,9 @@ const POLL_EVERY_MS = 20
 const STATUS_TIMEOUT_MS = 1_000
 
 /**
- * Waits until each of these nodes sees all of them as alive. A restarted node reports its cluster
- * as formed as soon as it has read the map from disk, but refuses requests that need other nodes
- * until it has reached them.
+ * Waits until the nodes at `addresses` all see each other as alive. It is not enough that the
+ * cluster has formed: a restarted node reports that as soon as it has read the cluster map from
+ * disk, but refuses requests that need other nodes until it has reached them.
  *
  * @param client May still be connecting.
  * @returns false if this takes longer than `timeoutMs`, or `signal` is aborted.

@@ -35,7 +35,7 @@ export function askVoters(
     const { code, applied } = error as CassioError
     isRepeat ||= mayChange && applied === 'unknown'
     const mayElect = clock.nowMs() < startedMs + ELECTION_MS
-    // The request's plan was made for an older cluster map, and the change was not applied.
+    // The request was planned for an older cluster map. This error proves that nothing changed.
     if (code === 'CASSIO_STALE_MAP') throw error
     if (code === 'CASSIO_UNAVAILABLE' && !mayElect) retryPolicy.stop()
     return isRepeat ? asUnknown(error) : error

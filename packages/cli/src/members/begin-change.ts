@@ -2,7 +2,7 @@ import { CassioError, type MembersAnswer, type MembersRequest } from '@cassiopei
 import type { CallRequest, VerbClient } from '../verbs/client'
 import { askVoters } from './ask-voters'
 
-/** Limits the attempts to begin a change. Each move of data alters the map and outdates a plan. */
+/** Limits the attempts to begin a change. An attempt fails if the cluster map has changed. */
 const ATTEMPTS_MAX = 20
 
 /**
@@ -34,7 +34,7 @@ export async function beginChange(
   }
 }
 
-/** Whether the new plan has the same members, moves at most a bit more, and loses no other data. */
+/** Whether `now` has the members of `agreed`, moves little more data, and adds no data loss. */
 function isAlike({ plan: now }: MembersAnswer, { plan: agreed }: MembersAnswer): boolean {
   if (now!.lost !== undefined && now!.lost !== agreed!.lost) return false
   const before = new Map(agreed!.members.map((member) => [member.id, member]))

@@ -9,8 +9,8 @@ const POLL_MAX_MS = 1_000
  * Shows the progress of a rebalance until all data has moved. Tolerates unreachable nodes for a
  * minute, because nodes that leave the cluster shut down.
  *
- * @param epoch The first epoch that contains the change. Answers with an older epoch are ignored.
- * @throws CassioError CASSIO_ABORTED after the request's signal; the last error if no node answers.
+ * @param epoch The first cluster map epoch with the membership change. Older answers are ignored.
+ * @throws CassioError CASSIO_ABORTED if the request is aborted; the last error if no node answers.
  */
 export async function followMove(
   client: Pick<VerbClient, 'members'>,

@@ -47,8 +47,8 @@ export function readReplicas(input: VerbInput): MembersRequest {
 }
 
 /**
- * Replaces a host name by the member's address if it names exactly one member, as the nodes accept
- * only addresses and ids. Pure.
+ * Replaces each host name in `requested` with the full address of the member on that host, if there
+ * is exactly one. The nodes accept only addresses and ids. Pure.
  */
 export function withWholeAddresses(
   requested: MembersRequest,

@@ -2,9 +2,9 @@
 const COMMAND = /(?<=[:;,|] |with |then )cassio (?=[a-z])/g
 
 /**
- * Replaces `cassio` in suggested commands by what the user typed, so that they can be pasted. Pure.
+ * Replaces `cassio` in suggested commands with `typed`, so that the commands can be pasted. Pure.
  *
- * @param typed From `typedAs`.
+ * @param typed How the user invoked this program. See `typedAs`.
  */
 export function asTyped(message: string, typed: string): string {
   return message.replaceAll(COMMAND, () => `${typed} `)

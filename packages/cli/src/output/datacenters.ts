@@ -22,7 +22,7 @@ export function renderDatacenters(datacenters: readonly DatacenterStatus[], styl
     each.isOwn ? `${each.name} *` : each.name,
     each.isHome ? `${each.factor}, home` : String(each.factor),
     `${each.membersAlive} of ${each.members}`,
-    renderService(each, style),
+    renderServedPartitions(each, style),
     each.latencyMs === null ? '-' : `${each.latencyMs.toFixed(1)}ms`,
     sizeOf(each.hintBytes),
     sizeOf(each.sentBytes),
@@ -32,7 +32,7 @@ export function renderDatacenters(datacenters: readonly DatacenterStatus[], styl
 }
 
 /** Shows how many partitions have a live majority of replicas within the datacenter. */
-function renderService({ partitions }: DatacenterStatus, style: Style): string {
+function renderServedPartitions({ partitions }: DatacenterStatus, style: Style): string {
   const { whole, degraded, unavailable } = partitions
   const served = whole + degraded
   if (served + unavailable === 0) return '-'

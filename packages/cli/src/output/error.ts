@@ -5,8 +5,8 @@ import { renderJson, renderMessage } from './value'
 
 /**
  * Turns anything that was thrown into a CassioError. Wrong arguments, for which the SDK throws
- * TypeError or RangeError, become CASSIO_INVALID. Errors of the system, for example when writing a
- * file, become CASSIO_STORAGE. Pure.
+ * TypeError or RangeError, become CASSIO_INVALID. Errors of the operating system, for example when
+ * writing a file, become CASSIO_STORAGE. Pure.
  */
 export function toCassioError(error: unknown): CassioError {
   if (error instanceof CassioError) return error
@@ -18,7 +18,7 @@ export function toCassioError(error: unknown): CassioError {
   return new CassioError(code, message, details, { cause: error })
 }
 
-/** Advice for errors that arose in this process. A code's standard advice is meant for nodes. */
+/** Advice for errors that arose in the CLI itself. The standard advice assumes a node failed. */
 const ADVICE_HERE: Partial<Record<ErrorCode, string>> = Object.freeze({
   CASSIO_STORAGE:
     'The system refused an operation of this command. Check the file or directory in the message.',
@@ -40,7 +40,7 @@ const SAYS_NOTHING_MORE: ReadonlySet<string> = new Set([
   ERROR_CODES.CASSIO_REFUSED,
 ])
 
-/** These errors are one node's answer, so the entry in `causes` may repeat the error's message. */
+/** Errors that are a single node's answer. Their `causes` may just repeat their message. */
 const REFUSALS: readonly ErrorCode[] = Object.freeze(['CASSIO_REFUSED', 'CASSIO_FORBIDDEN'])
 
 /** Returns the error's advice, with the names of SDK options replaced by command-line flags. */
@@ -73,7 +73,7 @@ export function renderError(thrown: unknown, style: Style, line?: number): strin
     const reason = message.startsWith(`${node}: `) ? message.slice(node.length + 2) : message
     lines.push(`  ${node}: ${code}: ${renderMessage(reason)}`)
   }
-  // Print the hint below only for writes. Other calls have their own advice for this case.
+  // Only writes get the hint below. Other calls have their own advice for an unknown outcome.
   const isWrite = error.stamp !== undefined || error.advice === ERROR_CODES[error.code]
   if (error.applied === 'unknown' && isWrite) {
     const repeat =

@@ -90,7 +90,7 @@ export function renderStamp(stamp: string): string {
   return isTime(ms) ? `${stamp} (${new Date(ms).toISOString()})` : stamp
 }
 
-/** Whether a Date can hold this time. A valid stamp always fits, but other text may not. */
+/** Whether a Date can hold this time. The time of a valid stamp always fits. */
 function isTime(ms: number): boolean {
   return ms <= 8.64e15
 }

@@ -6,10 +6,10 @@ export interface HelpEntry {
   readonly summary: string
 }
 
-/** Help is wrapped at this width even on a wider terminal, as long lines are hard to read. */
+/** Help is wrapped at this width even on a wider terminal: long lines are hard to read. */
 const WIDTH_MAX = 100
 
-/** The text of `help`: one entry for each verb. Pure. */
+/** Renders the output of `help`: one entry for each verb (a command such as `get`). Pure. */
 export function renderHelp(
   verbs: readonly Verb[],
   builtins: readonly HelpEntry[],

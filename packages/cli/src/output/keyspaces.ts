@@ -7,7 +7,7 @@ interface KeyspaceColumn extends Column {
   readonly of: (keyspace: KeyspaceInfo) => string | null | undefined
 }
 
-/** `of` gives a cell's text. A narrow terminal drops the column with the highest `spare` first. */
+/** `of` gives the text to show. A narrow terminal drops the highest `spare` column first. */
 const COLUMNS: readonly KeyspaceColumn[] = [
   { title: 'number', align: 'right', of: ({ number }) => String(number) },
   { title: 'name', of: ({ name }) => name },

@@ -13,7 +13,7 @@ export function renderManPage(program: Command): string {
   const shared = sharedOptions(commands)
   return [
     `.TH ${program.name().toUpperCase()} 1 "" "Cassiopeia ${program.version()}" "User Commands"`,
-    // Do not hyphenate names of variables, and do not stretch lines.
+    // Turn off hyphenation, which would split variable names, and justification.
     '.nh',
     '.ad l',
     '.SH NAME',
@@ -58,7 +58,7 @@ export function commandsOf(command: Command, above = ''): NamedCommand[] {
   })
 }
 
-/** Finds the options that over a third of the commands have, to describe them only once. */
+/** Finds the options shared by over a third of the commands. The page describes these once. */
 function sharedOptions(commands: readonly NamedCommand[]): Map<string, Option> {
   const all = commands.flatMap(({ command }) => command.options)
   const often = all.filter((option) => {
@@ -124,13 +124,13 @@ export interface Note {
   readonly body: string
 }
 
-/** Notes from the help text below the options: paragraphs that begin with a title and a colon. */
+/** Returns the paragraphs that help prints below the options. A leading `Title:` is the title. */
 export function notesOf(command: Command): Note[] {
   let text = ''
   const write = (part: string) => {
     text += part
   }
-  // Collect the text by emitting the event that the library commander emits when it prints help.
+  // Capture the text by emitting `afterHelp`, as the commander library does when it prints help.
   const events = command as unknown as EventEmitter
   events.emit('afterHelp', { command, error: false, write })
   const parts = text.split(/\n\s*\n/).map((part) => part.replace(/^\n+|\s+$/g, ''))

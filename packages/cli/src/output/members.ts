@@ -62,9 +62,9 @@ export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStat
   const advice: string[] = []
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
-  // The cluster's `scheme` sets the replicas per datacenter. Without a scheme, if the members with
-  // data already name several datacenters, the names are only labels. A new name is then no new
-  // datacenter.
+  // Decide whether a joining node brings a new datacenter. A cluster's `scheme` sets its replicas
+  // per datacenter. If there is no scheme, yet the members with data have several datacenter names,
+  // then these names are mere labels, and an unknown name does not count as a new datacenter.
   const named = new Set(holders.map(({ datacenter }) => datacenter))
   const isNew = (name: string) => !named.has(name) && (scheme !== undefined || named.size === 1)
   for (const { address, datacenter } of [...joined].sort((a, b) =>
@@ -170,13 +170,13 @@ function renderExcess(replicas: number, least: number): string {
   return more > 0 ? `${more}% more than the least possible` : 'the least possible'
 }
 
-/** Shows the progress of moving data, in one line. The end matters least, as it may be cut off. */
+/** Shows a rebalance's progress in one line. The least important part is last: it may be cut. */
 export function renderMoveProgress(move: MoveProgress): string {
   const share = move.total === 0 ? 1 : move.done / move.total
   return [renderBar(share), ...partsOf(move)].join('  ')
 }
 
-/** Shows the progress of a move as part of a report, without the bar. Pure. */
+/** Shows the progress of a rebalance as part of a report, without the progress bar. Pure. */
 export function renderMove(move: MoveProgress): string {
   return `moving: ${partsOf(move).join(', ')}`
 }

@@ -93,7 +93,7 @@ function renderMembers(status: NodeStatus, verbose: boolean, style: Style): stri
       member.load === null ? '-' : formatBytes(member.load.cellBytes),
       ...(hasHints ? [renderHints(member)] : []),
       String(member.partitions),
-      leads(member) ? renderAge(member.load.unverifiedMs) : '-',
+      isRepairLeader(member) ? renderAge(member.load.unverifiedMs) : '-',
       isSelf || member.latencyMs === 0 ? '-' : `${member.latencyMs.toFixed(1)}ms`,
     ]
   })
@@ -145,7 +145,7 @@ function renderFeatureLevel(status: NodeStatus): string {
   return [`${level}, held back:`, ...sorted.map(describeBlocker)].join('\n  ')
 }
 
-/** Returns a column's `spare` rank. A narrow terminal drops the last title in this list first. */
+/** Returns a column's drop rank. A narrow terminal drops columns from the end of this list. */
 function spareOf(title: string): number {
   return ['LATENCY', 'PHI', 'RACK', 'PARTITIONS', 'HEARTBEAT'].indexOf(title) + 1
 }
@@ -154,14 +154,14 @@ function renderHints({ load }: MemberStatus): string {
   return load === null || load.hintBytes === 0 ? '-' : formatBytes(load.hintBytes)
 }
 
-/** Whether the member is alive, and so leads repairs. Others take over when it is down. */
-function leads(member: MemberStatus): member is MemberStatus & { load: NodeLoad } {
+/** Whether the member leads repairs. It does while alive; otherwise other members take over. */
+function isRepairLeader(member: MemberStatus): member is MemberStatus & { load: NodeLoad } {
   return member.load !== null && member.state === 'alive'
 }
 
-/** Shows how long ago repair verified the least recently verified partition. */
+/** Shows the partition that has gone longest without being verified by repair. */
 function renderOldest({ members }: NodeStatus, style: Style): string {
-  const leaders = members.filter(leads)
+  const leaders = members.filter(isRepairLeader)
   if (leaders.length === 0) return ''
   const rank = ({ load }: { load: NodeLoad }) =>
     load.unverifiedMs < 0 ? Infinity : load.unverifiedMs

@@ -8,7 +8,7 @@ import { renderMessage } from './value'
 
 export interface MemberTls {
   readonly address: string
-  /** A member whose release lacks TLS is 'off'. A member that does not answer is 'unknown'. */
+  /** 'off' includes a release without TLS support. 'unknown' means the member does not answer. */
   readonly mode: TlsStatus['mode'] | 'off' | 'unknown'
   readonly tls?: TlsStatus | undefined
 }
@@ -20,7 +20,7 @@ const KINDS: Readonly<Record<keyof PlainConnections, string>> = Object.freeze({
   http: 'HTTP',
 })
 
-/** Returns each member's TLS status: current for the answering node, else from a heartbeat. */
+/** Returns all members' TLS status. The answering node knows the others' from heartbeats. */
 export function tlsOfMembers({ members, nodeId, tls: own }: NodeStatus): MemberTls[] {
   const sorted = [...members].sort((a, b) => compareAddresses(a.address, b.address))
   return sorted.map(({ id, address, state, load }) => {

@@ -35,7 +35,7 @@ export function renderFileProgress(
   return parts.join('  ')
 }
 
-/** Rounds to the nearest whole second, but to at least one. The result is in milliseconds. */
+/** Rounds `ms` to the nearest multiple of 1,000, but to at least 1,000. */
 function toWholeSeconds(ms: number): number {
   return Math.max(1, Math.round(ms / 1_000)) * 1_000
 }

@@ -2,8 +2,8 @@ import { type CollectionInfo, describeCollection } from '@cassiopeia/protocol'
 
 /**
  * Formats keys and values so that their type can be seen: strings as JSON strings, bytes as b"…",
- * and the rest as in JavaScript. Control characters and those that change the direction of text are
- * escaped, so that stored bytes cannot control the terminal. Pure.
+ * and the rest as in JavaScript. Control characters and text-direction marks are escaped, so that
+ * stored bytes cannot control the terminal. Pure.
  */
 
 /** Formats the value of a scan or watch entry, both as text and as fields for `--json`. */
@@ -89,9 +89,9 @@ function dateText(date: Date): string {
 }
 
 /**
- * Converts a value to plain JSON for `--json`. A type that JSON lacks becomes an object with one $
- * field: {"$bytes":"<base64>"}, {"$date":"<ISO 8601>"}, {"$bigint":"<digits>"}, {"$number":"NaN"},
- * {"$map":[[key,value],…]}, {"$set":[…]}, or else {"$other":"<text>"}.
+ * Converts a value to plain JSON for `--json`. A type that JSON lacks becomes an object with a
+ * single field: {"$bytes":"<base64>"}, {"$date":"<ISO 8601>"}, {"$bigint":"<digits>"},
+ * {"$number":"NaN"}, {"$map":[[key,value],…]}, {"$set":[…]}, or else {"$other":"<text>"}.
  */
 export function toJson(value: unknown): unknown {
   if (typeof value === 'bigint') return { $bigint: String(value) }

@@ -3,7 +3,7 @@ import { shortId } from './status'
 import type { Style } from './style'
 import { renderTable } from './table'
 
-/** Shows how a key is mapped to its replicas, by its hash, its vector and its partition. Pure. */
+/** Shows the steps that map a key to its replicas: hash, vector, partition. Pure. */
 export function renderLocation(key: string, location: KeyLocation, style: Style): string {
   const { hash, vector, partition, epoch, replicas, keyspace, home } = location
   const coordinates = vector.map((each) => (each < 0 ? '-' : '+') + Math.abs(each).toFixed(4))

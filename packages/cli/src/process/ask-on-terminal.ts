@@ -3,8 +3,8 @@ import type { Ask } from '../verbs/run'
 import type { Io } from './io'
 
 /**
- * Asks a question on standard error, since standard output may be redirected. The end of the input
- * counts as an empty answer.
+ * Returns a function that asks a question on standard error, since standard output may be
+ * redirected. The end of the input counts as an empty answer.
  */
 export function askOnTerminal(io: Io): Ask {
   return (question, signal) => {
@@ -26,12 +26,12 @@ export function askOnTerminal(io: Io): Ask {
   }
 }
 
-/** Returns a function that asks for a password without echo, or undefined without a terminal. */
+/** Returns a function that reads a password without echo. Undefined if there is no terminal. */
 export function askHiddenOnTerminal(io: Io): ((question: string) => Promise<string>) | undefined {
   if (!io.input.isTTY || !io.errors.isTTY) return undefined
   return (question) => {
-    // Readline turns off the terminal's echo. It gets no output stream, so it prints nothing
-    // either.
+    // Readline turns off the terminal's echo, and has no output stream on which to echo the input
+    // itself.
     const readline = createInterface({ input: io.input, terminal: true, historySize: 0 })
     io.errors.write(question)
     return new Promise<string>((resolve) => {

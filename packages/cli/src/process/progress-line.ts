@@ -1,6 +1,6 @@
 import type { Io } from './io'
 
-/** The interval between progress lines when standard error is not a terminal, such as a log. */
+/** The interval between progress lines when standard error goes to a file or pipe. */
 const LINE_EVERY_MS = 5_000
 /** Used if the terminal does not report its width. */
 const COLUMNS_DEFAULT = 80
@@ -14,7 +14,7 @@ const ECHO_COLUMNS = 2
 export class ProgressLine {
   /** The length of the line now shown on the terminal. */
   private shownLength = 0
-  /** When the last line was added; before the first one, when the work began. */
+  /** When the last line was added. Until a line is added, this is when the work began. */
   private lastLineAtMs: number | undefined
 
   constructor(

@@ -33,7 +33,7 @@ export async function restartNode(
     if (!process.connected) return
     relayed = new Promise((resolve) => process.send!(message, () => resolve()))
   })
-  // Forward SIGHUP only after the child's first message. Before that, the signal could kill it.
+  // Forward SIGHUP only after the child's first message. An earlier SIGHUP could kill the child.
   child.once('message', () => process.on('SIGHUP', () => child.kill('SIGHUP')))
   void stopping.then(() => child.kill('SIGTERM'))
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]

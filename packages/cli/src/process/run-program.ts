@@ -6,7 +6,7 @@ import { exitCodeOf, StoppedBySignal } from './signals'
 export interface ProgramOptions extends KillOptions {
   /** Environment variables to add to those of this process. */
   readonly environment: Readonly<Record<string, string>>
-  /** When this aborts, the program gets the signal that this process got, or else SIGTERM. */
+  /** Aborting this sends the program the signal that stopped us, or SIGTERM if there was none. */
   readonly stop: AbortSignal
 }
 
@@ -17,19 +17,19 @@ export interface ProgramOptions extends KillOptions {
 export async function runProgram(commandLine: string, options: ProgramOptions): Promise<number> {
   const { environment, stop } = options
   // On a terminal the program must stay in our process group, so that it can read from the terminal
-  // and so that Ctrl-C reaches both processes.
+  // and so that Ctrl-C reaches both the program and this process.
   const hasOwnGroup = process.stdin.isTTY !== true && HAS_PROCESS_GROUPS
   const child = spawn(commandLine, {
     shell: true,
     detached: hasOwnGroup,
-    // The extra pipe lets us wait for descendants: it closes when its last holder exits.
+    // Descendants inherit the extra pipe. It closes when all have exited, so we can wait for them.
     stdio: ['inherit', 'inherit', 'inherit', 'pipe'],
     env: { ...process.env, ...environment },
   })
   const stopper = new ProgramStopper(child, hasOwnGroup, options)
   const end = () => {
     const signal = stop.reason instanceof StoppedBySignal ? stop.reason.signal : 'SIGTERM'
-    // In a shared group, the terminal has already sent SIGINT to the program.
+    // If the program is in our process group, the terminal has already sent it SIGINT.
     stopper.stop(hasOwnGroup || signal === 'SIGTERM' ? signal : undefined)
   }
   const inherited = child.stdio?.[3] as Readable | undefined

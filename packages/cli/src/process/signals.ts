@@ -5,8 +5,8 @@ import { ExitCode } from './exit-codes'
 export type StopSignal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
 
 /**
- * npm and npx forward Ctrl-C to a command that the terminal has already signalled, so one key press
- * can arrive twice. Within this time it counts once.
+ * Signals within this time count as one. One Ctrl-C can arrive twice: the terminal signals this
+ * process, and npm or npx forwards the same signal.
  */
 const ONE_KEY_PRESS_MS = 400
 
@@ -90,7 +90,7 @@ export function abortable<Value>(
 ): Promise<Value> {
   return new Promise((resolve, reject) => {
     const onAbort = () => {
-      // Deferred, so that a more specific error of the work itself can win.
+      // Reject a little later, so that a more specific error from `running` can come first.
       setImmediate(
         reject,
         new CassioError('CASSIO_ABORTED', 'the command was interrupted', { applied }),

@@ -10,7 +10,7 @@ export type Finish = (exitCode: number) => void
 
 /** Creates the `cassio` program with its global options. The caller adds the commands. */
 export function beginProgram(args: readonly string[], io: Io): Command {
-  // With --json, mute the errors of the parser (commander). `runCommandLine` prints them as JSON.
+  // With --json, commander (the argument parser) must not print errors: `runCommandLine` does.
   const asJson = args.includes('--json')
   return (
     new Command('cassio')
@@ -31,7 +31,8 @@ export function beginProgram(args: readonly string[], io: Io): Command {
       })
       .helpOption('-h, --help', 'print help')
       .helpCommand('help [command]', 'print help on a command')
-      // Commands inherit these three settings, so they must come before any command.
+      // Commands inherit the next three settings, so these must be made before any command is
+      // added.
       .exitOverride()
       .configureOutput({
         writeOut: (text) => io.output.write(text),

@@ -10,7 +10,7 @@ export interface CommandLine {
   makeProgram(args: readonly string[], io: Io, finish: Finish): Command
   /** Puts the arguments into the order that the program expects. Pure. */
   arrange?(args: readonly string[]): readonly string[]
-  /** A hint for a command line that the parser (commander) rejects, or undefined. Pure. */
+  /** Returns a hint, if any, for a command line that commander (the parser) rejects. Pure. */
   hintFor(error: CommanderError, args: readonly string[]): string | undefined
 }
 
@@ -55,7 +55,7 @@ function asksVersion(args: readonly string[]): boolean {
   return args.length === 1 && (args[0] === 'version' || args[0] === '-v')
 }
 
-/** Prints a usage error. Without --json, commander has printed it already, so only add the hint. */
+/** Prints a usage error. Without --json only the hint is printed: commander printed the error. */
 function sayUsageError(
   error: CommanderError,
   hint: string | undefined,
@@ -71,7 +71,7 @@ function sayError(error: unknown, args: readonly string[], io: Io): void {
   if (io.environment.CASSIO_DEBUG) say(io, String((error as Error).stack))
 }
 
-/** Runs the command line of this process and exits, even if something is left open. */
+/** Runs this process's command line, then exits, even if sockets or timers are still open. */
 export async function runThisProcess(commandLine: CommandLine): Promise<void> {
   forgetEmptySettings(process.env)
   const exitCode = await runCommandLine(commandLine, process.argv.slice(2), processIo())
@@ -79,7 +79,7 @@ export async function runThisProcess(commandLine: CommandLine): Promise<void> {
   process.exit(exitCode)
 }
 
-/** Unsets empty CASSIO_* variables, except CASSIO_HISTORY, where empty means no history. */
+/** Unsets empty CASSIO_* variables. An empty CASSIO_HISTORY stays: it turns the history off. */
 function forgetEmptySettings(environment: NodeJS.ProcessEnv): void {
   for (const [name, value] of Object.entries(environment)) {
     const isSetting = name.startsWith('CASSIO_') && name !== 'CASSIO_HISTORY'

@@ -89,8 +89,8 @@ const USUAL_FLAGS: readonly string[] = Object.freeze([
 ])
 
 /**
- * Copies a value given under an option's former name to its present name. A flag overrides an
- * environment variable under either name. Otherwise the present name wins.
+ * Copies a value given under an option's former name to its present name. If both names have a
+ * value, a flag wins over an environment variable. In a tie, the present name wins.
  */
 function adopt(command: Command, former: string, present: string): void {
   const source = command.getOptionValueSource(former)
@@ -110,8 +110,8 @@ const REPEATABLE: readonly string[] = Object.freeze([
 const SWITCHES: readonly string[] = Object.freeze(['checkConfig', 'json'])
 
 /**
- * Converts the options to text, so `--found` becomes `--found true`. If the command line has
- * --members, --join or --found, the environment variables of all three are ignored.
+ * Converts the options to text, so `--found` becomes `--found true`. If the command line has any of
+ * --members, --join and --found, the environment variables of all three flags are ignored.
  */
 function nodeTexts(
   given: Readonly<Record<string, unknown>>,

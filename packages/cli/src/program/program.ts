@@ -278,7 +278,7 @@ function addVerb(
     const text = many ? `${name}...` : name
     command.argument(optional ? `[${text}]` : `<${text}>`)
   }
-  // Defining the flags of all verbs would slow down every start.
+  // Only the verb in use gets its flags, because defining all would slow down every start.
   if (!args.some((arg) => arg === verb.name || arg === verb.alias || arg === '--man-page')) return
   for (const option of optionsOf(verb)) {
     const { name, value, summary, many } = option
@@ -324,8 +324,8 @@ function addConnectOptions(command: Command): void {
       ),
     )
     .addOption(secretFileOption())
-  // The agent already has a --datacenter, with another meaning. For other commands the flag's
-  // variable is CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER is a node's setting.
+  // `cassio agent` defines its own --datacenter, with another meaning, so it is skipped here. This
+  // flag's variable is CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER configures a node.
   if (!command.options.some(({ long }) => long === '--datacenter')) {
     const own = 'the datacenter whose nodes to use; LOCAL levels need it if there are several'
     const others = 'the datacenters for LOCAL levels after its own has been silent for 5 s'

@@ -5,7 +5,7 @@ import { CassioError, isObject } from '@cassiopeia/protocol'
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 
 const TIMEOUT_MS = 10_000
-/** Limits a response of the API server. The expected responses are a few kilobytes. */
+/** Limits the size of a response from the API server. Expected responses are a few kilobytes. */
 const ANSWER_BYTES_MAX = 1024 * 1024
 /** Kubernetes' limit for the message of an event. */
 const MESSAGE_LENGTH_MAX = 1024

@@ -17,7 +17,7 @@ import { type Io, say } from '../process/io'
 import { allFlags, type Texts } from './node-settings'
 import { type CheckedSettings, readSettings } from './read-settings'
 
-/** Returns an option's source, such as 'cli' or 'env', from the argument parser (commander). */
+/** Asks commander (the argument parser) where an option's value came from, such as 'env'. */
 export type ValueSource = (attribute: string) => string | undefined
 
 interface Effective {
@@ -29,7 +29,7 @@ interface Effective {
 
 /**
  * `cassio node --check-config`: reads the settings as a starting node would, and shows each value
- * and its source, except the secret. It opens neither the data directory nor a port.
+ * and its source. The secret's value is not shown. No data directory or port is opened.
  *
  * @throws CassioError CASSIO_CONFIG
  */
@@ -42,7 +42,7 @@ export async function checkConfig(given: Texts, sourceOf: ValueSource, io: Io): 
   for (const note of misspeltVariables(io.environment)) say(io, note)
   const file = given.config ?? null
   if (given.json) {
-    // List each setting under its former name too, since programs may still look for that name.
+    // A renamed setting is also listed under its former name, which programs may still look for.
     const settings = found.flatMap(({ flag, setting }) =>
       namesOf(flag).map((name) => ({ ...setting, name })),
     )
@@ -83,7 +83,7 @@ function effective(
   const text = texts[attribute]
   const source = sourceOf(attribute)
   const fallback = 'default' in flag.row ? flag.row.default : undefined
-  // A joining node derives its address from its connection to the others, so it is unknown here.
+  // A joining node learns its address when it connects to the cluster, so we cannot show it.
   const isUnknown = text === undefined && texts.join !== undefined && ADDRESSES.includes(name)
   const value = isUnknown
     ? null
@@ -99,7 +99,7 @@ function effective(
 
 const ADDRESSES: readonly string[] = Object.freeze(['listen', 'advertise', 'members'])
 
-/** A flag's name, and its former one if it has one. */
+/** Returns a flag's name and, if the flag was renamed, its former name. */
 function namesOf(flag: NodeFlag): string[] {
   const former = formerNameOf(flag)
   return former === undefined ? [flag.name] : [flag.name, former]
@@ -127,7 +127,7 @@ function misspeltVariables(environment: Texts): string[] {
   const accepted = [...flags.flatMap(namesOf).map(environmentName), ...OTHER_VARIABLES]
   return Object.keys(environment).flatMap((name) => {
     if (!name.startsWith('CASSIO_') || accepted.includes(name)) return []
-    // A variable may be named after the server's option, such as `replicationFactor`.
+    // The user may have used the option's internal name, such as `replicationFactor` for `rf`.
     const word = name.slice('CASSIO_'.length).replaceAll('_', '').toLowerCase()
     const meant = flags.findIndex(({ option }) => option.toLowerCase() === word)
     const near = known[meant] ?? nearest(name, known)

@@ -25,14 +25,14 @@ export async function nodeInFile(path: string, environment: Texts): Promise<Near
   const own = listen === undefined ? [advertise ?? []].flat() : fromHere(listen)
   const others = [...splitList(members), ...splitList(join)]
   const addresses = [...own, ...others]
-  // Without `tlsCert`, `tlsCa` only verifies the node's clients, and cannot verify the node.
+  // Without `tlsCert`, `tlsCa` is only the CA of client certificates, not of the node's own.
   const files = tlsCert === undefined ? {} : { certificateFile: tlsCert, caFile: tlsCa }
   if (addresses.length > 0)
     return { addresses: [...new Set(addresses)], secretFile, secretFileAlso, ...files }
   throw configError(`${path} names no node: listen, members and join are all missing`)
 }
 
-/** Maps a wildcard address to loopback. `::` maps to `::1` and 127.0.0.1, as IPv6 may be off. */
+/** Maps a wildcard address to loopback. IPv6 may be off, so `::` also yields 127.0.0.1. */
 function fromHere(listen: string): string[] {
   const { host, port } = parseAddress(listen)
   const hosts = host === '::' ? ['::1', '127.0.0.1'] : [host === '0.0.0.0' ? '127.0.0.1' : host]

@@ -13,7 +13,7 @@ export type Texts = Readonly<Record<string, string | undefined>>
 
 export interface LayeredSettings<Given extends Texts> {
   readonly texts: Given
-  /** The settings in the file, including those that a flag or a variable overrides. */
+  /** The file's settings, including those that a flag or an environment variable overrides. */
   readonly inFile: ReadonlyMap<string, FileSetting>
 }
 
@@ -23,7 +23,7 @@ export function allFlags(table: NodeOptionTable): NodeFlag[] {
 }
 
 /**
- * Adds settings from the file that `--config` names. Flags and variables override them.
+ * Adds settings from the file that `--config` names. The `given` settings take precedence.
  *
  * @throws CassioError CASSIO_CONFIG that lists every mistake in the file.
  */

@@ -9,7 +9,7 @@ export interface CheckedSettings<Given extends Texts> extends LayeredSettings<Gi
 }
 
 /**
- * Reads a node's settings from flags, variables and a file, and validates them as a start would.
+ * Reads a node's settings from flags, environment and file, and validates them as the node would.
  *
  * @throws CassioError CASSIO_CONFIG that says where each conflicting setting was given.
  */

@@ -13,7 +13,7 @@ import {
   parseSettings,
 } from './parse-settings'
 
-/** Limits a settings file. It is ample for settings, but refuses a log or dump given by mistake. */
+/** Limits a settings file's size. This is ample, yet rejects a log or dump given by mistake. */
 const FILE_BYTES_MAX = 64 * 1024
 
 /** An error lists this many mistakes, and only counts the rest. */
@@ -75,7 +75,7 @@ export async function readFileText(path: string): Promise<string> {
   return lines.join('\n')
 }
 
-/** Reads at most `FILE_BYTES_MAX`. It does not ask for the size, which pipes and devices lack. */
+/** Reads at most `FILE_BYTES_MAX`. The file may be a pipe or device, whose size is unknown. */
 function readBounded(path: string): Buffer {
   const bytes = Buffer.allocUnsafe(FILE_BYTES_MAX + 1)
   let length = 0

@@ -11,8 +11,8 @@ import {
 import type { TextOrBytes, Word } from './parse'
 
 /**
- * The words after a verb (a command such as `get`), split into operands and options. For each use
- * of a switch (an option without a value), `positions` has the number of operands before it.
+ * The words after a verb (a command such as `get`), split into operands and options. `positions`
+ * records where each switch (an option without a value) stood, as the number of operands before it.
  */
 export interface SortedWords {
   readonly operands: readonly TextOrBytes[]

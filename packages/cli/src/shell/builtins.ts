@@ -59,7 +59,7 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
     },
   },
   {
-    // If the line has options, the verb `keyspace` runs instead of this built-in command.
+    // `keyspace` is also a verb (a command for the cluster). A line with options runs the verb.
     name: 'keyspace',
     usage: 'keyspace [NAME]',
     summary: 'show or set the keyspace of later verbs on keys',

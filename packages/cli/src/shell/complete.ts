@@ -6,8 +6,8 @@ import { BUILTINS, wordsOfShell } from './builtins'
 export type Completion = [candidates: string[], replaced: string]
 
 /**
- * Completes the word at the end of `line`: verbs, their options, and values of options that have a
- * fixed set. Keys are not completed. Pure.
+ * Completes the last word of `line`: a verb (a command such as `get`), an option, or a value from a
+ * fixed list of choices. Keys are not completed. Pure.
  * @param keyspaces The names of the cluster's keyspaces.
  */
 export function complete(line: string, keyspaces: readonly string[] = []): Completion {

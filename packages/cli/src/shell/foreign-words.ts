@@ -1,7 +1,7 @@
 /**
- * Maps our commands to their names in redis-cli, cqlsh, etcdctl and Unix. It provides the hint when
- * a user types such a name. A hint based on similar spelling would name a command that does
- * something else.
+ * Maps our commands to their names in redis-cli, cqlsh, etcdctl and Unix. When a user types such a
+ * foreign name, the shell suggests our command. The usual hint, by similar spelling, would suggest
+ * a command that does something else.
  */
 const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze({
   'set KEY VALUE': ['insert', 'update', 'hset'],

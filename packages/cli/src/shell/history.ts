@@ -47,7 +47,7 @@ export class History {
 
 export const HISTORY_LINES_MAX = LINES_MAX
 
-/** Returns the history file, which CASSIO_HISTORY can override, or disable with `off` or ''. */
+/** Returns the history file's path. CASSIO_HISTORY overrides it; `off` or '' means no file. */
 export function historyPath(
   environment: Readonly<Record<string, string | undefined>>,
 ): string | undefined {

@@ -9,13 +9,13 @@ import type { Session } from './session'
 
 /**
  * The interactive shell: prompt, line editing, history and completion. Ctrl-C interrupts the
- * running verb. At the prompt it clears the line, or explains how to leave.
+ * running command. At the prompt, Ctrl-C clears the line, or explains how to leave.
  */
 export class Repl {
   private readonly readline: Interface
-  /** Lines typed or pasted while a verb runs. */
+  /** Lines that were typed or pasted while a command was running. */
   private readonly waiting: string[] = []
-  /** The lines so far of a command with an open quote. The next line continues them. */
+  /** The earlier lines of a command whose quote is still open. The next line is appended. */
   private begun = ''
   private running: AbortController | undefined
   private isClosed = false

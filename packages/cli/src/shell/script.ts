@@ -27,7 +27,7 @@ export async function runScript(session: Session, io: Io, stop: AbortSignal): Pr
       if (outcome === 'quit' || end.aborted) break
     }
   } catch (error) {
-    // Destroying the stream to stop the script also causes an error.
+    // `onAbort` destroys the input stream, which makes the read fail. That error is expected.
     if (!end.aborted) throw error
   } finally {
     end.removeEventListener('abort', onAbort)

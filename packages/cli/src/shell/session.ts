@@ -35,7 +35,7 @@ export interface SessionOptions {
   readonly consistency?: ConsistencyLevel
   readonly keyspace?: string | undefined
   readonly timeoutMs?: number
-  /** Whether a user types the lines. If so, each verb's elapsed time is printed. */
+  /** Whether a user types the lines. If so, each command's elapsed time is printed. */
   readonly interactive: boolean
   readonly monotonicMs: () => number
   readonly readFile: (path: string) => Promise<Buffer>
@@ -96,8 +96,8 @@ export class Session {
 
   async checkKeyspace(name: string, signal: AbortSignal): Promise<void> {
     const { client, timeoutMs, interactive } = this.options
-    // A script continues after an error. So switch to the keyspace before checking its name: if the
-    // name is wrong, the next lines must fail rather than use the previous keyspace.
+    // A script switches to the keyspace before the name is checked. Scripts continue after an
+    // error, so after a wrong name the next lines must fail rather than use the previous keyspace.
     if (!interactive) this.keyspace = name
     if (name === '') throw invalid('the name of the keyspace is empty')
     if (name === DEFAULT_KEYSPACE) return
@@ -171,7 +171,7 @@ function parseVerb([first, ...rest]: readonly Word[]): VerbInput {
   return parseArguments(verb, rest)
 }
 
-/** Finds a built-in command. If a verb has the same name, a line with options means the verb. */
+/** Finds a built-in command. A verb (a cluster command) of that name wins if options follow. */
 function findBuiltin([first, ...rest]: readonly Word[]): Builtin | undefined {
   const name = String(first!.value).toLowerCase()
   if (rest.some(isOption) && findVerb(name) !== undefined) return undefined

@@ -11,7 +11,7 @@ const WIDTH_MAX = 60
 const WIDE = /[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Hangul}\p{Emoji_Presentation}！-｠]/gu
 const MARKS = /\p{M}/gu
 
-/** Returns the header and a line per row. `renderTable` is too slow for thousands of rows. */
+/** Returns a header line and one line per row. Avoids `renderTable`, slow on large results. */
 export function tableLines({ columns, rows }: SqlRows, style: Style): string[] {
   const cells = [columns.map(cellText), ...rows.map((row) => row.map(cellText))]
   const layout = columns.map((_, i) => ({
@@ -45,7 +45,7 @@ export function csvLine(values: readonly SqlValue[]): string {
   return lineOf(cells, ',')
 }
 
-/** A row for `--json`. A second column with the same name is called `name:2`. */
+/** Converts a row for `--json`. If two columns are called `id`, the second becomes `id:2`. */
 export function rowJson(columns: readonly string[], values: readonly SqlValue[]): object {
   const fields = new Map<string, unknown>()
   for (const [i, column] of columns.entries()) {

@@ -17,10 +17,10 @@ import { columnsOf, separatorOf } from '../verbs/transfer/table-flags'
 import type { VerbCall } from '../verbs/verb'
 import { tableLines } from './render-rows'
 
-/** Runs `cassio sql --import FILE`. `timeoutMs` applies to each write. */
+/** Runs `cassio sql --import FILE`. `timeoutMs` limits each write, not the whole import. */
 export async function runSqlImport(call: VerbCall, file: string, timeoutMs: number): Promise<void> {
   const { input, request } = call
-  const reading = {
+  const readOptions = {
     into: input.text('into'),
     columns: columnsOf(input.text('columns')),
     separator: separatorOf(input.text('separator')),
@@ -34,7 +34,8 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
     throw invalid('--resume needs a FILE', 'Leave it out: rows that the tables have are skipped.')
   }
   const client = await call.connect()
-  const state = path === undefined ? undefined : await stateOf(path, client.clusterMap(), reading)
+  const state =
+    path === undefined ? undefined : await stateOf(path, client.clusterMap(), readOptions)
   if (resumes && (await state!.load()) === undefined) {
     call.note('No interrupted import of this file was found, so it starts from the beginning.')
   }
@@ -42,7 +43,7 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
   const meters = new Map<string, ProgressMeter>()
   try {
     const totals = await loadSqlImport().importSql(client.sql, opened, {
-      ...reading,
+      ...readOptions,
       path,
       warnings: new InputWarnings(),
       replaces: input.flag('replace'),
@@ -74,10 +75,10 @@ export async function runSqlImport(call: VerbCall, file: string, timeoutMs: numb
 async function stateOf(
   path: string,
   { clusterId }: { readonly clusterId: string },
-  reading: object,
+  readOptions: object,
 ): Promise<CheckpointFile> {
   const { size, mtimeMs } = await stat(path)
-  const terms = JSON.stringify(['sql', clusterId, size, mtimeMs, reading])
+  const terms = JSON.stringify(['sql', clusterId, size, mtimeMs, readOptions])
   return CheckpointFile.of(path, terms, processClock.nowMs)
 }
 

@@ -11,7 +11,7 @@ import { cellText, csvLine, rowJson, tableLines } from './render-rows'
 import { runSqlImport } from './run-import'
 import { parameterOf, type Statement, splitStatements } from './statements'
 
-/** The default time limit. It is long, because a node may first have to load the tables. */
+/** The default timeout. It is long, because a node may first have to load the SQL tables. */
 const TIMEOUT_MS = 60_000
 /** Rows are printed in blocks of this many. */
 const BLOCK_ROWS = 1_000
@@ -134,9 +134,7 @@ async function printRows(call: VerbCall, result: SqlRows): Promise<void> {
   }
 }
 
-/**
- * Prints the rows, then a line for each change. Each line begins with its kind and the row's id.
- */
+/** Prints the rows, then each change. A line begins with the kind of change and the row's id. */
 async function follow(
   call: VerbCall,
   text: string,
@@ -223,7 +221,7 @@ function csvHeader(columns: readonly string[]): string {
   return `\ufeff${csvLine(columns)}`
 }
 
-/** Reads SQL, and turns CRLF into LF, so that a schema is the same however its file was saved. */
+/** Reads an SQL file. CRLF becomes LF, so that a schema does not depend on its line ends. */
 async function readSql(call: VerbCall, path: string): Promise<string> {
   return readText(await call.readFile(path), path).replaceAll('\r\n', '\n')
 }

@@ -30,7 +30,7 @@ export function splitStatements(text: string): Statement[] {
   for (const token of tokenizeSql(text)) {
     if (token.text === ';') end(token.from)
     else {
-      // `depth` restarts at each statement, so an unclosed parenthesis cannot affect the next.
+      // Keep only words outside parentheses. `end` resets `depth` after each statement.
       if (depth === 0) words.push(token.text.toUpperCase())
       depth += token.text === '(' ? 1 : token.text === ')' ? -1 : 0
     }
@@ -40,8 +40,8 @@ export function splitStatements(text: string): Statement[] {
 }
 
 /**
- * Converts a word to an SQL parameter. It becomes a number only if that number prints as the same
- * word, so 007 and 1.10 stay text. A word in double quotes becomes the text between them. Pure.
+ * Converts a command-line word to an SQL parameter. The word becomes a number only if the number
+ * prints as the same word, so 007 and 1.10 stay text. Enclosing double quotes are removed. Pure.
  */
 export function parameterOf(word: TextOrBytes): SqlParameter {
   if (typeof word !== 'string') return word

@@ -1,11 +1,11 @@
 import { CassioError, checkedText, ToUtf8 } from '@cassiopeia/protocol'
 import { LineSplitter } from './line-splitter'
 
-/** Limits a line. It fits a value of 16 MiB with every byte written as \xNN, plus other words. */
+/** Limits a line's length. There is room for a command with a 16 MiB value written as \xNN. */
 const LINE_BYTES_MAX = 80 * 1024 * 1024
 
 export interface TextOptions {
-  /** A clause for error advice: what the user can do other than save the text as UTF-8. */
+  /** Added to the advice for bad encoding: what the user can do instead of saving as UTF-8. */
   readonly otherwise?: string | undefined
   readonly lineBytesMax?: number
 }
@@ -23,9 +23,9 @@ export interface TextLine {
 }
 
 /**
- * Reads the lines of a file or a pipe, as editors, Windows and PowerShell save them. It accepts
- * UTF-8 with or without a byte-order mark, UTF-16 with that mark, and any line ends. It streams, so
- * the text may be larger than memory.
+ * Reads the lines of a file or a pipe, in the formats that editors and PowerShell write: UTF-8 with
+ * or without a byte-order mark, UTF-16 with that mark, and any line ends. The text is streamed, so
+ * it may be larger than memory.
  *
  * A line in another encoding is never changed silently: its `text()` throws, and the lines after it
  * can still be read.

@@ -15,7 +15,7 @@ export function clientInKeyspace(client: VerbClient, name: string): VerbClient {
   })
 }
 
-/** Returns an id of the cluster and keyspace, so that saved work is not resumed elsewhere. */
+/** Returns an id for the cluster and keyspace, so that interrupted work resumes only there. */
 export function placeOf({ client, keyspace }: Pick<VerbCall, 'client' | 'keyspace'>): string {
   const map = client.clusterMap()
   return keyspace === undefined
@@ -23,7 +23,7 @@ export function placeOf({ client, keyspace }: Pick<VerbCall, 'client' | 'keyspac
     : `${map.clusterId}-${keyspaceByName(map, keyspace)!.id}`
 }
 
-/** The keyspaces in the client's map that are not dropped; none before it has connected. */
+/** Returns the keyspaces that are not dropped. Empty until the client has connected. */
 export function knownKeyspaces(client: VerbClient): readonly Keyspace[] {
   try {
     return (client.clusterMap().keyspaces ?? []).filter(({ isDropped }) => !isDropped)

@@ -26,7 +26,7 @@ const PROFILE_MS = 30_000
 const POLL_EVERY_MS = 500
 /** The profile is fetched by polling. A busy node may fail this many polls in a row. */
 const READ_FAILURES_MAX = 10
-/** The timeout of a profile's last request. It is short, as nodes drop old profiles anyway. */
+/** The timeout for ending a profile. It can be short, as nodes drop old profiles anyway. */
 const END_TIMEOUT_MS = 1_000
 
 export async function callLogLevel(

@@ -14,7 +14,7 @@ export interface MembersOptions extends MembersParams {
 export type MembersWish = MembersRequest
 
 /**
- * Returns the parameters as nodes know them: on the wire, the change is called `wish`.
+ * Converts the options to the wire format, in which `change` is called `wish`.
  * @throws TypeError if `change` and `wish` are both given, and differ.
  */
 export function membersParams({ change, ...params }: MembersOptions): MembersParams {

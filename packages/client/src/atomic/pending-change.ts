@@ -22,18 +22,18 @@ export interface Step {
 export type Decide = (found: GivenValue | undefined) => Step | Promise<Step>
 
 /**
- * What a change's function returned or threw. The function may have seen another change's unwritten
- * result, so its error is reported only once that value has really been stored.
+ * What a change's function returned or threw. The function may have seen a value that an earlier
+ * change has yet to write, so an error is reported only after that value has been stored.
  */
 export type Decision = Step | { readonly error: unknown }
 
 /**
- * A change's timer fires this long after its deadline. Its requests have the same deadline, and
- * should fail first because their errors say more about the cause.
+ * A change's timer fires this long after the deadline. The change's requests have the same
+ * deadline, and should fail first, because their errors say more about the cause.
  */
 const GRACE_MS = 20
 
-/** One caller's change of a value, until the caller gets an answer. */
+/** A change whose caller is still waiting for the result. */
 export class PendingChange {
   /** How many times another client has changed the key first. */
   conflicts = 0

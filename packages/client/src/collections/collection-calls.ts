@@ -70,10 +70,7 @@ export class CollectionCalls<Item> {
     return args.length === 0 ? 0 : Number(String(await this.change(name, args, options)))
   }
 
-  /**
-   * Iterates over the collection in pages.
-   * @param type The type that the handle is for.
-   */
+  /** Iterates over the collection in pages. Throws if the collection is not of this `type`. */
   async *items<Each>(
     type: CollectionInfo['type'],
     options: ItemsOptions = {},

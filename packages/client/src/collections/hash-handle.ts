@@ -24,7 +24,7 @@ export class HashHandle<Item extends string | Buffer = string> {
     return this.calls.optionalItemOf(await this.calls.read('hget', [bytesOf(field)], options))
   }
 
-  /** The values of up to 10,000 fields, in their order. */
+  /** The values of up to 10,000 fields, in the order given. */
   async getMany(
     fields: readonly (string | Uint8Array)[],
     options?: ReadOptions,

@@ -45,7 +45,7 @@ export class ListHandle<Item extends string | Buffer = string> {
     return this.add('rpush', allBytesOf(items), options)
   }
 
-  /** Adds one item or up to 10,000 at the start, in their order, and returns the new length. */
+  /** Adds one item or up to 10,000 at the start, in the order given. Returns the new length. */
   async unshift(items: Item | readonly Item[], options?: CallOptions): Promise<number> {
     return this.add('lpush', allBytesOf(items).reverse(), options)
   }
@@ -68,7 +68,7 @@ export class ListHandle<Item extends string | Buffer = string> {
     await this.calls.change('lset', [integerBytes('index', index), bytesOf(item)], options)
   }
 
-  /** Removes all items that equal this one, and returns their number. It reads the whole list. */
+  /** Removes all items that equal `item`, and returns how many. This reads the whole list. */
   async del(item: Item, options?: CallOptions): Promise<number> {
     return this.calls.count('lrem', [Buffer.from('0'), bytesOf(item)], options)
   }

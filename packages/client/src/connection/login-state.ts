@@ -15,7 +15,7 @@ export class LoginState {
   private hasLoggedIn = false
   private isEndReported = false
 
-  /** @param source Undefined if the credentials are fixed. */
+  /** @param source Supplies renewable credentials. Undefined if the credentials are fixed. */
   constructor(
     private readonly pool: LoginPool,
     private readonly source: CredentialSource | undefined,
@@ -51,7 +51,7 @@ export class LoginState {
     return this.pool.isConnected() ? undefined : (this.error ?? this.source?.lateError)
   }
 
-  /** Whether a login has just ended, and a new one may be moments away. */
+  /** Whether the client was just logged out, and may be about to log in again. */
   get isRenewing(): boolean {
     return this.source?.isRenewing ?? false
   }
@@ -62,7 +62,7 @@ export class LoginState {
   }
 
   /**
-   * Whether a client that is refused now may be accepted later: functions may return new
+   * Whether a client that is refused now may be accepted later: the application may supply new
    * credentials, and nodes may be changing their secret or their certificates.
    */
   get isExpected(): boolean {
@@ -94,7 +94,7 @@ export class LoginState {
     this.isEndReported = false
   }
 
-  /** Returns `error` once for each login that has ended. */
+  /** Returns `error` once each time the client is logged out, and undefined after that. */
   takeEnd(): CassioError | undefined {
     const error = this.isEndReported ? undefined : this.error
     if (error !== undefined) this.isEndReported = true

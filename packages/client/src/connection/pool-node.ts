@@ -17,11 +17,11 @@ export class PoolNode implements Routable {
   /** Failed connections in a row since the node last answered a ping. */
   failures = 0
   lastError: CassioError | undefined
-  /** The last reading of the node's clock. It stays useful after the connection is lost. */
+  /** The last reading of the node's hybrid logical clock. It stays useful after a disconnect. */
   hybrid: HybridReading | undefined
   /** Whether the last handshake failed in a way that repeating it does not change. */
   isRefusing = false
-  /** Once a node has used TLS, a claim that it has no TLS is treated as a downgrade attack. */
+  /** Whether the node has used TLS. If so, a claim to have no TLS counts as a downgrade attack. */
   hasHadTls = false
   redial: Timer | undefined
 

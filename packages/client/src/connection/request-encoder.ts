@@ -23,7 +23,7 @@ export function encodeRequest(
   const { id, epoch, operation, connection } = attempt
   const { body, level } = operation
   if (body.type === MessageType.CALL) {
-    // Older nodes do not know the consistency levels for datacenters, so they get an earlier one.
+    // Older nodes lack the consistency levels for datacenters, so they get ONE or QUORUM instead.
     const isKnown = connection.knowsDatacenters || !hasLevelParam(body)
     const params = isKnown ? body.params : earlierParams(body.params)
     const mapEpoch = operation.namesKeyspace ? epoch : undefined

@@ -22,7 +22,7 @@ export class TurnFlusher {
     this.ports.timers.soon(this.flush)
   }
 
-  /** Sends what a connection has enqueued so far. */
+  /** Sends what a connection has enqueued so far, without waiting for the end of the turn. */
   push(connection: NodeConnection): void {
     this.turnMs = this.ports.clock.monotonicMs()
     connection.push(this.turnMs, this.epoch())

@@ -1,16 +1,16 @@
 import type { Clock } from '@cassiopeia/env'
 
 /**
- * Checks normally come every second. A gap longer than this counts as a sleep. The client
- * estimates the nodes' clocks from its last readings, and adds possible drift for the gap. After a
- * long gap, the drift would put the ids of atomic operations ahead of the nodes' clocks.
+ * A gap longer than this between two calls of `hasSlept` counts as a sleep; a second is normal. The
+ * client estimates the nodes' clocks from its last readings, plus possible drift. After a long gap,
+ * the drift would put the times in the ids of atomic operations ahead of the nodes' clocks.
  */
 const GAP_MAX_MS = 10_000
 /** If the wall clock gains more than this on the monotonic clock, the process has slept. */
 const UNCOUNTED_MAX_MS = 1_000
 
 /**
- * Notices that this process has slept, so that its readings of the nodes' clocks are outdated.
+ * Notices that this process has slept, which makes its readings of the nodes' clocks outdated.
  *
  * On macOS and Windows, and at a breakpoint, the monotonic clock counts the sleep. The client then
  * overestimates the nodes' time, and nodes refuse such times. While Linux sleeps, only the wall
@@ -28,7 +28,7 @@ export class WakeDetector {
 
   /**
    * Whether the process has slept since the last call.
-   * @param nowMs The monotonic clock. Further calls with the same time read no clock.
+   * @param nowMs The monotonic time. If it has not advanced, the wall clock is not read.
    */
   hasSlept(nowMs: number): boolean {
     if (nowMs <= this.monotonicMs) return false

@@ -30,7 +30,8 @@ export class SharedLine extends SharedValue<LockLine> {
   }
 
   /**
-   * After a join, `latest` includes the new entry. After other edits `latest` may be out of date.
+   * Applies a member's join, heartbeat or leave. After a join, `latest` (the cached line) includes
+   * the new entry. After other edits `latest` may be out of date.
    * @returns the stamp of the change; undefined if the line has no such entry.
    * @throws CassioError as `change` does.
    */
@@ -58,8 +59,8 @@ export class SharedLine extends SharedValue<LockLine> {
       }
       if (answer !== undefined) this.see(current as Entry<LockLine> | undefined)
     }
-    // The edit was not made. Fall back to a conditional write, which changes nothing if the node
-    // found nothing to change.
+    // No node has made the edit. Fall back to a conditional write, which is skipped if the edit
+    // would change nothing.
     return (await this.change((line) => editLine(line, edit))).stamp
   }
 

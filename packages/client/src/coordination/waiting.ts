@@ -4,7 +4,7 @@ import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { ClientPorts } from '../options'
 
 export interface WaitPorts extends Pick<ClientPorts, 'clock' | 'timers' | 'random'> {
-  /** Lets many waits share a signal. */
+  /** Lets many waits share one AbortSignal. */
   readonly aborts: AbortListeners<() => void>
 }
 
@@ -49,7 +49,7 @@ export async function waitFor<Found>(
 /** The result of a poll that a node has refused because the user is over a limit. */
 export const ABOVE_RATE: unique symbol = Symbol('above the rate')
 
-/** Polls once. If a user limit refuses the poll, returns `ABOVE_RATE`; after `untilMs`, throws. */
+/** Polls once. Returns `ABOVE_RATE` if a user's limit refuses the poll before `untilMs`. */
 export async function pollUntil<Found>(
   ports: WaitPorts,
   untilMs: number,

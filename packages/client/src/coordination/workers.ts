@@ -37,7 +37,7 @@ export class Workers {
 
   /**
    * Makes this program one of the workers, without waiting.
-   * @param name Any value by which `names` and `drain` report it.
+   * @param name Any value that identifies this worker in `names` and `drain`.
    */
   async join(name?: unknown, options: HoldOptions = {}): Promise<Worker> {
     const member = new LineMembership(this.client, this.key, this.ports, options)

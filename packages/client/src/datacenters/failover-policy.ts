@@ -1,5 +1,6 @@
 /**
- * Decides which datacenter gets a client's requests at LOCAL consistency levels. Pure.
+ * Decides which datacenter gets a client's requests at LOCAL consistency levels. The option
+ * `failover` lists the datacenters to use when the client's own datacenter fails. Pure.
  *
  * Time is counted in ticks: once a second, the client pings its nodes. A clock would be wrong here:
  * after a pause of the process all nodes would seem to have been silent.
@@ -14,9 +15,9 @@ export const SILENT_TICKS_MAX = 5
 /** The client returns to a preferred datacenter after this many ticks with answers. */
 export const STEADY_TICKS_MIN = 30
 /**
- * A single silent tick may be a lost packet. After this many, a datacenter's count of ticks with
- * answers restarts. If it is the current datacenter, the others are dialled now, so that the first
- * of `failover` that works can be chosen.
+ * A single silent tick may be a lost packet. After this many silent ticks, a datacenter's count of
+ * ticks with answers restarts. If the current datacenter is the silent one, the client also dials
+ * the other datacenters, so that it can choose the first of `failover` that works.
  */
 const DOUBT_TICKS = 2
 

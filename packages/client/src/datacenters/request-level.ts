@@ -22,8 +22,8 @@ const { LOCAL_ONE, LOCAL_QUORUM, QUORUM } = ConsistencyLevel
 
 /**
  * Returns a request's level; 0 for a control call that has none. For an atomic operation it also
- * sets `params.level` to the level at which the client normally reads and writes those keys,
- * because the node must keep that level's guarantees.
+ * sets `params.level` to the level at which the client normally reads and writes the operation's
+ * keys, because the node must keep that level's guarantees.
  */
 export function settleLevel(operation: Operation, view: ClusterView, given: GivenLevels): number {
   const { body, level } = operation
@@ -34,7 +34,8 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
     const { keyspace = 0 } = body.params as { readonly keyspace?: number }
     const code = atomicLevel([keyspacePrefix(keyspace)], view, given)
     if (code === LOCAL_QUORUM) params.level = 'LOCAL_QUORUM'
-    // A lease must survive the loss of its client's datacenter, so any node may serve the call.
+    // Return no level, so that a node of any datacenter may serve the call. A lease must survive
+    // the loss of its client's datacenter.
     return 0
   }
   if (body.method !== 'serial' && body.method !== 'transaction') return 0
@@ -57,7 +58,7 @@ function keysOf(params: SerialParams | TransactionParams): Buffer[] {
   return 'key' in params ? [params.key] : [...params.reads, ...params.writes].map(({ key }) => key)
 }
 
-/** The default level for these keys. If there are several, LOCAL_QUORUM wins, then LOCAL_ONE. */
+/** The default level for these keys. If their levels differ, LOCAL_QUORUM wins, then LOCAL_ONE. */
 function atomicLevel(keys: readonly Buffer[], view: ClusterView, given: GivenLevels): number {
   const levels = keys.flatMap((key) => {
     const id = keyspaceIdOfKey(key, 0, key.length)

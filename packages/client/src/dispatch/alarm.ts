@@ -40,8 +40,8 @@ export class Alarm<T extends Sleeper> {
 
   /**
    * Defers the wake-ups, so that data that has already arrived is handled before a node counts as
-   * silent. After this process was stopped or busy, timers fire before the events of waiting
-   * answers.
+   * silent. After this process was stopped or busy, timers fire before the answers that arrived
+   * meanwhile are read.
    */
   private readonly onTimer = (): void => {
     this.timer = undefined

@@ -1,8 +1,8 @@
-/** The floor of the limit on calls in flight. A node that refuses below it is busy with others. */
+/** The lowest limit on calls in flight. A node that refuses so few is busy with other clients. */
 const LIMIT_MIN = 16
-/** A faster answer has hardly waited in a queue. Nodes refuse calls only after twice this wait. */
+/** An answer within this time has hardly queued. Nodes refuse calls only after twice this wait. */
 const QUICK_MS = 250
-/** How much an answer raises the limit. Quick answers double it in one round trip. */
+/** How much one answer raises the limit. One round trip of quick answers doubles the limit. */
 const GROWTH = { quick: 1, slow: 1 / 16 }
 /** The limit is lifted when it has held no call back for this long. */
 const LIMIT_MS = 1_000
@@ -40,8 +40,8 @@ export class NodeCapacity {
   }
 
   /**
-   * Whether the node can take over another node's calls. A node that answers slowly and has no
-   * limit yet cannot: it may be overloaded too, and merely has not refused a call so far.
+   * Whether the node can take over another node's calls. False for a slow node that has no limit
+   * yet: it may be overloaded too, and merely has not refused a call so far.
    */
   hasSpare(inFlight: number, nowMs: number): boolean {
     if (this.isReached(inFlight, nowMs)) return false

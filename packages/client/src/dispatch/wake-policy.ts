@@ -13,8 +13,8 @@ export function answerWaitMs({ operation, connection }: Attempt, hedgeAfterMs: n
 /**
  * When to check a call next. Every call is checked at its deadline, and before that:
  * - a call without a request in flight, when it may be sent again;
- * - a read, each time that its latest node has been slow;
- * - a write, when its node has been slow, and at each tick after its attempt's deadline.
+ * - a read, each time that the node that was asked last has been slow;
+ * - a write, when its node has been slow, and at each timer tick after its attempt's deadline.
  */
 export function nextWakeMs(operation: Operation, hedgeAfterMs: number, nowMs: number): number {
   const { newest, deadlineMs, resumeMs, hasOneAttempt } = operation

@@ -15,7 +15,7 @@ export interface FileStream extends Readable, AsyncGenerator<Buffer, void> {
 
 const DONE: IteratorReturnResult<undefined> = Object.freeze({ done: true, value: undefined })
 
-/** A `FileStream` over a generator. It reads one of the generator's Buffers ahead. */
+/** A `FileStream` over a generator. The stream reads ahead by one Buffer. */
 class GeneratorStream extends Readable implements FileStream {
   /** Created when the stream is first iterated. */
   private portions: AsyncGenerator<Buffer, void> | undefined
@@ -35,8 +35,8 @@ class GeneratorStream extends Readable implements FileStream {
   override _destroy(error: Error | null, callback: (error?: Error | null) => void): void {
     // Closing the source may need an answer from the nodes. The stream does not wait for it.
     this.source.return().catch(() => {})
-    // Node.js ends a process for an 'error' event without a listener. If nothing reads this stream,
-    // its error does not matter.
+    // An 'error' event without a listener would end the process. If nothing reads this stream, the
+    // error does not matter.
     const isUnread = ['error', 'data', 'readable'].every((name) => this.listenerCount(name) === 0)
     if (isUnread) this.on('error', () => {})
     callback(error)

@@ -12,7 +12,7 @@ import type { Replication } from '../connection/cluster-view'
 export function deletionLevel(asked: ConsistencyCode, keyspace: Replication): ConsistencyCode {
   if (asked === ConsistencyLevel.LOCAL_ONE) return ConsistencyLevel.LOCAL_QUORUM
   if (keyspace.scheme === undefined) return atLeastQuorum(asked, keyspace.replicationFactor)
-  // ONE, TWO and THREE might ask no replica in the home datacenters, where QUORUM is decided.
+  // Only the home datacenters count for QUORUM, and ONE, TWO or THREE might ask no replica there.
   return asked < ConsistencyLevel.QUORUM ? ConsistencyLevel.QUORUM : asked
 }
 

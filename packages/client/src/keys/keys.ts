@@ -19,8 +19,8 @@ export function encodeKey(key: Key): Buffer {
 }
 
 /**
- * Encodes a prefix or a bound of a range. Unlike a key it may be empty: the empty bound is below
- * every key, and every key begins with it.
+ * Encodes a prefix or a bound of a range. Unlike a key, either may be empty: an empty bound is
+ * below every key, and an empty prefix matches every key.
  */
 export function encodeBound(bound: Key, name = 'prefix'): Buffer {
   const bytes = keyBytes(bound, name)
@@ -42,7 +42,7 @@ function describe(value: unknown): string {
 }
 
 /**
- * Decodes a key as UTF-8. Other bytes are refused, as lossy text would name another key.
+ * Decodes a key as UTF-8. Invalid UTF-8 is refused, as a lossy decoding would name another key.
  * @throws CassioError CASSIO_INVALID.
  */
 export function decodeTextKey(bytes: Buffer): string {

@@ -15,8 +15,8 @@ const NAMES: ReadonlySet<string> = new Set<keyof TouchOptions>([
 ])
 
 /**
- * @throws TypeError when neither time is given, and for unknown options; RangeError for a time
- *   outside its limits.
+ * @throws TypeError when neither `ttlMs` nor `expiresAtMs` is given, and for unknown options;
+ * RangeError for a time outside its limits.
  */
 export function touchParams(key: Buffer, options: TouchOptions, defaultLevel: number): TouchParams {
   checkNames(options, NAMES)

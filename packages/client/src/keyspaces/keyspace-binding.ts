@@ -19,8 +19,8 @@ import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 /**
  * Finds the id for a keyspace's name each time that a request is dispatched.
  *
- * The client's map may be old. So if the map lacks the name, or a node refuses the id, the request
- * waits for the latest map. The request fails only if that map lacks the keyspace too.
+ * The client's cluster map may be old. So if the map lacks the name, or a node refuses the id, the
+ * request waits for the latest map. The request fails only if that map lacks the keyspace too.
  *
  * If the keyspace was dropped and created again, its name has a new id. The request uses the new
  * id, unless an earlier attempt may have been applied: the request could then take effect in both
@@ -29,7 +29,7 @@ import { cellInKeyspace, KEYED_CALLS, wholeKey } from './keyspace-requests'
 export class KeyspaceBinding implements Binding {
   /** The id under which the request was last prepared. */
   id: number | undefined
-  /** The request waits until the map fetch with this number has succeeded; 0 if it never waited. */
+  /** The number of the map fetch that the request must wait for; 0 if it has never had to wait. */
   private round = 0
   /** The request as it was submitted, without the keyspace's prefix. */
   private readonly plain: Body

@@ -71,8 +71,8 @@ export class KeyspaceCaller extends Caller {
 }
 
 /**
- * Copies the params, because a binding adds the keyspace to them in place, and callers reuse them
- * for the next page. Atomic operations are not copied: their errors must name the prefixed key.
+ * Copies the params, because `KeyspaceBinding` changes them in place, and callers reuse them for
+ * the next page. An atomic operation is not copied, because its errors must name the prefixed key.
  */
 function withOwnParams(body: Body): Body {
   if (body.type !== MessageType.CALL || body.method === 'serial') return body

@@ -128,7 +128,7 @@ function enterScan({ prefix, from, to, afterKey }: ScanParams, { id }: Keyspace)
   }
 }
 
-/** Like `enterScan`. It also sets the partition of `afterKey`, which was 0 as a placeholder. */
+/** Like `enterScan`, but also replaces the placeholder partition 0 by `afterKey`'s partition. */
 function enterScanByPartition(params: ScanParams, keyspace: Keyspace, bits: number): Params {
   const entered = enterScan(params, keyspace)
   if (params.partition !== 0 || params.afterKey === undefined) return entered

@@ -21,7 +21,7 @@ export interface HeldLeaseSettings extends LeaseSessionParams {
   readonly timeoutMs: number
   /** When the call that took the lease was sent, by the monotonic clock. */
   readonly takenMs: number
-  /** The fencing token of the lease's first session, if the lease was lost and taken again. */
+  /** The fencing token that the lease had at first, if it has been lost and taken again. */
   readonly firstFence: string | undefined
   /** Adds the prefix of a `PrefixedClient`. */
   readonly wholeKey: (key: Key) => Key
@@ -31,7 +31,7 @@ export interface HeldLeaseSettings extends LeaseSessionParams {
   readonly onOver: (lease: HeldLease) => void
 }
 
-/** For each batch of this many writes in a call, its time limit grows by `timeoutMs`. */
+/** A call may take one more `timeoutMs` for each full batch of this many writes. */
 const WRITES_PER_TIMEOUT = 80
 
 /**

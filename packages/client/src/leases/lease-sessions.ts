@@ -18,9 +18,10 @@ import type { LeaseWrite } from './lease-writes'
 export type SessionsSettings = Omit<HeldLeaseSettings, 'fence' | 'takenMs' | 'firstFence'>
 
 /**
- * A take is the call that acquires a lease, and so starts a session. The first three takes are each
- * repeated if they last longer than these shares of `ttlMs`. The later shares leave only one
- * heartbeat interval of `ttlMs`, because on a slow link every take is slow.
+ * A take is the call that acquires a lease, and so starts a session. A slow take is repeated, at
+ * most three times. These are the shares of `ttlMs` that the first, second and third take may last.
+ * The later shares are larger, because on a slow link every take is slow. They leave only one
+ * heartbeat interval of `ttlMs`.
  */
 const TAKE_SHARES_MAX = [1 / 2, 2 / 3, 2 / 3]
 
@@ -56,7 +57,7 @@ export class LeaseSessions {
     return new HeldLease(caller, { ...settings, fence, takenMs, firstFence })
   }
 
-  /** Takes a lost lease again. Nodes of 0.2.0 do not check for a new holder, so this does first. */
+  /** Takes a lost lease again. Nodes of 0.2.0 do not check for a new holder, so the client does. */
   async retake(lost: HeldLease): Promise<HeldLease> {
     if (this.checksRetakes || this.isTakePending) return this.take()
     const { name } = this.settings
@@ -78,7 +79,7 @@ export class LeaseSessions {
     return this.caller.call<SerialAnswer>('serial', params, keyHash(key, 0, key.length)).then(
       ({ found }) => found !== undefined && value?.bytes.equals(found.bytes) === false,
       (error: CassioError) => {
-        // The grant may be write-only.
+        // The user may be allowed to write the key, but not to read it.
         if (error.code === 'CASSIO_FORBIDDEN') return false
         throw error
       },

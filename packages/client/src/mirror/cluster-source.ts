@@ -11,9 +11,9 @@ import type { Caller } from '../dispatch/caller'
 import { beginScan, type ScanCaller } from '../keys/scan'
 import { WatchRequests } from '../watch/watch-requests'
 
-/** A node answers a watch after this time even without changes, which confirms freshness. */
+/** A node answers a watch after this time even without changes, to show the mirror is current. */
 const WAIT_MS = 2_000
-/** After this long without an answer, the mirror reports a problem, and watches and scans anew. */
+/** After this long without an answer, the mirror reports a problem and restarts watch and scan. */
 const SILENCE_MS = 10_000
 /** A scan is handed to the mirror in pages of about this size. */
 const PAGE_BYTES = 256 * 1024

@@ -13,8 +13,8 @@ export interface RelaySourceOptions {
 }
 
 /**
- * Feeds a mirror with the keys under a prefix, which agents or nodes send over HTTP. Credential
- * functions are called before each connection.
+ * Feeds a mirror with the keys under a prefix. Agents or nodes send the keys over HTTP. If
+ * credentials are given as functions, these are called before each connection.
  * @throws CassioError CASSIO_CONFIG if a fixed certificate or key cannot be used.
  */
 export function relaySource(
@@ -56,7 +56,7 @@ export function relaySource(
   }
 
   return {
-    // Whether CASSIO_UNAUTHORIZED is temporary. Credentials that have never worked end the mirror.
+    // Whether CASSIO_UNAUTHORIZED is temporary. It is final if the credentials have never worked.
     expectsLogin: () => hasWorked || lacksCredentials,
     watch(signal) {
       let watch: Promise<SourceWatch> | undefined

@@ -11,9 +11,9 @@ export interface RowChange {
 }
 
 /**
- * The result of a subscription, and how it differs from what the reader has. A row keeps its id
- * when the subscription moves to another node. A slow reader gets only the latest values of each
- * row, so memory is bounded by the size of the result. Pure.
+ * The rows of a subscribed query, and how they differ from the rows that the reader has received. A
+ * row keeps its id when the subscription moves to another node. A slow reader gets only the latest
+ * values of each row, so memory is bounded by the size of the result. Pure.
  */
 export class SqlResult {
   private rows = new Map<number, Values>()

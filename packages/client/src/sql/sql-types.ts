@@ -13,9 +13,7 @@ export type SqlRow = Record<string, SqlValue>
 /** A statement alone, or with its parameters. */
 export type SqlWrite = string | readonly [sql: string, params: SqlParameters]
 
-/**
- * Options of queries and writes. `timeoutMs` is 10 s by default, or the client's if that is longer.
- */
+/** Options of queries and writes. Default `timeoutMs`: the client's, but at least 10 s. */
 export interface SqlOptions extends CallOptions {
   /** The `seen` tokens that other clients' writes returned. The statement sees these writes. */
   readonly after?: string | readonly string[] | undefined

@@ -26,7 +26,7 @@ export class CallTrace {
   /** How many keys a batch has. */
   batchSize = 0
   private span: ClientSpan | undefined
-  /** Undefined unless the call is sampled, and has not ended. */
+  /** The trace ids that are passed on to nodes. Set only while a sampled call is running. */
   private context: TraceContext | undefined
   private requests = 0
   private last: OutgoingRequest | undefined
@@ -57,7 +57,7 @@ export class CallTrace {
   }
 
   /**
-   * Runs the call, and ends the span with it.
+   * Runs the call, and ends the span when the call settles.
    * @returns a new promise, so that a rejection that the caller ignores is still reported.
    */
   run<Result>(call: () => Promise<Result>): Promise<Result> {

@@ -3,7 +3,7 @@
  * `@opentelemetry/api`.
  */
 export interface ClientTracer {
-  /** Begins a span under the one that is active. */
+  /** Begins a span as a child of the active span. */
   startSpan(
     name: string,
     options: { kind: number; attributes: Record<string, string | number> },

@@ -14,7 +14,7 @@ interface PendingRead {
   readonly answer: Promise<FoundKey>
 }
 
-/** A read waits at most this long for the previous read of its key, while more callers join it. */
+/** A read waits at most this long for the previous read of its key, so more callers can join. */
 const GATHERING_MS_MAX = 10
 
 /**

@@ -9,8 +9,8 @@ import type { KeyUse, Schedulable } from './group-order'
 
 const NOTHING: KeyUse = { reads: new Set(), writes: new Set(), bytes: 0 }
 /**
- * A transaction's timer fires this long after its deadline. Its requests have the same deadline,
- * and should fail first because their errors say more about the cause.
+ * A transaction's timer fires this long after the deadline. The transaction's requests have the
+ * same deadline, and should fail first, because their errors say more about the cause.
  */
 const GRACE_MS = 30
 
@@ -19,17 +19,17 @@ export interface JobPorts {
   readonly aborts: AbortListeners<() => void>
 }
 
-/** A call of `transaction`, from its first run until the caller gets an answer. */
+/** A call of `transaction`, from the first run of its function until the caller gets an answer. */
 export class TransactionJob<Result = unknown> implements Schedulable {
   readonly done: Promise<Result>
   use = NOTHING
   isAlone = false
   isOver = false
-  /** How many of its commits were refused because other clients had changed its keys first. */
+  /** How many commits were refused because other clients had changed the keys first. */
   losses = 0
-  /** How long the function took in its latest run, without waiting for reads. */
+  /** How long the function took in its latest run, not counting the waits for reads. */
   ownMs = 0
-  /** Whether its changes are being committed, so that a timeout leaves the outcome unknown. */
+  /** Whether the transaction is being committed, in which case a timeout's outcome is unknown. */
   mayBeApplied = false
   trace: CallTrace | undefined
   private isWaiting = false
@@ -63,18 +63,16 @@ export class TransactionJob<Result = unknown> implements Schedulable {
   }
 
   /**
-   * Marks the transaction as waiting. From now on it is rejected at its deadline, whatever it waits
-   * for. Before this, only its reads fail then, so a function that reads no more may run longer.
+   * Marks the transaction as waiting. After this call, the deadline rejects the transaction. Before
+   * this call, the deadline only makes reads fail, so a function that has done all its reads may
+   * run past the deadline.
    */
   wait(): void {
     this.isWaiting = true
     if (this.reason !== undefined) this.reject(this.reason)
   }
 
-  /**
-   * Waits for a read until the call's time is up.
-   * @throws CassioError.
-   */
+  /** Waits for a read. @throws CassioError if the read fails, or on a timeout or an abort. */
   untilOver<Found>(read: Promise<Found>): Promise<Found> {
     return new Promise((resolve, reject) => {
       const end = (reason: CassioError) => reject(reason)

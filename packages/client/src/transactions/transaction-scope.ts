@@ -16,7 +16,7 @@ export interface OpenTransaction extends Transaction {
 
 /** Adds keyspace prefixes to the keys of one transaction, and remembers the keyspaces' ids. */
 export class TransactionScope {
-  /** The id of each keyspace name when it was last used; undefined if the cluster map lacked it. */
+  /** The id that each keyspace name had when last used; undefined if the cluster map lacked it. */
   private used: Map<string, number | undefined> | undefined
 
   constructor(private readonly view: () => ClusterView | undefined) {}
@@ -25,7 +25,7 @@ export class TransactionScope {
     return this.used !== undefined
   }
 
-  /** Whether a keyspace that was used now has a different id in the map. */
+  /** Whether the cluster map now has a different id for any keyspace in `used`. */
   get isOutdated(): boolean {
     return [...(this.used ?? [])].some(([name, id]) => {
       const found = this.view()?.keyspace(name)

@@ -22,7 +22,8 @@ export class TransactionCalls {
 
   /**
    * Runs a transaction. If it fails for a missing keyspace and nothing was applied, the client's
-   * cluster map may be old. It then runs again if the latest map has another id for a keyspace.
+   * cluster map may be old. The transaction then runs again if the latest map has a new id for one
+   * of its keyspaces.
    * @param keyspace The keyspace of the keys for which `body` names none.
    */
   async run<Result>(

@@ -39,7 +39,7 @@ export function itemsEncoding(type: DataType, present: Buffer): string {
     : 'hashtable'
 }
 
-/** Like `itemsEncoding`, for a large collection. Elements are read only if few and short. */
+/** Like `itemsEncoding`, for a large collection. Reads the elements if they are few and short. */
 export function largeEncoding(large: Collection): string {
   const type = large.type as DataType
   if (type === DataType.list) return 'quicklist'

@@ -31,7 +31,7 @@ export function sortSourceOf(present: Buffer | undefined): SortSource {
 
 /**
  * Reads a whole large collection for SORT. Runs inside `Collection.scan`.
- * @param isOrdered Whether to sort a set's members by their bytes, the order of a small set.
+ * @param isOrdered Whether to sort a set's members by their bytes, as they are in a small set.
  * @throws CassioError if the collection exceeds the `ReadLimit`.
  */
 export function* readSortSource(large: Collection, isOrdered: boolean): Steps<SortSource> {

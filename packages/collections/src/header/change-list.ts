@@ -1,7 +1,6 @@
 import { KeyMap, type StampText, sha256Hex } from '@cassiopeia/protocol'
 import { type NameRange, SortedNames } from './sorted-names'
 
-/** A change of one element. */
 export interface ElementChange {
   /** The element's name as latin1. */
   readonly name: string
@@ -27,9 +26,9 @@ export function changeBytes({ name, value }: ElementChange): number {
  * The changes that a large collection's header lists. Only the last change of each element counts.
  *
  * Each command makes a new version of the header. Consecutive versions share one list, and append
- * to its log. A version remembers only the log's length, so a command's cost does not depend on how
- * many came before it. The list is copied only when a command continues from an earlier version,
- * because later commands were undone.
+ * to its log. A version remembers only the log's length, so a command's cost does not depend on the
+ * number of earlier commands. The list is copied only when commands were undone, and the next
+ * command continues from an earlier version.
  */
 export class ChangeList {
   /** Every change that was added, in order. The stamps never decrease. */

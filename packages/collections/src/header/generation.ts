@@ -20,13 +20,13 @@ const NOTHING = Buffer.alloc(0)
 const FIRST_CELL = '\0'
 
 /**
- * A generation is the cells of one large collection, from when it became large until its key is
- * deleted or overwritten. Each cell's key consists of a token, which selects the partition, the
- * generation's id, and the element's name. All cells are therefore in the same partition.
+ * A generation consists of the cells of one large collection, from when the collection became large
+ * until its key is deleted or overwritten. Each cell's key consists of a token, which selects the
+ * partition, the generation's id, and the element's name. So all cells are in the same partition.
  *
- * The **first cell** has the name 0. Its value is the collection's key, so that dead generations
- * can be found and removed. It is created before any other cell is written, and changed only by
- * atomic operations.
+ * The **first cell** has the name 0. Its value is the collection's key, so that a sweep can check
+ * whether that key still refers to the generation, and remove the generation if not. The first cell
+ * is created before any other cell is written, and changed only by atomic operations.
  */
 export class Generation {
   private start: Buffer | undefined
@@ -70,7 +70,7 @@ export class Generation {
     return cell
   }
 
-  /** Encodes the first cell. Only for a new generation, which no other operation can know yet. */
+  /** Encodes the first cell. Use this only while no other operation can know of the generation. */
   newFirstCell(key: Buffer): Buffer {
     const stamp = Buffer.from(this.id, 'latin1').toString('hex')
     return this.cellOf({ name: FIRST_CELL, value: key, stamp })

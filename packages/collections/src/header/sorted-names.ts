@@ -43,7 +43,7 @@ export class SortedNames {
     if (chunk.length === 0) this.chunks.splice(at, 1)
   }
 
-  /** Yields the names of a range in its direction. The set must not change meanwhile. */
+  /** Yields the names in a range, in the range's direction. The set must not change meanwhile. */
   *within({ lower, upper, isReverse }: NameRange): Generator<string, undefined> {
     const { chunks } = this
     if (isReverse) {

@@ -17,7 +17,7 @@ export const ElementKind = Object.freeze({
   sweep: 9,
 })
 
-/** A field or member longer than this appears in an element's name truncated, plus its SHA-256. */
+/** In an element's name, a longer field or member is cut to this size and followed by its hash. */
 export const WHOLE_NAME_BYTES_MAX = 1_024
 
 /** Returns a field, member or other user-given name as it appears in an element's name. */
@@ -27,7 +27,7 @@ export function shortName(name: Buffer): Buffer {
   return Buffer.concat([name.subarray(0, WHOLE_NAME_BYTES_MAX), digest])
 }
 
-/** Returns a member's element value: `data`, preceded by the member if its name is truncated. */
+/** Returns an element's value: `data`, preceded by the whole member if `shortName` truncates it. */
 export function memberValue(member: Buffer, data: Buffer): Buffer {
   if (member.length <= WHOLE_NAME_BYTES_MAX) return data
   const length = Buffer.allocUnsafe(4)

@@ -7,7 +7,7 @@ import { LargeList } from './large-list'
 import { push } from './list'
 import type { ListReader } from './list-reader'
 
-/** A paging cursor holds the next element's position, and its id if LINSERT added it (else 0). */
+/** A cursor is the next element's position and id. Ids are 0, except for elements from LINSERT. */
 const CURSOR_BYTES = 16
 
 export const LIST_FORM: CollectionForm = {
@@ -47,9 +47,9 @@ function* cursorAt(reader: ListReader, next: number): Steps<Buffer> {
 }
 
 /**
- * Returns the list index at which a cursor continues. Several inserted elements may share a
- * position, and their ids say nothing about their order. So if the cursor names an inserted element
- * that is gone, paging continues with the first inserted element at that position.
+ * Returns the list index at which a cursor continues. Elements that LINSERT has inserted may share
+ * a position, and their ids say nothing about their order. So if the cursor names an inserted
+ * element that is gone, paging continues with the first inserted element at that position.
  */
 function* indexAt(reader: ListReader, count: number, cursor: Buffer): Steps<number> {
   if (cursor.length !== CURSOR_BYTES) throw new CassioError('CASSIO_INVALID', 'invalid cursor')

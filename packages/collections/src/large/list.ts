@@ -191,7 +191,7 @@ function pointAt(list: LargeList, index: number): Point {
   return { index, offset: offset + (isLeft ? bytes : run.bytes - bytes) }
 }
 
-/** Returns the points before the elements that equal `wanted`, in the order of the search. */
+/** Returns the boundary before each element that equals `wanted`, in the order of the search. */
 function matches(
   list: LargeList,
   wanted: Buffer,

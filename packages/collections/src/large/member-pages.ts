@@ -20,7 +20,7 @@ import { compareTexts, pause, sortInSteps } from './steps'
 /** `page` pauses after copying this many items, which takes about a millisecond. */
 const STEP_ITEMS = 8_192
 
-/** Pages of large hashes and sets. The cursor is a member's hash (position), as in HSCAN. */
+/** Pages of large hashes and sets. As in HSCAN, the cursor is a position: a member's hash code. */
 export const MEMBER_FORM: CollectionForm = Object.freeze({ append, page })
 
 /** Returns a page of HSCAN or SSCAN. The page ends early if it reaches `READ_BYTES_MAX`. */
@@ -103,7 +103,7 @@ export function* visitPage(
 ): Steps<number> {
   let [count, bytes, last] = [0, 0, -1]
   for (let from = sortKeyAt(cursor); ; ) {
-    // One more element shows where the next page begins.
+    // Read one extra element, which shows where the next page begins.
     const elements = yield* table.page(from, Math.max(0, limits.count - count) + 1)
     if (elements.length === 0) return 0
     for (const element of elements) {

@@ -1,6 +1,6 @@
 import { CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protocol'
 
-/** Each item is charged this many bytes on top of its own size. */
+/** An item that a command holds in memory is charged this many bytes on top of its own size. */
 export const ITEM_BYTES = 16
 /**
  * One command holds at most this many bytes of large collections in memory. It is four times the
@@ -8,7 +8,7 @@ export const ITEM_BYTES = 16
  * So every collection that fits into one value can be read whole.
  */
 export const READ_BYTES_MAX: number = (ITEM_BYTES / 4) * DATA_TYPE_BYTES_MAX
-/** A command may hold `READ_BYTES_MAX` for each collection it combines, up to this many: 64 MiB. */
+/** A command gets `READ_BYTES_MAX` per collection, for at most this many collections (64 MiB). */
 const COMBINED_MAX = 4
 
 /** Bounds the memory that one command collects for its reply or its result. */
@@ -17,7 +17,7 @@ export class ReadLimit {
   private left: number
 
   /**
-   * @param alternative What to do instead, such as 'read it in pages with HSCAN'.
+   * @param alternative The error's advice to the user, such as 'read it in pages with HSCAN'.
    * @param collections How many collections the command combines.
    */
   constructor(

@@ -39,7 +39,7 @@ export function smembers(set: Collection): Reply {
   })
 }
 
-/** Visits all members of a set, within a scan. */
+/** Visits all members of a set. Runs inside `Collection.scan`. */
 export function forEachMember(set: Collection, visit: (member: Buffer) => void): Steps<void> {
   return new MemberTable(set).visitAll((element) => visit(memberOf(element)))
 }

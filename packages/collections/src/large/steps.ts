@@ -1,7 +1,7 @@
 import { invariant } from '@cassiopeia/protocol'
 import { type Collection, type ScanInput, type Steps, valuesOf } from './collection'
 
-/** A sort pauses after sorting this many items or merging `MERGED_ITEMS`: about a millisecond. */
+/** A sort pauses after sorting this many items or merging `MERGED_ITEMS`. Each takes about 1 ms. */
 const RUN_ITEMS = 1_024
 const MERGED_ITEMS = 8 * RUN_ITEMS
 
@@ -20,7 +20,7 @@ export function runSteps<Result>(
   return step.value
 }
 
-/** Lets other work run during a scan, by yielding an empty read. */
+/** Lets other work run during `Collection.scan`, by yielding a read of no elements. */
 export function* pause(collection: Collection): Steps<void> {
   yield* valuesOf(collection, [])
 }

@@ -24,10 +24,10 @@ import { idIn } from './stream-entries'
 import { groupElementName, LargeGroup } from './stream-group'
 
 /**
- * Converts a large stream to and from pages. The entries come first, then each group: its
- * consumers, then its pending entries. Each page is a valid small stream, with a head. A group that
- * continues from the previous page appears again, with the consumers that own its pending entries
- * on this page.
+ * Converts a large stream to and from pages. The entries come first, then each consumer group: its
+ * consumers, then its pending entries. Each page is a valid small stream, with a head. If a group
+ * continues from the previous page, the page repeats the group, and those of its consumers that own
+ * pending entries on this page.
  */
 export const STREAM_FORM: CollectionForm = {
   append,
@@ -36,8 +36,8 @@ export const STREAM_FORM: CollectionForm = {
 }
 
 /**
- * A cursor is a `Stage` byte and 16 bytes for the next id, or for the next consumer's number. In
- * the stages `consumers` and `pending`, the name of the group's element follows.
+ * A cursor is a `Stage` byte, then 16 bytes that hold the next id or the next consumer's number. In
+ * the stages `consumers` and `pending`, the cursor ends with the element name of the group.
  */
 const Stage = Object.freeze({ entries: 0, consumers: 1, pending: 2 })
 const GROUP_AT = 1 + ID_BYTES

@@ -19,21 +19,22 @@ const NOTHING = Buffer.alloc(0)
 const NEW_HEAD = headItem({ lastId: ID_MIN, added: 0n, deletedId: ID_MIN, groups: 0 }, false)
 
 /**
- * The stream-specific fields in the header of a large stream.
+ * The summary is the part of a large stream's header that is specific to streams.
  * @see docs/internals/formats/collections.md
  */
 export class StreamSummary {
+  /** Whether `head` stores the counters `added`, `deletedId` and `groups` besides `lastId`. */
   isCounted = false
   /** The `StreamHead`, encoded as in a small stream. */
   head: Buffer = NEW_HEAD
-  /** A part of each entry's element name. It rises when XSETID lets an empty stream reuse ids. */
+  /** A number in each entry's element name. It rises when XSETID lets an empty stream reuse ids. */
   epoch = 0
-  /** The element names of the first and the last entry. Meaningless while the stream is empty. */
+  /** The element names of the first entry and the last (`top`). Meaningless in an empty stream. */
   first: Buffer = NOTHING
   top: Buffer = NOTHING
-  /** The highest name that XDEL has removed. No tombstone lies between `gap` and `top`. */
+  /** The highest element name that XDEL has removed. No tombstone lies between `gap` and `top`. */
   gap: Buffer = NOTHING
-  /** The trimmed entries, below `first`, whose cells are not deleted yet. */
+  /** The number and size of trimmed entries (below `first`) whose cells are not deleted yet. */
   trimmedCount = 0
   trimmedBytes = 0
   /**
@@ -49,7 +50,7 @@ export class StreamSummary {
   /** The queued sweeps (cleanups of groups and consumers) have the numbers [sweepFrom, sweepTo). */
   sweepFrom = 0
   sweepTo = 0
-  /** The names of groups that have no new entries. The list may be incomplete. */
+  /** The names of consumer groups that have no entries left to read. The list may be incomplete. */
   idleGroups: Buffer[] = []
 
   /** @param bytes Empty for a new stream. */

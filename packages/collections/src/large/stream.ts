@@ -17,9 +17,9 @@ import { entryBytes, idIn, StreamEntries } from './stream-entries'
 import { groupElementName, LargeGroup, REPLY_ITEMS, sweepGroup } from './stream-group'
 import { StreamSummary } from './stream-summary'
 
-/** Limits the summary's list of groups without new entries, as every change writes the summary. */
+/** Limits `StreamSummary.idleGroups`, because every change of the stream writes the summary. */
 const IDLE_NAMES_BYTES_MAX = 512
-/** Entries that are read by id are read in batches of about this size. */
+/** A lookup by ids reads the entries in batches of about this size. */
 const BATCH_BYTES = 1024 * 1024
 const SWEEP_PREFIX = Buffer.of(ElementKind.sweep)
 const SweepField = Object.freeze({ group: 0, end: 4, name: 10 })
@@ -77,7 +77,7 @@ export class LargeStream implements Stream {
     return this.entries.countBelow(this.entries.nameOf(id))
   }
 
-  /** A large stream has no size limit. */
+  /** A large stream has no size limit, so no further entries need to be trimmed. */
   countToFit(_bytesMax: number, trimmed: number): number {
     return trimmed
   }
@@ -94,8 +94,8 @@ export class LargeStream implements Stream {
     }
     if (added !== undefined) mayTidy = this.push(added.id, withFields(0, added.fields)) || mayTidy
     if (head !== undefined) {
-      // The last id fell, so new entries may reuse the ids of trimmed entries whose cells still
-      // exist. A new epoch gives their cells different names.
+      // `lastId` was lowered, so new entries may reuse the ids of trimmed entries whose cells still
+      // exist. A new epoch gives the new entries' cells different names.
       if (this.length === 0 && compareIds(head.lastId, this.head.lastId) < 0) summary.epoch += 1
       this.setHead(head, isCounted)
     }
@@ -152,7 +152,7 @@ export class LargeStream implements Stream {
     this.save()
   }
 
-  /** See `CollectionForm.tidy`. */
+  /** Does one step of deleting trimmed entries, or of a sweep. Returns whether work is left. */
   tidy(): boolean {
     const { summary } = this
     const hasWork = () => summary.trimmedCount > 0 || summary.sweepFrom < summary.sweepTo
@@ -235,8 +235,8 @@ export class LargeStream implements Stream {
   }
 
   /**
-   * @param end For a removed group, where `sweepGroup` continues. 0 to sweep dead consumers.
-   * @param name The name of the group that has dead consumers.
+   * @param end For a removed group, where `sweepGroup` continues. 0 to sweep removed consumers.
+   * @param name For a sweep of removed consumers, the name of their group.
    */
   private addSweep(group: number, end: number, name: Buffer): void {
     this.putSweep(this.summary.sweepTo++, group, end, name)

@@ -1,6 +1,6 @@
 import { Encoded, PackedStrings, type RespReply as Reply, replyBytes } from '@cassiopeia/protocol'
 
-/** Strings are encoded in runs of this many. Even, so that a run holds whole map entries. */
+/** Strings are encoded in runs of this many. The number is even, so no map entry is split. */
 const RUN_STRINGS = 1_024
 const CR = 13
 
@@ -36,7 +36,7 @@ export class StringsReply {
   }
 }
 
-/** Decodes a packed reply into one Buffer per string, as a script needs it. */
+/** Decodes a packed reply into one Buffer per string, which is the form that scripts need. */
 export function unpacked(reply: Reply): Reply {
   if (!(reply instanceof PackedStrings)) return reply
   const strings: Buffer[] = []

@@ -18,7 +18,7 @@ export interface Session {
   readonly read?: readonly KeyName[]
   readonly write?: readonly KeyName[]
   readonly abilities?: readonly Ability[]
-  /** The readable and writable prefixes in each other keyspace where the user has any. */
+  /** The readable and writable prefixes in the other keyspaces, where the user has any. */
   readonly keyspaces?: readonly {
     readonly name: string
     readonly read: readonly KeyName[]

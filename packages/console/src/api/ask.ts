@@ -48,8 +48,8 @@ async function askAndRead<Answer>(
     throw parseProblem(response.status, type, await response.text())
   } catch (cause) {
     if (signal?.aborted || cause instanceof Problem || cause instanceof SyntaxError) throw cause
-    // A node can overrun its own time limit, which leaves out time spent waiting in its queue or
-    // for memory.
+    // A node can overrun its own time limit, because that limit does not count the time that a
+    // request waits in the queue or for memory.
     const detail = deadline.aborted
       ? `this node has not answered within ${TIMEOUT_MS / 1_000} s, and may be overloaded`
       : 'this node does not answer'

@@ -35,7 +35,7 @@ export interface BrowsedPage {
   readonly entries: readonly Entry[]
   /** How many keys the node has read. */
   readonly read: number
-  /** Absent after the last entry. */
+  /** Where the next page begins. Absent after the last entry. */
   readonly cursor?: string | undefined
 }
 
@@ -69,14 +69,14 @@ export async function* searchPage(
   let cursor: string | undefined = from
   let read = 0
   let readLimit = 4 * limit
-  // One entry more than is shown tells whether there is another page.
+  // Fetch one entry more than is shown, to learn whether there is another page.
   while (cursor !== undefined && found.length <= limit) {
     const more = [order, `from=${cursor}`, `limit=${limit + 1 - found.length}`, `read=${readLimit}`]
     const page: BrowsedPage = await askJson(pathFor('/v1/browse', filter, more), { signal })
     found.push(...page.entries)
     read += page.read
     cursor = page.cursor
-    // Reading far ahead is wasted inside a large folder, since the next request skips the folder.
+    // Do not raise `readLimit` inside a large folder: the next request skips the folder anyway.
     const isInFolder = cursor === page.entries.at(-1)?.cursor && page.entries.length < 4
     if (!isInFolder) readLimit = Math.min(READ_MAX, 4 * readLimit)
     const isFull = found.length > limit

@@ -7,7 +7,7 @@ export interface Change {
   readonly stamp: string
   /** Absent if the key was deleted, or has been overwritten since. */
   readonly value?: unknown
-  /** In place of a value that is a large collection. */
+  /** Sent instead of `value` if the value is a large collection. */
   readonly collection?: Collection
   readonly expiresAtMs?: number
   readonly deleted?: true

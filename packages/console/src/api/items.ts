@@ -13,11 +13,11 @@ export interface ItemsPage {
   readonly items: readonly unknown[]
   /** Whether the key has changed since the first page. */
   readonly changed: boolean
-  /** Absent in the last page. */
+  /** Where the next page begins. Absent in the last page. */
   readonly cursor?: string
 }
 
-/** @param from The cursor of the page before; empty for the first one. @throws Problem. */
+/** @param from The previous page's cursor; empty for the first page. @throws Problem. */
 export function readItems(
   keyspace: string,
   key: KeyName,
@@ -28,7 +28,7 @@ export function readItems(
   return askJson(inKeyspace(keyspace, `/v1/items/${escapeKey(key)}?${query}`), signal && { signal })
 }
 
-/** Looks up one field, member or index. @returns a page with it, or empty. @throws Problem. */
+/** Looks up one field, member or index. The page is empty if there is none. @throws Problem. */
 export function findItem(
   keyspace: string,
   key: KeyName,
@@ -45,7 +45,7 @@ export interface ItemCommand {
   readonly expect?: unknown
 }
 
-/** Runs the commands atomically. @throws Problem, with `isConflict` for an unexpected reply. */
+/** Runs the commands atomically. @throws Problem; `isConflict` recognises an unexpected reply. */
 export async function changeItems(
   keyspace: string,
   key: KeyName,

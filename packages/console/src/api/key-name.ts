@@ -1,4 +1,4 @@
-/** A key as the API writes it: text, or bytes that are not valid UTF-8. */
+/** A key as the API writes it: text, or base64 in `$bytes` if the key is not valid UTF-8. */
 export type KeyName = string | { readonly $bytes: string }
 
 /**

@@ -9,7 +9,7 @@ import { previewOfCollection } from './value-preview'
 export type ValueForm = 'text' | 'json' | 'bytes'
 
 export interface KeyValue {
-  /** How the value is stored, by the names in docs/concepts/data-model.md. */
+  /** How the value is stored. The kinds are named as in docs/concepts/data-model.md. */
   readonly kind: string
   readonly form: ValueForm
   /** The value as it is shown and edited: text, indented JSON, or bytes in Base64. */
@@ -22,7 +22,7 @@ export interface KeyValue {
   readonly collection?: Collection
 }
 
-/** @returns undefined where the key has no value. @throws Problem. */
+/** @returns undefined if the key has no value. @throws Problem. */
 export function readKey(
   keyspace: string,
   key: KeyName,
@@ -113,7 +113,7 @@ const TYPES: Readonly<Record<ValueForm, string>> = {
 export interface NewValue {
   readonly form: ValueForm
   readonly text: string
-  /** Such as 30s; empty: never expires. */
+  /** The time to live, such as `30s`. Empty if the value never expires. */
   readonly ttl: string
   /** Stores the value without a type, as Redis clients do. */
   readonly isUntyped: boolean

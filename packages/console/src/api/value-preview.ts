@@ -12,11 +12,11 @@ export interface Preview {
   readonly text: string
 }
 
-/** The preview has this many bytes, enough for the widest page. CSS cuts off what overflows. */
+/** A preview shows this many bytes, enough for the widest page. CSS cuts off what overflows. */
 const BYTES_SHOWN = 64
-/** The format version of streams with groups, and the group count's offset in their first item. */
+/** A stream with consumer groups has this format version. Its first item holds the group count. */
 const GROUPS_VERSION = 2
-const STREAM_GROUPS_AT = 40
+const GROUP_COUNT_AT = 40
 const TYPES = ['hash', 'list', 'set', 'sortedSet', 'stream'] as const
 
 /** Formats a value for one line of a list, shortened to `lengthMax` characters. */
@@ -53,7 +53,7 @@ function describeItems(bytes: string): Preview {
     Array.from(bytes.slice(at, at + 4)).reduce((sum, byte) => sum * 256 + byte.charCodeAt(0), 0)
   const items = numberAt(4)
   const headAt = 8 + items * bytes.charCodeAt(2)
-  const groups = bytes.charCodeAt(0) === GROUPS_VERSION ? numberAt(headAt + STREAM_GROUPS_AT) : 0
+  const groups = bytes.charCodeAt(0) === GROUPS_VERSION ? numberAt(headAt + GROUP_COUNT_AT) : 0
   // A hash has two items for each field. A stream's items are its head, entries and groups.
   const count = type === 'hash' ? items / 2 : type === 'stream' ? items - 1 - groups : items
   return previewOfCollection({ type, count })

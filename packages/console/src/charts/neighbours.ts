@@ -1,7 +1,7 @@
 import type { PlacementMember, Where } from '../api/answers'
 import { angleBetween, nearest, type Vector } from './sky'
 
-/** A member and its distance from a partition. Both have vectors; the distance is their angle. */
+/** A member and its distance from a partition: the angle between their placement vectors. */
 export interface Neighbour {
   readonly member: PlacementMember
   /** The member's vector that is nearest to the partition. Its other vectors do not count. */

@@ -23,7 +23,7 @@ export class Sky {
   private readonly right: Vector
   private readonly up: Vector
 
-  /** @param spread Vectors to keep apart in the chart. The first two usable ones set its axes. */
+  /** @param spread Vectors to keep apart. The first two independent ones set the chart's axes. */
   constructor(centre: Vector, spread: readonly Vector[] = []) {
     this.centre = normalise(centre)
     const directions: Vector[] = []
@@ -56,7 +56,7 @@ export function angleBetween(one: Vector, other: Vector): number {
   return (Math.acos(Math.min(1, Math.max(-1, cosine))) * 180) / Math.PI
 }
 
-/** Returns the vector nearest to `to`. Only this vector of a node counts for a partition. */
+/** Returns the vector nearest to `to`. Of a node's vectors, only the nearest decides placement. */
 export function nearest(vectors: readonly Vector[], to: Vector): Vector {
   return vectors.reduce((best, each) => (dot(each, to) > dot(best, to) ? each : best))
 }

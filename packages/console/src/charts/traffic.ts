@@ -2,7 +2,7 @@
 
 import type { MemberTraffic as CurrentTraffic, Percentiles } from '@cassiopeia/protocol'
 
-/** Nodes of earlier releases do not report `residentBytes`. */
+/** A member's traffic counters. Nodes of earlier releases do not report `residentBytes`. */
 export type MemberTraffic = Omit<CurrentTraffic, 'residentBytes'> & {
   readonly residentBytes?: number | null
 }
@@ -29,7 +29,7 @@ export interface Moment {
 
 const COUNTERS = ['reads', 'writes', 'failures'] as const
 
-/** A member's rates per second. Undefined if an answer lacks the member, or it restarted. */
+/** A member's rates per second. Undefined if the member restarted, or an answer lacks it. */
 export function ratesOf(before: Traffic, after: Traffic, id: string): Rates | undefined {
   const seconds = (after.atMs - before.atMs) / 1_000
   const [from, to] = [before, after].map(({ members }) => members.find((each) => each.id === id))

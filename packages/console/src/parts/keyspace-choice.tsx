@@ -2,7 +2,7 @@ import { createContext } from 'preact'
 import { useContext } from 'preact/hooks'
 import { DEFAULT_KEYSPACE } from '../api/keyspace'
 
-/** The name of the keyspace in which the views of keys, placement, changes and locks work. */
+/** The name of the keyspace that is shown in the views Keys, Placement, Changes and Locks. */
 export const ChosenKeyspace = createContext(DEFAULT_KEYSPACE)
 
 export function useKeyspace(): string {

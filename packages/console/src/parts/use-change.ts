@@ -9,7 +9,7 @@ const PAUSE_MS = 500
 /**
  * Calls `reload` soon after the key has changed, but not too often.
  *
- * @param id Identifies the key. The watch starts again when it changes.
+ * @param id Identifies the key. The watch starts again when `id` changes.
  * @param isBusy While true, for example during an edit, `reload` is not called.
  */
 export function useChange(key: KeyName, id: string, isBusy: boolean, reload: () => void): void {

@@ -8,14 +8,14 @@ const EVERY_MS = 2_000
 export interface SessionState {
   /** Undefined until the node has answered. */
   readonly session?: Session | undefined
-  /** The latest logged-in session, kept after a logout. It is a new object only if it differs. */
+  /** The latest logged-in session, kept after a logout. An unchanged session keeps its object. */
   readonly latest?: Session | undefined
   /** Why the node has not answered yet. */
   readonly problem?: Problem | undefined
   readonly setSession: (session: Session) => void
 }
 
-/** Follows the login, so that the page notices when it ends or its grants change. */
+/** Polls the session, so that the page notices when the login ends or the user's grants change. */
 export function useSession(): SessionState {
   const [known, setKnown] = useState<Pick<SessionState, 'session' | 'latest'>>({})
   const setSession = useCallback((session: Session) => {

@@ -7,7 +7,7 @@ import { hexDump } from '../hex-dump'
 const CHARACTERS_SHOWN = 65_536
 const BYTES_SHOWN = 4_096
 
-/** A value as text. Markup in it stays text, as Preact makes a text node of it. */
+/** Shows a value as text. HTML in the value is not interpreted, as Preact makes a text node. */
 export function ValueText({ value }: { readonly value: KeyValue }) {
   const [isWhole, setWhole] = useState(false)
   const { form, text, bytes } = value

@@ -3,7 +3,7 @@ import { fromBase64, toBase64 } from '../api/one-key'
 import type { Word } from '../item-edits'
 import { lineEndsOf } from '../line-ends'
 
-/** A word is the name or the value of a collection's item. This is a word while it is edited. */
+/** A word (the name or the value of a collection's item) in the form in which it is edited. */
 export interface WordDraft {
   readonly text: string
   readonly isBase64: boolean
@@ -34,7 +34,7 @@ interface WordFieldProps {
 }
 
 export function WordField({ label, draft, rows = 1, onChange }: WordFieldProps) {
-  // The label is linked by id. If it wrapped the text area, it would include the area's text.
+  // The label is linked by id. A label around the text area would include the area's text.
   const id = useId()
   return (
     <div class="word">

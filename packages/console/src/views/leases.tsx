@@ -14,7 +14,7 @@ interface LeasesPage {
   readonly more: boolean
 }
 
-/** Lists the leases whose names the user may write. It is read again when `round` changes. */
+/** Lists the leases whose names the user may write. The list is reloaded when `round` changes. */
 export function Leases({ prefix, round }: { readonly prefix: string; readonly round: number }) {
   const keyspace = useKeyspace()
   const [after, setAfter] = useState('')

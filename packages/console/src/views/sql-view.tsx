@@ -125,7 +125,7 @@ function Rows({ result }: { readonly result: SqlResult }) {
   )
 }
 
-/** Reads the schema only when the user opens it, as the node must start its SQL service for it. */
+/** Shows the schema only on request, because reading it makes the node start its SQL service. */
 function Schema() {
   const [isOpen, setOpen] = useState(false)
   const [schema, setSchema] = useState<string | Problem>()

@@ -1,11 +1,11 @@
 import type { Readable } from 'node:stream'
 
-/** Each request may leave this much of its body unread without using `SpareMemory`. */
+/** Each request may have this many unread body bytes before it borrows shared memory. */
 const FREE_BYTES = 64 * 1024
 
 /** The memory for unread bodies beyond `FREE_BYTES`, which all connections of a server share. */
 export interface SpareMemory {
-  /** Below zero when it is used up. */
+  /** Negative when the connections have borrowed more than there is. */
   leftBytes: number
 }
 
@@ -42,7 +42,7 @@ export class Http2Backlog {
     })
   }
 
-  /** Call it after each chunk of the connection, because paused streams emit no 'data' events. */
+  /** Call this whenever the connection receives data: paused streams emit no 'data' events. */
   recount(): void {
     for (const body of this.bodies.keys()) this.count(body)
     this.settle()

@@ -3,9 +3,9 @@ import { drainHighWaterBytes } from '../format'
 import type { Channel, Connection, ConnectionHandlers } from '../ports/network'
 import type { Timer, Timers } from '../ports/timers'
 
-/** Output is sent in parts of this size, so that `sentBytes` shows a slow reader's progress. */
+/** Output is sent in slices of this size, so that `sentBytes` shows a slow reader's progress. */
 const SLICE_BYTES = 64 * 1024
-/** After `end`, the stream is reset if the client takes nothing for this long. */
+/** After `end`, the stream is reset if the client reads nothing for this long. */
 const LINGER_MS = 60_000
 /** Hop-by-hop headers, which HTTP/2 does not allow. */
 const CONNECTION_HEADERS = /^(connection|keep-alive|transfer-encoding|upgrade)$/

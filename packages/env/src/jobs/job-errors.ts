@@ -10,7 +10,7 @@ export interface ErrorDescription {
 }
 
 export function describeError(error: unknown): ErrorDescription {
-  // Checked by its fields, because an error from another realm is not an instance of our Error.
+  // Avoid `instanceof Error`, which is false for an error from another realm.
   if (typeof error !== 'object' || error === null || !('message' in error)) {
     return { message: String(error), name: 'Error', stack: undefined, fields: {} }
   }

@@ -5,7 +5,7 @@ import { canceledError } from './job-errors'
 
 /** Runs the jobs of one `WorkerHandle`, on the event loop or on a thread. */
 export interface JobRunner {
-  /** Runs one job. It is called again only after that job has settled. */
+  /** Runs one job. The next call comes only after this job has settled. */
   perform(job: unknown, options: JobOptions): Promise<unknown>
   /** Asks the running job to end. */
   cancel(): void

@@ -1,7 +1,7 @@
 /**
- * Converts `value` to what a thread would receive, but without copying bytes: a Buffer becomes a
- * Uint8Array over the same memory, and an instance of a class an object with the same fields. So
- * code that runs inline gets the same data as on a thread. Built-in objects are passed unchanged.
+ * Converts `value` to what a thread would receive, so that a job on the event loop gets the same
+ * data. A Buffer becomes a Uint8Array over the same memory, without a copy. An instance of a class
+ * becomes a plain object with the same fields. Built-in objects are passed unchanged.
  * @throws Error named 'DataCloneError' for a function or symbol, as structured clone does.
  */
 export function plainData(value: unknown): unknown {
@@ -27,7 +27,7 @@ function copy(value: unknown, copies: Map<object, unknown>): unknown {
     for (const element of value) array.push(copy(element, copies))
     return array
   }
-  // Not checked by the prototype, because each realm has its own Object.
+  // Detect built-in objects by their tag, because prototypes differ between realms.
   if (Object.prototype.toString.call(value) !== '[object Object]') return value
   const fields: Record<string, unknown> = {}
   copies.set(value, fields)

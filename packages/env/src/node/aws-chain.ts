@@ -4,18 +4,18 @@ import { type AwsRequest, loadAwsLibrary } from './assets/aws-library'
 import { namesProxy, proxyFor } from './network/proxy-variables'
 
 const REQUEST_MS = 20_000
-/** An answer has one set of credentials, which takes a few KiB. */
+/** Limits a response from AWS. It holds one set of credentials, which takes a few KiB. */
 const ANSWER_BYTES_MAX = 1024 * 1024
 
-/** AWS's default credential chain. Its library has about 400 KiB, so the first call loads it. */
+/** AWS's default credential chain. The library (400 KiB) is not loaded until the first call. */
 export function nodeAwsChain(http: HttpClient): AwsCredentialChain {
   let chain: AwsCredentialChain | undefined
   const requestHandler = { handle: (request: AwsRequest) => send(http, request) }
   return async (options) => {
     chain ??= loadAwsLibrary().defaultProvider({
-      // Otherwise the library reads each file only once in the life of the process.
+      // Otherwise the library reads its credential and config files only once per process.
       ignoreCache: true,
-      // The library ignores proxies, so we send its requests, except those to metadata services.
+      // The library ignores proxies, so we send its requests for it (not those to metadata hosts).
       ...(namesProxy(process.env) && { parentClientConfig: { requestHandler } }),
     })
     return chain(options)

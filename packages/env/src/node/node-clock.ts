@@ -3,9 +3,9 @@ import type { Clock } from '../ports/clock'
 import { withRealTime } from '../program-scope'
 
 /**
- * A wall clock that shows an earlier time has not been set yet. Machines without a battery start in
- * 1970, or another past year, until NTP runs. Raise this date now and then, but never beyond the
- * date of a release.
+ * If the wall clock shows a time before this date, the clock has not been set yet. Machines without
+ * a battery start in 1970, or another past year, until NTP runs. Raise this date now and then, but
+ * never beyond the date of a release.
  */
 const EARLIEST_MS = Date.UTC(2025, 0, 1)
 

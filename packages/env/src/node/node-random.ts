@@ -2,8 +2,8 @@ import { randomBytes, randomFillSync } from 'node:crypto'
 import type { Random } from '../ports/random'
 
 /**
- * How many words to fetch from the system at a time. Fetching each one alone would take a
- * microsecond.
+ * How many random 32-bit words to fetch from the operating system at a time. Fetching each word
+ * alone would take a microsecond.
  */
 const poolWords = 1024
 

@@ -4,7 +4,7 @@ import { withRealTime } from '../program-scope'
 
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1
-/** A timer this long or longer gets 1 ms extra, so that it does not fire early and rearm. */
+/** A delay this long or longer gets 1 ms extra, because setTimeout may fire slightly early. */
 const delayLongMs = 100
 
 export class NodeTimers implements Timers {

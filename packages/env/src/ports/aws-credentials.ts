@@ -5,8 +5,8 @@ export interface AwsCredentials {
 }
 
 /**
- * AWS's chain of credentials: profiles, web identities, and the roles of containers and machines.
- * It caches them, and renews them before they expire or if `forceRefresh` is set. Each renewal
- * reads the files of profiles again.
+ * Finds AWS credentials in profiles, web identities, and the roles of containers and machines. It
+ * caches the credentials, and renews them before they expire or if `forceRefresh` is set. Each
+ * renewal reads the profile files again.
  */
 export type AwsCredentialChain = (options: { forceRefresh: boolean }) => Promise<AwsCredentials>

@@ -9,7 +9,7 @@ export interface Clock {
   wallMs(): number
   /**
    * The earliest plausible wall time: the program did not exist before it. A wall clock that shows
-   * less has not been set. If absent, any time may be right.
+   * an earlier time has not been set. If this field is absent, any time may be right.
    */
   readonly earliestMs?: number
 }

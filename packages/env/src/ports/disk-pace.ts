@@ -1,21 +1,21 @@
-/** A read from a disk that takes this long must not run on the event loop. */
+/** A disk read that takes this long is *slow*: too slow to run on the event loop. */
 const SLOW_MS = 5
-/** While the disk is slow, a read this long is slow even if the kernel counted no disk access. */
+/** A disk that is slow stays so after a read this long, even if the kernel saw no disk access. */
 const UNCOUNTED_SLOW_MS = 20
 /** A slow disk counts as quick again after this many reads in a row that were not slow. */
 const QUICK_READS = 1_000
 
 /**
  * Decides whether the disk is slow, so that reads must stay off the event loop. It learns from
- * reads on pool threads, so the event loop need not block to find out. Only quick reads end the
- * slow state, never time alone: an idle node's next read is as slow as its last. It does no I/O.
+ * reads on pool threads, and does no I/O itself. Only quick reads end the slow state, never time
+ * alone: an idle node's next read is as slow as its last.
  */
 export class DiskPace {
   /** How many more quick reads it takes until the disk is no longer slow. */
   private doubts = 0
   private diskReads: number
 
-  /** @param countDiskReads See `Usage.diskReads`. */
+  /** @param countDiskReads Returns how often the kernel has read from a disk for this process. */
   constructor(private readonly countDiskReads: () => number) {
     this.diskReads = countDiskReads()
   }
@@ -38,7 +38,7 @@ export class DiskPace {
     else if (this.doubts > 0) this.doubts -= 1
   }
 
-  /** Whether the disk caused a long read. Without a disk access, the cause is probably the CPU. */
+  /** Whether a long read was the disk's fault. Without a disk access, it was probably the CPU's. */
   private wasSlowDisk(idleMs: number): boolean {
     const before = this.diskReads
     this.diskReads = this.countDiskReads()

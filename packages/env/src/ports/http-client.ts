@@ -18,17 +18,17 @@ export interface HttpClientRequest {
   /** How long the exchange may take, from connecting to the last byte. It may be infinite. */
   readonly timeoutMs: number
   /**
-   * How long the exchange may go without a byte sent or received. Bytes count as sent when the
-   * system accepts them, which may be some MiB before they arrive. Default: no limit.
+   * How long the exchange may go without a byte sent or received. Bytes count as sent once the
+   * local kernel accepts them, and it may buffer several MiB. Default: no limit.
    */
   readonly stallMs?: number | undefined
   /** Sends `Expect: 100-continue`, so that the server can refuse before the body is on its way. */
   readonly expectsContinue?: boolean | undefined
   /** The address of an HTTP proxy, as `proxyFor` returns it. */
   readonly proxy?: string | undefined
-  /** The largest body of a response. */
+  /** The size limit for the body of the response. */
   readonly bytesMax: number
-  /** The authorities to trust instead of the system's, in PEM. */
+  /** The CAs to trust instead of the default ones, in PEM. */
   readonly ca?: string | undefined
   /** The certificate that the client shows, and its private key, in PEM. */
   readonly cert?: string | undefined

@@ -2,7 +2,7 @@ export type LogFields = Readonly<Record<string, unknown>>
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent'
 
-/** Changes which lines a logger writes while it is in use. */
+/** Changes the level of a logger that is already in use. */
 export interface LevelControl {
   /** The level with which the logger was made. */
   readonly usual: LogLevel

@@ -1,6 +1,5 @@
 /** A pending timer. `cancel` may be called twice, and does nothing once the timer has fired. */
 export interface Timer {
-  /** Prevents the call. */
   cancel(): void
   /** Lets the process exit while this timer is pending. Absent if timers never prevent that. */
   unref?(): void
@@ -14,8 +13,8 @@ export interface Timers {
    */
   after(delayMs: number, run: () => void): Timer
   /**
-   * Calls `run` at the end of the current turn of the event loop, after everything that has already
-   * arrived was handled. Batches are sent and committed then.
+   * Calls `run` at the end of the current turn of the event loop, after all input that has already
+   * arrived was handled. This is when batches are sent and committed.
    */
   soon(run: () => void): void
 }

@@ -1,12 +1,12 @@
 /**
  * Lets a simulation lower thresholds and switch off *shortcuts*, which are faster second
- * implementations of some work. Rare paths then become common. The simulation chooses both from its
- * seed. Neither may change an answer, only its cost.
+ * implementations of some work. Rare paths then become common. The seed decides which thresholds
+ * and shortcuts change. Such a change may affect the cost of an answer, but never the answer.
  *
  * Lowering a limit at which requests are refused would change answers. So such a limit has a `min`
  * equal to its usual value: no seed lowers it, only a test that sets it by name.
  *
- * Code asks once, when it is constructed. Names begin with the subsystem: 'paxos.busy-keys'.
+ * Components read their tuning once, when constructed. Names have the form 'paxos.busy-keys'.
  */
 export interface Tuning {
   /** The value of a threshold: `usual`, or a whole number from `min` to `usual`. */

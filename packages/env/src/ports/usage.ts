@@ -9,7 +9,7 @@ export interface MemoryLimit {
   readonly isDedicated: boolean
 }
 
-/** Assumed in simulations, or if the limit is unknown. So large that no memory budget shrinks. */
+/** The limit in simulations, or if the real one is unknown. It is too large to shrink a budget. */
 export const ORDINARY_MEMORY: MemoryLimit = Object.freeze({
   bytes: 64 * 2 ** 30,
   source: 'machine',
@@ -28,8 +28,8 @@ export interface Usage {
   residentBytes(): number
   memoryLimit?(): MemoryLimit
   /**
-   * How many times this process has read from a disk, as far as the system counts this. It never
-   * falls.
+   * How many times this process has read from a disk, as counted by the operating system. The count
+   * never falls.
    */
   diskReads(): number
   /** Whether this process's reads have to wait for a slow disk. */

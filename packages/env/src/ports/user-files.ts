@@ -1,4 +1,4 @@
-/** Reads files that other programs use too. A `Disk` would restrict their permissions. */
+/** Reads files that other programs use too. Unlike a `Disk`, it leaves their permissions alone. */
 export interface UserFiles {
   /** The user's home directory. @throws Error if the system knows none. */
   home(): string

@@ -1,6 +1,6 @@
 import { KeyedRandom, type Seed } from './keyed-random'
 
-/** A *site* is a call of `buggify` in the code. Each is active in this share of simulations. */
+/** The chance that a *site*, a call of `buggify` in the code, is active in a simulation. */
 const SITE_SHARE = 0.25
 /** The probability that an active site takes its rare path when it is reached. */
 const FIRE_SHARE = 0.25

@@ -2,8 +2,8 @@ import type { KeyedRandom } from './keyed-random'
 
 /**
  * How a call fails:
- * - EIO: it does nothing. A sync that fails loses what it should have written.
- * - ENOSPC: it does nothing.
+ * - EIO: the call has no effect. But a failed sync loses what it should have written.
+ * - ENOSPC: the call has no effect.
  * - short-write: an append writes a prefix and then fails with EIO; other calls fail with EIO.
  */
 export type DiskFault = 'EIO' | 'ENOSPC' | 'short-write'
@@ -33,14 +33,14 @@ export class DiskFaults {
   constructor(private readonly random: KeyedRandom) {}
 
   /**
-   * Makes the disk's call number `call` fail (`ioCalls` counts from 1). With `permanent`, all later
-   * calls fail too.
+   * Makes the disk's n-th call fail, where n is `call` and counts from 1. With `permanent`, all
+   * later calls fail too.
    */
   failCall(call: number, fault: DiskFault, options: { permanent?: boolean } = {}): void {
     this.planned.push({ call, fault, permanent: options.permanent ?? false })
   }
 
-  /** Ends all faults, including planned ones. Their effects stay. */
+  /** Ends all faults, including those planned by `failCall`. Their effects stay. */
   clear(): void {
     this.failProbability = 0
     this.syncFailProbability = 0

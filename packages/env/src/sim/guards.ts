@@ -1,6 +1,6 @@
 /**
- * While the simulated world runs, code must use its ports for time and random numbers. The guards
- * replace the global functions for these by ones that throw, with a stack that shows the caller.
+ * While a simulation runs, code must get time and random numbers from its ports. So globals such as
+ * `Date.now` are replaced by *guards*: functions that throw, with a stack that shows the caller.
  */
 interface Guarded {
   readonly holder: Record<string, unknown>

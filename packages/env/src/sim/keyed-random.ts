@@ -1,6 +1,6 @@
 /**
  * Counter-based random numbers: the n-th number of a stream is a hash of (seed, stream, actor, n).
- * So an additional number in one stream changes no other stream. A failing run therefore stays
+ * So drawing one more number from a stream changes no other stream. A failing run therefore stays
  * similar when steps are removed from it to find a smaller case.
  */
 import type { Random } from '../ports/random'
@@ -32,7 +32,7 @@ export function hashText(text: string, start = 0x811c9dc5): number {
   return mix32(hash)
 }
 
-/** Hashes every byte of a short buffer; of a long buffer, the length and about 256 samples. */
+/** Hashes every byte of a short buffer, but only the length and about 256 bytes of a long one. */
 export function hashBytes(bytes: Uint8Array): number {
   const stride = Math.max(1, Math.floor(bytes.length / 256))
   let hash = bytes.length ^ 0x811c9dc5

@@ -1,8 +1,6 @@
 import { KeyedRandom, type Seed } from './keyed-random'
 
-/**
- * The behaviour of one direction between two processes. Probabilities apply to each written chunk.
- */
+/** Describes a link: one direction between two processes. Probabilities are per written chunk. */
 export interface LinkOptions {
   latencyMinMs: number
   latencyMaxMs: number
@@ -10,7 +8,7 @@ export interface LinkOptions {
   tailProbability: number
   tailMaxMs: number
   bytesPerMs: number
-  /** Both ends get ECONNRESET. */
+  /** The probability that the connection is reset: both ends get ECONNRESET. */
   resetProbability: number
   /**
    * Chunks are split or joined differently than they were written. This is off while chunks may be
@@ -42,7 +40,6 @@ export const linkDefaults: Readonly<LinkOptions> = Object.freeze({
   reorderMaxMs: 100,
 })
 
-/** One direction between two processes. */
 export class Link {
   cut = false
   /** Added to every latency, as between datacenters. `configure` does not change it. */

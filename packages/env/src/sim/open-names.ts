@@ -4,14 +4,14 @@ import type { SimFileSystem } from './sim-file-system'
 import type { SimInode } from './sim-inode'
 
 /**
- * Tracks the files that one life of a process has open, and simulates what Windows then refuses:
+ * Tracks the files that a process has open until it ends, and simulates the rules of Windows:
  *
  * - A rename cannot replace a file that is open.
  * - A deleted file keeps its name until it is closed. The name is listed, but cannot be opened,
  *   deleted or given to another file. Later versions of Windows free it immediately on NTFS.
  *
  * The rules apply only with `SimFileSystem.followsWindows`. They draw no random numbers and add no
- * events, so a program that obeys them has the same history either way.
+ * events, so a program that obeys them has the same history with or without that option.
  */
 export class OpenNames {
   private readonly handles = new Map<SimInode, number>()

@@ -5,23 +5,23 @@ import type { Scheduler } from './scheduler'
 const startReal = setTimeout
 const realNowMs = performance.now.bind(performance)
 
-/** Limits the total real time that one simulation spends in `catchUp`. */
+/** Limits the total real time that a simulation spends waiting for the real clock to catch up. */
 const CATCH_UP_MS_MAX = 1_000
 
 /** The time that `Date` and `performance.now` show to the program under test. */
 export interface ProgramClock {
   wallMs(): number
   monotonicMs(): number
-  /** Called when a timer fires that was due at this monotonic time. */
+  /** Called when a timer fires. `dueMs` is the monotonic time at which it was due. */
   onTimer?(dueMs: number): void
   /** Waits until real time has caught up with this clock. Returns undefined if it does not wait. */
   catchUp?(): Promise<void> | undefined
 }
 
 /**
- * Shows the real time, plus the delays of timers that the simulation has fired early. Tests compare
- * dates from inside and outside a simulated run, so this clock stays as close to the real one as it
- * can. But a program that has slept for a minute must find that a minute has passed.
+ * Shows the real time, plus the time that the simulation has skipped by firing timers early. Tests
+ * compare dates from inside and outside a simulation, so this clock stays as close to the real one
+ * as it can. But a program that has slept for a minute must find that a minute has passed.
  */
 export class SkippingClock implements ProgramClock {
   private skippedMs = 0
@@ -60,7 +60,7 @@ export class SkippingClock implements ProgramClock {
 
 /** A program clock that shows the simulation's virtual time, which a seed reproduces. */
 export class WorldClock implements ProgramClock {
-  /** `performance.now()` continues from its real value when the world began. */
+  /** The real `performance.now()` when the simulation began. Virtual time continues from it. */
   private readonly originMs = Math.ceil(realNowMs())
 
   constructor(

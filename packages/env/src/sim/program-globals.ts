@@ -1,13 +1,13 @@
 /**
  * Replaces Node's timers and clocks by functions that use virtual time while `ProgramScope.current`
  * is set, and call the originals otherwise. So the test runner, and other tests in this process,
- * keep the real ones.
+ * still run in real time.
  */
 import { ProgramScope } from '../program-scope'
 import type { ProgramClock } from './program-clock'
 import { delayOf, IMMEDIATE_MS, ProgramTimer, type ProgramTimers } from './program-timers'
 
-/** The virtual time of one world. */
+/** The virtual time of one simulation. */
 export interface VirtualTime {
   readonly timers: ProgramTimers
   readonly clock: ProgramClock
@@ -38,12 +38,12 @@ class ReplacedGlobals {
   }
 }
 
-/** A process has one set of globals, so all simulated worlds share this instance. */
+/** A process has one set of globals, so all simulations share this instance. */
 export const replacedGlobals = new ReplacedGlobals()
 
 /**
- * Whether a test has replaced Node's function with a fake, which we then leave in place. The marks
- * are properties of the fake timers and spies of Jest, Vitest, Sinon and `node:test`.
+ * Whether a test has replaced Node's function with a fake, which we then leave in place. Jest,
+ * Vitest, Sinon and `node:test` mark their fake timers and spies with the properties in `marks`.
  */
 function isFake(found: object & { name: string }, name: string): boolean {
   const marks = ['clock', 'mock', 'isMock', 'isSinonProxy']
@@ -99,7 +99,7 @@ function replaceAll(): (() => void)[] {
 }
 
 /**
- * Puts a proxy in a function's place. It keeps the function's properties, such as the one that
+ * Replaces a function by a proxy. The proxy keeps the function's properties, such as the one that
  * `util.promisify` looks for.
  * @returns a function that undoes this, unless other code has replaced the proxy.
  */

@@ -12,7 +12,7 @@ export class SimClock implements Clock {
   private wallRate = 1
   private monotonicRate = 1
   private isStopped = false
-  /** The readings when a rate was last changed. From there on the clocks are linear. */
+  /** The virtual time and both clocks at the last change of a rate. They are linear since. */
   private sinceMs: number
   private wallBaseMs: number
   private monotonicBaseMs: number

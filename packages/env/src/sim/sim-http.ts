@@ -6,11 +6,11 @@ import type { Scheduler } from './scheduler'
 /** How long a request or a response is on its way. */
 const LATENCY_MS = 1
 
-/** A simulated server's input besides the request. */
+/** What a simulated server's handler gets in addition to the request. */
 export interface SimHttpContext {
   /** The name of the process that sent the request. */
   readonly from: string
-  /** The world's wall clock. */
+  /** The wall clock of the simulation. */
   wallMs(): number
   /**
    * Waits in virtual time, even if the sender is paused or killed. The end of each wait counts as
@@ -49,7 +49,7 @@ export class SimHttp {
     return () => void this.handlers.delete(key)
   }
 
-  /** Returns a process's HTTP client. Responses use its timers, so none arrives after its death. */
+  /** Returns a process's HTTP client. It uses `timers`, so a dead process gets no response. */
   clientOf(from: string, timers: Timers, isAlive: () => boolean): HttpClient {
     return {
       request: (request) =>
@@ -66,17 +66,17 @@ export class SimHttp {
           }
           const fail = (error: unknown): void => end(() => reject(error))
           const abort = (): void => fail(signal!.reason)
-          const limit = (ms = Infinity) =>
+          const failAfter = (ms = Infinity) =>
             ms === Infinity
               ? undefined
               : timers.after(ms, () => fail(systemError('ETIMEDOUT', 'request', url)))
-          const timer = limit(request.timeoutMs)
-          let stall = limit(request.stallMs)
+          const timer = failAfter(request.timeoutMs)
+          let stall = failAfter(request.stallMs)
           let isOver = false
           const onProgress = (): void => {
             if (isOver || !isAlive()) return
             stall?.cancel()
-            stall = limit(request.stallMs)
+            stall = failAfter(request.stallMs)
           }
           signal?.addEventListener('abort', abort)
           const receive = (response: HttpClientResponse): void =>

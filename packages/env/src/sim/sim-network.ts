@@ -14,7 +14,7 @@ import { SimTlsConnection } from './sim-tls-connection'
 /** A dial without an answer is repeated at this interval, until `dialTimeoutMs` has passed. */
 const dialRetryMs = 1_000
 const dialTimeoutMs = 20_000
-/** The first port for `listen` with port 0 and for dialling. Each host uses them in order. */
+/** The first port that a host assigns, for dialling or for `listen` with port 0. It counts up. */
 const freePortFirst = 20_000
 
 interface OpenListener {
@@ -22,7 +22,7 @@ interface OpenListener {
   readonly accept: (connection: SimConnection) => void
 }
 
-/** The network of a world: its listeners, connections and links. */
+/** The network of a simulation: its listeners, connections and links. */
 export class SimNetworkFabric implements ConnectionWorld {
   readonly links: LinkTable
   /** Faults of the TLS handshakes that a process begins, by the process's name. */
@@ -35,8 +35,8 @@ export class SimNetworkFabric implements ConnectionWorld {
   private readonly lastOwners = new Map<string, Incarnation>()
   private readonly connections = new Set<SimConnection>()
   /**
-   * Pipes whose packets wait at a cut link. Their connections may already be closed, because a
-   * kernel still sends queued data after a close.
+   * Pipes (one direction of a connection) whose packets wait at a cut link. The connection may
+   * already be closed, because a kernel still sends queued data after a close.
    */
   private readonly holding = new Set<SimPipe>()
   private readonly nextPorts = new Map<string, number>()
@@ -45,7 +45,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     readonly scheduler: Scheduler,
     seed: Seed,
     options: Partial<LinkOptions>,
-    /** Returns the process that runs on a host, for addresses at which none has listened yet. */
+    /** Returns the process on a host. It is used for addresses where no process has listened. */
     private readonly hostOwner: (host: string) => Incarnation | undefined,
   ) {
     this.links = new LinkTable(seed, options)
@@ -70,7 +70,7 @@ export class SimNetworkFabric implements ConnectionWorld {
     for (const pipe of holding) pipe.release()
   }
 
-  /** Resets every connection between two processes at once. */
+  /** Immediately resets every connection between two processes. */
   resetConnections(a: string, b: string): void {
     for (const connection of [...this.connections]) {
       if (connection.link.from === a && connection.link.to === b) connection.resetBoth()
@@ -78,13 +78,13 @@ export class SimNetworkFabric implements ConnectionWorld {
   }
 
   /** A process has ended. Its kernel closes its sockets, unless the machine has lost power. */
-  processEnded(owner: Incarnation, power: boolean, random: KeyedRandom): void {
+  processEnded(owner: Incarnation, hasPower: boolean, random: KeyedRandom): void {
     for (const [key, listener] of this.listeners) {
       if (listener.owner === owner) this.listeners.delete(key)
     }
     for (const connection of [...this.connections]) {
       if (connection.owner !== owner) continue
-      connection.abandon(power ? (random.chance(0.5) ? 'fin' : 'reset') : 'silence')
+      connection.abandon(hasPower ? (random.chance(0.5) ? 'fin' : 'reset') : 'silence')
       this.connections.delete(connection)
     }
   }
@@ -137,7 +137,7 @@ export class SimNetworkFabric implements ConnectionWorld {
   private arriveDial(connection: SimConnection, target: Address, giveUpMs: number): void {
     if (connection.isClosed || !connection.owner.alive) return
     const there = this.processAt(target)?.machine
-    // Another process may listen there since the dial began.
+    // The address may have passed to another process since the dial began.
     connection.link = this.links.get(connection.owner.machine.name, there?.name ?? target.host)
     const { link } = connection
     const back = this.links.get(link.to, link.from)
@@ -186,7 +186,7 @@ export class SimNetworkFabric implements ConnectionWorld {
   }
 }
 
-/** The network as one life of a process sees it. After its end nothing is sent or answered. */
+/** The network as a process sees it until its death. After that, nothing is sent or answered. */
 export class SimNetwork implements Network {
   constructor(
     private readonly fabric: SimNetworkFabric,

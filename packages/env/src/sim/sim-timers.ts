@@ -5,11 +5,11 @@ import type { Scheduler } from './scheduler'
 import type { SimClock } from './sim-clock'
 
 /**
- * The shortest delay of setTimeout. It also makes sure that time passes, however a process uses its
- * timers.
+ * The shortest delay, as with setTimeout. It also ensures that virtual time passes, even if a
+ * process keeps setting timers of 0 ms.
  */
 const delayMinMs = 1
-/** Longer than any test. A delay of Infinity is allowed, and means never. */
+/** The longest delay, which exceeds any test. A delay of Infinity is cut to this: never. */
 const delayMaxMs = 2 ** 40
 /**
  * How long a turn of the event loop takes. Data that arrives within it is handled before `soon`.
@@ -18,6 +18,7 @@ const turnMinMs = 0.005
 const turnMaxMs = 0.05
 
 export class SimTimers implements Timers {
+  /** The tie-breaker that all `soon` events share, so that they run in the order of the calls. */
   private readonly soonTie: number
   private soonTimeMs = 0
 
@@ -38,7 +39,7 @@ export class SimTimers implements Timers {
   soon(run: () => void): void {
     if (!this.incarnation.alive) return
     const { scheduler, incarnation } = this
-    // Functions that were passed during the same turn run at its end, in order.
+    // All calls of `soon` within one turn get the same time: the end of that turn.
     if (this.soonTimeMs <= scheduler.nowMs) {
       this.soonTimeMs = scheduler.nowMs + this.random.between(turnMinMs, turnMaxMs)
     }
@@ -75,8 +76,8 @@ class SimTimer implements Timer {
 
   private fire(): void {
     this.event = undefined
-    // The clock may have been slowed down since, and `after` must never be early by the owner's own
-    // clock.
+    // The clock may have been slowed since the timer was armed, and a timer must never fire early
+    // by its process's own clock.
     const earlyMs = this.dueMs - this.clock.monotonicMs()
     if (earlyMs > 0) this.arm(Math.max(earlyMs, 1 / 1024))
     else this.run()

@@ -150,7 +150,7 @@ export class SimTlsConnection implements Connection {
   private greet(): void {
     const { context, dial } = this.side
     const greeting: Greeting = { nonce: this.nonce, certificate: context.certificate }
-    // A real ClientHello contains a line feed too, which makes a line-based server answer.
+    // End with a line feed, so that a line-based server answers, as it does to a real ClientHello.
     const body = Buffer.from(`${JSON.stringify(greeting)}\n`)
     const head = Buffer.of(TLS_FIRST_BYTE, 3, 1, body.length >>> 8, body.length & 0xff)
     const sentBytes = dial?.fault === 'half-handshake' ? body.length >>> 1 : body.length

@@ -17,7 +17,7 @@ import {
 /**
  * The faults of a handshake. The first three change the certificate that the dialler sees.
  * 'half-handshake' sends half of the first message, and then nothing. With 'man-in-the-middle' the
- * two ends have different channels, and the dialler sees a certificate of an unknown CA.
+ * two ends get different channel bindings, and the dialler sees a certificate of an unknown CA.
  */
 export type TlsFault =
   | 'expired'
@@ -107,7 +107,7 @@ export class SimTls implements Tls {
     return `${this.processName}/${this.handshakes}`
   }
 
-  /** Checks the other side's certificate, after the fault has changed it. */
+  /** Checks the other side's certificate. A `fault` makes it appear forged or out of date. */
   judge(presented: SimCertificate, { cas }: SimTlsContext, fault?: TlsFault): PeerCertificate {
     const nowMs = this.clock.wallMs()
     const path = [infoOf(presented)]

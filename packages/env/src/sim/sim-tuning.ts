@@ -5,7 +5,7 @@ import { KeyedRandom, type Seed } from './keyed-random'
  * How a simulation sets the thresholds and shortcuts of `Ports.tuning`:
  * - 'drawn': they are drawn at random from the seed.
  * - An object with `drawnAtLeast`: they are drawn too, but the thresholds named there get at least
- *   the given values. Those named in `except` are not drawn, but given.
+ *   the given values. The thresholds in `except` take their values from there instead.
  * - Otherwise: values for some thresholds, and `false` for the shortcuts that are off.
  */
 export type TuningChoice =
@@ -24,9 +24,9 @@ const MIXED_SHARE = 0.15
 
 /** Implements `Ports.tuning` for all processes. A draw depends only on the seed and the name. */
 export class SimTuning {
-  /** The thresholds that were changed and the shortcuts that were off somewhere, by name. */
+  /** By name, the thresholds that were changed and the shortcuts that were off in any process. */
   readonly changed = new Map<string, number | false>()
-  /** Undefined if the seed decides. */
+  /** The values that the test has chosen. Undefined if the seed decides. */
   private readonly given: GivenTuning | undefined
   private readonly minimums: Thresholds = {}
   private readonly exceptions: Thresholds = {}

@@ -1,4 +1,4 @@
-/** After a simulated world has stood still for this much real time, listeners are called. */
+/** A simulation is at a standstill once it has not run for this much real time. */
 const stillAfterMs = 2_000
 
 // The real functions, saved before the simulator or a test's fake timers replace them.
@@ -7,8 +7,8 @@ const stopTimer = clearTimeout
 const nextTurn = setImmediate
 
 /**
- * The watches of stopped worlds. They are notified on 'beforeExit', because an idle process would
- * exit before their timers fire.
+ * The watches of stopped simulations. They are also notified on 'beforeExit', because an idle
+ * process would exit before their timers fire.
  */
 const resting = new Set<StandstillWatch>()
 
@@ -19,8 +19,8 @@ const notifyAll = (): void => {
 }
 
 /**
- * Notices when code waits for a world that is not running. Such a wait would never end, and a
- * process with nothing else to do would end without a message.
+ * Calls its listeners when code waits for a simulation (a *world*) that is not running. Such a wait
+ * would never end, and a process with nothing else to do would exit without a message.
  */
 export class StandstillWatch {
   private readonly listeners = new Set<() => void>()

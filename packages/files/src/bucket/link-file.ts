@@ -5,12 +5,12 @@ import { decodeUpload, encodeFile, type FileRecord } from '../records'
 import { type CopyRecord, decodeCopy, encodeCopy } from './copy-record'
 
 /**
- * Restores a file from a backup that does not contain the file's content, but refers to its *copy*:
- * the objects in an S3 bucket. The caller must have written the file's hash lists.
+ * Restores a file from a backup that lacks the file's content and only refers to its *copy*: the
+ * objects in an S3 bucket. The caller must have written the file's hash lists.
  *
- * All records change in one transaction, because the nodes retire a copy that has no file, and
- * later delete its objects. The transaction also cancels any pending deletion: of the objects, if
- * the copy was retired, and of the chunks, if the file's deletion was cut off.
+ * All records change in one transaction, because the nodes *retire* a copy that has no file: they
+ * schedule its objects for deletion. The transaction also cancels pending deletions. These exist
+ * for the objects if the copy was retired, and for the chunks if deleting the file was interrupted.
  *
  * @param clusterId The cluster of `store`.
  * @returns 'exists' if the cluster has the file; 'gone' if it has deleted the objects, or uses the

@@ -6,7 +6,7 @@ const INITIAL_BYTES = 1024
  * limit, a small table that contains the same string many times could be encoded as a huge string.
  */
 export const SCRIPT_BYTES_MAX = 64 * 1024 * 1024
-/** `begin` drops a buffer that has grown beyond this size, instead of reusing it. */
+/** A buffer that has grown beyond this size is dropped instead of reused. */
 const KEPT_BYTES_MAX = 256 * 1024
 
 /** A growing buffer. The result of `take` is valid until the next `begin`. */

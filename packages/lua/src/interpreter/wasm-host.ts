@@ -18,8 +18,8 @@ const PAGE_BYTES = 64 * 1024
 const LONG_JUMP = Number.POSITIVE_INFINITY
 
 /**
- * @param memoryBytesMax Beyond this size Lua runs out of memory, which only ends the running
- *   script.
+ * @param memoryBytesMax Beyond this size Lua runs out of memory. That ends the running script, but
+ * nothing else.
  */
 export function instantiate(module: WasmModule, memoryBytesMax: number): Exports {
   const refuse: Call = () => ENOSYS
@@ -86,7 +86,7 @@ export function addFunction(
     ...new Array(parameters).fill(0x7f),
     ...(hasResult ? [1, 0x7f] : [0]),
   ]
-  // A table takes only WebAssembly functions, so this module imports `run` and re-exports it.
+  // A table takes only WebAssembly functions, so build a tiny module that re-exports `run`.
   const bytes = [
     ...[0, 0x61, 0x73, 0x6d, 1, 0, 0, 0],
     ...[1, type.length + 1, 1, ...type],

@@ -7,14 +7,14 @@ import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machi
  */
 
 /** Adding this to a number rounds it, and leaves the integer in the low 32 bits of the double. */
-const SHIFT = 2 ** 52 + 2 ** 51
+const ROUNDING_BIAS = 2 ** 52 + 2 ** 51
 const HEX_DIGITS = 8
 
 const number = new Float64Array(1)
 const words = new Int32Array(number.buffer)
 
 function bitsOf(lua: LuaMachine, index: number): number {
-  number[0] = lua.argNumber(index) + SHIFT
+  number[0] = lua.argNumber(index) + ROUNDING_BIAS
   return words[0]!
 }
 
@@ -28,7 +28,7 @@ function fold(join: (a: number, b: number) => number): HostFunction {
   }
 }
 
-function single(change: (bits: number) => number): HostFunction {
+function unary(change: (bits: number) => number): HostFunction {
   return (lua) => {
     lua.pushNumber(change(bitsOf(lua, 1)) | 0)
     return 1
@@ -43,9 +43,9 @@ function shift(by: (bits: number, count: number) => number): HostFunction {
 }
 
 export const BIT_LIBRARY: Library = Object.freeze({
-  tobit: single((bits) => bits),
-  bnot: single((bits) => ~bits),
-  bswap: single(
+  tobit: unary((bits) => bits),
+  bnot: unary((bits) => ~bits),
+  bswap: unary(
     (bits) => (bits >>> 24) | ((bits >>> 8) & 0xff00) | ((bits & 0xff00) << 8) | (bits << 24),
   ),
   band: fold((a, b) => a & b),

@@ -45,7 +45,7 @@ export class CJson {
     }
   }
 
-  /** Resets the settings, and drops the settings of objects that scripts created with `new`. */
+  /** Restores the default settings, and drops those of objects made by `cjson.new()`. */
   reset(): void {
     this.settings = [newJsonSettings()]
   }

@@ -43,7 +43,7 @@ export class JsonEncoder {
   ) {}
 
   /**
-   * @param at The value's address.
+   * @param at The value's address in Lua's heap.
    * @throws LuaError if the value cannot be expressed in JSON.
    */
   write(at: number, depth = 0): void {

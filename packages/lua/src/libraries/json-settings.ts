@@ -3,9 +3,9 @@ import type { HostFunction, Library, LuaMachine } from '../interpreter/lua-machi
 
 /** The `cjson` settings that a script can change. Each `cjson.new()` starts with the defaults. */
 export interface JsonSettings {
-  /** Whether arrays that are too sparse are written as objects. Otherwise they are refused. */
+  /** Whether an array with too many holes (too *sparse*) is written as an object, or refused. */
   sparseConvert: boolean
-  /** An array is too sparse if its length exceeds `sparseRatio` times its item count. 0: never. */
+  /** Too sparse means: longer than `sparseRatio` times the item count. 0 disables the check. */
   sparseRatio: number
   /** Arrays up to this length are never too sparse. */
   sparseSafe: number

@@ -83,7 +83,7 @@ function errorReply(message: string): LuaErrorReply {
   return new LuaErrorReply(`ERR ${message}`)
 }
 
-/** Formats an error as Redis does. The code is the first word, or ERR if there is only one. */
+/** Formats an error as Redis does. The first word is the code; a one-word text gets ERR. */
 function errorText(text: string): string {
   // Cut at the first zero byte, as Redis does with its C strings.
   const whole = text.replace(/^-/, '').split('\0', 1)[0]!

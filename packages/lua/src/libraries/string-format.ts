@@ -17,7 +17,7 @@ const BASES: Readonly<Record<string, number>> = Object.freeze({
   X: 16,
 })
 
-/** What stands between `%` and the letter of the conversion. */
+/** A format specification: the part between `%` and the conversion letter. */
 interface Spec {
   readonly text: string
   readonly flags: string
@@ -30,9 +30,9 @@ const PLAIN: Spec = { text: '', flags: '', width: 0, precision: undefined }
  * `string.format` with 64-bit integers. In the WebAssembly build, the built-in function has only
  * 32-bit integers, too small for a time in milliseconds.
  *
- * @param pushOwn Pushes the built-in `string.format`, which still formats floating-point numbers.
+ * @param pushBuiltIn Pushes the built-in `string.format`, which still formats floating-point numbers.
  */
-export function formatFunction(pushOwn: (lua: LuaMachine) => void): HostFunction {
+export function formatFunction(pushBuiltIn: (lua: LuaMachine) => void): HostFunction {
   const output = new ByteOutput()
   return (lua) => {
     lua.checkText(1)
@@ -54,7 +54,7 @@ export function formatFunction(pushOwn: (lua: LuaMachine) => void): HostFunction
       const option = String.fromCharCode(format[from - 1] ?? 0)
       if (FLOAT_CONVERSIONS.has(option)) {
         const number = lua.argNumber(index)
-        pushOwn(lua)
+        pushBuiltIn(lua)
         lua.pushText(`%${spec.text}${option}`)
         lua.pushNumber(number)
         lua.call(2, 1)

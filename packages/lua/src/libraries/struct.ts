@@ -11,7 +11,7 @@ import { type Library, LuaError, type LuaMachine } from '../interpreter/lua-mach
 
 const INTEGER_BYTES_MAX = 32
 const INT_MAX = 2 ** 31 - 1
-const ALIGNMENT = 8
+const DEFAULT_ALIGNMENT = 8
 const INTEGER = /[bhli]/i
 /** The size in bytes of fields with a fixed size. */
 const SIZES: Readonly<Record<string, number>> = Object.freeze({
@@ -56,13 +56,13 @@ class Format {
     return (unit - (position & (unit - 1))) & (unit - 1)
   }
 
-  /** Applies an option that is not a field, but changes how later fields are read. */
+  /** Applies a format option that is not a field: it sets the byte order or the alignment. */
   control(): void {
     const { option } = this
     if (option === '<') this.isBig = false
     else if (option === '>') this.isBig = true
     else if (option === '!') {
-      const alignment = this.number(ALIGNMENT)
+      const alignment = this.number(DEFAULT_ALIGNMENT)
       if (alignment < 1 || (alignment & (alignment - 1)) !== 0) {
         throw new LuaError(`alignment ${alignment} is not a power of 2`)
       }
@@ -230,8 +230,8 @@ function readInteger(
     word = BigInt.asUintN(64, (word << 8n) | BigInt(byte))
   }
   if (!isSigned) return Number(word)
-  // An integer of more than 8 bytes keeps only its low 8 bytes. To find the sign bit, the shift
-  // count wraps at 64, as in the C library.
+  // Of an integer with more than 8 bytes, only the low 8 are kept. The position of the sign bit is
+  // then taken modulo 64, as in the C library.
   const sign = BigInt.asUintN(64, -1n << BigInt((size * 8 + 63) & 63))
   return Number(BigInt.asIntN(64, (word & sign) === 0n ? word : word | sign))
 }

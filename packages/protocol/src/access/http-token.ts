@@ -20,16 +20,16 @@ export function makeToken(secret: string, rights: Rights, expiresAtMs: number): 
 }
 
 /**
- * Makes the token for the cookie of a browser that has logged in with the secret. This token also
- * allows the administration of users. It is marked by a leading zero in its expiry. `makeToken`
- * never writes that zero, the proof covers it, and older nodes read the token as an ordinary token.
+ * Makes the cookie token for a browser that has logged in with the secret. It allows writes and the
+ * administration of users. It is marked by a leading zero in its expiry, which `makeToken` never
+ * writes. The proof covers that zero. Older nodes read the token as an ordinary one.
  */
 export function makeBrowserToken(secret: string, expiresAtMs: number): string {
   const claims = `${BROWSER_PREFIX}${Math.floor(expiresAtMs / 1_000).toString(36)}`
   return `${claims}.${proofOf(secret, claims)}`
 }
 
-/** Binds a token to a session. The token must have passed `rightsOf`, and have no session yet. */
+/** Binds a token to a session. The token must be valid (see `rightsOf`) and not yet bound. */
 export function withHttpSession(secret: string, token: string, sessionId: string): string {
   const claims = `${token.slice(0, token.lastIndexOf('.'))}.${sessionId}`
   return `${claims}.${proofOf(secret, claims)}`
@@ -47,7 +47,7 @@ export function isBrowserToken(token: string): boolean {
 
 /**
  * @param given A token, or the secret itself.
- * @returns undefined when it is neither, or has expired.
+ * @returns the rights that `given` grants; undefined if it is invalid or has expired.
  */
 export function rightsOf(secret: string, given: string, nowMs: number): Rights | undefined {
   const [, claims, code, until, sessionId, proof] = TOKEN.exec(given) ?? []

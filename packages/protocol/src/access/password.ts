@@ -2,12 +2,11 @@ import { createHash, scryptSync } from 'node:crypto'
 
 /**
  * A password is stored as scrypt(SHA-256(password), salt). The inner SHA-256 is there for Redis'
- * `ACL SETUSER name #hash`, which sends only that digest: such a password gets scrypt like any
- * other.
+ * `ACL SETUSER name #hash`, which sends only that digest: scrypt can then be applied as usual.
  *
  * The salt is made from the cluster's id and the user's name. So every node computes the same hash,
- * and a login costs one scrypt however many passwords the user has. A restored user's salt keeps
- * the id of the user's original cluster.
+ * and a login costs one scrypt however many passwords the user has. A user restored from a backup
+ * keeps the salt of the original cluster.
  */
 
 /** The parameters of scrypt. With these, computing one hash takes 16 MiB of memory. */
@@ -22,7 +21,7 @@ export function passwordSalt(clusterId: string, user: string): Buffer {
   return Buffer.from(`cassiopeia password 1\n${clusterId}\n${user}`)
 }
 
-/** Blocks the event loop for tens of milliseconds. Used where no asynchronous scrypt is given. */
+/** Blocks the event loop for tens of milliseconds. Used if there is no asynchronous scrypt. */
 export function hashPasswordSync(digest: Buffer, salt: Buffer): Buffer {
   return scryptSync(digest, salt, PASSWORD_HASH_BYTES, SCRYPT_COST)
 }

@@ -5,7 +5,7 @@ export class PrefixSet {
   static readonly NONE = new PrefixSet([])
   static readonly ALL = new PrefixSet([Buffer.alloc(0)])
 
-  /** Sorted. None of them begins with another. */
+  /** The prefixes, sorted. None of them begins with another. */
   readonly prefixes: readonly Buffer[]
 
   constructor(prefixes: readonly Buffer[]) {

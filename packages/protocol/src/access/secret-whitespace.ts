@@ -1,6 +1,6 @@
 /**
  * Finds white space at the ends of a secret. Editors and shells leave it there unnoticed, and it
- * makes a different secret. It is never removed, because some clusters run with such secrets. Pure.
+ * changes the secret. Secrets are never trimmed, because some clusters rely on such ones. Pure.
  */
 
 const NAMES: Readonly<Record<string, string>> = Object.freeze({
@@ -27,8 +27,8 @@ function nameOf(space: string): string {
 /**
  * Finds out whether two secrets differ only in white space.
  * @param isOther Tests whether a text is the other secret, which the caller may not have as text.
- * @returns a description of both as `whitespaceIn` gives it; undefined if they are equal or differ
- * in more.
+ * @returns `whitespaceIn`'s description of each secret; undefined if the secrets are equal, or
+ * differ in more than white space.
  */
 export function whitespaceDifference(
   secret: string,

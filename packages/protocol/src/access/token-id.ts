@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
 
 /**
- * The ids by which tokens and the sessions of browsers are revoked. An id has 16 bytes:
+ * The ids by which tokens and browser sessions are revoked. An id has 16 bytes, in three parts:
  *
- *     6: the start of SHA-256(owner)    6: random; the first bit is 1 for a session    4: expiry
+ *     6 B: start of SHA-256(owner)    6 B: random; first bit is 1 for a session    4 B: expiry
  *
  * An id thus shows its owner, and how long its revocation must be kept. A caller can make up ids,
  * but that harms only the owner named in them. Releases before 0.3.0 wrote 12 random bytes, so

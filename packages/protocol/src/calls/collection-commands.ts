@@ -2,8 +2,8 @@ import type { ConsistencyLevel } from '../cluster/consistency-level'
 
 /**
  * The Redis commands that clients of the native protocol may run on one key. Reads are sent in the
- * call 'collection-read'. Changes are sent as the command 'collection' of the call 'serial', which
- * makes them take effect once even if they are repeated.
+ * call 'collection-read'. Changes are sent in the call 'serial', as its command 'collection'. That
+ * call applies a change only once, even if the call is repeated.
  */
 export const COLLECTION_READS = Object.freeze([
   ...(['hget', 'hmget', 'hexists', 'hlen', 'lindex', 'lrange', 'llen'] as const),

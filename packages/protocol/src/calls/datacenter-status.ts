@@ -4,7 +4,7 @@ export interface DatacenterStatus {
   readonly name: string
   /** How many replicas each key of the default keyspace should have there; 0 for none. */
   readonly factor: number
-  /** Whether it should be a home datacenter of the default keyspace, which decides on QUORUM. */
+  /** Whether it should be a *home* of the default keyspace: one whose replicas decide QUORUM. */
   readonly isHome: boolean
   /** Whether the answering node is in it. */
   readonly isOwn: boolean
@@ -13,9 +13,9 @@ export interface DatacenterStatus {
   /** How many of them answer. */
   readonly membersAlive: number
   /**
-   * The partitions of all keyspaces that the datacenter serves, by how many of their replicas there
-   * are live: all, a majority, or fewer. While the datacenter is being filled, it serves only some
-   * partitions.
+   * Counts the partitions that the datacenter serves, in all keyspaces, by how many of their
+   * replicas there are live: all, a majority, or fewer. A datacenter that is still receiving its
+   * data serves only some partitions.
    */
   readonly partitions: {
     readonly whole: number
@@ -24,10 +24,10 @@ export interface DatacenterStatus {
   }
   /** The median response time of its live members in milliseconds; null if none was measured. */
   readonly latencyMs: number | null
-  /** The size of the hints that the answering node keeps for it and for its members. */
+  /** The size of the hints that the answering node keeps for the datacenter and its members. */
   readonly hintBytes: number
-  /** The bytes that the answering node has sent there since it started; 0 for its own. */
+  /** The bytes that the answering node has sent there since it started; 0 if `isOwn`. */
   readonly sentBytes: number
-  /** The bytes that it has received from there; 0 for its own. */
+  /** The bytes that the answering node has received from there; 0 if `isOwn`. */
   readonly receivedBytes: number
 }

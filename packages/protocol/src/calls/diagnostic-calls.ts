@@ -1,9 +1,9 @@
 /**
- * The calls `log-level` and `profile`. Each concerns only the node that receives it, so they need
- * no feature level and work before the cluster has formed.
+ * The calls `log-level` and `profile`. Each concerns only the node that receives it, so both work
+ * whatever version the other nodes run, and before the cluster has formed.
  */
 
-/** The call `log-level`. Without `level` it only reports. */
+/** The call `log-level`. Without `level` it only reports the current level. */
 export interface LogLevelParams {
   /** 'reset' returns to the level with which the node was started. */
   readonly level?: 'debug' | 'info' | 'warn' | 'error' | 'reset' | undefined
@@ -23,8 +23,8 @@ export interface LogLevelAnswer {
 
 /**
  * The call `profile`. The caller sends 'start', and then 'read' repeatedly. While the node is
- * sampling, a 'read' shows that the caller is still waiting. After that, it returns a page of the
- * result. Finally the caller sends 'end', which it may do early.
+ * sampling, a 'read' only tells it that the caller is still waiting. Afterwards a 'read' returns a
+ * page of the result. Finally the caller sends 'end', which may also cut the sampling short.
  */
 export type ProfileParams =
   | { readonly do: 'start'; readonly durationMs: number }

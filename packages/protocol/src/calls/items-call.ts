@@ -10,11 +10,11 @@ export const PAGE_ITEMS_MAX = 10_000
 export interface ItemsParams {
   readonly key: Buffer
   readonly level: ConsistencyLevel
-  /** The `next` of the page before. Absent for the first page. */
+  /** `next` from the answer for the previous page. Absent for the first page. */
   readonly cursor?: string
-  /** How many items are wanted. A collection that is stored as one value is one page. */
+  /** How many items are wanted. A collection that is stored as one value is returned whole. */
   readonly limit: number
-  /** Whether the pages of a stream go from its end to its start. A page keeps the usual order. */
+  /** Whether to page through a stream from its end. Within a page, the order stays as usual. */
   readonly isReverse?: boolean
 }
 
@@ -24,9 +24,9 @@ export interface ItemsAnswer {
    * collection was deleted or replaced since the first page.
    */
   readonly found?: CollectionInfo & { readonly stamp: StampText; readonly expiryMs: number }
-  /** The items, as a value of the kind `dataType`. Absent if there are none. */
+  /** The items, encoded as a value of the kind `ValueKind.dataType`. Absent if there are none. */
   readonly page?: Buffer
-  /** Absent after the last page. */
+  /** The `cursor` for the next page. Absent on the last page. */
   readonly next?: string
   /** Whether the key has changed since the first page. */
   readonly isChanged: boolean

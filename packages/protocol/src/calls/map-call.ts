@@ -3,8 +3,8 @@ import type { ClusterMap } from '../cluster/cluster-map'
 /**
  * The call 'map', which fetches the cluster map. The answer is null if the caller's map has the
  * same epoch as the node's. It is a `FullMapAnswer` if the caller sets `knowsDatacenters` and the
- * cluster has schemes or keyspaces. Otherwise it is the map, encoded in format 1. Nodes of earlier
- * releases ignore all parameters but `epoch`.
+ * cluster has replication schemes or keyspaces. Otherwise it is the map, encoded in format 1. Nodes
+ * of earlier releases ignore all parameters but `epoch`.
  */
 export interface MapParams {
   /** The epoch of the caller's map. */
@@ -12,14 +12,14 @@ export interface MapParams {
   readonly knowsDatacenters?: boolean
   /** The caller's datacenter, followed by those that it may fail over to. */
   readonly datacenters?: readonly string[]
-  /** The node first asks the Raft leader for the latest epoch, and waits briefly for that map. */
+  /** Makes the node ask the Raft leader for the latest epoch, and wait briefly for that map. */
   readonly wantsLatest?: boolean
 }
 
 export interface FullMapAnswer extends Pick<ClusterMap, 'scheme' | 'keyspaces'> {
   /** The map with all members, encoded in format 1. */
   readonly map: Buffer
-  /** The placement table of the caller's datacenter, and the others' unless they are very large. */
+  /** Placement tables: that of the caller's datacenter, and the others unless they are huge. */
   readonly tables?: ClusterMap['tables']
   /** The datacenter of the node that answers. */
   readonly datacenter: string

@@ -35,7 +35,7 @@ export interface Problem {
 const MESSAGE_LENGTH_MAX = 1_000
 const PROBLEMS_MAX = 20
 
-/** Reads the problems that another node has sent, without malformed ones. */
+/** Reads the problems that another node has sent, and drops malformed ones. */
 export function readProblems(problems: unknown): readonly Problem[] {
   return Array.isArray(problems) ? problems.slice(0, PROBLEMS_MAX).filter(isProblem) : []
 }

@@ -1,6 +1,6 @@
 import type { StampText } from '../cells/serial-record'
 
-/** The most items in a page of the call 'stage'. Adding a page blocks the node's event loop. */
+/** Limits the items in a page of the call 'stage', because adding a page blocks the event loop. */
 export const STAGED_ITEMS_MAX = 10_000
 
 /**
@@ -14,27 +14,27 @@ export type StageStep =
       readonly do: 'append'
       /** The page's number, from 0. */
       readonly number: number
-      /** A value of the kind `dataType`. */
+      /** The page's items, encoded as a value of the kind `ValueKind.dataType`. */
       readonly page: Buffer
     }
   | {
       readonly do: 'commit'
       /** How many pages were added. */
       readonly pages: number
-      /** From the answer to 'append'. It lets a repeated commit recognise that it has succeeded. */
+      /** As 'append' returned it. It lets a repeated commit see that the first one succeeded. */
       readonly generation: Buffer
       readonly expiresAtMs?: number
       readonly ttlMs?: number
       /** The key stays as it is if it was changed after this stamp. */
       readonly unlessNewerThan?: StampText
-      /** The key stays as it is if it has a value. Nodes below `FeatureLevel.cuts` ignore it. */
+      /** A key with a value stays as it is. Nodes below `FeatureLevel.cuts` ignore this flag. */
       readonly ifAbsent?: boolean
     }
   | { readonly do: 'discard' }
 
 export interface StageAnswer {
-  /** Only for 'append'. */
+  /** Set only for 'append'. Pass it to 'commit'. */
   readonly generation?: Buffer
-  /** Only for 'commit': `unlessNewerThan` or `ifAbsent` has prevented it. */
+  /** Set only for 'commit': whether `unlessNewerThan` or `ifAbsent` prevented the commit. */
   readonly isSuperseded?: boolean
 }

@@ -1,4 +1,4 @@
-/** How many connections without TLS a node has accepted and still has, by kind of caller. */
+/** How many connections without TLS are open to a node, by kind of caller. */
 export interface PlainConnections {
   /** Connections of other nodes. */
   readonly peers: number
@@ -20,15 +20,15 @@ export interface TlsStatus {
   readonly certificate: 'secret' | 'files'
   /** When that certificate or a CA of its chain expires, in milliseconds since 1970. */
   readonly expiresAtMs: number
-  /** When the first of the CAs in `tlsCa` expires. Absent without any. */
+  /** When the earliest CA in the option `tlsCa` expires. Absent if the option has no CAs. */
   readonly caExpiresAtMs?: number
   /** Set while the node keeps earlier TLS files, because the present ones cannot be used. */
   readonly hasReloadFailed?: boolean
-  /** Its open connections without TLS. */
+  /** The node's open connections without TLS. */
   readonly plain: PlainConnections
   /** Some of the hosts from which these connections come. */
   readonly plainHosts: readonly string[]
-  /** Plain connections since the node's start. Short ones, such as curl's, show only here. */
+  /** Connections without TLS since the node's start. Short ones, like curl's, show only here. */
   readonly plainAccepted: number
 }
 

@@ -7,9 +7,9 @@ import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
  * A colocated key is not hashed to a partition, but names its partition by a number, the token. So
  * keys that share a token have the same replicas, and lie next to each other in the store.
  *
- *    0  14 B  `COLOCATED_KEY_PREFIX`, which lies in `HIDDEN_KEYS`
+ *    0  14 B  `COLOCATED_KEY_PREFIX`; scans skip it, as it lies in the range `HIDDEN_KEYS`
  *   14  u32   the id of the keyspace
- *   18  u32   table, which gives the kind of the key: see `KEY_KINDS`
+ *   18  u32   table: a number that gives the kind of the key, see `KEY_KINDS`
  *   22  u32   token: its highest `partitionBits` bits are the partition within the keyspace
  *   26        the rest of the key
  *
@@ -56,7 +56,7 @@ export function partitionOfToken(token: number, partitionBits: number): number {
   return token >>> (32 - partitionBits)
 }
 
-/** Returns a new key of table 0. */
+/** Returns a new colocated key whose table number is 0. */
 export function colocatedKey(token: number, rest: Uint8Array, keyspaceId = 0): Buffer {
   const key = Buffer.allocUnsafe(COLOCATED_REST_AT + rest.length)
   key.set(COLOCATED_KEY_PREFIX)

@@ -1,9 +1,7 @@
 /** Which keys a scan returns. A key must be within all bounds that are given. */
 export interface KeyBounds {
   readonly prefix?: Buffer
-  /**
-   * Only keys from this one on. Nodes of earlier releases ignore `from` and `to`, and return more.
-   */
+  /** Only keys from this one on. Earlier releases ignore `from` and `to`, and return more keys. */
   readonly from?: Buffer
   /** Only keys below this one. */
   readonly to?: Buffer

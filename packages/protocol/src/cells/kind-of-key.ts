@@ -5,7 +5,7 @@ import { KEY_KINDS, type KeyKind, RESERVED_BYTE } from './key-kinds'
 import { afterPrefix, type KeyBounds, type KeySpan } from './key-span'
 import { inKeyspace, isKeyspaceKey, KEYSPACE_PREFIX_BYTES } from './keyspace-keys'
 
-/** Finds the row of `KEY_KINDS` for a key. For a text key, only the first byte is read. */
+/** Finds a key's row in `KEY_KINDS`. Reserved keys begin with a byte that no text key has. */
 
 export const OWN_KEY_PREFIX: Buffer = prefixOf(KEY_KINDS.unknown)
 export const FILE_KEY_PREFIX: Buffer = prefixOf(KEY_KINDS.file)
@@ -25,7 +25,7 @@ const RESERVED_KINDS = Object.values(KEY_KINDS)
 
 /**
  * Returns the kind of the key `bytes[from..to)`, in any keyspace. All keys that are not reserved
- * get `KEY_KINDS.user`, also those of SQL and of the agent.
+ * get `KEY_KINDS.user`, even the keys of SQL and of the agent.
  */
 export function kindOfKey(bytes: Uint8Array, from = 0, to: number = bytes.length): KeyKind {
   if (bytes[from] !== RESERVED_BYTE) return USER
@@ -46,7 +46,7 @@ export function kindOfCell(cell: Buffer, at: number): KeyKind {
   return cell[from] === RESERVED_BYTE ? kindOfKey(cell, from, from + cellKeyLength(cell, at)) : USER
 }
 
-/** Whether the prefix of a scan asks for a kind of keys that other scans leave out. */
+/** Whether a scan's prefix selects a kind of key that scans leave out by default. */
 export function wantsHiddenKeys({ prefix }: KeyBounds): boolean {
   return prefix !== undefined && kindOfKey(prefix).scans === 'prefix'
 }

@@ -2,7 +2,7 @@ import { copyBytes, readUint32 } from '../common/bytes'
 import { becomeKeyOnly, CELL_HEADER_BYTES, cellFault, cellKeyLength, cellSize } from './cell'
 
 const BUFFER_BYTES_MIN = 4 * 1024
-/** Reserve a tenth more than the average size suggests, because cells differ in size. */
+/** The buffer gets a tenth more space than the average cell size suggests, as sizes vary. */
 const SLACK = 1.1
 
 /**

@@ -4,7 +4,7 @@ import { KEY_BYTES_MAX, ValueKind, valueBytesMax } from './cell'
 /**
  * Checks the sizes of a key and of its value: the one rule for all protocols.
  * @param maxValueBytes The node's limit. Redis' collections may be larger: see `valueBytesMax`.
- * @returns why they are refused; undefined when they are not.
+ * @returns the error for a size that is refused; undefined if both sizes are allowed.
  */
 export function sizeFault(
   keyBytes: number,
@@ -28,7 +28,7 @@ export function checkSizes(
   if (fault !== undefined) throw fault
 }
 
-/** The error for a key that is empty or too long. The code's usual advice is for long keys. */
+/** The error for an empty or too long key. The error code's default advice fits only long keys. */
 export function keyLengthError(bytes: number): CassioError {
   return new CassioError(
     'CASSIO_KEY_TOO_LARGE',

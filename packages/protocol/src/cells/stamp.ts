@@ -49,7 +49,7 @@ export function writeStamp(
   writeUint16(bytes, at, high)
   writeUint32(bytes, at + 2, ms - high * 2 ** 32)
   writeUint16(bytes, at + 6, counter)
-  // For so few bytes a loop is faster than a call.
+  // For so few bytes a loop is faster than `Buffer.copy`.
   for (let i = 0; i < STAMP_TAG_BYTES; i += 1) bytes[at + 8 + i] = tag[i]!
 }
 
@@ -68,7 +68,7 @@ export function formatStamp(bytes: Buffer, at: number): string {
 }
 
 /**
- * Parses the text of `formatStamp`, or a number of milliseconds, with 0 for counter and tag.
+ * Parses the text of `formatStamp`. A plain number of milliseconds gets 0 as counter and tag.
  * @returns a new buffer of 16 bytes.
  * @throws RangeError when `text` is not a stamp.
  */

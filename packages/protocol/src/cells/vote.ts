@@ -14,8 +14,8 @@ import { compareStamps, STAMP_BYTES } from './stamp'
  *   18  u48  its expiry
  *   24  u32  CRC-32 of its value; 0 unless the client gave the stamp
  *
- * A coordinator issues each stamp once, so equal stamps mean equal cells. Only stamps given by
- * clients can be shared by two cells, and only they need the checksum.
+ * A coordinator issues each stamp once, so equal stamps mean equal cells. But a client may give the
+ * same stamp to two different cells, so cells with a client's stamp need the checksum.
  */
 export const VOTE_BYTES = 28
 

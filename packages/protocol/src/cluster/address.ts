@@ -1,4 +1,4 @@
-/** Where a process listens. As text `HOST:PORT`, with brackets around an IPv6 host. */
+/** Where a process listens. It is written `HOST:PORT`, with brackets around an IPv6 host. */
 export interface HostPort {
   readonly host: string
   readonly port: number

@@ -51,7 +51,7 @@ export function consistencyName(code: ConsistencyCode): ConsistencyLevel {
   return CONSISTENCY_LEVELS[code - 1]!
 }
 
-/** ⌊RF / 2⌋ + 1. Any two sets of this many replicas have one in common. */
+/** Returns a majority of the replicas. Any two majorities have a replica in common. */
 export function quorum(replicationFactor: number): number {
   return Math.floor(replicationFactor / 2) + 1
 }

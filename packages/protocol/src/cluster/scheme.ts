@@ -4,7 +4,7 @@ export interface DatacenterReplicas {
   readonly datacenter: string
   /** How many replicas it has: at least 1. */
   readonly factor: number
-  /** Whether it belongs to the home, which decides on QUORUM and on atomic operations. */
+  /** Whether it is part of the *home*: the datacenters that decide QUORUM and atomic operations. */
   readonly isHome: boolean
 }
 

@@ -7,9 +7,9 @@ export interface Bounds<Value, Key> {
   readonly weightMax?: number
   /** Returns an entry's weight, usually in bytes. It must not change while the entry is stored. */
   readonly weigh?: (value: Value, key: Key) => number
-  /** Whether the last remaining entry stays although it exceeds a bound. */
+  /** Whether the only remaining entry is kept even if it exceeds a bound. */
   readonly keepsOne?: boolean
-  /** Called for each entry that a bound has removed, but not by `delete`, `take` or `clear`. */
+  /** Called for each entry that is evicted. `delete`, `take` and `clear` do not call it. */
   readonly onEvict?: (value: Value) => void
 }
 

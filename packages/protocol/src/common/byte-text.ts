@@ -1,12 +1,12 @@
 /**
- * Converts short runs of bytes to and from text, for the stamps and names of every atomic
- * operation. `Buffer`'s methods call native code, which takes 50 % longer for these sizes.
+ * Converts short runs of bytes to and from text, as each atomic operation does with its stamps and
+ * names. `Buffer`'s methods call native code, which takes 50 % longer for these sizes.
  */
 
-/** Longer texts are left to native code. */
+/** Texts longer than this are left to native code. */
 const LOOP_CHARS_MAX = 64
 const DIGITS = Uint8Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0))
-/** The value of each character as a digit, or -1. */
+/** For each character code, its value as a hexadecimal digit, or -1. */
 const VALUES = Int8Array.from({ length: 128 }, (_, code) => {
   const value = Number.parseInt(String.fromCharCode(code), 16)
   return Number.isNaN(value) ? -1 : value
@@ -32,7 +32,7 @@ export function hexOf16(b: Uint8Array, at: number): string {
 
 /**
  * Writes the bytes that a hexadecimal text stands for.
- * @returns whether the text was hexadecimal, and fitted.
+ * @returns whether the text was hexadecimal, and its bytes fitted into `target`.
  */
 export function writeHex(target: Buffer, at: number, text: string): boolean {
   const { length } = text

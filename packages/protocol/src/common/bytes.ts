@@ -1,7 +1,7 @@
 /**
- * Reads and writes big-endian numbers, for the layouts of every request. `Buffer`'s own methods
- * check their arguments, which takes four times as long as the work itself (Node.js 20). These
- * functions check nothing. The caller must know that the bytes exist: reading past the end returns
+ * Reads and writes big-endian numbers, which every request needs. `Buffer`'s own methods check
+ * their arguments, which takes four times as long as the work itself (Node.js 20). The functions
+ * here check nothing. The caller must know that the bytes exist: reading past the end returns
  * zeros, not an error.
  */
 export function readUint16(bytes: Uint8Array, at: number): number {
@@ -38,7 +38,7 @@ export function writeUint48(bytes: Uint8Array, at: number, value: number): void 
   writeUint32(bytes, at + 2, value - high * 2 ** 32)
 }
 
-/** Up to this size a loop is faster than a call. */
+/** Up to this size, copying in a loop is faster than calling `set`. */
 const LOOP_BYTES_MAX = 48
 
 /** Copies `source[from..to)` to `target[at]` without the checks of `Buffer.copy`. */
@@ -81,10 +81,10 @@ export function bufferOf(bytes: ArrayBufferView): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-/** Up to this size, that of a stamp, `copyBytes` is faster than `Buffer.set`. */
+/** Up to this size (the size of a stamp), `copyBytes` is faster than `Buffer.set`. */
 const SHORT_COPY_BYTES = 16
 
-/** Copies short bytes without the view and the checks that `Buffer.from` would need. */
+/** Copies a short range into a new Buffer, without the view and checks of `Buffer.from`. */
 export function copyOf(source: Buffer, from: number, to: number): Buffer {
   const copy = Buffer.allocUnsafe(to - from)
   if (to - from === source.length && source.length > SHORT_COPY_BYTES) copy.set(source)

@@ -1,6 +1,6 @@
 /**
- * Compares two ranges of bytes in native code. Use it instead of `compare` with five arguments:
- * Deno 2.9 refuses that call if the other buffer's range ends beyond the length of `this`.
+ * Compares two ranges of bytes in native code. Use it instead of `a.compare(b, …)` with five
+ * arguments: Deno 2.9 refuses that call if the range of `b` ends beyond the length of `a`.
  */
 export function compareRanges(
   a: Buffer,

@@ -1,11 +1,11 @@
 import { deflateRawSync, gzipSync, inflateRawSync } from 'node:zlib'
 
 /**
- * At level 1 a block of 4 KiB takes some 50 µs to compress and 15 µs to decompress. Level 6 takes a
- * fifth longer, and makes JSON 5 % smaller.
+ * zlib's level. At level 1 a block of 4 KiB takes some 50 µs to compress and 15 µs to decompress.
+ * Level 6 takes a fifth longer, and makes JSON 5 % smaller.
  */
 const LEVEL = 1
-/** The smallest chunk that zlib accepts. */
+/** The smallest `chunkSize` (the size of an output buffer) that zlib accepts. */
 const CHUNK_BYTES_MIN = 64
 
 /** Compresses a block as raw DEFLATE (RFC 1951). */

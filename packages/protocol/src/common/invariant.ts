@@ -3,11 +3,11 @@ import { CassioError } from './errors'
 const listeners = new Set<(error: CassioError) => void>()
 
 /**
- * Stops the operation when a condition that must always hold does not. Also checked in production:
- * a node whose state is inconsistent must not answer from it.
+ * Throws if a condition that must always hold is false. The check also runs in production, because
+ * a node must not answer from inconsistent state.
  *
  * The condition is about the program's own state, never about input from a client, a peer or a
- * file. Pass a constant message, so that a check that holds costs one comparison.
+ * file. Pass a constant message, so that a successful check costs one comparison.
  *
  * @throws CassioError CASSIO_INTERNAL
  */

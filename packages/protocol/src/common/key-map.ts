@@ -9,7 +9,7 @@ import { sha256Hex } from './checksum'
 
 /** V8's `String::kMaxHashCalcLength`. */
 export const HASHED_LENGTH_MAX = 16_383
-/** Begins each SHA-256 key. It is a lone surrogate, which no text decoded from bytes contains. */
+/** The prefix of each SHA-256 key. It is a lone surrogate, which decoded text never contains. */
 const DIGEST_MARK = '\udc00'
 
 function isLong(key: unknown): key is string {

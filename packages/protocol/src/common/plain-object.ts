@@ -1,4 +1,4 @@
-/** Whether a value is what JSON calls an object: not null, an array, a Buffer or a Map. */
+/** Whether a value is what JSON calls an object. Null, arrays, Buffers and Maps are not. */
 export function isObject(value: unknown): value is Record<string, unknown> {
   return Object.prototype.toString.call(value) === '[object Object]'
 }

@@ -8,7 +8,7 @@ export function recognizeCopies(type: { readonly prototype: object }, name: stri
   Object.defineProperty(type.prototype, mark, { value: true })
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      // Subclasses inherit this function, but need the usual answer.
+      // Subclasses inherit this function, but must keep the usual behaviour of `instanceof`.
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value)
       return typeof value === 'object' && value !== null && mark in value
     },

@@ -1,11 +1,12 @@
 /** A token of SQL. Spaces and comments are left out. */
 export interface SqlToken {
+  /** A 'name' is a quoted identifier. A 'word' is a keyword or an unquoted identifier. */
   readonly kind: 'word' | 'name' | 'literal' | 'parameter' | 'sign'
   /** The token's text. Words are in upper case. */
   readonly text: string
   readonly from: number
   readonly to: number
-  /** How many parentheses are open around it. A parenthesis does not count itself. */
+  /** How many parentheses enclose the token. A parenthesis does not enclose itself. */
   readonly depth: number
 }
 
@@ -68,7 +69,6 @@ export function splitTokens(
   return parts.filter((part) => part.length > 0)
 }
 
-/** The text from the first token to the last. */
 export function textOfTokens(sql: string, tokens: readonly SqlToken[]): string {
   return tokens.length === 0 ? '' : sql.slice(tokens[0]!.from, tokens.at(-1)!.to)
 }

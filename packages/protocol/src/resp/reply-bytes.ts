@@ -2,7 +2,7 @@ import { copyBytes } from '../common/bytes'
 
 /** Most replies fit in this many bytes, and then need one allocation. */
 const SCRATCH_BYTES = 32 * 1024
-/** Larger values are not copied until the reply is complete. */
+/** A larger value bypasses the scratch buffer: it is copied only into the finished reply. */
 const COPIED_BYTES_MAX = 4 * 1024
 /** The longest line with a safe integer: its type, a sign, 16 digits and the line's end. */
 const LINE_BYTES_MAX = 20

@@ -1,4 +1,4 @@
-/** This many digits distinguish any two scores. */
+/** This many significant digits are enough to tell any two scores apart. */
 const DIGITS = 17
 
 /** Formats a score as Redis 7.0 does, with C's `%.17g`: 3.1 becomes 3.1000000000000001. */

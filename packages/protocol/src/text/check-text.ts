@@ -7,9 +7,9 @@ export interface TextLocation {
   /** Such as `line 3` or `the value`. */
   readonly what: string
   readonly encoding: TextEncoding
-  /** A clause that the error's advice offers as an alternative to saving the text again. */
+  /** Advice for the error: what the user can do instead of saving the text again as UTF-8. */
   readonly otherwise?: string | undefined
-  /** Whether zero bytes are allowed, as in a value. Otherwise they show that it is not text. */
+  /** Whether zero bytes are allowed, as in a value. If not, text with a zero byte is refused. */
   readonly mayHaveZeros: boolean
 }
 
@@ -34,7 +34,7 @@ export function checkedText(bytes: Buffer, location: TextLocation): string {
     : notUtf8(bytes, text, location)
 }
 
-/** In UTF-16 most European letters have a zero byte next to them. */
+/** Whether every second byte is zero, as it is for most European letters in UTF-16. */
 function looksLikeUtf16(bytes: Buffer): boolean {
   const hasZeros = (from: number) => bytes.every((byte, i) => i % 2 !== from || byte === 0)
   return bytes.length >= 4 && bytes.length % 2 === 0 && (hasZeros(0) || hasZeros(1))

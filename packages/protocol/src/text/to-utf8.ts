@@ -10,7 +10,7 @@ const MARKS = Object.freeze([
 
 const MARK_BYTES_MAX = 3
 
-/** Stands in for damaged UTF-16. It never occurs in UTF-8, so `checkedText` will report it. */
+/** The byte that replaces damaged UTF-16. It is invalid in UTF-8, so `checkedText` reports it. */
 const DAMAGE = Buffer.from([0xff])
 
 /**

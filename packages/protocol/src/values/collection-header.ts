@@ -3,8 +3,9 @@ import { keyspaceIdOfKey } from '../cells/keyspace-keys'
 import { readUint48 } from '../common/bytes'
 
 /**
- * The value of a large collection's key is a header (`HEADER_KIND`). These are its version, and the
- * offsets in its fixed part. `type` is at the same offset as in a small collection's value.
+ * A large collection stores its elements in separate cells, and a header (`HEADER_KIND`) under its
+ * own key. Below are the header's format version and the offsets of its fields. `type` is at the
+ * same offset as in a small collection's value.
  * @see docs/internals/formats/collections.md
  */
 export const HEADER_VERSION = 1
@@ -27,7 +28,7 @@ export interface CollectionSize {
   readonly type: number
   /** The number of fields, elements, members or entries. */
   readonly count: number
-  /** The size of their names and values. */
+  /** The total size of their names and values. */
   readonly bytes: number
 }
 

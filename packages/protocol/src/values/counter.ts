@@ -3,7 +3,7 @@ import { CassioError } from '../common/errors'
 import { pack, unpack } from './message-pack'
 import type { GivenValue } from './value'
 
-/** How an increment changes a number. Numbers are decimal digits. */
+/** The parameters of an increment. `by`, `min` and `max` are integers, written in decimal. */
 export interface CounterTerms {
   readonly by: string
   /** The kind of value to create if the key has none. */

@@ -1,6 +1,6 @@
 import { parse, stringify } from 'lossless-json'
 
-/** Only a text that matches this may lose digits in `JSON.parse`, the faster of two parsers. */
+/** Matches JSON whose numbers may lose digits in `JSON.parse`. Such JSON needs a slower parser. */
 const MAY_LOSE = /\d{16}|\de\+?\d/i
 /** Matches `__proto__`, or an escape that may stand for one of its characters. */
 const MAY_NAME_PROTO = /__proto__|\\u00[5-7]/
@@ -22,7 +22,7 @@ export function readJson(text: string): unknown {
   const value: unknown = JSON.parse(text)
   if (!MAY_LOSE.test(text)) return value
   if (!MAY_NAME_PROTO.test(text)) return parseExactly(text)
-  // `parseExactly` would lose a field `__proto__`. So prefix each name with a dot meanwhile.
+  // `parseExactly` would lose a field `__proto__`. So all names get a temporary dot as prefix.
   const marked = text.replace(STRING, (all, colon) => (colon ? `".${all.slice(1)}` : all))
   return unmarked(parseExactly(marked))
 }
@@ -48,8 +48,8 @@ export function writeJson(value: unknown): string {
 
 /**
  * Parses a JSON number. Whole numbers from 2^53 on, which a `number` cannot hold exactly, become a
- * `bigint`. Fractions below that are rounded as usual. Pure.
- * @throws InexactNumberError for a larger number that would lose digits.
+ * `bigint`. Fractions below 2^53 are rounded as usual. Pure.
+ * @throws InexactNumberError for any other number from 2^53 on, if it would lose digits.
  */
 export function exactNumber(text: string): number | bigint {
   const number = Number(text)

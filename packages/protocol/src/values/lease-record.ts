@@ -3,14 +3,14 @@ import { CassioError } from '../common/errors'
 import { pack, unpack } from './message-pack'
 
 /**
- * What the cluster stores about a lease: its sessions, oldest first. A session lasts from taking
- * the lease's name until its end, and only the last session can be held. A session stays in the
- * record until a node has deleted the session's keys, in two passes. Pure.
+ * What the cluster stores about a lease: its sessions, oldest first. A session begins each time a
+ * client takes the lease, and only the last session can be in the state `held`. A session stays in
+ * the record until a node has deleted the session's keys, in two passes. Pure.
  *
  *     held ── released, or silent ──> ended ────┐
  *       └──── taken again ──────────> replaced ─┴─ keys deleted twice ──> removed
  *
- * Invariant: a key is listed in its session before it is written with the session's fence.
+ * Invariant: a key is listed in its session before it is written with the session's fencing token.
  * @see docs/internals/formats/leases.md
  */
 export type LeaseRecord = readonly LeaseSession[]
@@ -21,7 +21,7 @@ export interface LeaseSession {
   readonly ttlMs: number
   readonly user: string
   readonly state: SessionState
-  /** See `LeaseWriteParams.forget`. */
+  /** The highest `LeaseWriteParams.forget.sequence` that this session has applied. */
   readonly sequence: number
   /** The keys, from `packSessionKeys`. They stay packed, as most heartbeats do not read them. */
   readonly keys: Buffer

@@ -2,12 +2,12 @@ import { readHead, unpack } from './message-pack'
 
 /**
  * Reads MessagePack that programs in other languages have written, and converts it for JSON. Pure.
- * Two things differ from our own packer:
+ * Their output differs from our own packer's in two ways:
  *
  * - The keys of a map may be numbers. The keys 1 and "1" become the same property, so a map that
  *   has both would lose an entry.
- * - Whole numbers from 2^32 on are u64. Our own packer writes them as f64, and a `bigint` as i64.
- *   So a u64 that fits in a `number` is read as a `number`.
+ * - They write whole numbers from 2^32 on as u64. Our own packer writes such a `number` as f64, and
+ *   a `bigint` as i64. So a u64 that fits in a `number` is read as a `number`.
  */
 
 const MAP_16 = 0xde

@@ -4,13 +4,13 @@ import { pack, unpack } from './message-pack'
 import type { StoredValue } from './value'
 
 /**
- * A transaction record is a key of its own, which decides whether a transaction takes effect. The
- * transaction's coordinator commits by writing the new values there. Any other node can write that
- * the transaction is barred, which aborts it. The first of these writes counts.
+ * A transaction record is stored under a key of its own, and decides whether a transaction takes
+ * effect. The coordinator commits by writing the new values into the record. Any other node can
+ * abort the transaction by marking it as barred in the record. The first of these writes wins.
  *
- * A record serves one transaction after the other. It is reused once all keys have the values of
- * the previous transaction. A transaction within one keyspace has its record there, so that it
- * needs only that keyspace's home datacenters. Other transactions have their record in keyspace 0.
+ * A record is reused for the next transaction once the previous one's values have reached all their
+ * keys. A transaction within one keyspace has its record in that keyspace, so that it needs only
+ * the keyspace's home datacenters. Other transactions have their record in keyspace 0.
  *
  * The record is MessagePack: [barred, transaction, [[key, value] …], renewal]. Each value in it is
  * null for a delete, and otherwise [bytes, kind, expiry], followed by true if `isDeletion` is set.
@@ -18,7 +18,7 @@ import type { StoredValue } from './value'
  * the renewal, and drop them when they write the record.
  */
 export interface TransactionRecord {
-  /** A transaction is aborted if the time in its id is at most this, unless it has committed. */
+  /** An uncommitted transaction is aborted if the time in its id is not after this time. */
   readonly barred: Moment
   /** The latest committed transaction. */
   readonly transaction: StampText

@@ -1,19 +1,19 @@
 /**
- * Allocates memory for large values that will be stored. It leaves space before and after the value
- * for the rest of the cell, so that the value need not be copied into a cell. For values of
- * megabytes such copies cost more than all other work, mainly because the garbage collector has to
- * run after every few of them.
+ * Values of at least this size are allocated with spare space before and after them. The rest of
+ * the cell (the stored record) is later written into that space, so the value need not be copied.
+ * For values of megabytes such copies cost more than all other work, mainly because the garbage
+ * collector has to run after every few of them.
  */
 const VALUE_BYTES_MIN = 64 * 1024
 /** Space for a cell's header and a key of usual length. */
 const BEFORE_BYTES = 512
-/** Space for a SERIAL record of some 100 operations. */
+/** Space for the record that SERIAL operations add to a cell, enough for some 100 of them. */
 const AFTER_BYTES = 4 * 1024
 
 /** Memory whose extra space has not been used yet. */
 const unused = new WeakSet<ArrayBufferLike>()
 
-/** @returns a buffer with undefined content. */
+/** @returns an uninitialised buffer. */
 export function allocateValue(bytes: number): Buffer {
   if (bytes < VALUE_BYTES_MIN) return Buffer.allocUnsafe(bytes)
   const memory = Buffer.allocUnsafeSlow(BEFORE_BYTES + bytes + AFTER_BYTES)

@@ -19,7 +19,6 @@ export class LatencyEstimate {
   private sentAtMs = 0
   private ignoredLast = false
 
-  /** @param requestId A number that identifies the request and its answer. */
   onAsked(requestId: number, nowMs: number): void {
     if (this.requestId !== undefined && nowMs - this.sentAtMs < SILENCE_MS) return
     this.requestId = requestId

@@ -1,4 +1,4 @@
-/** A reading of the remote clock is kept for one to two such windows, as clocks drift apart. */
+/** The remote clock's readings expire after one to two windows this long, as clocks drift. */
 const WINDOW_MS = 5_000
 
 /**

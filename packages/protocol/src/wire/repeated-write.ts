@@ -4,8 +4,8 @@ import type { StampText } from '../cells/serial-record'
 /**
  * When the client repeats a plain write that may already have taken effect, it gives the write a
  * name: a unique id, by which nodes recognise the repeat. All further attempts have the same name.
- * The name consists of a time before the first attempt, and random bytes. A PUT carries it in the
- * 16 bytes of its stamp, after the floor, the time that the new stamp must exceed:
+ * The name consists of a time before the first attempt, and random bytes. The 16 bytes of a PUT's
+ * stamp begin with the floor, the time that the new stamp must exceed. The name follows:
  *
  *   0   6 B  the floor, in milliseconds
  *   6   u16  65535

@@ -10,7 +10,7 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { Membership } from '../cluster/topology/membership'
 import { localMap } from './compat/local-map'
 
-/** Limits each wait, for the Raft leader's answer and for its map, so clients are not held up. */
+/** The longest wait for the Raft leader's latest epoch, and then again for that epoch's map. */
 const LATEST_WAIT_MS = 1_000
 /** The answer holds at most this many bytes of placement tables, so that it fits in a frame. */
 const TABLES_BYTES_MAX = 4 * 1024 * 1024
@@ -23,7 +23,7 @@ export interface MapCallParts {
 
 /** Answers the call 'map', by which clients fetch the cluster map. The cluster must exist. */
 export class MapCall {
-  /** Only one request to the leader runs at a time. Later calls share the `next` request. */
+  /** The one running request to the leader. Calls that arrive meanwhile share the `next` one. */
   private asking: Promise<void> | undefined
   private next: Promise<void> | undefined
 
@@ -82,7 +82,7 @@ export function mapForClient(
 
 type Tables = NonNullable<ClusterMap['tables']>
 
-/** The table of the first named datacenter, and as many others as fit; named ones come first. */
+/** Returns as many placement tables as fit, at least one. Those of `named` have priority. */
 function tablesFor(tables: Tables, named: readonly string[]): Tables {
   const rankOf = (name: string) => (named.includes(name) ? named.indexOf(name) : named.length)
   const ranked = [...tables].sort((a, b) => rankOf(a.datacenter) - rankOf(b.datacenter))

@@ -107,7 +107,7 @@ interface Wiring {
   readonly parts: NodeParts
   readonly transport: TransportPorts
   readonly owner: ServicesOwner
-  /** Returns all services, for callbacks that need one which is built later. */
+  /** Returns all services, so that a callback can use a service that is built after it. */
   readonly all: () => NodeServices
 }
 
@@ -437,8 +437,8 @@ function connectProtocols(
 }
 
 /**
- * Whether this node can serve, and has reached all members that the others use. Also true if it
- * cannot form its cluster, which callers should learn without a delay.
+ * Whether this node can serve, and has reached all members that the other nodes use. Also true if
+ * the node cannot form its cluster, so that callers get that error without a delay.
  */
 function hasStarted({ stamper, time }: NodeParts, { membership, gossipService }: Cluster): boolean {
   const { view } = membership

@@ -12,17 +12,17 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { NodeContext } from '../services/keys/node-context'
 
 /**
- * Serves the call 'pass-time', which moves the cluster's stamp clock past a given time. A restore
- * needs it: fencing tokens of locks are stamps, so a cluster whose clocks are behind the restored
- * tokens would give new holders lower tokens. The stamp clock then runs ahead, as it does after a
- * clock was set back. The wall clocks, by which values expire, stay as they are.
+ * Serves the call 'pass-time', which moves the cluster's stamp clock (the clock that orders writes)
+ * past a given time. A restore needs this, because the fencing tokens of locks are stamps: if the
+ * clock were behind the restored tokens, new holders would get lower tokens. Afterwards the stamp
+ * clock runs ahead of the wall clocks. These are not changed, so values expire as before.
  */
 
-/** If the given time is at most this far ahead, the client waits for it and no clock is moved. */
+/** If the given time is at most this far ahead, no clock is moved: the client waits instead. */
 const WAITED_MS_MAX = 5_000
 /**
- * Stamps are moved at most this far ahead of the wall clock, which covers a wrong time zone. More
- * would be risky: stamps never go back, and writes with a client's `timestamp` lose meanwhile.
+ * The stamp clock moves at most this far ahead, enough for a wrong time zone. More would be risky:
+ * it never goes back, and while it is ahead, writes with a client's `timestamp` lose to others.
  */
 const MOVED_MS_MAX = 25 * 3_600_000
 const ANSWER_MS = 2_000
@@ -57,7 +57,7 @@ export async function passTime(
   return askAll(parts, view, ms)
 }
 
-/** Answers another node. The time 0 moves nothing. */
+/** Moves this node's own stamp clock, at a peer's request. The time 0 only reads the clock. */
 export function passOwnTime(parts: PassTimeParts, params: unknown): PassTimeAnswer | null {
   const { stamper } = parts
   const ms = timeIn(params)
@@ -69,7 +69,7 @@ export function passOwnTime(parts: PassTimeParts, params: unknown): PassTimeAnsw
   return { stampTimeMs: Math.floor(stamper.hybridMs), isSettled }
 }
 
-/** Asks all live members to pass `ms`. Those with wrong clocks give no stamps, and are ignored. */
+/** Asks all live members to move their stamp clocks past `ms`. Wrong clocks are ignored. */
 async function askAll(parts: PassTimeParts, view: ClusterView, ms: number) {
   const ask = async (seat: number) => {
     if (seat === view.ownIndex) return passOwnTime(parts, { ms })

@@ -2,7 +2,7 @@ import type { Disk, Logger, Timer, Timers } from '@cassiopeia/env'
 import { isDiskFull } from '@cassiopeia/env'
 import { removeIfThere } from '@cassiopeia/storage'
 
-/** Enough for a lock, a few records and the start of a log, with any size of disk blocks. */
+/** The spare file's size: enough for a lock, a few records and a new log, at any block size. */
 const SPARE_BYTES = 256 * 1024
 const RETRY_MS = 10_000
 
@@ -14,8 +14,8 @@ export interface SparePorts {
 
 /**
  * A file of zeros that reserves space in a node's data directory. If the disk is completely full, a
- * starting node deletes this file. That frees space for the little that the node must write, first
- * of all its lock, so that its data can be read again.
+ * starting node deletes this file. That frees space for the few files that the node must write,
+ * such as its lock file. So the node can start, and its data can be read again.
  */
 export class SpareSpace {
   private readonly path: string
@@ -30,7 +30,7 @@ export class SpareSpace {
     this.path = `${dataDirectory}/spare`
   }
 
-  /** Runs `action`. If the disk is full, deletes the spare file and runs it once more. */
+  /** Runs `action`. If the disk is full, deletes the spare file and runs `action` once more. */
   async use<Result>(action: () => Promise<Result>): Promise<Result> {
     try {
       return await action()

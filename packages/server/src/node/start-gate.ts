@@ -3,8 +3,8 @@ import type { CassioError } from '@cassiopeia/protocol'
 import type { InboundConnection } from '../base/transport/inbound-connection'
 
 /**
- * `StartGate` holds requests at most this long after the node begins to listen. A restart takes a
- * few round trips; a node that needs longer should answer with an error that says why.
+ * `StartGate` holds requests at most this long after the node begins to listen. Reconnecting takes
+ * a few round trips; a node that needs longer should answer with an error that says why.
  */
 const CLOSED_MS_MAX = 5_000
 const POLL_INTERVAL_MS = 5
@@ -43,7 +43,7 @@ export class StartGate {
     return () => this.waiting.delete(pass)
   }
 
-  /** Opens the gate. A stopping node calls it too, to answer waiting requests like any others. */
+  /** Opens the gate. A stopping node also calls this, so that waiting requests get an answer. */
   open(): void {
     this.hasOpened = true
     this.timer?.cancel()
@@ -66,8 +66,8 @@ export class StartGate {
 }
 
 /**
- * A connection that gets its session when the gate opens. It is not read meanwhile, so it keeps
- * only the bytes that had arrived already.
+ * A connection that waits for the gate to open before it gets its session. Reading is paused
+ * meanwhile, so only the bytes that had already arrived are buffered.
  */
 export class HeldConnection implements InboundConnection {
   private session: InboundConnection | undefined

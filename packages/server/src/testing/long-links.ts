@@ -10,7 +10,6 @@ export class LongLinks {
     private readonly latencyMs: number,
   ) {}
 
-  /** Puts a process into a datacenter. */
   place(process: string, datacenter: string): void {
     this.sites.set(process, datacenter)
     if (this.latencyMs === 0) return

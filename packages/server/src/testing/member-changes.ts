@@ -44,9 +44,9 @@ export class MemberChanges {
 
   async replace(index: number, changes: Partial<NodeOptions> = {}): Promise<number> {
     await this.cluster.end(index)
-    const heir = await this.cluster.startNewcomer(changes)
-    await this.change({ replace: [{ old: this.address(index), by: this.address(heir) }] })
-    return heir
+    const replacement = await this.cluster.startNewcomer(changes)
+    await this.change({ replace: [{ old: this.address(index), by: this.address(replacement) }] })
+    return replacement
   }
 
   /** Begins a change, and waits until it is finished. */
@@ -62,8 +62,8 @@ export class MemberChanges {
         await this.ask('change', requested)
         return
       } catch (error) {
-        // The change was refused because a node that was just killed counts as live for some
-        // seconds.
+        // A node that was just killed counts as live for some seconds. If the change was refused
+        // because that node still "answers", try again.
         if (!/answers/.test((error as CassioError).message)) throw error
         await this.pause()
       }
@@ -86,7 +86,7 @@ export class MemberChanges {
     }
   }
 
-  /** Sends the call `members` through any node. */
+  /** Sends the client call `members` to the first running node. */
   ask(action: MembersParams['action'], requested?: MembersRequest): Promise<MembersAnswer> {
     const node = this.anyNode()
     const params = { action, ...(requested && { wish: requested }) }

@@ -29,10 +29,10 @@ interface Listener<Event> {
   access: SqlAccess | undefined
 }
 
-/** The callers that follow the same data. Each has its own permissions. */
+/** The listeners that follow the same data. Each listener has its own permissions. */
 export class Listeners<Event> {
   private readonly all = new Set<Listener<Event>>()
-  /** The initial `prefixes`. Errors name only these, as later ones could reveal a hidden table. */
+  /** The initial `prefixes`. An error that named a later prefix could reveal a hidden table. */
   private readonly known: readonly string[]
 
   /** @param prefixes A listener needs the permission to read the keys with these prefixes. */

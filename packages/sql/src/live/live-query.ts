@@ -28,9 +28,9 @@ export class LiveQuery<Instance extends QueryInstance> {
   private readonly byRows:
     | { plan: RowPlan; all: CompiledStatement; one: CompiledStatement }
     | undefined
-  /** The columns by which a removed and an added result row count as one updated row. */
+  /** A removed and an added result row that agree in these columns count as one updated row. */
   private readonly pairing: readonly number[]
-  /** The instances, by the value that their `column = parameter` requires. '' matches all rows. */
+  /** The instances, by their parameter in `WHERE column = ?`. Those under '' see every change. */
   private readonly routes = new Map<string, Set<Instance>>()
 
   /** @throws CassioError CASSIO_INVALID, DatabaseError. */
@@ -130,13 +130,13 @@ export class LiveQuery<Instance extends QueryInstance> {
       all = this.statements.compile(plan.allSql)
       return { plan, all, one: this.statements.compile(plan.oneSql) }
     } catch {
-      // The added columns or conditions have exceeded a limit of SQLite.
+      // The plan adds columns and conditions to the query, which has exceeded a limit of SQLite.
       all?.statement.free()
       return undefined
     }
   }
 
-  /** The instance's key in `routes`: '' if SQLite would convert the parameter before comparing. */
+  /** The instance's key in `routes`. It is '' if SQLite might convert the parameter's value. */
   private routeOf({ values }: QueryInstance): string {
     const plan = this.byRows?.plan
     if (plan?.route === undefined) return ''

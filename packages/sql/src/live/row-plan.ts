@@ -29,7 +29,7 @@ export interface RowPlan {
   readonly route: { readonly column: number; readonly parameter: number } | undefined
 }
 
-const OTHER_ROWS =
+const MULTI_ROW_KEYWORDS =
   /^(SELECT|VALUES|WITH|JOIN|DISTINCT|GROUP|HAVING|LIMIT|OVER|WINDOW|UNION|INTERSECT|EXCEPT)$/
 const TIME_FUNCTIONS = /date|time|julianday|unixepoch/
 
@@ -69,7 +69,7 @@ export function planRows(
 function readsOtherRows({ kind, text }: SqlToken, i: number, tokens: readonly SqlToken[]): boolean {
   if (kind !== 'word' || i === 0) return false
   // `x IN table` is a subquery.
-  return OTHER_ROWS.test(text) || (text === 'IN' && tokens[i + 1]?.text !== '(')
+  return MULTI_ROW_KEYWORDS.test(text) || (text === 'IN' && tokens[i + 1]?.text !== '(')
 }
 
 /** Whether the tokens are the table's name and at most an alias. */

@@ -1,6 +1,6 @@
 import { invalid } from '@cassiopeia/protocol'
 
-/** The most mistakes that an error lists. A file that is not SQL has one in every statement. */
+/** An error lists at most this many mistakes. In a file that is not SQL, every statement is one. */
 const MISTAKES_MAX = 100
 
 /** Collects the mistakes of a schema, so that one error reports them all. */

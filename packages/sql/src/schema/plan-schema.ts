@@ -34,8 +34,8 @@ export function dropsData({ action, kind }: SqlSchemaStep): boolean {
 }
 
 /**
- * Returns `to` with the history that stored rows need: each column's first default, and whether a
- * CHECK was added to existing columns (`hasLaterChecks`).
+ * Returns `to` with the history that stored rows need: the default that each column had when it was
+ * added, and whether a CHECK was added to existing columns (`hasLaterChecks`).
  */
 export function withHistory(from: Schema, to: Schema): Schema {
   const tables = new Map(to.tables)
@@ -51,8 +51,8 @@ export function withHistory(from: Schema, to: Schema): Schema {
       hasLaterChecks ||= before !== undefined && column.checks.some(isNew)
       // A CHECK on a generated column tests the columns that it is computed from.
       hasLaterChecks ||= hasChecks && column.isGenerated && before?.definition !== column.definition
-      // `fill` is the value for stored rows that lack the column, so it must stay. If there was no
-      // `fill`, such rows were never visible, so the new default can apply.
+      // `fill` is the value for stored rows that lack the column, so it must not change. If there
+      // was no `fill`, such rows were never visible, so the new default can apply.
       if (before?.fill === undefined || haveSameFill(before, column)) return column
       const { fill, isFillReal, firstDefault } = before
       return { ...column, fill, isFillReal, firstDefault }
@@ -152,7 +152,7 @@ function viewSteps(
   return views.map(({ name }) => ({ action, kind: 'view', table: name, name }))
 }
 
-/** SQL ignores the case of names, but keys and stored rows do not. */
+/** Reports names that change only in case. SQL ignores case, but keys and stored rows do not. */
 function checkCase(
   oldNames: readonly string[],
   names: readonly string[],

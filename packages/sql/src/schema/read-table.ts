@@ -13,7 +13,7 @@ import { prefixOf } from '../rows'
 import type { Affinity, Collation, Column, Table, Unique } from './schema'
 import { scratchGuard } from './scratch'
 
-/** Describes a table, from its SQL and from the pragmas of a scratch database that has it. */
+/** Builds a `Table` from its SQL, and from the pragmas of a scratch database with that table. */
 
 const CONSTRAINTS = ['CONSTRAINT', 'PRIMARY', 'CHECK', 'UNIQUE', 'FOREIGN']
 
@@ -29,7 +29,7 @@ type ColumnRow = [
   hidden: number,
 ]
 
-/** The value that a column's constant DEFAULT stores. */
+/** The value that a constant DEFAULT puts into its column. */
 interface Constant {
   readonly value: SqlValue
   readonly isReal: boolean
@@ -80,7 +80,6 @@ export function readTable(name: string, sql: string, scratch: Database, report: 
   }
 }
 
-/** Returns a copy of the table with this index added. */
 export function withIndex(table: Table, name: string, sql: string, scratch: Database): Table {
   const tokens = tokenizeSql(sql)
   const isUnique = tokens[1]!.text === 'UNIQUE'
@@ -215,7 +214,7 @@ export function textOfName(expression: string): string | undefined {
   return token.text.slice(1, -1).replaceAll(closer + closer, closer)
 }
 
-/** Lists an index's columns. `terms` has the SQL of each, which is needed for expressions. */
+/** Lists an index's columns. A column that is an expression takes its SQL from `terms`. */
 function partsOf(index: string, scratch: Database, terms: readonly string[] = []): Unique['parts'] {
   const sql = 'SELECT cid, name, upper(coll) FROM pragma_index_xinfo(?) WHERE key ORDER BY seqno'
   const rows = scratch.run(sql, [index]) as [number, string | null, Collation][]

@@ -1,6 +1,6 @@
 import { Action, type Guard } from '../database'
 
-/** Limits the work for one statement of a schema, counted in calls of the guard's `isLate`. */
+/** The work that one statement of a schema may do, counted in SQLite's polls of `isLate`. */
 const WORK_MAX = 1_000
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
 const ACTIONS: ReadonlySet<number> = new Set([

@@ -51,7 +51,7 @@ export function constraintOf(
     const columns = columnsIn(expression ?? tokenizeSql(subject), table)
     return described(columns, expression && subject)
   }
-  // Only "datatype mismatch" names no column. It is about the rowid.
+  // Only the message "datatype mismatch" names no column. It refers to the rowid: the key.
   if (subject === message) return described(table.key.map((at) => table.columns[at]!.name))
   const index = table.indexes.find(
     ({ name }) => subject === `index '${name.replaceAll("'", "''")}'`,

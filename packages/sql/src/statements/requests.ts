@@ -62,7 +62,7 @@ export function keyTablesOf({ tables }: SqlTerms): KeyTableNames {
   return entries
 }
 
-/** Returns a value for each parameter. A missing value is an error; SQLite would use NULL. */
+/** Returns a value for each parameter. Unlike in SQLite, a missing value is an error, not NULL. */
 export function bindValues(names: readonly string[], given: SqlParameters | undefined): SqlValue[] {
   const params = given ?? []
   if (Array.isArray(params)) {

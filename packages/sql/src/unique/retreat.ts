@@ -9,9 +9,9 @@ import { claimedBeyond } from './own-keys'
 /**
  * Chooses the schema to fall back to when a newly added UNIQUE finds a duplicate.
  *
- * Writes have been acknowledged under the new schema meanwhile. The old schema would hide their
- * rows if the change also added a table or a column, or removed a constraint. In that case the
- * result is the new schema without its new UNIQUEs. Otherwise the result is the old schema.
+ * Meanwhile, writes have been acknowledged under the new schema. The old schema would hide their
+ * rows if the schema change also added a table or a column, or removed a constraint. In that case
+ * this returns the new schema without its new UNIQUEs. Otherwise it returns the old schema.
  */
 export function retreatOf(old: Schema, next: Schema, open: () => Database): Schema {
   const removed = new Set<SqlToken>()

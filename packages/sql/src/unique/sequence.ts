@@ -4,11 +4,11 @@ import type { Table } from '../schema/schema'
 import { type ClaimingRow, lastNumberIn, type OwnWrite, sequenceKey } from './own-keys'
 
 /**
- * AUTOINCREMENT. A table's sequence is a key that holds the highest number that SQL has used.
+ * AUTOINCREMENT. A table's sequence is a key that holds the highest row number that SQL has used.
  *
- * A view (a local SQLite copy) puts the number into `sqlite_sequence`, so that SQLite chooses a
- * higher one. If a row that a write touches has a number above the sequence that the write saw, the
- * write raises the sequence in the same transaction. The commit checks the sequence's stamp. So the
+ * A view (a local SQLite copy) puts that number into `sqlite_sequence`, so that SQLite chooses a
+ * higher one. A write that touches a row with a number above the view's sequence raises the
+ * sequence in the same transaction. The commit fails if the sequence has changed meanwhile. So the
  * sequence never falls, and covers every row that SQL has written or deleted. If a stale view picks
  * a number that was already used, that write is never stored.
  *
@@ -18,14 +18,14 @@ import { type ClaimingRow, lastNumberIn, type OwnWrite, sequenceKey } from './ow
  * could get lower numbers, which SQLite rules out.
  */
 
-/** Makes SQLite continue after the stored number. */
+/** Makes SQLite number new rows above the sequence, whose stored value is `fields`. */
 export function showSequence(db: Database, table: Table, fields: Fields | undefined): void {
   if (!table.isAutoincrement) return
   db.run('DELETE FROM sqlite_sequence WHERE name = ?', [table.name])
   db.run('INSERT INTO sqlite_sequence VALUES (?, ?)', [table.name, lastNumberIn(fields)])
 }
 
-/** Returns the writes that raise sequences. `fieldsOf` gives the value that the write saw. */
+/** Returns the writes that raise sequences. `fieldsOf` gives a sequence's value in the view. */
 export function raiseSequences(
   rows: Iterable<ClaimingRow>,
   fieldsOf: (name: string) => Fields | undefined,

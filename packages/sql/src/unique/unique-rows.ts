@@ -19,8 +19,8 @@ export function isCollision(error: unknown): boolean {
 }
 
 /**
- * Finds the unique values of single rows. SQLite computes the values, so that affinities, generated
- * columns, expressions and partial-index conditions behave exactly as in its own index.
+ * Finds a row's values for the table's UNIQUEs. SQLite computes them, so that affinities, generated
+ * columns, expressions and partial-index conditions behave exactly as in SQLite's own index.
  */
 export class UniqueRows {
   private readonly selects: readonly (readonly [Claimed, Statement])[]
@@ -50,7 +50,8 @@ export class UniqueRows {
   }
 
   /**
-   * Finds the rows that `row` collides with: inserts it, records what it replaces, and rolls back.
+   * Finds the rows that `row` collides with: inserts `row`, notes the replaced rows, and rolls
+   * back.
    * @param put Inserts the row with OR REPLACE. No row with its primary key may be in the table.
    */
   collisionOf(row: Row, put: () => void): Collision {

@@ -25,12 +25,12 @@ import { VALUE_BYTES_MAX } from '../options'
 import type { SqlPorts } from '../ports'
 
 const OWN_COLUMNS = ['key', 'value', 'stamp', 'expires_at']
-/** The fields in a table's first `SAMPLE_VALUES` values become columns, up to `FIELDS_MAX`. */
+/** The fields of a table's first `SAMPLE_VALUES` JSON values become columns, up to `FIELDS_MAX`. */
 const SAMPLE_VALUES = 1_000
 const FIELDS_MAX = 200
 /** Field names that are valid both in a JSON path and as a column name. */
 const FIELD_NAME = /^[^"\\\p{Cc}\p{Cs}]{1,128}$/u
-/** The largest value, as JSON, that a row holds. This leaves space for the row's key. */
+/** The size limit of a value, as JSON. The rest of a row's size limit is left for the key. */
 const JSON_BYTES_MAX = VALUE_BYTES_MAX - 128 * 1024
 
 export interface KeyTableOwner {

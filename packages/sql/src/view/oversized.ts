@@ -28,7 +28,7 @@ export class OversizedTables {
     this.tables.set(table, { ...size, fullBytes: size.storedBytes })
   }
 
-  /** Whether the view keeps this key. */
+  /** Whether the view keeps this key: the schema, or a key of a table that is not oversized. */
   accepts(key: Buffer): boolean {
     const name = nameOfKey(key)
     const table = tableIn(name)

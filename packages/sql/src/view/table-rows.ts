@@ -4,7 +4,7 @@ import { keepsReals, keyValues, type Row } from '../rows'
 import type { Table } from '../schema/schema'
 import { type Collision, isCollision, UniqueRows } from '../unique/unique-rows'
 
-/** The condition that selects one row. Its parameters are numbered from `first` on. */
+/** The SQL condition that selects one row by its key. Parameter numbers begin at `first`. */
 export function keyCondition({ key, keyCollations, columns }: Table, first: number): string {
   const equations = key.map(
     (at, i) => `${quoted(columns[at]!.name)} = ?${first + i} COLLATE ${keyCollations[i]}`,
@@ -25,7 +25,7 @@ function conflictTarget({ key, keyCollations, columns }: Table): string {
 
 /** Reads and changes single rows of a table in the database. */
 export class TableRows {
-  /** Whether the database computes values that a stored row does not have. */
+  /** Whether the table has generated columns, whose values a stored row does not contain. */
   readonly hasGenerated: boolean
   readonly unique: UniqueRows
   /** The positions of the columns in which SQLite stores 1.0 and 1 as different values. */
@@ -46,11 +46,11 @@ export class TableRows {
     const stored = [...columns.keys()].filter((at) => !columns[at]!.isGenerated)
     this.hasGenerated = stored.length < columns.length
     this.untyped = stored.filter((at) => keepsReals(columns[at]!))
-    // Equal keys can differ ('a' and 'A' in NOCASE), so the upsert also sets such key columns.
+    // Under NOCASE, the key 'a' may replace 'A'. So the upsert also sets such key columns.
     const isFixed = (at: number) =>
       keyCollations[key.indexOf(at)] === 'BINARY' && !this.untyped.includes(at)
     const others = stored.filter((at) => !isFixed(at)).map(nameAt)
-    // INSERT OR REPLACE would give the row a new rowid.
+    // This is an upsert, because INSERT OR REPLACE would give the row a new rowid.
     const update = others.map((column) => `${column} = excluded.${column}`).join(', ')
     const onConflict = others.length === 0 ? 'NOTHING' : `UPDATE SET ${update}`
     const values = stored.map((at) => `?${at + 1}`).join(', ')
@@ -94,7 +94,7 @@ export class TableRows {
 
   /**
    * Like `put`, for a row that the cluster has already stored. The row may violate CHECKs that were
-   * added to the table later, because its writer may have had the older schema.
+   * added to the table later, because the row's writer may have had the older schema.
    */
   putStored(row: Row, statement = this.upsert): void {
     try {

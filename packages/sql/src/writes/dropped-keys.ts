@@ -11,8 +11,8 @@ const DELETES_PER_COMMIT = 256
 /**
  * Deletes the keys of a dropped table or UNIQUE. Ignores the request's deadline.
  *
- * Each commit checks the schema, because another schema change may meanwhile declare the same table
- * or UNIQUE again, and the keys could then belong to new writes.
+ * Each commit checks that the schema is unchanged. Another schema change may meanwhile declare the
+ * same table or UNIQUE again, and the keys could then belong to new writes.
  *
  * @param dropped The name of the table or UNIQUE, for error messages.
  */

@@ -3,7 +3,7 @@ import type { SqlPorts } from '../ports'
 import { ownKindOf } from '../unique/own-keys'
 
 /**
- * In-memory locks on keys, so that the writes of one view change a key one at a time.
+ * In-memory locks, so that only one write of a view (local SQLite copy) changes a key at a time.
  *
  * Unlocking a key wakes only the first write that waits for it. If all waiting writes woke, each
  * would run its statements again after every unlock, and n inserts with AUTOINCREMENT would cost n²
@@ -20,7 +20,7 @@ export class KeyWriteLocks {
     return this.taken.has(name)
   }
 
-  /** Locks the keys, and returns the unlock function; undefined if another write holds a key. */
+  /** Locks the keys, and returns the unlock function. Returns undefined if any key is locked. */
   take(names: readonly string[]): (() => void) | undefined {
     const { taken } = this
     if (names.some((name) => taken.has(name))) return undefined
@@ -33,8 +33,8 @@ export class KeyWriteLocks {
 
   /**
    * Waits until no other write holds any of the keys.
-   * @returns a function that wakes the next waiting write if the key is still free. Call it after
-   * the next `take`, or on giving up. The result is undefined if `endMs` has passed.
+   * @returns undefined if `endMs` has passed. Otherwise a function to call after the next `take`,
+   * or on giving up: it wakes the next waiting write if the awaited key is still free.
    */
   async untilFree(names: readonly string[], endMs: number): Promise<(() => void) | undefined> {
     let passOn = () => {}

@@ -36,7 +36,7 @@ interface Owner
   ): Promise<Result>
 }
 
-const FEATURE = 'this schema, which nodes of 0.2.0 cannot read'
+const FEATURE_DESCRIPTION = 'this schema, which nodes of 0.2.0 cannot read'
 
 /** Plans the change to a new schema, and checks that the existing rows fit that schema. */
 export async function planChange(
@@ -62,7 +62,8 @@ export async function planChange(
   mistakes.check()
   const next = withHistory(old, schema)
   const bytes = encodeSchema(next)
-  if (!isVersion1(next)) await owner.store.requireLevel?.(FeatureLevel.ordinarySchemas, FEATURE)
+  if (!isVersion1(next))
+    await owner.store.requireLevel?.(FeatureLevel.ordinarySchemas, FEATURE_DESCRIPTION)
   for (const table of next.tables.values()) {
     const grows = plan.steps.some((step) => step.table === table.name && step.action !== 'drop')
     if (!grows || !old.tables.has(table.name)) continue
@@ -88,7 +89,7 @@ function noticesOf(old: Schema, next: Schema): string[] {
   return notices
 }
 
-/** Reports rows that do not fit the new table, because views would hide such rows. */
+/** Reports stored rows that do not fit the table's new definition: queries would miss them. */
 async function checkRows(
   owner: Owner,
   table: Table,
@@ -142,8 +143,9 @@ export async function applyChange(
     const seen = await seenOf(owner.store, '', [[SCHEMA_KEY, found.stamp]], timeoutMs)
     const refusal = await addition?.finish(bytes)
     if (refusal !== undefined) {
-      // A new UNIQUE has found a duplicate. `deleteDropped` keeps the prefixes that the current
-      // schema uses. Its errors are ignored, because the caller must get the duplicate's error.
+      // A new UNIQUE has found a duplicate. `deleteDropped` skips prefixes that the schema now
+      // uses. Errors of this cleanup are ignored, because the caller must get the duplicate's
+      // error.
       const prefixes = [...tables.map(prefixOf), ...unused, ...claimPrefixesBeyond(next, old)]
       for (const prefix of prefixes) await deleteDropped(owner, prefix, '', access).catch(() => {})
       throw refusal

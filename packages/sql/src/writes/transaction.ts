@@ -11,21 +11,21 @@ import { encodeRow, type Fields, type Row } from '../rows'
 import type { Table } from '../schema/schema'
 import { claimedOf, ownKindOf } from '../unique/own-keys'
 
-/** A row, UNIQUE claim or sequence that a write changes, with the version that the dry run saw. */
+/** A row, UNIQUE claim or sequence that a write changes, with the stamp that its statements saw. */
 export interface TouchedKey {
   readonly name: string
   readonly table: Table
   readonly row: Row | undefined
   readonly stamp: StampText
   readonly isThere: boolean
-  /** The fields to store besides the columns. With neither `kept` nor `row`, the key is deleted. */
+  /** Fields to store besides the columns. If this and `row` are undefined, the key is deleted. */
   readonly kept: Fields | undefined
   readonly expiryMs: number
 }
 
 /**
- * A deleted row is stored as a bare `WriteMark` for this long, so that views can show the write's
- * rows together. A view that lags more has had a gap in its watch.
+ * In a write of several keys, a deleted row keeps its `WriteMark` for this long, so that views can
+ * show the write's rows together. A view that lags by more has had a gap in its watch anyway.
  */
 const DELETED_MS = 60_000
 
@@ -33,7 +33,7 @@ const DELETED_MS = 60_000
  * Builds the transaction that stores the keys, provided that they still have the stamps that the
  * statements saw.
  * @param writeId The id for the keys' `WriteMark`. Empty for a single key.
- * @throws CassioError CASSIO_REFUSED, with `rowsMax`.
+ * @throws CassioError CASSIO_REFUSED if the write is too large. Its `rowsMax` says what would fit.
  */
 export function transactionOf(touched: readonly TouchedKey[], writeId: string): TransactionParams {
   invariant(
@@ -61,7 +61,7 @@ export function transactionOf(touched: readonly TouchedKey[], writeId: string): 
   return { reads, writes }
 }
 
-/** The error for a write that exceeded the limit on rows while it changed this table. */
+/** The error for a write that changes too many rows of this table. */
 export function tooManyRows(table: Table): CassioError {
   const keysPerRow = 1 + claimedOf(table).length
   const rowsMax = Math.floor((WRITE_KEYS_MAX - Number(table.isAutoincrement)) / keysPerRow)

@@ -1,12 +1,12 @@
 import { comparePositions, type Position } from '../table/position'
 
-/** Runs are of similar size if none is more than this many times as large as the smallest. */
+/** Sorted runs are of similar size if the largest is at most this many times the smallest. */
 const SIMILAR_FACTOR = 3
 
 /**
- * Picks the runs to merge with each other: the smallest group of `tierRuns` or more runs of similar
- * size. If there is no such group but more than `runsMax` runs exist, picks the smallest runs.
- * Otherwise returns undefined.
+ * Picks the runs to merge: `tierRuns` or more runs of similar size, preferring small runs. If there
+ * is no such group but more than `runsMax` runs exist, picks the smallest runs. Otherwise returns
+ * undefined.
  */
 export function pickTier<Run>(
   runs: readonly Run[],

@@ -22,7 +22,7 @@ interface LoadedTable extends Omit<TableRef, 'hidden'> {
  * Decides whether a data table may still hold a cell that a tombstone covers: a cell with the same
  * key and the same or an older stamp. The tombstones must come in key order. A table's Bloom filter
  * is loaded when the tombstones reach the table's first key, and dropped after its last key. So
- * memory holds only one filter per run, and for tables of format 2 only one section of that filter.
+ * memory holds only one filter per sorted run, and in table format 2 only a section of that filter.
  */
 export class OverlapChecker {
   /** The tables to check, sorted by first key. Those from index `next` on are not loaded yet. */

@@ -12,7 +12,7 @@ import type { TableWriter } from '../table/writer/table-writer'
 import { Purger } from './purger'
 
 /**
- * Merges delete tables and purges tombstones, in these steps:
+ * Merges delete tables (tables of tombstones) and purges tombstones, in these steps:
  *
  * 1. `MergeIterator` yields the newest tombstone of each key, in order.
  * 2. `Purger` decides whether to purge that tombstone. If not, it is written to a new table.

@@ -2,9 +2,9 @@ import { bufferOf, CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia
 import type { PurgeConditions } from '../jobs/job'
 
 /**
- * The conditions for purging a tombstone that need no table: every replica is proven to hold it,
- * and all cells in the memtables are newer. Compares only stamps; an equal stamp is not newer.
- * Pure. See `tombstone-proof.ts` for the reason, and `purger.ts` for the other conditions.
+ * Checks two conditions for purging a tombstone: every replica is proven to hold the tombstone, and
+ * all cells in the memtables have a strictly newer stamp. Pure. See `tombstone-proof.ts` for the
+ * reason, and `purger.ts` for the conditions that involve tables.
  */
 export class PurgeRule {
   private readonly proofs: 'all' | 'none' | Buffer

@@ -1,4 +1,4 @@
-/** This many slots take 128 KiB, and give about 1 % false positives after 1,000 purges. */
+/** The size of `PurgeTimes`: 128 KiB, with about 1 % false positives after 1,000 purges. */
 export const PURGE_SLOTS = 16_384
 
 /**
@@ -15,7 +15,7 @@ export class PurgeTimes {
     this.raise(secondSlot(hash), ms)
   }
 
-  /** @returns 0 if no tombstone of the key was purged. */
+  /** @returns the key's bound. A result of 0 means that no tombstone of the key was purged. */
   of(hash: number): number {
     return Math.min(this.slots[firstSlot(hash)]!, this.slots[secondSlot(hash)]!)
   }

@@ -15,11 +15,11 @@ const NO_BYTES = new Uint8Array(0)
 export const NO_PART: DigestPart = Object.freeze({ leaves: NO_BYTES, entries: NO_BYTES })
 
 /**
- * Builds a page of a digest. The caller adds the newest cell of each key, in order. What happens to
- * a cell depends on its stamp (see `floorMsOf` for the floor). Pure.
+ * Builds a page of a digest. The caller adds the newest cell of each key, in order. A cell's stamp
+ * decides whether the cell is ignored, added to a hash, or listed as an entry of its own. Pure.
  *
- *   stamp:  ─────────── floor ─────────── cutoff ───────────▶
- *             ignored          hashed            listed
+ *   stamp:  ──────── `floorMsOf` ──────── `cutoffMs` ────────▶
+ *             ignored            hashed            listed
  */
 export class PageBuilder {
   private readonly hashes: DigestBuilder
@@ -74,7 +74,7 @@ export class PageBuilder {
     if (isDamaged) this.damaged.push(partition)
   }
 
-  /** @param until The last key that the page covers, if the last partition may have more. */
+  /** @param until The last key that the page covers, if the last partition may have more keys. */
   take(until: Uint8Array | undefined): DigestPage {
     const { parts, damaged, cells } = this
     return { parts, damaged, cells, ...(until !== undefined && { until }) }

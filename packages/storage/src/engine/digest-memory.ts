@@ -8,7 +8,7 @@ import type { ScanRange } from './scan/scan-span'
 /** A digest page ends when its copy of memtable cells reaches this size: some 30,000 cells. */
 const MEMORY_BYTES_MAX = 2 * 1024 * 1024
 const FIRST_BYTES = 4 * 1024
-/** A placeholder reference to a value. A digest never follows references. */
+/** Stands in for a reference into a value file. A digest never follows references. */
 const NOWHERE = Object.freeze({ file: 0, at: 0, bytes: 0, crc: 0 })
 
 /** See `Scanner.scanMemory`. */
@@ -28,8 +28,8 @@ export interface GatheredMemory {
 
 /**
  * Copies the memtable cells that a digest page covers, to send them to the digest thread. A digest
- * hashes a value only if the client chose the cell's stamp, so other values are replaced by small
- * placeholder references.
+ * hashes a cell's value only if the client chose the cell's stamp. In all other cells, a small
+ * placeholder reference can replace the value.
  */
 export async function gatherMemory(
   asked: DigestPageRequest,

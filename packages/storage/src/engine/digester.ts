@@ -21,7 +21,7 @@ export interface DigesterParts {
   readonly startWorker: () => WorkerHandle
   /** Ensures that all cells of these partitions that were written before the call are in tables. */
   readonly flushPartitions: (partitions: readonly number[]) => Promise<unknown>
-  /** See `CellStore`. */
+  /** Resolves when all earlier writes are visible or refused. */
   readonly settled: () => Promise<void>
   readonly scanMemory: ScanMemory
   readonly scanRange: CellStore['scanRange']
@@ -29,7 +29,7 @@ export interface DigesterParts {
 
 type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
 
-/** Computes digests and their pages, one call after the other, on a thread of its own. */
+/** Computes digests and digest pages on a separate thread, one call at a time. */
 export class Digester {
   private running: Promise<void> = Promise.resolve()
   /** Calls that are queued or running. */
@@ -183,8 +183,8 @@ function checkRequest({ partitions, provenMs }: DigestRequest, count: number): v
 
 /**
  * Computes a digest page from the cells that are still readable despite damage. A job on a thread
- * would stop at the damage, so this runs on the event loop, with the same scan that later fetches
- * these cells.
+ * would stop at the damage, so this runs on the event loop. It uses the same kind of scan that
+ * later fetches these cells.
  */
 async function salvagedPage(
   request: DigestPageRequest,

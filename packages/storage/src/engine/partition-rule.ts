@@ -5,8 +5,8 @@ import type { StoreSettings } from '../options'
 /**
  * Computes the partition of a cell that is read from the log, which does not store partitions.
  * Feature level 3 changes the rule that maps keys to partitions, but a cell must stay in the
- * partition in which it was written. So the earlier rule applies below that level, and the cells on
- * which the two rules differ must be flushed to tables before the level rises.
+ * partition in which it was written. So the old rule applies below level 3. Before the level rises,
+ * all cells that the new rule would put elsewhere must be flushed to tables.
  */
 export class PartitionRule {
   private hasDiffered = false

@@ -16,7 +16,7 @@ export interface SnapshotParts {
 /**
  * Takes a snapshot by hard-linking the files of a store into `directory`.
  *
- * 1. Between two batches, seal the log, so that no segment is written again, and link the segments.
+ * 1. Between two write batches, seal the log's segments, so that they never change, and link them.
  * 2. Link all files that the manifest names, and sync the directories. There may be thousands of
  *    files, so writes resume before this step.
  * 3. Write the manifest last. After a crash before that, the directory does not open as a store, or
@@ -67,13 +67,13 @@ async function linkNamedFiles(disk: Disk, tables: TableSet, directory: string): 
 }
 
 /** Errors of file systems without hard links, such as FAT, exFAT and some network shares. */
-const WITHOUT_LINKS: readonly unknown[] = Object.freeze(['EPERM', 'ENOTSUP', 'ENOSYS'])
+const NO_HARD_LINK_CODES: readonly unknown[] = Object.freeze(['EPERM', 'ENOTSUP', 'ENOSYS'])
 
 async function linkInto(disk: Disk, path: string, directory: string): Promise<void> {
   try {
     await disk.link(path, `${directory}${path.slice(path.lastIndexOf('/'))}`)
   } catch (error) {
-    if (!WITHOUT_LINKS.includes(systemCode(error))) throw error
+    if (!NO_HARD_LINK_CODES.includes(systemCode(error))) throw error
     const message =
       `the file system of ${directory} has no hard links, which snapshots need; ` +
       'close the store and copy its directory instead'

@@ -3,7 +3,7 @@ import type { ManifestState } from '../manifest/format'
 import type { StoreSettings } from '../options'
 import type { TableSettings } from '../table/table-info'
 
-/** Whether new tables get format 2. `state` must already be on disk, like the current state. */
+/** Whether new tables get format 2. Pass only a manifest state that is already on disk. */
 export function writesFormat2(state: ManifestState): boolean {
   return featureLevelOf(state) >= FeatureLevel.tableFormat2
 }

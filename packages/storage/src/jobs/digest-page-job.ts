@@ -5,7 +5,7 @@ import { PackedCursor } from '../merge/packed-cells'
 import type { DigestPageJob, DigestPageResult } from './job'
 import { PartitionWalk } from './partition-walk'
 
-/** A digest page ends after this time, even on a slow disk: others wait for the same thread. */
+/** A digest page ends after this time, even if not full, because other jobs wait for the thread. */
 const PAGE_MS_MAX = 1_000
 
 /** Computes one page of a digest. @throws the disk's own errors; code 'ECANCELED'. */

@@ -17,7 +17,7 @@ const KEPT_SHARE = 0.5
  * the other segments are read from the log and copied to tables.
  */
 export class LoggedCells {
-  /** The segments that stay. */
+  /** The log segments that are kept as value files. */
   readonly files: readonly ValueFileInfo[]
   private readonly kept = new Set<number>()
   private readonly source: ValueSource
@@ -43,7 +43,7 @@ export class LoggedCells {
     for (const { number } of stay) this.kept.add(segmentFile(number))
   }
 
-  /** The log location of a large cell; undefined if the memtable image has the whole cell. */
+  /** Returns a large cell's log location; undefined if the job has the whole cell in memory. */
   find(cell: Buffer, at: number, chunk: number): CellLocation | undefined {
     const { locations } = this.values
     const index = findLocation(locations, chunk, at)

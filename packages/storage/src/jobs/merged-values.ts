@@ -22,9 +22,9 @@ const NOTHING_MOVED: MovedValues = Object.freeze({
 
 /**
  * Decides where the large values of a merge go. Most stay where they are. Two kinds are moved to a
- * value file, in key order: values from files that are being emptied, and large values that lie in
- * tables. But a moved value goes into the output table if it is smaller than `bytesMin`, or if
- * value files are switched off.
+ * value file, in key order: values from value files that are being emptied, and large values that
+ * lie in tables. A value of the first kind goes into the output table instead if it is smaller than
+ * `bytesMin`, or if value files are switched off.
  */
 export class MergedValues {
   private writer: ValueWriter | undefined

@@ -26,12 +26,12 @@ const SET_OPTION_NAMES: ReadonlySet<string> = new Set(['ttlMs'])
 const SET_OPERATION_NAMES: ReadonlySet<string> = new Set(['type', 'key', 'value', 'ttlMs'])
 const DEL_OPERATION_NAMES: ReadonlySet<string> = new Set(['type', 'key'])
 
-/** @throws TypeError when `options` is not an object or has an unknown name. */
+/** @throws TypeError when `options` is not an object or has an unknown property. */
 export function checkSetOptions(options: SetOptions): void {
   checkNames(options, SET_OPTION_NAMES, 'options')
 }
 
-/** @throws TypeError when `operation` is not an operation or has an unknown name. */
+/** @throws TypeError when `operation` is not an operation or has an unknown property. */
 export function checkOperation(operation: BatchOperation): void {
   const type: unknown = operation?.type
   if (type === 'set') checkNames(operation, SET_OPERATION_NAMES, 'a set operation')

@@ -15,7 +15,7 @@ import { UTF8_BYTES_PER_UNIT, writeBytes, writeText } from './write-bytes'
 const SCRATCH_BYTES_MIN = 4 * 1024
 /** A buffer larger than this is released after use. */
 const SCRATCH_KEPT_BYTES_MAX = 1024 * 1024
-/** Strings up to this length reserve their worst-case size. Longer strings are measured first. */
+/** Strings up to this length get space for their worst-case UTF-8 size. Others are measured. */
 const ROUGH_TEXT_MAX = 64 * 1024
 
 const KEY_LENGTH_AT = 4

@@ -15,7 +15,7 @@ const NO_MEMORY = Buffer.alloc(0)
 export class EntryPage {
   count = 0
   private buffer = NO_MEMORY
-  /** Bytes of all entries of the page, and bytes used in the current buffer. */
+  /** The total size of the page's entries. `used` counts only the bytes in the current `buffer`. */
   private bytes = 0
   private used = 0
   private entriesMax = 0

@@ -71,12 +71,12 @@ export function isEmptySpan({ lower, upper, limit }: IterationBounds): boolean {
   return lower !== undefined && upper !== undefined && Buffer.compare(lower, upper) >= 0
 }
 
-/** `keyBelow` appends this many 0xff bytes, in place of an endless row of them. */
+/** How many 0xff bytes `keyBelow` appends, to get close to the largest key below its argument. */
 const PADDING_BYTES = 32
 
 /**
- * Returns a key just below `lower`, so that a scan that starts after this key begins at `lower`.
- * Only very unusual keys lie between the two.
+ * Returns a key just below `lower`, so that a scan that starts after the result begins at `lower`.
+ * Only very unusual keys lie between the result and `lower`.
  * @returns undefined when no key is below `lower`.
  */
 export function keyBelow(lower: Buffer): Buffer | undefined {

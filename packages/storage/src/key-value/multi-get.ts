@@ -13,12 +13,12 @@ export interface MultiGetParts {
   readonly partitionOf: PartitionOf
 }
 
-/** Reads many keys. The token of a read is the key's index in the list. Can be used once. */
+/** Reads many keys, for one call. The store identifies each read by a token: the key's index. */
 export class MultiGet implements ReadSink {
   private readonly values: (Buffer | undefined)[]
   private next = 0
   private waiting = 0
-  /** Whether `give`, which starts reads, is running. It must not be entered twice. */
+  /** Whether `give`, which starts reads, is running. `give` must not be called recursively. */
   private isGiving = false
   private resolve!: (values: (Buffer | undefined)[]) => void
   private reject!: (error: unknown) => void

@@ -13,7 +13,7 @@ import {
 import type { ReadSink } from '../store'
 import { copyOfRange } from './write-bytes'
 
-/** Computes a read's result from the live cell, if any. The cell is valid only during the call. */
+/** Computes a read's result from the key's cell, if it has a value. Do not keep the cell. */
 export type PickAnswer<Answer> = (cell: Buffer | undefined, at: number) => Answer
 
 type Resolve<Answer> = (answer: Answer) => void
@@ -29,7 +29,7 @@ export class PendingReads<Answer> implements ReadSink {
   private readonly resolves: (Resolve<Answer> | undefined)[] = []
   private readonly rejects: (Reject | undefined)[] = []
   private readonly free: number[] = []
-  /** The token of the read call in progress; `NONE` once that read is answered. */
+  /** The token of the read that is being started; `NONE` once that read is answered. */
   private current = NONE
   private currentAnswer: Answer | undefined
   private currentError: CassioError | undefined

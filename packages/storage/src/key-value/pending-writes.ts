@@ -5,8 +5,8 @@ type Resolve = () => void
 type Reject = (error: CassioError) => void
 
 /**
- * The promises of running writes, by token. A write allocates only its promise. Cells that are
- * written together share a token, whose promise settles when the last of them is answered.
+ * The promises of running writes, by token (a number that identifies a write to the store). Cells
+ * that are written together share a token, whose promise settles when the last cell is answered.
  */
 export class PendingWrites implements WriteSink {
   private readonly resolves: (Resolve | undefined)[] = []
@@ -43,7 +43,7 @@ export class PendingWrites implements WriteSink {
 
   onWriteFailed(token: number, error: CassioError): void {
     this.errors[token] ??= error
-    // Count the cell as written, so that the token's error says `applied: 'unknown'`.
+    // The cell may be stored. Count it, so that the token's error says `applied: 'unknown'`.
     if (error.applied === 'unknown') this.written[token]! += 1
     this.answer(token)
   }

@@ -7,10 +7,10 @@ const ASCII_MAX = 0x7f
 export const UTF8_BYTES_PER_UNIT = 3
 
 /**
- * Writes `text` as UTF-8. `target` must have space for `UTF8_BYTES_PER_UNIT` bytes per unit, or for
- * the exact size.
+ * Writes `text` as UTF-8. `target` must have space for the encoded text, which
+ * `UTF8_BYTES_PER_UNIT` bytes per UTF-16 unit guarantee.
  *
- * @returns the end of the text.
+ * @returns the offset after the text.
  * @throws TypeError for a lone surrogate, which UTF-8 cannot represent.
  */
 export function writeText(target: Buffer, at: number, text: string, what: string): number {
@@ -26,14 +26,14 @@ export function writeText(target: Buffer, at: number, text: string, what: string
     if (i === length) return at + length
   }
   const bytes = target.write(text, at, 'utf8')
-  // If each UTF-16 unit took one byte, the text is ASCII and need not be checked.
+  // If each UTF-16 unit took one byte, the text is ASCII and has no lone surrogate.
   if (bytes !== length && !text.isWellFormed()) {
     throw new TypeError(`the ${what} has a lone surrogate, which UTF-8 cannot carry`)
   }
   return at + bytes
 }
 
-/** @returns the end of the bytes. */
+/** @returns the offset after the bytes. */
 export function writeBytes(target: Buffer, at: number, bytes: Uint8Array): number {
   const { length } = bytes
   if (length > LOOP_BYTES_MAX) target.set(bytes, at)

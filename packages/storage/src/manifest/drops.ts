@@ -1,7 +1,7 @@
 import type { Position } from '../table/position'
 import type { TableInfo } from '../table/table-info'
 
-/** A table, and the position up to which its cells were merged into others. */
+/** A table. Its cells up to the position `after` have been merged into other tables. */
 interface ListedTable {
   readonly info: TableInfo
   readonly after: Position | undefined
@@ -23,7 +23,7 @@ export class Drops {
     return this.partitions.length
   }
 
-  /** Adds the partitions `dropped`, in rising order, for all tables with numbers below `table`. */
+  /** Returns a copy that hides `dropped` (in rising order) in all tables numbered below `table`. */
   with(dropped: readonly number[], table: number): Drops {
     const known = new Set(dropped)
     const kept = this.where((i) => !known.has(this.partitions[i]!))
@@ -47,8 +47,8 @@ export class Drops {
   }
 
   /**
-   * Keeps only the drops that affect one of these tables. Those drops also cover the outputs of any
-   * running merge that reads the tables.
+   * Keeps only the drops that affect one of these tables. If a running merge reads the tables, its
+   * outputs need no other drops.
    */
   neededBy(tables: readonly ListedTable[]): Drops {
     if (this.count === 0) return this

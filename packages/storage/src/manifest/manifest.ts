@@ -7,8 +7,8 @@ import { Drops } from './drops'
 import { decodeManifest, encodeManifest, type ManifestState } from './format'
 
 /**
- * The list of a store's live files. Each change writes a new file, syncs it and renames it, so a
- * crash leaves the state before the change or after it.
+ * The list of a store's live files. Each change writes a new manifest file, syncs it and renames it
+ * into place, so a crash leaves either the old state or the new one.
  */
 export class Manifest {
   private constructor(
@@ -29,9 +29,9 @@ export class Manifest {
     const path = `${directory}/MANIFEST`
     const payload = await readRecord(disk, path)
     if (payload !== undefined) {
-      // The previous process may have been killed between the rename and its sync. Then a power cut
-      // could bring back the old manifest, after this process has removed files that the old
-      // manifest names. So sync first.
+      // The previous process may have died after renaming the manifest, but before syncing the
+      // directory. A power cut could then bring back the old manifest, after this process has
+      // removed files that the old manifest names. So sync first.
       await syncDirectory(disk, directory)
       const state = decodeManifest(payload)
       if (state.partitions !== partitions) {

@@ -58,7 +58,7 @@ export function sharedBytes(
 export function commonPrefix(lower: Buffer, upper: Buffer | undefined): Buffer {
   let length = 0
   while (length < lower.length && lower[length] === upper?.[length]) length += 1
-  // If `upper` is `lower` with its last byte raised by one, all keys begin with `lower`.
+  // If `upper` is `lower` with the last byte raised by one, the range's keys begin with `lower`.
   const isPrefix = length + 1 === lower.length && upper?.length === lower.length
   return isPrefix && upper[length] === lower[length]! + 1 ? lower : lower.subarray(0, length)
 }
@@ -102,10 +102,10 @@ export function cellKeyHash(cell: Buffer, at: number): number {
 
 /** The number of key bytes that `headOf` packs into a number. */
 const HEAD_BYTES = 4
-/** Flipping this bit makes signed integers sort as unsigned. V8 stores signed ones unboxed. */
+/** Flipping this bit maps unsigned integers to signed ones, in order. V8 keeps those unboxed. */
 const SIGN = 0x8000_0000
 
-/** The first 4 bytes of `bytes[from..to)`, zero-padded, as a number that sorts like them. */
+/** Packs the first 4 bytes of `bytes[from..to)`, zero-padded, into a number with the same order. */
 export function headOf(bytes: Buffer, from: number, to: number): number {
   let head = 0
   for (let at = from; at < from + HEAD_BYTES; at += 1)

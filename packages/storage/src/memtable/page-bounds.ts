@@ -10,9 +10,9 @@ export const PAGE_SLOTS = 1 << PAGE_BITS
 const FILTER_KEYS = 256 * 1024
 
 /**
- * The lowest and highest key of each page of a memtable's slots, and a filter of the prefixes of
- * all keys, so that a search for a range can skip most pages. A page's bounds are computed when a
- * search first reaches it, and stay valid because slots keep their keys. Pure.
+ * Lets a range search skip most pages of a memtable's slots (index entries). Holds each page's
+ * lowest and highest key, and a filter of all key prefixes. A page's bounds are computed when a
+ * search first reaches the page, and stay valid because slots keep their keys. Pure.
  */
 export class PageBounds {
   /** For each page, the slot with the lowest key; undefined until the page is computed. */

@@ -3,16 +3,16 @@ import { commonPrefix, type PartitionOf } from './key-bytes'
 import type { Memtable } from './memtable'
 import { PAGE_SLOTS, type PageBounds } from './page-bounds'
 
-/** Pages of slots that one step searches: about a millisecond. */
+/** One step searches this many pages of memtable slots (index entries), in about a millisecond. */
 const STEP_PAGES = 8
 /** Computing the bounds of one page takes as long as searching this many pages. */
 const BOUNDS_COST_IN_PAGES = 8
-/** With more matching keys than this, it is quicker to search each partition. */
+/** If more keys than this match, the finder gives up: searching each partition is then quicker. */
 const FOUND_MAX = 256
 
 /**
- * Finds the keys from `lower` to below `upper` in a whole memtable, slot by slot in the order of
- * memory. This is quick when the range has few keys or none. Slots that are added meanwhile are not
+ * Finds the keys from `lower` to below `upper` in a whole memtable, by visiting its slots in memory
+ * order. This is quick when the range has few keys or none. Slots that are added meanwhile are not
  * searched. Pure.
  */
 export class RangeFinder {
@@ -74,7 +74,7 @@ export class RangeFinder {
   }
 }
 
-/** Compares the prefix backwards, because keys mostly differ near the end of a prefix. */
+/** Compares from the last byte of `prefix` backwards, because keys mostly differ there. */
 function beginsWith(cell: Buffer, at: number, prefix: Buffer): boolean {
   if (cellKeyLength(cell, at) < prefix.length) return false
   const from = at + CELL_HEADER_BYTES

@@ -3,22 +3,22 @@ import { compareCellKeys } from './key-bytes'
 import type { Memtable } from './memtable'
 import { SlotTree, TreePages } from './slot-tree'
 
-/** Slots that one step sorts: about half a millisecond. */
+/** One step sorts this many slots (entries of a memtable's index), in about half a millisecond. */
 export const SORTED_PER_STEP = 1_024
-/** A partition with at most this many slots gets no tree: each reader sorts it anew. */
+/** A partition with at most this many slots gets no sorted tree: each reader sorts them anew. */
 export const UNSORTED_SLOTS_MAX = 8
 /** The heap that a partition's objects take, besides the nodes of its tree. */
 const OBJECT_BYTES = 200
 
 /**
- * The slots of one partition in key order. Writes do not maintain this order. Instead a reader
- * calls `sort` to add the new slots, which come first in the partition's list. Pure.
+ * The slots of one partition in key order. Writes do not maintain this order: they only prepend
+ * slots to the partition's linked list. A reader calls `sort` to add those new slots. Pure.
  */
 export class SortedSlots {
   readonly tree: SlotTree
-  /** All slots up to this link (slot number plus one) are in the tree. Newer slots are higher. */
+  /** All slots up to this link (slot number plus one) are in the tree. Links rise with time. */
   seen = 0
-  /** A pass of `sort` adds the slots from link `top` back to `seen`; it resumes at `link`. */
+  /** A pass of `sort` walks the list from link `top` to `seen`. It has got as far as `link`. */
   private top = 0
   private link = 0
 
@@ -52,7 +52,7 @@ export class SortedSlots {
   }
 }
 
-/** The `SortedSlots` of each partition of a memtable that a scan or range read has sorted. Pure. */
+/** Holds a memtable's `SortedSlots`, for each partition that a reader has begun to sort. Pure. */
 export class PartitionOrders {
   private readonly orders = new Map<number, SortedSlots>()
   private readonly pages: TreePages

@@ -9,10 +9,9 @@ const NO_CELL = Buffer.alloc(0)
 
 /**
  * Walks over tables that do not overlap, one after the other. Only the current table is open, and
- * all of them use the same read-ahead memory. So a chain of any length costs no more than one
- * table.
+ * all tables use the same read-ahead memory. So a chain needs no more memory than one table.
  *
- * Unlike other cursors, `advance` may throw CASSIO_CORRUPT too.
+ * In this cursor, unlike in others, `advance` may also throw CASSIO_CORRUPT.
  */
 export class ChainCursor implements CellCursor {
   /** The index in `tables` of the table that `cursor` reads. */
@@ -60,7 +59,7 @@ export class ChainCursor implements CellCursor {
     const { cursor } = this
     if (cursor === undefined) return true
     if (!cursor.advance()) return false
-    // At a table's end the next one must be opened, if there is one.
+    // At a table's end, return false to ask for a `load`, which opens the next table, if any.
     return !cursor.ended || this.index + 1 >= this.tables.length
   }
 

@@ -2,7 +2,7 @@ import { cellSize, compareKeyOf } from '@cassiopeia/protocol'
 import type { Position } from '../table/position'
 import type { CellCursor } from './cell-cursor'
 
-/** Cells in the order (partition, key), with one version of each key, as data for a thread. */
+/** Cells packed for sending to a thread: one version of each key, in (partition, key) order. */
 export interface PackedCells {
   /** The cells, back to back. */
   readonly bytes: Uint8Array
@@ -52,7 +52,7 @@ export class PackedCursor implements CellCursor {
     return true
   }
 
-  /** `advance` never asks for a load. */
+  /** Does nothing, because all cells are in memory. */
   async load(): Promise<void> {}
 
   async close(): Promise<void> {

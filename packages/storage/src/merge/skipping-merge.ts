@@ -2,7 +2,7 @@ import { compareKeyOf } from '@cassiopeia/protocol'
 import type { CellCursor, SkippingCursor } from './cell-cursor'
 import { MergeIterator } from './merge-iterator'
 
-/** Merges cursors that can skip forward. Only inputs that are below the target have to move. */
+/** Merges cursors that can skip forward. A skip moves only the cursors below its target. */
 export class SkippingMerge extends MergeIterator {
   private hasBegun = false
 

@@ -7,9 +7,8 @@ const PAGE_MASK = (1 << PAGE_BITS) - 1
 
 /**
  * A cursor over the cells of a memtable image (a copy of a memtable), in the order (partition,
- * key). It begins at the first cell, if there is one. The cells are not copied. Pure. The
- * constructor sorts everything in one go, some millions of cells in a second, so it should run on a
- * thread.
+ * key). The cursor begins at the first cell, and copies no cells. Pure. The constructor blocks
+ * while it sorts all cells, some millions per second, so it should run on a worker thread.
  */
 export class SortedEntries {
   readonly count: number
@@ -86,7 +85,7 @@ export class SortedEntries {
     if (this.index >= this.partitions[this.partitionIndex + 1]!) this.partitionIndex += 2
   }
 
-  /** Follows the lists of all partitions. @returns the largest number of cells in one partition. */
+  /** Fills the arrays from the image. @returns the number of cells in the largest partition. */
   private collect(image: MemtableImage, lengths: Uint16Array): number {
     const { partitionHeads, slotPages } = image
     let entry = 0

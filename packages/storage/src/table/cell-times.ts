@@ -1,4 +1,4 @@
-/** Times of some cells, in milliseconds since the Unix epoch. */
+/** The range of stamps and expiry times in a group of cells, in Unix milliseconds. */
 export interface CellTimes {
   /** The time of the highest stamp. */
   readonly newestMs: number

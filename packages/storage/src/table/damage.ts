@@ -2,8 +2,8 @@ import { CassioError } from '@cassiopeia/protocol'
 import type { TableDamage } from '../jobs/job'
 
 /**
- * The error that reports damage in a table. It has the fields of a `TableDamage`, which are kept
- * when a thread passes the error on.
+ * The error that reports damage in a table. It has the fields of a `TableDamage`, and keeps them
+ * when it is sent from one thread to another.
  */
 export interface TableCorruption extends CassioError {
   readonly table: number

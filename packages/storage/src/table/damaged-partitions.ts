@@ -15,9 +15,9 @@ export interface PartitionRange {
 }
 
 /**
- * For each damaged piece of a table, finds the partitions that may have cells in it:
+ * For each damaged piece of a table, finds the partitions that may have cells in that piece:
  *
- * - a block: the partitions from its index entry to that of the next block;
+ * - a block: from the partition in its index entry to the partition in the next block's entry;
  * - a piece of the index: the partitions of the section (group of blocks) that it indexes;
  * - a whole index, a top index or a footer: all partitions of the table;
  * - a filter of keys or of key prefixes: undefined, because its damage hides no cell.
@@ -103,7 +103,7 @@ function partitionsOf(
 ): PartitionRange {
   const from = index.partitionOf(first)
   if (next === index.endBlock) return { from, to: last }
-  // If the next block begins with a new partition, this block has no cell of it.
+  // If block `next` begins a new partition, the earlier blocks have no cell of that partition.
   const above = index.partitionOf(next)
   return { from, to: index.find(above, NO_KEY, 0, 0) < next ? above : above - 1 }
 }

@@ -1,7 +1,7 @@
 import type { Position } from './position'
 import type { TableInfo } from './table-info'
 
-/** A set of partitions, with one bit for each from the first to the last. Immutable. Pure. */
+/** A set of partitions, as a bitmap from its lowest to its highest member. Immutable. Pure. */
 export class PartitionSet {
   private readonly first: number
   private readonly size: number
@@ -28,7 +28,7 @@ export class PartitionSet {
   }
 }
 
-/** The share of a table's partitions that are dropped. Those before `after` do not count. */
+/** The share of a table's partitions that are dropped (`hidden`), counted from `after` on. */
 export function droppedShare(table: {
   readonly info: Pick<TableInfo, 'first' | 'last'>
   readonly after: Position | undefined

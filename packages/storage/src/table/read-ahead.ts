@@ -9,7 +9,7 @@ export type ReadAheadGrowth = 'doubling' | 'full'
 
 /**
  * The read-ahead memory of a table cursor, and the size of its next read. Cursors over consecutive
- * tables share this object, so the size keeps growing. Only one cursor may use it at a time.
+ * tables share this object one at a time, so that a new table does not reset the read size.
  */
 export class ReadAhead {
   private memory: Buffer = NO_MEMORY
@@ -21,7 +21,7 @@ export class ReadAhead {
     private readonly growth: ReadAheadGrowth = 'doubling',
   ) {}
 
-  /** The most bytes to read next, in whole blocks, but at least one block. */
+  /** The size limit of the next read. The cursor reads whole blocks, and always at least one. */
   get wantedBytes(): number {
     if (this.growth === 'full') return this.bytesMax
     return Math.min(this.lastBytes * 2, this.bytesMax)
@@ -36,7 +36,7 @@ export class ReadAhead {
   take(bytes: number): Buffer {
     const { bytesMax, wantedBytes } = this
     const { length } = this.memory
-    // Release the memory of an unusually large block.
+    // Allocate anew if the memory is too small, or is left over from an unusually large block.
     if (length < bytes || length > Math.max(bytes, bytesMax)) {
       this.memory = Buffer.allocUnsafeSlow(Math.max(bytes, wantedBytes))
     }

@@ -10,9 +10,9 @@ import { TableSections } from './table-sections'
 import { Hashed, type TopIndex } from './top-index'
 
 /**
- * The filter of a data table, for a job that looks up many keys in rising order. In format 2 it
- * holds the filter pieces of one section of the table at a time. Where the filter is missing or
- * damaged, `has` returns true. Methods throw only the disk's own errors.
+ * The Bloom filter of a data table, for a job that looks up many keys in rising order. In format 2,
+ * each section (group of blocks) has its own filter pieces, and only one section's are loaded.
+ * Where the filter is missing or damaged, `has` returns true. Methods throw only the disk's errors.
  */
 export class TableFilter {
   /** Keys at or above this position need another call of `reach`. Undefined: no key does. */

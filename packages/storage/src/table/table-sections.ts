@@ -17,7 +17,7 @@ export interface FilePiece {
  * format 1 counts as a single section. Errors are the disk's own.
  */
 export class TableSections {
-  /** The index of the sections. Undefined in format 1. */
+  /** The top index, which lists the sections. Undefined in format 1. */
   readonly top: TopIndex | undefined
 
   private constructor(
@@ -28,7 +28,7 @@ export class TableSections {
     this.top = meta instanceof TopIndex ? meta : undefined
   }
 
-  /** Reads the index, or the top index. Returns a description instead if that is damaged. */
+  /** Reads the whole index (format 1) or the top index. On damage, returns its description. */
   static async open(file: DiskFile, layout: TableLayout): Promise<TableSections | string> {
     const meta =
       layout.version === 1
@@ -46,7 +46,7 @@ export class TableSections {
     return Math.max(0, this.top?.sections.find(partition, key, 0, key.length) ?? 0)
   }
 
-  /** The frame with the section's index. */
+  /** Where the section's index lies in the file. */
   indexFrame(section: number): FilePiece {
     const { top, layout } = this
     if (top === undefined) return { at: layout.indexAt, bytes: layout.indexBytes }

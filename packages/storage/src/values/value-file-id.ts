@@ -11,7 +11,7 @@ export function segmentFile(segment: number): ValueFileId {
   return segment * 2
 }
 
-/** @param number Comes from the same sequence as the numbers of tables. */
+/** The id of a file that a merge has written. Such files and tables share one number sequence. */
 export function writtenFile(number: number): ValueFileId {
   return number * 2 + 1
 }

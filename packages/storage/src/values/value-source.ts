@@ -14,7 +14,7 @@ export class ValueSource {
   }
 
   /**
-   * @returns the cell, valid until the next call; or what is wrong with it.
+   * @returns the cell, valid until the next call; or a text that describes the damage.
    * @throws the disk's own errors.
    */
   read(location: CellLocation): Buffer | string {

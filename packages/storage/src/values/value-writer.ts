@@ -7,8 +7,8 @@ import type { CellLocation } from './reference'
 import { type ValueFileId, writtenFile } from './value-file-id'
 
 /**
- * Writes a value file in a merge: a header, then whole cells one after the other. The references in
- * tables hold each cell's location and checksum.
+ * Writes a value file in a merge: the header below, then whole cells one after the other. A table
+ * refers to such a cell by its location and checksum.
  * @see docs/internals/formats/values.md
  *
  *   0  4 B  magic 'CVAL'
@@ -21,7 +21,7 @@ const MAGIC = 0x4356414c
 const VERSION = 1
 /** When this much is buffered, the caller should call `drain`. */
 const DRAIN_BYTES = 1024 * 1024
-/** Offsets in the file are u32. */
+/** A file must stay below 4 GiB, because offsets in it are u32. */
 const FILE_BYTES_MAX = 2 ** 32 - 2 ** 26
 
 export class ValueWriter {
@@ -32,7 +32,7 @@ export class ValueWriter {
   private constructor(
     readonly number: number,
     private readonly target: DiskFile,
-    /** From this size on the file is full. */
+    /** The file counts as full once it has this size. */
     private readonly bytesMax: number,
   ) {
     this.file = writtenFile(number)
@@ -81,7 +81,7 @@ export class ValueWriter {
     return this.output.drainTo(this.target)
   }
 
-  /** Makes all added cells durable. More may follow. */
+  /** Makes all added cells durable. More cells may be added afterwards. */
   async sync(): Promise<void> {
     await this.output.flushTo(this.target)
     await syncFile(this.target)

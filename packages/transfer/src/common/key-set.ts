@@ -3,8 +3,8 @@ import { crc32, encodeText, keyHash } from '@cassiopeia/protocol'
 const START_SLOTS = 1 << 16
 
 /**
- * A set of keys that takes about 16 bytes per key, because it stores only a 53-bit fingerprint.
- * With a billion keys, one lookup in ten million is a false positive.
+ * A set of keys that takes about 16 bytes per key, because it stores only each key's 53-bit
+ * fingerprint. With a billion keys, one lookup in ten million is a false positive.
  */
 export class KeySet {
   private slots = new Float64Array(START_SLOTS)

@@ -80,7 +80,7 @@ async function* inflated(
   inflater: NodeJS.ReadWriteStream,
   path: string,
 ): AsyncGenerator<Buffer> {
-  // Errors are thrown by the loop below.
+  // Ignore errors here: the `yield*` below throws them.
   pipeline(source, inflater, () => {})
   try {
     yield* inflater as unknown as AsyncIterable<Buffer>

@@ -6,7 +6,7 @@ import { invalid } from '@cassiopeia/protocol'
 /** An output path, and what already exists there. */
 export interface Destination {
   readonly path: string
-  /** A device or a named pipe, which must be written to and not be replaced by a file. */
+  /** Whether the path is a device or a named pipe, which must be written to, not replaced. */
   readonly isStream: boolean
   /** The `stat` of what is at the path now; undefined if there is nothing. */
   readonly earlier: Stats | undefined

@@ -7,8 +7,8 @@ export interface Progress {
 
 const SHOW_EVERY_MS = 200
 /**
- * The remaining time is estimated only after this fraction or this time, as the start of a transfer
- * predicts little.
+ * The remaining time is estimated only once this fraction is done or `ESTIMATE_AFTER_MS` has
+ * passed, because the start of a transfer predicts little.
  */
 const ESTIMATE_SHARE_MIN = 0.05
 const ESTIMATE_AFTER_MS = 120_000
@@ -35,7 +35,7 @@ export class ProgressMeter {
     if (nowMs - this.shownMs < SHOW_EVERY_MS) return
     this.shownMs = nowMs
     const current = progress()
-    // Measure from the first report, so that the work of a resumed run does not inflate the rate.
+    // Measure from the first report, so that work done before a resume does not inflate the rate.
     this.first ??= current
     const elapsedMs = Math.max(1, nowMs - this.startedMs)
     const done = (current.share ?? 0) - (this.first.share ?? 0)

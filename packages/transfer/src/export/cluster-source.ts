@@ -8,10 +8,10 @@ import { collectionLines } from './collection-lines'
 import type { ExportBatch, ExportSource } from './export-source'
 import { savedBatches } from './saved-batches'
 
-/** An export tries this many cuts before it falls back to a scan. */
+/** An export tries this many cuts (cluster-wide snapshots) before it falls back to a scan. */
 const CUTS_MAX = 3
 
-/** A way to take a cut (a cluster-wide snapshot), or a clause that says why there is none. */
+/** Takes cuts. A string instead gives the reason why no cut can be taken. */
 export type Cutter = { takeCut(): Promise<Cut>; readonly scratch: Scratch } | string
 
 export interface ClusterSourceOptions {
@@ -24,10 +24,9 @@ export interface ClusterSourceOptions {
 }
 
 /**
- * Reads a cluster's keys from a cut, which is a snapshot of all nodes at one moment, or by a scan
- * if no cut can be taken. Both return keys in the same order, and both can resume after any key,
- * given in Base64. So if the cut is lost, the export continues from its last key, but is no longer
- * a snapshot.
+ * Reads a cluster's keys from a cut, or by a scan if no cut can be taken. Cuts and scans return
+ * keys in the same order, and can resume after any key, given in Base64. So if the cut becomes
+ * unreadable, the export continues from the last exported key, but is no longer a snapshot.
  */
 export class ClusterSource implements ExportSource {
   /** Why the export is not a snapshot of one moment; undefined if it is. */
@@ -76,7 +75,7 @@ export class ClusterSource implements ExportSource {
         const isFinal = code === undefined || code === 'CASSIO_CORRUPT'
         if (isFinal || this.options.signal.aborted) throw error
         await this.close()
-        // Reading a cut needs a temporary file. If that fails, fall back to a scan.
+        // Reading a cut needs a temporary file. If that file fails, fall back to a scan.
         if (code === 'CASSIO_STORAGE') this.notSnapshotBecause ??= message
         else {
           if (after !== undefined) this.notSnapshotBecause ??= `its cut was lost: ${message}`

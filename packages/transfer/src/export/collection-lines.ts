@@ -5,12 +5,12 @@ import { abbreviate, CassioError, DATA_TYPE_BYTES_MAX } from '@cassiopeia/protoc
 import type { TransferClient, TransferRequest } from '../common/client'
 import type { StoredEntry } from '../formats/lines'
 
-/** Limits the restarts for a collection that keeps being replaced while it is read. */
+/** The most attempts to read a collection that keeps being replaced during the read. */
 const ATTEMPTS_MAX = 5
 
 /**
  * Yields the export lines of a large collection, one per page. If the key is deleted or replaced
- * meanwhile, no page is marked `last`, and the key's new value, if any, follows.
+ * meanwhile, no page is marked `last`. After a replacement, the lines of the new value follow.
  * @throws CassioError.
  */
 export async function* collectionLines(
@@ -38,7 +38,7 @@ async function* pageLines(
   request: TransferRequest,
   retryPolicy: RetryPolicy,
 ): AsyncGenerator<StoredEntry, boolean> {
-  // Yield each page one step late: if the final page is empty, the one before it is `last`.
+  // Hold each page back: it is known to be `last` only if no nonempty page follows.
   let held: StoredValue | undefined
   let page = 0
   try {

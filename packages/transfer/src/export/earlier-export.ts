@@ -4,13 +4,13 @@ import { basename, dirname, join } from 'node:path'
 import { fileError } from '../common/errors'
 import { openInput } from '../common/open-input'
 
-/** Enough of an export's header to reach the cluster's id, which precedes any user's text. */
+/** This much of an export includes the cluster's id, which precedes any text from the user. */
 const HEAD_BYTES = 1_024
 
 /**
- * Preserves an export of another cluster under a second name, before a new export replaces it.
- * After a disaster a nightly job may run against the new, empty cluster, and must not destroy the
- * backup.
+ * If `path` holds an export of another cluster, keeps it under a second name before a new export
+ * replaces it. After a disaster, a nightly job may export the new, empty cluster, and must not
+ * destroy the old cluster's backup.
  * @returns the second name; undefined if there is no such export at `path`.
  */
 export async function keepExportOfOtherCluster(

@@ -2,7 +2,7 @@ import type { StoredEntry } from '../formats/lines'
 
 export interface ExportBatch {
   readonly entries: readonly StoredEntry[]
-  /** The position from which to resume after this batch. Undefined within a collection. */
+  /** The position from which to resume after this batch. Undefined until a collection ends. */
   readonly after: (() => string) | undefined
   /** How much is done, from 0 to 1. */
   readonly share: () => number

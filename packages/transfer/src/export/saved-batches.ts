@@ -5,7 +5,7 @@ import type { ExportBatch } from './export-source'
 
 /**
  * Turns the contents of a snapshot or a backup into export batches. Stored files are left out.
- * @param positionOf Returns the position after a part.
+ * @param positionOf Returns the position from which to resume after a part.
  * @param onDamaged If given, it is called for a damaged collection, which is then left out. None of
  * that collection's pages is marked `last`, so readers ignore them.
  */

@@ -14,8 +14,8 @@ const READ_BYTES = 256 * 1024
 const NAME_BYTES_MAX = 255
 
 /**
- * A download that gets its name only when it is complete. Until then it grows as a .part file whose
- * name contains the content's hash, so that a later run can resume it.
+ * A download in progress. It grows as a .part file, and gets its final name only when complete. The
+ * .part file's name contains the content's hash (`key`), so that a later run can resume it.
  *
  * Several processes may fetch the same file to the same place. Each writes the same bytes at the
  * same offsets, so it does not matter which one finishes first.
@@ -35,7 +35,7 @@ export class PartFile {
     const { path, earlier } = destination
     const partPath = partPathOf(path, key)
     try {
-      // The file being replaced may be private, so stay private until its permissions are copied.
+      // The file being replaced may be private. Keep the part file private until `finish`.
       const mode = earlier === undefined ? undefined : PRIVATE_FILE
       const file = await open(partPath, constants.O_RDWR | constants.O_CREAT, mode)
       const part = new PartFile(destination, partPath, key, file, createHash('sha256'))
@@ -63,7 +63,7 @@ export class PartFile {
     this.add(part)
   }
 
-  /** Checks the whole file and gives it its name. @throws CassioError CASSIO_CORRUPT. */
+  /** Checks the hash, and gives the file its final name. @throws CassioError CASSIO_CORRUPT. */
   async finish(): Promise<void> {
     const { partPath, file } = this
     const { path, earlier } = this.destination
@@ -144,7 +144,7 @@ export async function copyFile(
 }
 
 /**
- * Downloads a file into a folder, named by its key.
+ * Downloads a file into a folder, with the file's key as its name.
  * @returns false if the file was deleted from the cluster in the meantime.
  */
 export async function saveFile(
@@ -175,7 +175,7 @@ export async function saveFile(
   }
 }
 
-/** Checks only the size, because a download gets its name only when it is complete. */
+/** Whether the file is saved. The size suffices, as only a complete download gets this name. */
 export async function isSaved(path: string, size: number): Promise<boolean> {
   const found = await stat(path).catch(() => undefined)
   return found?.size === size

@@ -7,7 +7,7 @@ import { openInput } from '../common/open-input'
 import { saveLines } from '../common/output-file'
 import { defaultReadOptions, readRecords } from '../formats/read-records'
 
-/** The index of a folder written by `cassio files --save`. The files are named by their keys. */
+/** This file lists the files that `cassio files --save` has saved in a folder under their keys. */
 const LIST_NAME = 'files.jsonl'
 /** How many files are copied at a time. For small files, latency dominates. */
 const CONCURRENCY = 4
@@ -22,16 +22,16 @@ export function saveFileList(folder: string, files: readonly ListedFile[]): Prom
   return saveLines(join(folder, LIST_NAME), files)
 }
 
-/** Like `readFileList`, but a folder without a list has no files. */
+/** Like `readFileList`, but returns no entries if the folder has no list. */
 export async function readEarlierFileList(folder: string): Promise<readonly ListedFile[]> {
   const exists = await stat(join(folder, LIST_NAME)).then(Boolean, () => false)
   return exists ? readFileList(folder) : []
 }
 
 /**
- * Returns the entries to keep in the list although this cluster lacks their files. An entry is
- * dropped only when the cluster that had the file has deleted it. Otherwise a save from a new,
- * empty cluster would empty the list after a disaster.
+ * Returns the earlier list's entries that must stay although this cluster lacks their files. An
+ * entry is dropped only when the cluster that had the file has deleted it. Otherwise a save from a
+ * new, empty cluster would empty the list after a disaster.
  */
 export function filesOfOtherClusters(
   earlier: readonly ListedFile[],

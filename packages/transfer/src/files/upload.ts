@@ -9,10 +9,10 @@ import { fileError } from '../common/errors'
 import type { ListedFile } from './file-list'
 
 const READ_BYTES = 256 * 1024
-/** How many upload ids from `uploadIdOf` to try before an upload that cannot resume. */
+/** How many resumable upload ids are tried. After that, the upload runs without resuming. */
 const ATTEMPTS_MAX = 4
 
-/** Stores a file under a derived upload id, so that a repeated command sends only the rest. */
+/** Stores a file under a reproducible upload id, so that a repeated command resumes the upload. */
 export async function putResumable(
   put: (more: FilePutOptions) => Promise<FileInfo>,
   found: FoundFile,
@@ -51,7 +51,7 @@ export async function inspectInput(path: PathLike): Promise<FoundFile | undefine
   throw invalid(`${path} is a directory`, 'Name a file. To store a directory, pack it with tar.')
 }
 
-/** Opens the file only at the first read, so that an error reaches the consumer. */
+/** Reads a file. Opens it only at the first read, so that a failure to open reaches the reader. */
 export async function* readChunks(path: PathLike): AsyncGenerator<Buffer> {
   yield* createReadStream(path, { highWaterMark: READ_BYTES }) as AsyncIterable<Buffer>
 }

@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Converts between stored values and their notation in exports. Pure.
+ * Converts between stored values and their *notation*, their JSON form in exports. Pure.
  * @see docs/internals/formats/export.md
  */
 
@@ -20,9 +20,8 @@ export function toNotation({ kind, bytes }: StoredValue): unknown {
 }
 
 /**
- * @returns a value for `set`: text as a string, everything else as a StoredValue.
- *
- * @throws RangeError that says what is not valid notation.
+ * Parses a value's notation. @returns a string for text, and a StoredValue for anything else.
+ * @throws RangeError if the notation is invalid. The message says why.
  */
 export function readNotation(notation: unknown): string | StoredValue {
   const encoded = readValueNotation(notation)

@@ -1,7 +1,7 @@
 import { invalid } from '@cassiopeia/protocol'
 import { keyBytes, type TransferRecord } from './lines'
 
-/** Checks that each collection's pages come in order. Page 0 is accepted at any time. Pure. */
+/** Checks that each collection's pages come in order. Page 0 always starts a new sequence. Pure. */
 export class PageSequence {
   private key: Buffer | undefined
   private next = 0

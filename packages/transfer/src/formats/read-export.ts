@@ -16,13 +16,13 @@ import {
 const NEWLINE = 0x0a
 /** Enough for the largest value with every byte escaped as \u0001, plus the largest key. */
 const LINE_BYTES_MAX = 112 * 1024 * 1024
-/** The beginning of the last line. Other lines cannot contain this, as JSON has no raw \n. */
+/** Begins an export's closing line. No value can contain these bytes, as JSON escapes \n. */
 const END_PREFIX = Buffer.from('\n{"end":')
 
 export interface ExportReadOptions {
   /**
-   * Skips the check of the closing line's key count and checksum. With the check, a file that is
-   * cut off, edited or damaged causes an error at its end.
+   * Skips the check of the key count and checksum in the export's closing line. That check throws
+   * at the end of a file that is cut off, edited or damaged.
    */
   readonly unchecked: boolean
   readonly onHeader: (header: ExportHeader) => void
@@ -120,7 +120,7 @@ function checkEnd(end: ExportEnd['end'] | undefined, sum: LineSum): void {
   throw invalid(`the export was changed or damaged: ${message}`, advice)
 }
 
-/** Yields blocks of whole lines that end with \n. `isTorn`: the file's last line had no end. */
+/** Yields blocks of whole lines. `isTorn` marks a last line that lacked its \n in the file. */
 async function* wholeLines(
   chunks: AsyncIterable<Buffer>,
 ): AsyncGenerator<{ lines: Buffer; isTorn: boolean }> {
@@ -154,7 +154,7 @@ const TAIL_BYTES = 1024
 
 /**
  * Refuses an export that lacks its closing line, before anything is imported. A compressed file
- * always passes this check, so a missing end shows only after the whole file has been read.
+ * cannot be checked this way, so its missing end shows only after the whole file has been read.
  */
 export async function checkTail(path: string): Promise<void> {
   const file = await open(path)

@@ -4,8 +4,8 @@ import type { RecordBatches, TransferEntry, TransferRecord } from './lines'
 import { entryOfLine, entryOfRow, type Row, type RowShape, typedValue } from './rows'
 
 /**
- * Reads the elements of a JSON array of objects, the members of one object whose names are the
- * keys, or a sequence of objects, as in JSON lines. Only one element at a time is in memory.
+ * Reads entries from JSON, one at a time. By `kind`, the input is an array of objects, one object
+ * with a property for each key, or a sequence of objects as in JSON lines.
  *
  * @throws CassioError CASSIO_INVALID naming the element.
  */
@@ -74,7 +74,7 @@ export async function* readJson(
 
 const ADVICE = 'The file is cut off or not valid JSON. Save or copy it again.'
 
-/** Loaded only when a JSON file is read. */
+/** Loads the JSON parser on demand. */
 function load(): typeof import('@streamparser/json') {
   return require('@streamparser/json') as typeof import('@streamparser/json')
 }
@@ -93,7 +93,7 @@ function locationOf(count: number, key: unknown): () => string {
   return () => (key === undefined ? `element ${count}` : `element ${count}, ${abbreviate(key)},`)
 }
 
-/** Recognises the output of our own commands and of `GET /v1/keys` by its field names. */
+/** Converts an element. Recognises our own output (commands, `GET /v1/keys`) by its field names. */
 function entryOfElement(row: Row, shape: RowShape, location: string): TransferEntry {
   return entryOfLine(row, shape, location) ?? entryOfRow(row, shape, location)
 }

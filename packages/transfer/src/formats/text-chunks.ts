@@ -3,16 +3,16 @@ import { TextDecoder } from 'node:util'
 import { checkedText, invalid, ToUtf8 } from '@cassiopeia/protocol'
 
 const NEWLINE = 0x0a
-/** Enough to recognise the format, and to find the column names. */
+/** This much of a file is enough to recognise its format, and to find the column names. */
 const HEAD_BYTES = 64 * 1024
 const ENCODING_ADVICE = 'or name the encoding, such as --encoding windows-1252'
 
 /**
- * Converts a file to UTF-8 without a byte-order mark, in pieces that end between characters. It
+ * Converts a file to UTF-8 without a byte-order mark, in pieces that never split a character. It
  * streams, so neither the file nor one of its lines has to fit into memory.
  *
- * @param encoding A name of the Encoding Standard; by default UTF-8, or UTF-16 with a byte-order
- *   mark.
+ * @param encoding A name from the WHATWG Encoding Standard. Default: UTF-16 if the file has that
+ * byte-order mark, else UTF-8.
  * @throws CassioError CASSIO_INVALID naming the line when the file is not text in that encoding.
  */
 export async function* textChunks(

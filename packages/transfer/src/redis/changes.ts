@@ -8,20 +8,20 @@ export interface ChangeHandlers {
 }
 
 /**
- * Reports which keys of a Redis change, using its invalidation messages for client-side caching
- * (CLIENT TRACKING, from Redis 6). Redis sends one when a key is written, deleted, evicted or
- * expires. The message has only the key's name, not its database.
+ * Reports the keys that change in a Redis, using its invalidation messages for client-side caching
+ * (CLIENT TRACKING, since Redis 6). Redis sends such a message when a key is written, deleted,
+ * evicted or expires. The message has only the key's name, not its database.
  */
 export class ChangeFeed {
   private constructor(private readonly connection: RedisConnection) {}
 
   /**
-   * @returns undefined when Redis does not support this, or does not allow it for this user.
+   * @returns undefined when Redis does not support tracking, or forbids it for this user.
    * @throws CassioError
    */
   static async open(login: Login, handlers: ChangeHandlers): Promise<ChangeFeed | undefined> {
     const connection = await RedisConnection.open(login)
-    connection.onPush = (message) => take(message, handlers)
+    connection.onPush = (message) => handlePush(message, handlers)
     try {
       await connection.call('HELLO', '3')
       // Subscribe, because Redis limits output buffers only for subscribers. Otherwise a stalled
@@ -52,7 +52,10 @@ export class ChangeFeed {
   }
 }
 
-function take([kind, keys]: readonly Reply[], { onChanged, onFlushed }: ChangeHandlers): void {
+function handlePush(
+  [kind, keys]: readonly Reply[],
+  { onChanged, onFlushed }: ChangeHandlers,
+): void {
   if (String(kind) !== 'invalidate') return
   if (keys === null) onFlushed()
   else for (const key of keys as readonly Buffer[]) onChanged(key)

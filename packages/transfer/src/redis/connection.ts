@@ -14,7 +14,7 @@ export interface Login {
 }
 
 export class RedisErrorReply extends Error {
-  /** The first word, such as `NOPERM`. */
+  /** The first word of the error message, such as `NOPERM`. */
   readonly word: string
 
   constructor(message: string) {

@@ -108,7 +108,7 @@ export class CopiedKeys {
   }
 }
 
-/** Returns the path of the `CopiedKeys` file. Each source, cluster and prefix has its own. */
+/** The path of the `CopiedKeys` file for this combination of source, cluster and prefix. */
 export function copiedKeysPath(
   { host, port, database }: SourceAddress,
   clusterId: string,

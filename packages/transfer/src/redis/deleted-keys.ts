@@ -17,13 +17,13 @@ export interface DeletionSearch {
 }
 
 export interface Missing {
-  /** Keys in the cluster that were copied. */
+  /** How many of the cluster's keys were copied from Redis. */
   readonly copied: number
-  /** Copied keys that Redis no longer has. */
+  /** How many of the copied keys Redis no longer has. */
   readonly gone: number
 }
 
-/** Finds keys that were copied and that Redis no longer has. */
+/** Finds the keys that an import has copied to the cluster, and that Redis no longer has. */
 export async function findDeleted(
   { source, target, copied, prefix, isCancelled, retry }: DeletionSearch,
   onDeleted: (key: Buffer) => void,

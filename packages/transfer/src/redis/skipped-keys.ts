@@ -6,7 +6,7 @@ export type Reason =
   | { readonly what: 'large' | 'key' | 'denied' | 'moved' }
 
 const EXAMPLES_MAX = 3
-/** Limits the keys remembered per reason. Further keys are only counted, perhaps twice. */
+/** The most keys remembered per reason. Further keys are only counted, so repeats count twice. */
 const KEYS_MAX = 100_000
 
 /** The keys that were skipped for one reason. */
@@ -27,7 +27,7 @@ interface Group {
 export class SkippedKeys {
   private readonly groups = new Map<string, Group>()
 
-  /** Records why a key was skipped. An undefined `reason` means that it has now been copied. */
+  /** Records why a key was skipped. An undefined `reason` means that the key is now copied. */
   note(key: Buffer, reason: Reason | undefined): void {
     if (reason === undefined && this.groups.size === 0) return
     const id = key.toString('latin1')

@@ -3,16 +3,16 @@ import { storedHash, storedList, storedSet, storedSortedSet } from '@cassiopeia/
 import type { RedisCaller } from './connection'
 import { SourceStream } from './source-stream'
 
-/** The size of items is unknown at first, so the first request asks for few. */
+/** The first request asks for only this many items, because their size is not known yet. */
 const FIRST_ITEMS = 8
 const GROWTH = 4
 
 interface CollectionType {
-  /** The command that reads the whole collection, without its key argument. */
+  /** The command that reads the whole collection. The key is inserted after its first word. */
   readonly whole: readonly [string, ...string[]]
   /** The command that counts the items. */
   readonly count: string
-  /** The command that reads the collection by a cursor. Without one, it is read by index. */
+  /** The command that reads the collection by a cursor. If absent, items are read by index. */
   readonly scan?: string
   /** How many parts of a reply make one item. */
   readonly step: number
@@ -27,8 +27,8 @@ export const COLLECTION_TYPES: ReadonlyMap<string, CollectionType> = new Map<
   ['hash', { whole: ['HGETALL'], count: 'HLEN', scan: 'HSCAN', step: 2, store: storedHash }],
   ['list', { whole: ['LRANGE', '0', '-1'], count: 'LLEN', step: 1, store: storedList }],
   ['set', { whole: ['SMEMBERS'], count: 'SCARD', scan: 'SSCAN', step: 1, store: storedSet }],
-  // Read in order, not by ZSCAN. The cluster keeps counts to find a member's rank, and members that
-  // arrive in random order would each update different counts.
+  // Read in score order, not by ZSCAN. The cluster stores counts to find a member's rank. Members
+  // in order update the same few counts, but members in random order would each update others.
   [
     'zset',
     { whole: ['ZRANGE', '0', '-1', 'WITHSCORES'], count: 'ZCARD', step: 2, store: sortedSetOf },

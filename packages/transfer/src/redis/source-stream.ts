@@ -34,7 +34,7 @@ export class SourceStream {
 
   /**
    * Yields pages: first the entries up to the current last id, then the consumer groups.
-   * @param size Is given the previous page, and returns how many entries to ask for next.
+   * @param size Returns how many entries to ask for next, given the previous page.
    */
   async *pages(size: (page?: Buffer, count?: number) => number): AsyncGenerator<Buffer, void> {
     const { head, hasGroups } = await this.info()
@@ -48,7 +48,7 @@ export class SourceStream {
         yield page
       }
     }
-    // Always yield the stream's metadata, since it may have no entries.
+    // Always yield a page with the metadata, because the stream may have no entries.
     yield storedStreamWithGroups(head, [], [])
     for (const group of hasGroups ? await this.groups() : []) {
       const pageOf = (parts: Pick<StoredGroup, 'consumers' | 'pending'>) =>
@@ -150,7 +150,7 @@ function idText({ ms, sequence }: StreamId): string {
   return `${ms}-${sequence}`
 }
 
-/** @returns undefined after the highest id. */
+/** Returns the next possible id; undefined if the given id is the highest possible one. */
 function idAfter({ ms, sequence }: StreamId): StreamId | undefined {
   if (sequence < ID_PART_MAX) return { ms, sequence: sequence + 1n }
   return ms < ID_PART_MAX ? { ms: ms + 1n, sequence: 0n } : undefined

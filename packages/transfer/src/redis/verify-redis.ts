@@ -25,14 +25,14 @@ export interface RedisVerifyOptions {
   readonly login: Login
   readonly request: TransferRequest
   readonly prefix: string
-  /** Also find keys with the prefix that only the cluster has. */
+  /** Whether to also report keys that have the prefix in the cluster, but are not in Redis. */
   readonly extra: boolean
   readonly signal: AbortSignal
   readonly clock: RetryClock
   readonly onProgress: (progress: () => Progress) => void
 }
 
-/** A key that is being written differs briefly, so it must differ this many times to count. */
+/** A key counts as different only after this many comparisons, as a write may be in flight. */
 const COMPARISONS = 4
 const COMPARE_AGAIN_MS = 500
 /** The tolerance for expiry times. Before 7.0, Redis reports only the remaining time to live. */

@@ -5,7 +5,7 @@ import { insertOf, sizeOf, type TablePlan } from './plan-import'
 
 type Row = readonly SqlValue[]
 
-/** A transaction may have 1,024 keys, and a write stores some keys besides its rows. */
+/** A transaction may have 1,024 keys. This leaves some for keys that are not rows. */
 const BATCH_ROWS_MAX = 1_000
 /** Stays well below 1 MiB, which is the limit for both a request and a write. */
 const BATCH_BYTES_MAX = 768 * 1024
@@ -14,14 +14,14 @@ const BATCH_BYTES_MAX = 768 * 1024
  * Inserts the rows of one table, one batch per write.
  *
  * A batch can safely be sent any number of times. Every row includes its primary key, so a second
- * INSERT fails. The rows that the table already has with the same values are then left out, and the
- * rest are sent again. That covers a lost answer, a resumed import, and a file that is imported
- * twice. A row that conflicts with a different row is an error, unless `replaces` is set.
+ * INSERT fails. The copier then leaves out the rows that the table already has with the same
+ * values, and sends the rest again. That covers a lost answer, a resumed import, and a repeated
+ * import. A row that conflicts with a different row is an error, unless `replaces` is set.
  */
 export class RowCopier {
   private readonly insert: string
   private readonly find: string
-  /** Lowered when a node refuses a batch: each UNIQUE column adds a key to the transaction. */
+  /** Rows per batch. Lowered if a node refuses a batch, as when UNIQUEs add too many keys. */
   private rowsMax = BATCH_ROWS_MAX
 
   constructor(

@@ -3,7 +3,7 @@ import { DatabaseError, quoted } from '@cassiopeia/sql'
 import { explainStaging, type Staging } from './staging'
 import { type DumpStatement, definitionsIn, StatementSplitter, tablesUsedBy } from './statements'
 
-/** Statements that maintain an SQLite file, and change no rows. */
+/** These statements are skipped: they only maintain an SQLite file, and change no rows. */
 const IGNORED = new Set(['ANALYZE', 'VACUUM', 'REINDEX'])
 const ADVICE = "A dump must be in SQLite's dialect, as `sqlite3 FILE .dump` writes it."
 
@@ -21,7 +21,7 @@ export async function loadDump(
 ): Promise<void> {
   const splitter = new StatementSplitter()
   const runner = new DumpRunner(staging, schema)
-  // If statements end with CRLF, Windows has also changed the line ends within values.
+  // If statements end with CRLF, assume that line ends in values were converted too. Undo both.
   const lineEnd = /;[ \t]*(\r?\n)/.exec(head)?.[1] ?? '\n'
   let rest = ''
   for await (const chunk of chunks) {
@@ -71,7 +71,7 @@ class DumpRunner {
     if (this.staging.borrowed.size > 0) this.refuseOtherUse(statement)
   }
 
-  /** Stages an empty copy of a table of the cluster. Returns false if there is no such table. */
+  /** Copies a cluster table's definition into staging. Returns false if there is none to copy. */
   private borrow(table: string): boolean {
     const { staging, schema } = this
     if (staging.borrowed.has(table) || !definitionsIn(schema).has(table)) return false
@@ -92,7 +92,7 @@ class DumpRunner {
     return true
   }
 
-  /** Refuses statements that need the existing rows of a cluster's table: staging has none. */
+  /** Refuses statements that need a cluster table's existing rows, which its empty copy lacks. */
   private refuseOtherUse({ sql, begin, line }: DumpStatement): void {
     const isInsert = /^(INSERT|REPLACE)$/.test(begin[0]!.text)
     if (isInsert && !/select/i.test(sql)) return

@@ -47,7 +47,7 @@ export async function loadFile(
   for await (const _ of withHead(whole, options.encoding, load));
 }
 
-/** Tells a dump from CSV by the file's extension, or else by its first word. */
+/** Whether the file is a dump and not CSV, judged by its extension, or else by its first word. */
 function isDump(endings: readonly string[], head: string): boolean {
   const known = endings
     .map((each) => each.toLowerCase())

@@ -4,9 +4,9 @@ import { explainStaging, type Staging } from './staging'
 
 export const SQLITE_MAGIC = Buffer.from('SQLite format 3\0', 'latin1')
 
-/** SQLite can address only 2 GiB, and needs some of that besides the file. */
+/** SQLite can address only 2 GiB of memory, and needs some of that for more than the file. */
 const FILE_BYTES_MAX = 1_900 * 1024 * 1024
-/** The offset of two header bytes that are 2 in a file in WAL mode, and otherwise 1. */
+/** The offset of two header bytes. Both have the value 2 in WAL mode, and otherwise 1. */
 const LOG_MODE_AT = 18
 
 /**

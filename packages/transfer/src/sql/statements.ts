@@ -7,17 +7,17 @@ export interface DumpStatement {
   readonly line: number
 }
 
-/** Matches semicolons, and the quotes and comments that hide them, even if still unclosed. */
+/** Matches semicolons, and the quotes and comments (even unclosed ones) that may contain them. */
 const PARTS = /;|'[^']*'?|"[^"]*"?|`[^`]*`?|\[[^\]]*\]?|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)/g
 const SPACE = /(?:\s+|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$))*/y
 const CLAUSE = /^(FROM|SELECT|WHERE|GROUP|ORDER|LIMIT|VALUES|RETURNING)$/
-/** Enough for `CREATE UNIQUE INDEX IF NOT EXISTS` and a long name. */
+/** Characters to tokenize in a CREATE: enough for `UNIQUE INDEX IF NOT EXISTS` and a long name. */
 const BEGIN_LENGTH = 400
 
 /** Finds the statements in SQL text that arrives in pieces. Pure. */
 export class StatementSplitter {
   private rest = ''
-  /** `rest` is searched again once it has doubled to this length. That keeps the cost linear. */
+  /** `rest` is searched again only at this length, twice the last. That keeps the cost linear. */
   private awaitedLength = 0
   private line = 1
 
@@ -64,7 +64,7 @@ function createdBy(begin: readonly SqlToken[]): { kind: string; name: string } |
   return { kind: begin[at]!.text, name: sqlNameOf(name) }
 }
 
-/** The CREATE statements of a schema, by their upper-case names. */
+/** The CREATE statements of a schema, by the upper-case name of what each creates. */
 export function definitionsIn(schema: string): Map<string, string> {
   const statements = new StatementSplitter().push(schema, true)
   return new Map(
@@ -89,7 +89,7 @@ export function constraintsOf(schema: string, table: string): string[] {
 /** The upper-case names of the tables that a statement reads, or changes other than by INSERT. */
 export function tablesUsedBy(sql: string): string[] {
   const tokens = tokenizeSql(sql)
-  /** By parenthesis depth: whether this is a FROM clause, where a table follows each comma. */
+  /** For each parenthesis depth: whether it is in a FROM clause, where commas separate tables. */
   const isInFrom: boolean[] = []
   return tokens.flatMap((token, i) => {
     const { text, depth } = token

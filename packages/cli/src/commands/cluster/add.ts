@@ -40,8 +40,8 @@ export async function add(countText: string | undefined, given: AddFlags, io: Io
   const count = parseWholeNumber('N', countText ?? '1', 1, NODES_MAX)
   const replicas = replicasRequest(given.rf)
   const startTimeoutMs = parseWholeNumber('--start-timeout-ms', given.startTimeoutMs, 1, 86_400_000)
-  // Keep --rf out of the new nodes' settings: there it would apply only to a new cluster, whereas
-  // here it changes a running one.
+  // Keep --rf (the replication factor) out of the new nodes' settings. As a setting it applies only
+  // to a new cluster, whereas this command must change a running cluster.
   const { rf: _, ...flags } = await withClusterSettings(given, io.environment)
   const stop = new StopRequest(['SIGINT', 'SIGTERM', 'SIGHUP'])
   const { signal } = stop
@@ -122,7 +122,7 @@ async function startNodes(
   }
 }
 
-/** Finds free ports. Skips a port whose directory has a former member's data: it cannot rejoin. */
+/** Finds free ports. Skips ports with a former member's data, as such a node cannot rejoin. */
 async function freePortsAfter({ directory, ports }: ClusterPlan, count: number): Promise<number[]> {
   const free: number[] = []
   for (let port = ports.at(-1)! + 1; free.length < count; port += 1) {

@@ -92,15 +92,15 @@ export async function bringUp(
   }
 }
 
-/** Adds a secret file if the plan has TLS but no secret: nodes derive certificates from it. */
+/** Adds a secret file if the plan has TLS but no secret, since certificates derive from one. */
 function withSecretForTls(plan: ClusterPlan, io: Io): ClusterPlan {
   const hasSecret = (plan.secretFile ?? io.environment.CASSIO_SECRET) !== undefined
   return plan.tls && !hasSecret ? { ...plan, secretFile: secretPath(plan.directory) } : plan
 }
 
 /**
- * Explains that nodes have lost their data, and what to type. It does not suggest restoring an old
- * copy of the data, which would not be safe.
+ * Tells the user that nodes have lost their data, and what to type. It does not suggest restoring
+ * an old copy of the data, which would not be safe.
  */
 function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
   const data = shellWord(plan.directory)
@@ -156,7 +156,7 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
   )
 }
 
-/** Returns the new state file of a cluster after the processes `started` were started. */
+/** Returns the contents of the cluster's state file, with the newly `started` processes. */
 export function stateOf(
   plan: ClusterPlan,
   earlier: ClusterState | undefined,

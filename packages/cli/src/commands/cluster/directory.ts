@@ -7,8 +7,8 @@ import { configError } from '../secret'
 /**
  * Runs `work` while no other `cassio cluster` command uses `directory`.
  *
- * If the disk is full, the lock cannot be written. For an existing cluster `work` then runs without
- * the lock, so that the cluster can still be started and stopped. Its nodes have their own locks.
+ * If the disk is full, the lock file cannot be written. If the directory already has a cluster,
+ * `work` then runs unlocked, so that starting and stopping still work. Each node has its own lock.
  *
  * @throws CassioError CASSIO_LOCKED when another command uses the directory.
  */

@@ -48,7 +48,7 @@ const NODE_FLAGS = Object.freeze([
 
 /**
  * Decides which nodes to start, and with which settings. The nodes' data in the directory takes
- * precedence, then the flags, then the `earlier` start, then the defaults. Pure.
+ * precedence, then the flags, then the settings of the `earlier` start, then the defaults. Pure.
  *
  * @param foundings The clusters whose data is in the directory.
  * @throws CassioError CASSIO_CONFIG; CASSIO_FOUNDING_MISMATCH if the flags contradict that data.
@@ -131,7 +131,7 @@ function planNodes(
   }
 }
 
-/** The error for starting a cluster on other ports than before. Ports identify its members. */
+/** The error for starting a cluster on new ports. Its members are identified by their ports. */
 function otherCluster(directory: string, formed: readonly Founding[]): CassioError {
   const clusters = formed.map(({ ports }) => {
     return `${ports.length} ${ports.length === 1 ? 'node' : 'nodes'} on ${describePorts(ports)}`

@@ -40,12 +40,12 @@ export async function remove(
   try {
     const requestFor = (members: readonly ClusterMember[]): MembersRequest => {
       // A node that lost its data and joined again is listed more than once.
-      const ended = members.filter(({ address }) =>
+      const deadMembers = members.filter(({ address }) =>
         dead.some((port) => address === addressOf(port)),
       )
       return {
         ...(live.length === 0 ? {} : { drain: live.map(addressOf) }),
-        ...(ended.length === 0 ? {} : { remove: ended.map(({ id }) => id) }),
+        ...(deadMembers.length === 0 ? {} : { remove: deadMembers.map(({ id }) => id) }),
         ...replicas,
       }
     }
@@ -68,7 +68,7 @@ export async function remove(
   }
 }
 
-/** Returns the port of the node that `name` gives by port or address. @throws CassioError */
+/** Returns the port of the node `name`, which is a port or an address. @throws CassioError */
 function portNamed(name: string, { directory, ports }: ClusterPlan): number {
   const port = ports.find((each) => name === String(each) || name === addressOf(each))
   if (port !== undefined) return port
@@ -106,8 +106,8 @@ async function untilLeft(directory: string, ports: readonly number[]): Promise<v
 }
 
 /**
- * Removes the nodes from the state file, and deletes the data of those that were drained. The other
- * nodes have that data now, and a new node on the same port must start empty.
+ * Removes the nodes on `ports` from the state file, and deletes the data of the `drained` nodes.
+ * They have handed their data over, and a new node on the same port must start empty.
  */
 function forget(directory: string, ports: readonly number[], drained: readonly number[]): void {
   const state = readState(directory)

@@ -12,7 +12,7 @@ import { configError } from '../secret'
 const FACTOR_DEFAULT = 3
 const LATENCY_MS_MAX = 1_000
 
-/** Expands a list such as `east=3,west=3` to the datacenter of each node, in port order. */
+/** Expands `east=2,west=1` to `['east', 'east', 'west']`: one name per node, in port order. */
 export function parseSites(text: string): string[] {
   const sizes = parseForFlag('--datacenters', () => parseFactorList(text))
   if (sizes.some(([, count]) => count === 0)) {

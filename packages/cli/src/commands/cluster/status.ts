@@ -25,7 +25,7 @@ interface ProcessStatus {
   readonly log: string
 }
 
-/** Limits the wait for the members' status. The table of processes is printed before the wait. */
+/** Limits the wait for the members' status. The process table is printed without waiting. */
 const ASK_TIMEOUT_MS = 5_000
 
 /** `cassio cluster status`. @returns `ExitCode.no` unless all nodes run. */
@@ -53,7 +53,7 @@ export async function status(flags: StatusFlags, io: Io): Promise<number> {
   return processes.every((each) => each.running) ? ExitCode.ok : ExitCode.no
 }
 
-/** Leaves out nodes that were drained, so that their planned exit is not shown as a death. */
+/** Omits nodes that have left the cluster, so that their exit is not shown as a death. */
 async function withoutLeavers(directory: string, state: ClusterState): Promise<ClusterState> {
   const { nodes } = state
   if (nodes.every((node) => node.process === null || isNodeRunning(node))) return state

@@ -11,7 +11,7 @@ import { readNodeSecrets } from '../secret'
 import type { PlanFlags } from './plan'
 
 /**
- * Writes `ca.crt` in the cluster's directory, and `secret` if that file is needed and missing.
+ * Writes the file `ca.crt` in the cluster's directory, and the file `secret` if needed and missing.
  * @param isRunning Whether nodes are running. They would refuse a new secret, so none is created.
  */
 export async function writeTlsFiles(
@@ -39,8 +39,8 @@ export async function writeTlsFiles(
 
 /**
  * Normalizes PEM text for comparison. A CA that is derived from a secret gets a different signature
- * each time it is generated. So this replaces such a CA with its subject, and recognizes such a CA
- * by its expiry in the year 9999.
+ * each time it is generated, so its certificate is replaced with its subject. A derived CA is
+ * recognized by its expiry in the year 9999.
  */
 function withoutSignatures(pem: string): string {
   return pem.replace(
@@ -52,7 +52,7 @@ function withoutSignatures(pem: string): string {
   )
 }
 
-/** Returns commands to paste for connecting. None exposes the secret in a process's arguments. */
+/** Returns example commands for connecting. None puts the secret in a process's arguments. */
 export function describeClients({ directory, secretFile }: ClusterPlan, address: string): string {
   const [host, port] = address.split(':')
   const ca = caPath(directory)

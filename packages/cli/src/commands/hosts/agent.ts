@@ -57,7 +57,7 @@ export async function runAgent({ config: path, ...given }: AgentFlags, io: Io): 
   const files = await readFiles(file, path)
   const mistakes = file.mistakes.sort((a, b) => a.line - b.line)
   if (mistakes.length > 0) throw mistakesError(path!, mistakes)
-  // The agent's --datacenter is only the name that Consul clients see, so do not connect by it.
+  // The agent's --datacenter is only a name for Consul clients. Connect by --cluster-datacenter.
   const connection = { ...flags, datacenter: flags.clusterDatacenter }
   const settings = await findConnection(connection, io.environment, askHiddenOnTerminal(io))
   const options = { ...(await readOptions(flags, settings)), services, files }

@@ -5,9 +5,9 @@ export interface KeyspaceFlag {
 }
 
 /**
- * Opens a client for the catalog of services and hosts. With --keyspace it uses QUORUM, whatever
- * the keyspace's default consistency level. Records are written under leases in the keyspace's home
- * datacenters, and a mirror that reads at a lower level could miss them.
+ * Opens a client for the catalog of services and hosts. With --keyspace the client uses QUORUM,
+ * whatever the keyspace's default consistency level. The catalog is written under leases in the
+ * keyspace's home datacenters, which decide on QUORUM. A read at a lower level could miss records.
  */
 export function openCatalogClient(
   settings: ConnectSettings,

@@ -108,7 +108,7 @@ export function addHostCommands(
       finish(await runAgent(flags, io))
     })
   const config = agent.options.find(({ long }) => long === '--config')
-  // The agent has a variable of its own, because CASSIO_CONFIG names a node's settings file.
+  // The agent has its own environment variable: CASSIO_CONFIG names a node's settings file.
   if (config !== undefined) config.env('CASSIO_AGENT_CONFIG').description = "the agent's settings"
   agent
     .command('status')

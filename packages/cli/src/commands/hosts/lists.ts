@@ -100,7 +100,7 @@ function sayIgnored(io: Io, key: unknown, reason: unknown): void {
   say(io, renderMessage(`(ignored ${JSON.stringify(key)}: ${reason})`))
 }
 
-/** Prints a line for each present instance, and then one for each change. */
+/** Prints a line for each existing service instance, and then a line for each change. */
 async function follow(
   client: CassioClient,
   isShown: (key: string) => boolean,

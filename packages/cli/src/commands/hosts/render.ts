@@ -38,7 +38,7 @@ export interface RenderFlags extends ConnectFlags, KeyspaceFlag {
 }
 
 const DATA_WAIT_MS_DEFAULT = 30_000
-/** A warning is not repeated within this time. A mirror of keys would warn at every reconnect. */
+/** A warning is not repeated within this time. Otherwise every reconnect would print one. */
 const SAME_WARNING_MS = 60_000
 /** How many different warnings are remembered. */
 const WARNINGS_MAX = 100
@@ -74,7 +74,7 @@ export async function runRender(
     renderer?.reload(next)
   })
   try {
-    // A renderer that keeps running waits for the cluster, but fails on bad credentials.
+    // Unless it runs only once, the renderer waits for the cluster. Bad credentials still fail.
     await connected.catch((error: CassioError) => {
       if (isOneShot || refusesConnection(error.code)) throw error
       onProblem(error)

@@ -35,9 +35,9 @@ export interface ServiceFlags extends ConnectFlags, KeyspaceFlag, HostFlags {
 }
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
-/** Forwarded to the child program, which may reload its settings or reopen its logs. */
+/** Signals that are passed on to the program, which may reload settings or reopen logs. */
 const FORWARDED_SIGNALS = ['SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
-/** Signals within this time count as one: one Ctrl-C arrives twice, from the terminal and npm. */
+/** Signals this close together count as one: the terminal and npm both send us a Ctrl-C. */
 const ONE_KEY_PRESS_MS = 400
 
 /** Runs `cassio service`. @returns the exit code of the command. */
@@ -76,7 +76,7 @@ export async function runService(
     definition,
     identity,
     ttlMs,
-    // A refusal is fatal only before the first registration. A grant revoked later is not fatal.
+    // Denied access is fatal only before the first registration, not if a grant is revoked later.
     onRefused: (error) => registration.wasRegistered || refuse(error),
   })
   try {
@@ -127,7 +127,7 @@ async function supervise(
   for (const name of STOP_SIGNALS) process.on(name, stop)
   for (const name of FORWARDED_SIGNALS) process.on(name, forwardSignal)
   try {
-    // Start after adding the listeners: an earlier signal would kill us and orphan the program.
+    // The listeners come first: without them, a signal would kill us and orphan the program.
     child = start()
     if (child === undefined) for (const name of FORWARDED_SIGNALS) process.off(name, forwardSignal)
     const ended =

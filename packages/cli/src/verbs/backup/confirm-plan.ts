@@ -6,8 +6,8 @@ import { proposalToJson, renderProposals, undecided } from './render-plan'
 import { renderChanges } from './render-restore'
 
 /**
- * Prints warnings about the backup to restore, and the proposals: choices, such as an earlier
- * backup, that the restore suggests and that the user must confirm.
+ * Prints warnings about the backup (the "point") to restore, and then the proposals. A proposal is
+ * a choice that the user must confirm, such as using an earlier backup.
  */
 export function showPlan(
   { note }: VerbCall,
@@ -36,8 +36,8 @@ export function showPlan(
 
 /**
  * Asks the user to confirm a restore. `--accept` confirms the plan's proposals in advance, and
- * `--yes` its changes to existing data.
- * @throws CassioError if a question remains, and there is no terminal.
+ * `--yes` confirms the plan's changes to existing data.
+ * @throws CassioError if something is still unconfirmed, and there is no terminal to ask on.
  */
 export async function confirmPlan(call: VerbCall, plan: RestorePlan): Promise<boolean> {
   const { input, client } = call

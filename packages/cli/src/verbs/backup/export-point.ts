@@ -18,7 +18,7 @@ import { interrupted, meterOf } from '../transfer/progress'
 import type { VerbCall, VerbOutcome } from '../verb'
 import { type LeftOutCollection, remarkOnCollection } from './render-restore'
 
-/** `cassio restore ADDRESS --to FILE`: writes the keys of one backup to an export file. */
+/** `cassio restore ADDRESS --to FILE`: exports the keys of one backup (a "point") to a file. */
 export async function exportToFile(
   call: VerbCall,
   point: SavedPoint,

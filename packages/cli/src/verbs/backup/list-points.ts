@@ -84,7 +84,7 @@ function row([taken, kind, ...rest]: readonly string[]): string {
   return [taken!.padEnd(20), kind!.padEnd(9), ...sizes, rest[3]].join('  ').trimEnd()
 }
 
-/** Describes each problem that makes the command exit with 1. */
+/** Returns a remark for each problem found. Any remark makes the command's exit code 1. */
 function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): string[] {
   const remarks: string[] = []
   const addCount = (is: (point: CheckedPoint) => unknown, what: string) => {

@@ -6,7 +6,7 @@ import { invalid } from '@cassiopeia/protocol'
 import { configError, readSecretFile } from '../../commands/secret'
 import type { VerbCall } from '../verb'
 
-/** The shortest backup key. Keys get no key stretching, so they must be too long to guess. */
+/** The encryption key's minimum length. There is no key stretching to slow down guessing. */
 const KEY_LENGTH_MIN = 32
 
 export function backupPorts(): Ports {
@@ -25,7 +25,7 @@ export function openRepository(call: VerbCall, ports: Ports = backupPorts()): Re
   return new Repository(bucket, ports.random, { key: readKey(call), signal: call.request.signal })
 }
 
-/** Returns the checker for files that backups left in the nodes' bucket, unless it is skipped. */
+/** Returns a checker for files that backups do not copy, but leave in the nodes' S3 bucket. */
 export function inPlaceCheckOf(call: VerbCall, ports: Ports): InPlaceCheck | undefined {
   if (call.input.flag('skip-in-place')) return undefined
   const open = (address: string) => openBucket(address, ports, { variables: call.environment })
@@ -40,7 +40,7 @@ export function keyFileOf({ input, environment }: VerbCall): string | undefined 
   return undefined
 }
 
-/** Reads the backup key. It is trimmed, as pasting may have added whitespace around it. */
+/** Reads the encryption key, and trims whitespace that pasting may have added. */
 export function readKey(call: VerbCall): Buffer | undefined {
   const path = keyFileOf(call)
   if (path === undefined) return undefined

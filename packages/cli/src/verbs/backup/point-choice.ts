@@ -44,7 +44,7 @@ export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
     ...{ ports, scratch, cluster },
     atMs: input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs())),
     choice: JSON.stringify([input.text('cluster'), input.text('at')]),
-    // --once restores into a new cluster. Ignore any backups that this new cluster has saved.
+    // --once restores into a new cluster, which may have saved backups itself. Ignore those.
     skipsOwn: input.flag('once'),
     isReadOnly: input.flag('dry-run'),
     chooseLine: (lines) => askForLine(call, parts, lines),

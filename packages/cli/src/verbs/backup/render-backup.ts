@@ -124,7 +124,7 @@ export function pointToJson(point: CheckedPoint): object {
   }
 }
 
-/** Describes any problem with the files that a backup left in the nodes' bucket. */
+/** Describes any problem with files that a backup did not copy, but left in the nodes' bucket. */
 export function renderInPlace({ count, gone, problem }: InPlaceReport): string | undefined {
   const files = `${counted(count, 'file')} in place`
   if (gone > 0) return `${gone.toLocaleString('en')} of ${files} ${gone === 1 ? 'is' : 'are'} gone`

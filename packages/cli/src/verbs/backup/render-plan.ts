@@ -37,7 +37,7 @@ export function pointOptions(point: LabeledPoint): string {
   return `--cluster ${point.label} ${atOption(point)}`
 }
 
-/** Describes each line of backups in one row. `ownId` is the id of the target cluster. */
+/** Returns one row of text for each series of backups. `ownId` is the target cluster's id. */
 export function renderLines(lines: readonly LineFacts[], ownId: string | undefined): string[] {
   const width = Math.max(...lines.map(({ label }) => label.length))
   return lines.map((line) => {

@@ -10,7 +10,7 @@ const LOG_EVERY_MS = 30_000
 
 type Pass = Parameters<NonNullable<RestoreOptions['onPass']>>
 
-/** Shows the progress of a restore's passes. A pass either compares data or writes it. */
+/** Shows the progress of a restore. It runs in passes, each of which compares or writes data. */
 export class RestoreProgress {
   hasWritten = false
   private readonly startedMs = processClock.nowMs()

@@ -22,7 +22,7 @@ import { backupPorts, keyFileOf, openRepository, readKey } from './open-reposito
 import { backupToJson, renderBackup, warningsOf } from './render-backup'
 
 const EVERY_MS_MIN = 1_000
-/** A `--keep` below this gets a warning. It is probably a mistake, such as 6m for six months. */
+/** A `--keep` below this gets a warning: the user may have typed 6m (minutes) for six months. */
 const KEEP_MS_USUAL = 86_400_000
 
 /** `cassio backup ADDRESS`: saves one backup, or with `--every` one at each interval. */
@@ -103,7 +103,7 @@ function withCurrentKey(
       const path = keyFileOf(call)
       if (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile()) {
         const next = current.withKey(readKey(call)!)
-        // Use a new runner: the old one would continue its chain of increments under the new key.
+        // A new key needs a new runner, so that one chain of increments does not mix two keys.
         if (next !== current) runner = create(next)
         current = next
       }

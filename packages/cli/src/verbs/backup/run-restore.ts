@@ -67,7 +67,7 @@ export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
   } catch (error) {
     progress.stop()
     const { hasWritten } = progress
-    const damage = await withWayOut(error, source, hasWritten)
+    const damage = await withDamageAdvice(error, source, hasWritten)
     if (damage !== undefined) throw damage
     if (!hasWritten) throw await withEarlierPoint(error, source, input.text('keyspace'))
     isUnfinished = true
@@ -97,10 +97,10 @@ async function restoreToFile(
 }
 
 /**
- * If an object of the backup is damaged, returns the error with the advice to restore an earlier
+ * If `error` says that an object of the backup is damaged, adds the advice to restore an earlier
  * point, since repeating the command would not help. Returns undefined for any other error.
  */
-async function withWayOut(error: unknown, source: RepositorySource, hasWritten: boolean) {
+async function withDamageAdvice(error: unknown, source: RepositorySource, hasWritten: boolean) {
   if (!(error instanceof DamagedObject)) return undefined
   const earlier = await source.pointWithout(error).catch(() => undefined)
   const cancel = hasWritten || source.isContinued ? 'Type cassio restore --cancel. ' : ''
@@ -110,7 +110,7 @@ async function withWayOut(error: unknown, source: RepositorySource, hasWritten: 
   return new CassioError(error.code, error.message, { advice: cancel + advice })
 }
 
-/** If the point lacks the requested keyspace, adds advice that names the last point with it. */
+/** If the point lacks the requested keyspace, adds advice naming the last point that has it. */
 async function withEarlierPoint(error: unknown, source: RepositorySource, keyspace = '') {
   if (!(error instanceof CassioError) || error.code !== 'CASSIO_NO_KEYSPACE') return error
   const earlier = await source.pointWith(keyspace).catch(() => undefined)
@@ -130,7 +130,7 @@ function checkOptions(input: VerbInput): void {
   if (input.flag('as') && !input.flag('keyspace')) throw invalid('--as needs --keyspace')
   const empty = ['keyspace', 'as'].find((name) => input.text(name) === '')
   if (empty !== undefined) throw invalid(`--${empty} needs a name`)
-  // An unset variable in a script must not turn a restore of one prefix into a full restore.
+  // A script's unset variable gives an empty prefix, which must not mean a full restore.
   if (input.data('prefix')?.length === 0) {
     throw invalid('the prefix is empty; to restore everything, leave out --prefix')
   }
@@ -138,7 +138,7 @@ function checkOptions(input: VerbInput): void {
 
 /**
  * Requires `--keyspace` if the shell or CASSIO_KEYSPACE has selected a keyspace. Without the option
- * it is unclear whether the user wants to restore that keyspace or all.
+ * it is unclear whether the user wants to restore the selected keyspace or all keyspaces.
  */
 function checkKeyspaceIsNamed({ input, hostKeyspace = DEFAULT_KEYSPACE }: VerbCall): void {
   if (hostKeyspace === DEFAULT_KEYSPACE || input.flag('keyspace')) return

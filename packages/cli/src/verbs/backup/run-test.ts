@@ -30,15 +30,15 @@ import { atOption } from './render-plan'
 import { remarksOn, renderChanges, renderPoint } from './render-restore'
 import { RestoreProgress } from './restore-progress'
 
-/** The test runs a temporary node. It gets little memory, as a real node may share the machine. */
+/** The memory of the test's temporary node. It is small, as a real node may share the machine. */
 const NODE_MEMORY_BYTES = 256 * 2 ** 20
 
-/** The cluster that the command is connected to, if it has saved backups at the given address. */
+/** The connected cluster, if it has saved backups at the address that is being tested. */
 interface Owner {
   readonly client: CassioClient
   /** The name of the cluster's series of backups at that address. */
   readonly line: string
-  /** The time of the cluster's last backup there, if that backup is missing from the address. */
+  /** Set if the cluster's last backup is missing from the address: the time of that backup. */
   readonly vanishedAtMs: number | undefined
 }
 
@@ -144,7 +144,7 @@ async function inTemporaryNode(call: VerbCall, point: SavedPoint, ports: Ports, 
   }
 }
 
-/** Reports a passed test to the cluster, for `cassio status`. Returns the reason if it cannot. */
+/** Reports a passed test to the cluster, for `cassio status`. On failure, returns the reason. */
 async function report(
   owner: Owner | CassioError,
   { address }: Repository,

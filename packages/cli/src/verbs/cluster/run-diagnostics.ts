@@ -107,8 +107,9 @@ async function allAddresses({ connect }: VerbCall): Promise<string[]> {
 /** Resolves a node's name, which is an address or a prefix of its id, to its address. */
 async function addressOf({ client, connect, request }: VerbCall, name: string): Promise<string> {
   if (!/^[0-9a-f-]+$/.test(name)) {
-    // The name is an address. Try it before connecting, as a contact point answers even while the
-    // cluster is still forming. Any other node is known only from the cluster map, so then connect.
+    // The name is an address. Probe it before `connect`, because a contact point answers even while
+    // the cluster is forming. Other nodes are known only from the cluster map, which needs
+    // `connect`.
     await client.logLevel(name, request).catch((error: unknown) => {
       const code = error instanceof CassioError ? error.code : undefined
       return code === 'CASSIO_INVALID' || code === 'CASSIO_CONNECTION' ? connect() : undefined

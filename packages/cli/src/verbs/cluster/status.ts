@@ -3,7 +3,7 @@ import { renderStatus } from '../../output/status'
 import { toJson } from '../../output/value'
 import type { Verb } from '../verb'
 
-/** How long to wait for the sizes of keyspaces. If they are late, the status omits them. */
+/** How long to wait for the sizes of keyspaces. After that, the status is shown without sizes. */
 const SIZES_MS = 2_000
 
 export const status: Verb = {
@@ -31,8 +31,8 @@ export const status: Verb = {
       } catch (error) {
         const code = error instanceof CassioError ? error.code : undefined
         if (code !== 'CASSIO_INVALID' && code !== 'CASSIO_CONNECTION') throw error
-        // Other nodes are known only from the cluster map, which the connection provides. If
-        // connecting fails, its error says what to do.
+        // The node may not be a contact point. Then we need the cluster map, which `connect`
+        // fetches. If connecting fails, its error says what to do.
         await connect()
         return client.status(address, request)
       }

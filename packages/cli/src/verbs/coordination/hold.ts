@@ -7,9 +7,7 @@ import type { TextOrBytes } from '../../shell/parse'
 import type { VerbClient } from '../client'
 import type { Verb, VerbCall, VerbOption, VerbOutcome } from '../verb'
 
-/**
- * Verbs that hold a lock, a semaphore's seat or leadership until a program ends, or until Ctrl-C.
- */
+/** Commands that hold a lock, a semaphore seat or leadership until a program ends or Ctrl-C. */
 
 const HOLD_OPTIONS: readonly VerbOption[] = [
   {
@@ -181,7 +179,7 @@ async function runHeld(
   return code
 }
 
-/** Maps any failure of the program to 'missing' (exit code 1), as 2 and 3 are `cassio`'s errors. */
+/** Maps any failure of the program to 'missing' (exit code 1). Codes 2 and 3 mean our errors. */
 export function outcomeOf(exitCode: number): VerbOutcome {
   return exitCode === 0 ? 'found' : 'missing'
 }

@@ -4,7 +4,7 @@ import type { TextOrBytes } from '../../shell/parse'
 import type { DeleteFoundRequest, VerbClient } from '../client'
 import type { Verb, VerbCall, VerbOption, VerbOutcome } from '../verb'
 
-/** The confirmation prompt counts at most this many keys. */
+/** The confirmation prompt shows a count of keys. Counting stops at this many. */
 const COUNT_MAX = 10_000
 
 const YES: VerbOption = Object.freeze({
@@ -18,8 +18,8 @@ const NOTES =
   'deleted.'
 
 /**
- * `delete-prefix` and `delete-all` are separate verbs. In a script, an unset variable gives an
- * empty prefix, and that must not delete everything.
+ * `delete-prefix` and `delete-all` are separate commands, because an empty prefix must not delete
+ * everything: in a script, it may come from an unset variable.
  */
 export const deletePrefix: Verb = {
   name: 'delete-prefix',

@@ -63,7 +63,7 @@ export const scan: Verb = {
   },
 }
 
-/** If a prefix that ends in * finds nothing, explains that it is not a Redis-style pattern. */
+/** If a prefix that ends in * finds nothing, tells the user that a prefix is not a pattern. */
 function noteOnPattern({ input, note }: VerbCall, count: number): void {
   const prefix = input.operands[0]
   if (count > 0 || typeof prefix !== 'string' || !prefix.endsWith('*')) return

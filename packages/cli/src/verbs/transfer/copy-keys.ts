@@ -83,11 +83,11 @@ export async function copyKeys(
   return { ...totals, elapsedMs: meter.elapsedMs, isSnapshot: notSnapshotBecause === undefined }
 }
 
-/** Returns a way to take a cut (a snapshot of the cluster), or a text that says why it cannot. */
+/** Returns the means to take a cut (a cluster snapshot), or the reason why none can be taken. */
 function cutterOf(client: CassioClient, { request, permissions }: ExportCall): Cutter {
   const { consistency = 'QUORUM', signal } = request
-  // A snapshot is always read at QUORUM. It could fail where a read at ONE succeeds, or miss data
-  // that only a read at ALL finds.
+  // A snapshot is always read at QUORUM, so it cannot honour another consistency level. It could
+  // fail where a read at ONE succeeds, or miss data that only a read at ALL finds.
   if (consistency !== 'QUORUM') return `that needs the level QUORUM, not ${consistency}`
   if (!permissions.has('backup')) return 'that needs the grant backup'
   if ((client.clusterMap().featureLevel ?? 0) < FeatureLevel.cuts) {
@@ -145,7 +145,7 @@ export async function openExport(
   return opened
 }
 
-/** Returns a target for a pipe, a device, or standard output ('-'). It cannot be resumed. */
+/** Returns a target for a pipe, a device or standard output ('-'), which allow no `--resume`. */
 export async function streamTarget(path: string, { printRaw }: VerbCall): Promise<ExportTarget> {
   if (path === '-') return { write: printRaw, finish: printRaw, suspend: async () => {} }
   const file = await open(path, 'w')

@@ -35,13 +35,13 @@ import { separatorOf } from './table-flags'
 /** The limits of Excel and LibreOffice. */
 const ROWS_MAX = 1_048_576
 const CELL_LENGTH_MAX = 32_767
-/** How much of a file to read to get an export's header line. */
+/** This much of an export file is read to get its header line. */
 const HEADER_BYTES = 128 * 1024
 
 /**
- * `cassio export [FILE] --format csv`. The CSV needs a column for every field of any value, so this
- * takes two passes. The first exports the keys to FILE.keys, and `--resume` can continue it. The
- * second converts that file to CSV.
+ * `cassio export [FILE] --format csv`. The CSV needs a column for each field that occurs in any
+ * value, so the export takes two passes. The first pass exports the keys to FILE.keys, and can be
+ * continued with `--resume`. The second pass converts that file to CSV.
  */
 export async function exportTable(
   path: string,
@@ -92,7 +92,7 @@ async function exportToStream(
   }
 }
 
-/** Copies the keys, unless an earlier run has already done that. */
+/** Exports the keys to `keysPath`, unless an earlier run has already done that. */
 async function copyKeysTo(
   keysPath: string,
   canResume: boolean,

@@ -146,7 +146,7 @@ async function destinationOf(
   throw invalid(`${path} exists`, 'To replace it, give its whole path with --output.')
 }
 
-/** Returns the stored name, or the key if that name is empty, hidden or contains a path. */
+/** Returns the stored name, or the key if the name is empty, begins with a dot or is a path. */
 function safeNameOf({ name, key }: FileInfo): string {
   const isPlain = name !== '' && basename(name) === name && !/^\.|\\/.test(name)
   return isPlain ? name : key

@@ -47,8 +47,8 @@ function checkFlags(input: VerbInput, path: string): void {
 
 /**
  * Refuses an import if --prefix is the key prefix of an SQL table and --key is one of the table's
- * primary key columns. The import removes the --key column from each value, so the table would skip
- * every imported row.
+ * primary key columns. The import removes the --key column from each value. The values would then
+ * not be valid rows, and the table would skip them all.
  * @throws CassioError CASSIO_INVALID
  */
 async function refuseRowsAsKeys({ input, client }: VerbCall, prefix: string): Promise<void> {
@@ -147,8 +147,8 @@ class ImportJob {
     const records = source.records()
     const scope = () => prefixed(source.scope(), prefix)
     let mustCheck = input.flag('extra')
-    // --extra must be allowed to read all keys with the source's prefix (its scope). That prefix is
-    // known only once the source has read its header.
+    // With --extra, the user needs the right to read all keys in the source's scope (its key
+    // prefix). The scope is known only once the source has read its header.
     const checkScope = async () => {
       if (mustCheck) await requireKeys(call, 'read', scope(), '--extra')
       mustCheck = false
@@ -211,7 +211,7 @@ class ImportJob {
     return { [isDry ? 'read' : 'imported']: keys, ...others, elapsedMs, remarks }
   }
 
-  /** Reports rows with the same key, as this is often the only sign of a wrong --key column. */
+  /** Reports rows that repeat an earlier key. This is often the only sign of a wrong --key. */
   private repeatedRemark({ keys, skipped, repeated, firstRepeated }: ImportResult): string[] {
     if (repeated === 0) return []
     const rows = keys + skipped + repeated
@@ -234,7 +234,7 @@ function count(number: number, what?: string): string {
   return what === undefined ? text : `${text} ${what}${number === 1 ? '' : 's'}`
 }
 
-/** Adds to an error how much was imported, and how to continue. */
+/** Extends an error with the number of keys imported, and advice on how to continue. */
 function explainPartial(
   { cause, imported }: PartialImportError,
   state: CheckpointFile | undefined,

@@ -43,7 +43,7 @@ function* page(
   let bytes = 0
   let last: Entry | undefined
   let next: Buffer | undefined
-  // One more member shows where the next page begins.
+  // Read one extra member, which shows where the next page begins.
   const to = Math.min(source.count, from + Math.max(1, limits.count) + 1)
   yield* reader.visitSpan({ from, to }, (entries) => {
     for (const entry of entries) {

@@ -8,11 +8,11 @@ import type { OrderReader } from './order-reader'
 
 /** Up to this many picks are made in one go by `pickCounted`, which takes a few milliseconds. */
 const AT_ONCE_MAX = 8_192
-/** The scan pauses after reading this many members, or after considering `STEP_INDEXES`. */
+/** `pickMembers` pauses after reading this many members, or considering `STEP_INDEXES` indexes. */
 const STEP_MEMBERS = 512
 const STEP_INDEXES = 65_536
 
-/** Picks members by their indexes, so each has exactly the same chance. */
+/** Picks random members by their indexes, so that each member has exactly the same chance. */
 export function* pickMembers(
   reader: OrderReader,
   count: number,

@@ -4,7 +4,7 @@ import { numeric, Table } from '../../parts/table'
 import { usePoll } from '../../parts/use-poll'
 
 const EVERY_MS = 5_000
-/** How many keys are shown. Further ones are hardly hotter than the rest. */
+/** How many keys are shown. Keys that rank lower are hardly hotter than ordinary keys. */
 const KEYS_MAX = 10
 
 /** Answer of `GET /v1/hot-keys`: rates per second over the last minute. */

@@ -41,7 +41,7 @@ export function Repair({ status }: { readonly status: NodeStatus }) {
   )
 }
 
-/** Formats the longest time for which a partition that the node repairs has not been compared. */
+/** Formats the age of the oldest replica comparison among the partitions that a node repairs. */
 function sinceComparison(unverifiedMs: number | undefined): string {
   if (unverifiedMs === undefined) return NONE
   return unverifiedMs < 0 ? 'not all compared yet' : `${formatSpan(unverifiedMs)} ago`

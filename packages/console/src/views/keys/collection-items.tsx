@@ -16,7 +16,7 @@ import { RemoveItemDialog } from './remove-item-dialog'
 interface CollectionItemsProps {
   readonly name: KeyName
   readonly collection: Collection
-  /** The collection's version. The page of items is read again when it changes. */
+  /** The collection's version. The page of items is read again when the version changes. */
   readonly etag: string
   readonly mayWrite: boolean
   /** @param said What has changed, as a sentence. */
@@ -93,7 +93,7 @@ export function CollectionItems(props: CollectionItemsProps) {
   const close = () => setDialog(undefined)
   const finish = (verb: string) => {
     close()
-    // The new element may lie before this page, which would shift its indexes.
+    // Return to the first page, because the new element may have shifted this page's indexes.
     if (verb === 'added' && type === 'list') setStarts(FIRST)
     again()
     onChange(`The ${words.item} is ${verb}.`)

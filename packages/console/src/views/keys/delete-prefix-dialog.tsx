@@ -20,7 +20,7 @@ interface DeletePrefixDialogProps {
   readonly onClose: () => void
 }
 
-/** Counts the keys of a filter, and then offers to delete them. Closing it stops the work. */
+/** Counts the keys of a filter, then offers to delete them. Closing the dialog stops the work. */
 export function DeletePrefixDialog({ filter, typeName, onClose }: DeletePrefixDialogProps) {
   const { keyspace, prefix, except } = filter
   const [isConfirmed, setConfirmed] = useState(false)

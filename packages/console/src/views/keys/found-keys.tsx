@@ -17,7 +17,7 @@ interface FoundKeysProps {
   readonly onFolder: (prefix: KeyName) => void
 }
 
-/** Lists the keys and folders that match a filter. The keys of SQL and services are only linked. */
+/** Lists the keys and folders that match a filter, with links to the keys of SQL and services. */
 export function FoundKeys(props: FoundKeysProps) {
   const { filter, layout, permits, round, selected, onSelect, onFolder } = props
   const { keyspace, prefix, type, except } = filter

@@ -18,7 +18,7 @@ interface ItemEditorProps {
   /** The key of the collection. */
   readonly name: KeyName
   readonly type: CollectionType
-  /** Absent for a new item. */
+  /** The item to show or edit. Absent for a new item. */
   readonly item?: Item | undefined
   readonly mayWrite: boolean
   readonly onDone: () => void
@@ -40,7 +40,7 @@ export function ItemEditor({ name: key, type, item, mayWrite, onDone, onCancel }
     () =>
       item?.fields?.map(([one, other]) => [draftOf(one), draftOf(other)] as const) ?? [NEW_FIELD],
   )
-  const [seen, setSeen] = useState(item)
+  const [seenItem, setSeen] = useState(item)
   const [problem, setProblem] = useState<Problem>()
   const [isBusy, setBusy] = useState(false)
 
@@ -56,23 +56,23 @@ export function ItemEditor({ name: key, type, item, mayWrite, onDone, onCancel }
         value: type === 'sortedSet' ? value.text.trim() : wordOf(value),
         fields: fields.map(([one, other]) => [wordOf(one), wordOf(other)]),
       }
-      const isAdded = seen === undefined || type === 'stream'
-      const commands = isAdded ? commandsToAdd(type, next) : commandsToChange(type, seen, next)
+      const isAdded = seenItem === undefined || type === 'stream'
+      const commands = isAdded ? commandsToAdd(type, next) : commandsToChange(type, seenItem, next)
       await changeItems(keyspace, key, commands)
       onDone()
     } catch (error) {
-      const given = problemOf(error)
-      setProblem(isConflict(given) ? await explainConflict().catch(problemOf) : given)
+      const failure = problemOf(error)
+      setProblem(isConflict(failure) ? await explainConflict().catch(problemOf) : failure)
       setBusy(false)
     }
   }
   const explainConflict = async (): Promise<Problem> => {
     const conflict = (what: string, advice?: string) =>
       new Problem(409, `${what}; nothing was written`, advice)
-    if (seen === undefined) return conflict(`this ${words.item} exists already`)
+    if (seenItem === undefined) return conflict(`this ${words.item} exists already`)
     if (type === 'set') return conflict('the old member is gone, or the new one exists already')
     if (type === 'list') return conflict('this index has another element now')
-    const [present] = (await findItem(keyspace, key, seen.name)).items
+    const [present] = (await findItem(keyspace, key, seenItem.name)).items
     setSeen(present === undefined ? undefined : itemOf(type, present, 0))
     return present === undefined
       ? conflict(`this ${words.item} was removed since you opened it`, 'Save again to add it.')
@@ -139,8 +139,11 @@ export function ItemEditor({ name: key, type, item, mayWrite, onDone, onCancel }
         </div>
       )}
       {problem !== undefined && <ProblemNote problem={problem} />}
-      {seen !== item && seen !== undefined && (
-        <WordField label={`Current ${words.value!.toLowerCase()}`} draft={draftOf(seen.value)} />
+      {seenItem !== item && seenItem !== undefined && (
+        <WordField
+          label={`Current ${words.value!.toLowerCase()}`}
+          draft={draftOf(seenItem.value)}
+        />
       )}
       <div class="buttons">
         {isEditable && (

@@ -13,7 +13,7 @@ import { covers, type Permits } from '../../permits'
 interface KeyEditorProps {
   /** The name of the key to edit. Absent for a new key. */
   readonly name?: KeyName
-  /** The user's permits, for a new key only. Without read access, the write is unconditional. */
+  /** Set only for a new key. A user who may not read the key overwrites any value that it has. */
   readonly permits?: Permits
   /** The version that is edited. */
   readonly value?: KeyValue

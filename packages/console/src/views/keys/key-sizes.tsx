@@ -13,7 +13,7 @@ const ROWS_SHOWN = 50
 
 interface KeySizesProps {
   readonly filter: KeyFilter
-  /** The keys are measured again when this changes. */
+  /** A counter of reloads. The keys are measured again whenever it changes. */
   readonly round: number
   readonly onSelect: (key: KeyName) => void
   readonly onFolder: (prefix: KeyName) => void

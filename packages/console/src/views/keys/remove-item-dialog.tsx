@@ -35,8 +35,8 @@ export function RemoveItemDialog(props: RemoveItemDialogProps) {
       const failure = problemOf(error)
       const changed = `this ${noun} has changed, moved or gone since you saw it; nothing was removed`
       setProblem(isConflict(failure) ? new Problem(409, changed) : failure)
-      // Allow no retry if the item may be gone: the retry could remove an equal one at its
-      // index.
+      // Stay busy if the removal may have succeeded: a retry could remove an equal item that has
+      // moved to the same index.
       setBusy(failure.mayBeApplied)
     }
   }

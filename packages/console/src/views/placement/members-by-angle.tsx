@@ -8,7 +8,7 @@ interface MembersByAngleProps {
   readonly onLight: (id: string | undefined) => void
 }
 
-/** Lists the members by their angle from a partition: the content of `StarChart` as a table. */
+/** Lists the members of `StarChart`, by the angle from the partition to their nearest vector. */
 export function MembersByAngle({ neighbours, lit, onLight }: MembersByAngleProps) {
   const replicas = neighbours.filter(({ isReplica }) => isReplica).length
   const areNearest = neighbours.slice(0, replicas).every(({ isReplica }) => isReplica)

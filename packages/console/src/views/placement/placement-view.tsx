@@ -41,7 +41,7 @@ export function PlacementView({ permits, keyspaces, selected, onSelect }: Placem
   )
   const { again } = placement
   const epoch = found.answer?.where.epoch
-  // Reads the vectors again if the cluster map has changed since they were read.
+  // Fetch `placement` again if it and `found` come from different versions of the cluster map.
   useEffect(() => {
     if (epoch !== undefined && placement.answer !== undefined && epoch !== placement.answer.epoch) {
       again()

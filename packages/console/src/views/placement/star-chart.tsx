@@ -20,7 +20,7 @@ interface StarChartProps {
 
 const RINGS = [30, 60, 90] as const
 
-/** Draws the vectors within 90° of the partition of `centre`. `MembersByAngle` is its table. */
+/** Draws the vectors of nodes and keys that lie within 90° of the centre partition's vector. */
 export function StarChart(props: StarChartProps) {
   const { centre, members, neighbours, others, lit, onSelect } = props
   const { partitionVector, vector: keyVector } = centre.where

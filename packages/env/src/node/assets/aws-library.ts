@@ -26,7 +26,7 @@ interface AwsLibrary {
   }): AwsCredentialChain
 }
 
-/** The npm package of the server replaces this module: see `scripts/packages/modules.js`. */
+/** In the npm package of the server, `scripts/packages/modules.js` replaces this module. */
 export function loadAwsLibrary(): AwsLibrary {
   return typeof AWS_CHAIN_FILE === 'string'
     ? (loadBuiltIn(join(__dirname, AWS_CHAIN_FILE)) as unknown as AwsLibrary)

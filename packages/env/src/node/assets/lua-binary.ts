@@ -6,7 +6,7 @@ import { readBuiltInBytes } from './built-in'
 /** Defined by the bundler: the path of the interpreter's file relative to the bundle. */
 declare const LUA_FILE: string | undefined
 
-/** Reads the Lua 5.1 interpreter as WebAssembly. It is not cached. */
+/** Reads the Lua 5.1 interpreter as WebAssembly. Each call reads the file again. */
 export function readLuaBinary(): Uint8Array<ArrayBuffer> {
   noteScripts()
   return typeof LUA_FILE === 'string'

@@ -9,7 +9,7 @@ import { systemCode } from '../../system-error'
 import { IS_WINDOWS } from '../platform'
 
 const HELD_CODES: readonly unknown[] = ['EPERM', 'EBUSY', 'EACCES']
-/** A real lack of permission has the same codes, so these retries delay that error by 2.5 s. */
+/** The pauses between retries. They also delay a real permission error, by 2.5 s in all. */
 const PAUSES_MS: readonly number[] = [10, 20, 40, 80, 160, 320, 640, 1_280]
 
 /** The options of `rm` for deleting a folder. On Windows, `rm` then retries for 2.8 s. */

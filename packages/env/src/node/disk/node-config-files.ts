@@ -14,8 +14,8 @@ import type { ConfigFiles, FileAccess, FileFacts } from '../../ports/config-file
 import { IS_WINDOWS } from '../platform'
 
 /**
- * A shell script that restores the file $1 from the backup $2 if its parent process dies, which it
- * notices when stdin closes without a line. If $3 is set, it copies the backup in place.
+ * A shell script that waits for its parent process to die (stdin closes without a line), and then
+ * restores the file $1 from the backup $2. If $3 is set, the backup is copied rather than moved.
  */
 const AT_DEATH = `trap '' HUP INT TERM PIPE; echo; read -r line ||
   if [ -z "$2" ]; then rm -f -- "$1"

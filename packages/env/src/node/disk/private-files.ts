@@ -9,9 +9,9 @@ export const PRIVATE_FILE = 0o600
 export const PRIVATE_DIRECTORY = 0o700
 
 /**
- * Creates a directory and its missing parents, one at a time. The `recursive` option of Node.js
- * never returns where the system reports a path as missing although its parent exists, as /proc
- * does.
+ * Creates a directory and its missing parents, one at a time. Node.js's `recursive` option is
+ * avoided: it hangs if the file system reports a path as missing although its parent exists, as
+ * /proc does.
  * @returns the first directory that was created; undefined if all existed.
  */
 export function makePrivateDirectory(path: string): string | undefined {

@@ -8,6 +8,6 @@ export async function isFileAt(file: FileHandle, path: string): Promise<boolean>
     file.stat({ bigint: true }),
     stat(path, { bigint: true }).catch(() => undefined),
   ])
-  // On Windows the two calls may report different devices: under Wine, and before libuv 1.51.
+  // Ignore `dev` on Windows: under Wine, and before libuv 1.51, the two calls may disagree on it.
   return own.ino === there?.ino && (IS_WINDOWS || own.dev === there.dev)
 }

@@ -2,8 +2,8 @@ import type { DiskFile } from '../../ports/disk'
 import { NodeDisk } from './node-disk'
 
 /**
- * A disk for data that is deleted when its program ends, so that a power cut cannot matter. It
- * skips all syncs, because on macOS each sync flushes the whole drive's cache.
+ * A disk that skips all syncs, because on macOS each sync flushes the whole drive's cache. It is
+ * for data that is deleted when the program ends, and so need not survive a power cut.
  */
 export class UnsyncedDisk extends NodeDisk {
   override async open(path: string, mode: 'read' | 'append' | 'create'): Promise<DiskFile> {

@@ -13,10 +13,10 @@ import { hostname } from 'node:os'
 import { bootId, pidExists, startOf } from '../process/proc-files'
 
 export interface Claim {
-  /** 0 if the text is incomplete, because of a power cut or because it is being written. */
+  /** 0 if the line is incomplete, because of a power cut or because it is still being written. */
   readonly pid: number
   readonly start: string
-  /** The remaining fields are undefined in claims of earlier releases. */
+  /** `id`, `pidScope` and `host` are undefined in claims of earlier releases. */
   readonly id: string | undefined
   readonly pidScope: string | undefined
   readonly host: string | undefined
@@ -52,8 +52,8 @@ export function runsHere(claim: Claim): boolean {
 }
 
 /**
- * Identifies the group of processes that can look each other up by pid. They share a boot and a pid
- * namespace. On systems without /proc, they share a host name.
+ * Identifies the group of processes that can look each other up by pid. They have the same boot id
+ * and pid namespace. On systems without /proc, they have the same host name.
  */
 async function ownPidScope(): Promise<string> {
   try {

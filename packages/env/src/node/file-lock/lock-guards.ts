@@ -14,8 +14,9 @@ interface HeldLock {
 export type SharedLock = Omit<HeldLock, 'guard'>
 
 /**
- * Tracks those locks of a disk that a paused process can lose. A lock's guard is checked around
- * each change of a file under the lock's directory, so no user of the disk can forget the check.
+ * Tracks a disk's locks that the process can lose while it is paused. Each has a guard: a function
+ * that throws if the lock may be lost. The guard is called before and after each change of a file
+ * under the lock's directory, so no user of the disk can forget the check.
  */
 export class LockGuards {
   private held = new Set<HeldLock>()
@@ -52,12 +53,12 @@ export class LockGuards {
   }
 }
 
-/** Makes a change of files only while the lock is held, and fails if it was lost meanwhile. */
+/** Runs `change` only if the lock is held, and fails afterwards if the lock was lost meanwhile. */
 export function guarded(guard: Guard, change: () => Promise<void>): Promise<void> {
-  return guard === undefined ? change() : between(guard, change)
+  return guard === undefined ? change() : checkAround(guard, change)
 }
 
-async function between(guard: () => void, change: () => Promise<void>): Promise<void> {
+async function checkAround(guard: () => void, change: () => Promise<void>): Promise<void> {
   guard()
   await change()
   guard()

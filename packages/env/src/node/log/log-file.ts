@@ -12,16 +12,16 @@ import { makePrivateDirectory, PRIVATE_FILE } from '../disk/private-files'
 
 export interface LogBounds {
   readonly bytesMax: number
-  /** How many older parts to keep, as PATH.1 (the newest), PATH.2 and so on. */
+  /** How many rotated files to keep, as PATH.1 (the newest), PATH.2 and so on. */
   readonly partsMax: number
 }
 
 export const LOG_BOUNDS: LogBounds = Object.freeze({ bytesMax: 8 * 1024 * 1024, partsMax: 3 })
 
 /**
- * A log file of limited size, written synchronously. Rotation copies the file and then empties it,
- * instead of renaming it. When the process crashes, Node.js writes the reason through a descriptor
- * of its own, which would still point to a renamed file.
+ * A log file of limited size, written synchronously. Rotation copies the file and then empties it.
+ * Renaming would not work: Node.js reports a crash through a descriptor of its own, which would
+ * still point to the renamed file.
  *
  * A line that cannot be written, for example because the disk is full, is lost without an error.
  */

@@ -16,7 +16,7 @@ export interface LoggerOptions {
    * gets the lines. Default 'stderr'.
    */
   readonly destination?: string | LineOutput
-  /** Converts a line of JSON to what is written, for output that people read. */
+  /** Converts each line of JSON to the text that is written, for output that people read. */
   readonly render?: (json: string) => string
 }
 

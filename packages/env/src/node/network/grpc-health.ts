@@ -2,8 +2,8 @@ import { connect, type IncomingHttpHeaders } from 'node:http2'
 import type { GrpcProbe, ProbeResult } from '../../ports/probes'
 
 /**
- * A client for gRPC's health protocol. Its only call has one field in each direction, so encoding
- * it by hand is simpler than loading libraries for gRPC and Protocol Buffers.
+ * A client for gRPC's health protocol. The request and the response have one field each, so
+ * encoding them by hand is simpler than loading libraries for gRPC and Protocol Buffers.
  */
 
 const STATUSES = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN']

@@ -2,7 +2,7 @@ import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node
 import type { Socket } from 'node:net'
 import type { HttpClientRequest } from '../../ports/http-client'
 
-/** Shorter than the 5 s after which many servers close an idle connection. */
+/** How long an idle connection is kept. Many servers close theirs after 5 s. */
 const IDLE_MS = 4_000
 
 type Module = Pick<typeof import('node:http'), 'Agent' | 'request'>
@@ -24,7 +24,7 @@ interface TunnelOptions extends RequestOptions {
 export class HttpRoutes {
   private readonly agents = new Map<string, Agent>()
 
-  /** @param abandoned Aborts if the request is given up. That closes a tunnel not yet open. */
+  /** @param abandoned Aborts if the caller gives up. A pending CONNECT is then cancelled. */
   open(request: HttpClientRequest, abandoned: AbortSignal): ClientRequest {
     const { method, headers, ca, cert, key } = request
     const url = new URL(request.url)

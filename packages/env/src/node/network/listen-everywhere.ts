@@ -9,7 +9,7 @@ export type Lookup = typeof lookup
  * IPv6 addresses where IPv6 is off, or the addresses of another machine.
  */
 const NOT_HERE: readonly string[] = Object.freeze(['EADDRNOTAVAIL', 'EAFNOSUPPORT'])
-/** With port 0, the port that is free on the first address may be taken on the second. */
+/** Retries are for port 0: the port chosen on a host's first address may be taken on another. */
 const ATTEMPTS_MAX = 10
 
 /**

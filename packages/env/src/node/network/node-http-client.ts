@@ -5,7 +5,7 @@ import { HttpRoutes } from './http-routes'
 
 /** A body is written in parts of this size, and each part that is accepted counts as progress. */
 const PART_BYTES = 64 * 1024
-/** A server may ignore `Expect`, so the body follows after this time. curl waits as long. */
+/** How long to wait for `100 Continue` before the body is sent anyway. curl waits as long. */
 const CONTINUE_MS = 1_000
 
 export function nodeHttpClient(): HttpClient {
@@ -43,12 +43,12 @@ function exchange(
   const failWith = (code: string, text: string): void =>
     fail(Object.assign(new Error(text), { code }))
   const abort = (): void => fail(signal!.reason)
-  const limit = (ms: number, text: string) =>
+  const failAfter = (ms: number, text: string) =>
     ms === Infinity
       ? undefined
       : setTimeout(() => failWith('ETIMEDOUT', `${text} in ${Math.round(ms)} ms`), ms)
-  const timer = limit(timeoutMs, 'no complete answer')
-  let stall = limit(stallMs, 'no progress')
+  const timer = failAfter(timeoutMs, 'no complete answer')
+  let stall = failAfter(stallMs, 'no progress')
   const onProgress = (): void => void stall?.refresh()
   // All requests of a backup share one signal, and Node warns of a leak above ten listeners.
   if (signal !== undefined) setMaxListeners(Number.POSITIVE_INFINITY, signal)

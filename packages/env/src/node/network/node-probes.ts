@@ -12,12 +12,12 @@ import { within } from '../../sleep'
 import { NodeTimers } from '../node-timers'
 import { HAS_PROCESS_GROUPS, killWindowsTree } from '../process/process-tree'
 
-// The modules of Node.js are loaded when first needed, since most processes use none of this.
+// Node.js's modules are loaded when first needed, since most processes never use this file.
 
 /** How much of a health check's output is kept. Consul keeps the same amount. */
 const OUTPUT_BYTES_MAX = 4_096
 
-/** How long to wait for output that arrives after a command has exited. */
+/** How long to wait for further output after a command has exited. */
 const LAST_OUTPUT_MS = 100
 
 export function nodeProbes(): Probes {
@@ -136,7 +136,7 @@ async function run(
     const [code, name] = await once(child, leavesChildren ? 'exit' : 'close').finally(() =>
       signal.removeEventListener('abort', kill),
     )
-    // Processes that the command leaves running keep the pipes open.
+    // Limit the wait: processes that the command leaves running keep the pipes open.
     await within(new NodeTimers(), LAST_OUTPUT_MS, drained)
     return { code: code ?? 128 + constants.signals[name as NodeJS.Signals], output: output.text }
   } finally {
@@ -148,7 +148,7 @@ async function run(
 /**
  * Starts a process that relays a command's output to us, and discards it once we stop reading.
  * Without the relay, a server that the command leaves running would die of SIGPIPE when it prints
- * after this process has ended. Redirecting the output to a file would grow without a bound.
+ * after our process has ended. A file in place of the relay would grow without a bound.
  */
 async function startRelay(): Promise<{ readonly stdin: Writable; readonly stdout: Readable }> {
   const { spawn } = require('node:child_process') as typeof import('node:child_process')

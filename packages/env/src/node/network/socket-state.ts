@@ -6,7 +6,7 @@ import type { Connection } from '../../ports/network'
 
 /** How long a connection waits after its `end` for the peer to close, once all output is sent. */
 const lingerMs = 5_000
-/** How long it waits if output is still queued and the peer has stopped reading. */
+/** How long it waits after `end` if output is still queued and the peer has stopped reading. */
 const unreadMs = 60_000
 
 /** Fields of a socket's handle that `node:net` does not expose. */
@@ -22,7 +22,7 @@ function handleOf(socket: Socket): Partial<StreamHandle> {
 
 /** How many bytes the kernel has accepted so far. */
 export function sentBytesOf(socket: Socket): number {
-  // The handle counts a write as soon as the kernel has accepted a part of it.
+  // `bytesWritten` includes a whole write even if the kernel has accepted only a part of it.
   const { bytesWritten, writeQueueSize } = handleOf(socket)
   if (bytesWritten !== undefined && writeQueueSize !== undefined) {
     return bytesWritten - writeQueueSize

@@ -78,7 +78,7 @@ export class TcpNetwork implements Network {
     const socket = connect({
       ...options,
       onread: { buffer: received, callback: take },
-      // Passed on to the stream, although the type of `connect` does not have it.
+      // `connect` passes this option on to the stream, although its type does not declare it.
       ...{ writableHighWaterMark: drainHighWaterBytes },
     })
     const connection = new TcpConnection(socket, formatAddress(address))
@@ -110,8 +110,8 @@ class TcpListener implements Listener {
 
   close(): Promise<void> {
     this.closed ??= new Promise((resolve) => {
-      // The callback of `server.close` also waits for accepted connections, which stay open. The
-      // port itself is free as soon as the call returns.
+      // Do not wait for the callback of `server.close`: it waits for accepted connections, which
+      // stay open. The port itself is free as soon as the call returns.
       for (const server of this.servers) server.close()
       this.lines.close()
       setImmediate(resolve)

@@ -16,9 +16,8 @@ const ROOT = '/sys/fs/cgroup'
 const MEMORY_FILES: readonly string[] = ['memory.max', 'memory.high', 'memory.limit_in_bytes']
 
 /**
- * Returns the lowest limit on this process's memory. If that is a parent group's limit, its
- * `source` is 'machine', because other programs share it: for example all pods of a Kubernetes
- * node.
+ * Returns the lowest limit on this process's memory. A parent group's limit has the `source`
+ * 'machine', because other programs share that memory, for example all pods of a Kubernetes node.
  */
 export function findMemoryLimit(
   read: ReadText = readText,
@@ -55,7 +54,7 @@ function groupsOf(controller: string, read: ReadText): string[] {
     const [, controllers, path] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? []
     return path === undefined ? [] : [{ controllers: controllers!, path }]
   })
-  // If a system has both versions, a controller belongs to version 1 if that lists it.
+  // Prefer a version 1 entry that lists the controller. The version 2 entry lists none.
   const entry =
     entries.find(({ controllers }) => controllers.split(',').includes(controller)) ??
     entries.find(({ controllers }) => controllers === '')

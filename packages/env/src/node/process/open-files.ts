@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { IS_WINDOWS } from '../platform'
 
-/** How many descriptors to reserve for tables, logs and threads, up to half of all allowed. */
+/** Descriptors reserved for tables, logs and threads. At most half of the limit is reserved. */
 const OWN_FILES_MAX = 1_024
 
 /**
@@ -34,7 +34,7 @@ function askShell(): number | undefined {
   }
 }
 
-/** The limit may be the word 'unlimited'. */
+/** Parses a limit. Returns undefined for the word 'unlimited'. */
 function asNumber(limit: unknown): number | undefined {
   const number = Number(limit)
   return Number.isInteger(number) && number > 0 ? number : undefined

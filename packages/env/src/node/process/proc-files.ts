@@ -1,4 +1,4 @@
-/** Facts about processes. Those that come from /proc are undefined except on Linux. */
+/** Facts about processes. Facts that come from /proc are known only on Linux. */
 import { readFileSync } from 'node:fs'
 import { systemCode } from '../../system-error'
 

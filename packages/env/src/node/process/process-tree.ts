@@ -6,7 +6,7 @@ import { emitWarning } from './process-warning'
 /** Whether a `detached` child leads a process group, which one signal can reach as a whole. */
 export const HAS_PROCESS_GROUPS: boolean = !IS_WINDOWS
 
-/** Limits `taskkill`, which blocks the event loop and usually takes a fraction of a second. */
+/** The timeout of `taskkill`, which blocks the event loop, usually for a fraction of a second. */
 const TASKKILL_TIMEOUT_MS = 10_000
 
 /**

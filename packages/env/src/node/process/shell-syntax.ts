@@ -1,8 +1,8 @@
 import { IS_WINDOWS } from '../platform'
 
 /**
- * Formats the shell commands that our messages suggest. A parameter named `value` takes the result
- * of `variable` or `fileText`.
+ * Formats the shell commands that our messages suggest. Each `value` parameter below is a shell
+ * expression, as returned by the methods `variable` and `fileText`.
  */
 export interface ShellSyntax {
   /** Text that names the shell, to append to a heading such as 'for HTTP'. Empty for POSIX. */
@@ -13,7 +13,7 @@ export interface ShellSyntax {
   /** Returns an expression for a file's text, without its last line end. */
   fileText(path: string): string
   withVariable(name: string, value: string, command: string): string
-  /** Calls curl with a bearer token, which does not appear in the arguments of a process. */
+  /** Returns a curl command that keeps the bearer token out of the process's arguments. */
   curlWithToken(value: string, caPath: string, url: string): string
 }
 
@@ -33,9 +33,9 @@ export const WINDOWS_SHELL: ShellSyntax = {
   note: ', in PowerShell',
   word(text) {
     if (/^[\w./\\:+=-]+$/.test(text)) return text
-    // PowerShell would expand these between double quotes. cmd.exe knows no single quotes.
+    // PowerShell expands $ and ` in double quotes. Single quotes stop that, but fail in cmd.exe.
     if (/[$`]/.test(text)) return `'${text.replaceAll("'", "''")}'`
-    // Double trailing backslashes, or the program would read them as escaping the quote.
+    // Write trailing backslashes twice, or the program would read them as escaping the quote.
     return `"${text.replace(/\\+$/, '$&$&').replaceAll('"', '""')}"`
   },
   variable: (name) => `$env:${name}`,

@@ -3,8 +3,8 @@
  * time, pids are reused within seconds, and every signal kills. So the process listens on a pipe
  * with a random name, which the system removes when the process ends:
  *
- * - The process runs as long as its pipe exists.
- * - A write to the pipe asks it to stop. By default only its user and administrators may write.
+ * - The process counts as running as long as its pipe exists.
+ * - A write to the pipe requests a stop. By default only the owner and administrators may write.
  *
  * A new process needs a moment until it listens. Its parent covers that time with a second pipe.
  */
@@ -41,7 +41,7 @@ export function onStopRequest(stop: () => void): void {
 }
 
 export function stopPipeExists(pipe: string): boolean {
-  // Other errors mean that the process is busy, or belongs to another user.
+  // Errors other than ENOENT mean that the process is busy, or belongs to another user.
   return [pipe, pipe + PARENT_SUFFIX].some((name) => tryToWrite(name, '') !== 'ENOENT')
 }
 

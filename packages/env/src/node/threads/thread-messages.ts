@@ -7,11 +7,11 @@ import type { SharedLock } from '../file-lock/lock-guards'
 export interface ThreadData {
   readonly module: string
   readonly name: string
-  /** Shared memory: jobs up to this id are cancelled. A busy job can read it without yielding. */
+  /** Shared memory, so that a busy job can read it. Jobs up to the id in it are cancelled. */
   readonly cancelledId: Int32Array
 }
 
-/** The ids of a thread's jobs rise from 1. */
+/** Asks the thread to run a job. The ids of a thread's jobs rise from 1. */
 export interface ThreadRequest {
   readonly id: number
   readonly job: unknown

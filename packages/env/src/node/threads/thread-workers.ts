@@ -117,7 +117,7 @@ class ThreadRunner implements JobRunner {
 
   private receive(reply: ThreadReply): void {
     const { running } = this
-    // A message from a job that has already ended.
+    // Ignore a message from a job that has already ended.
     if (running?.id !== reply.id) return
     if (reply.type === 'progress') {
       running.onProgress?.(reply.message)

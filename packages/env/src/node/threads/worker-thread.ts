@@ -16,8 +16,8 @@ import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './th
 if (parentPort === null) throw new Error('worker-thread is only for threads of ThreadWorkers')
 const port = parentPort
 /**
- * At this nice level a thread gets about a third of a normal thread's processor time. With less,
- * memtable flushes would be too slow on a busy machine, and writes would wait for them.
+ * At this nice level a thread gets about a third of a normal thread's processor time. With less
+ * time, memtable flushes would be too slow on a busy machine, and writes would wait for them.
  */
 const NICE = 5
 const { module: path, name, cancelledId } = workerData as ThreadData
@@ -28,7 +28,7 @@ lowerPriority()
 const disk = new NodeDisk(silentLogger, false)
 const ports = { disk, clock: new NodeClock(), timers: new NodeTimers() }
 
-/** Lowers the priority of this thread, so that the event loop goes first. */
+/** Lowers the priority of this thread, so that the main thread goes first. */
 function lowerPriority(): void {
   // On other systems the call would affect the whole process.
   if (process.platform !== 'linux') return

@@ -2,13 +2,13 @@
  * Reads the ALPN protocols from a TLS ClientHello (RFC 8446, 4.1.2) before OpenSSL does. Pure.
  *
  * A Node.js server that offers ALPN protocols refuses a client that names only other protocols.
- * Redis clients and proxies may do that, so they must be given a server that offers none.
+ * Redis clients and proxies may name others, so they are given a server that offers no protocols.
  */
 
 const RECORD_HEAD_BYTES = 5
 const RECORD_BYTES_MAX = 16 * 1024
 const MAJOR_VERSION = 3
-/** The message's type and length, the version and the random bytes. */
+/** The fixed start of a ClientHello: its type and length, the version and the random bytes. */
 const FIXED_BYTES = 4 + 2 + 32
 const ALPN = 16
 
@@ -20,7 +20,7 @@ export function isPartOfRecord(bytes: Buffer): boolean {
   return length <= RECORD_BYTES_MAX && bytes.length < RECORD_HEAD_BYTES + length
 }
 
-/** The protocols that the first record names by ALPN. Empty if it cannot be read. */
+/** The ALPN protocols that the first record names. Empty if the record cannot be parsed. */
 export function protocolsIn(record: Buffer): string[] {
   let at = RECORD_HEAD_BYTES + FIXED_BYTES
   const readNumber = (width: number): number => {
@@ -33,7 +33,7 @@ export function protocolsIn(record: Buffer): string[] {
     return record.subarray(at - length, at)
   }
   try {
-    // The session id, the cipher suites and the compression methods.
+    // Skip the session id, the cipher suites and the compression methods.
     for (const width of [1, 2, 1]) readField(width)
     const extensionsEnd = readNumber(2) + at
     while (at < extensionsEnd && readNumber(2) !== ALPN) readField(2)

@@ -4,7 +4,7 @@ import { contentOf, objectId, Tag } from './der'
 
 const JAVA_KEYSTORE = /^(feedfeed|cececece)/
 const SIGNED_DATA = objectId('1.2.840.113549.1.7.2')
-/** PKCS #12 begins with the version 3, and keys with 0 or 1. */
+/** A PKCS #12 file begins with the version number 3. A private key begins with 0 or 1. */
 const VERSION_3 = Buffer.of(Tag.integer, 1, 3)
 
 /** Says what a file holds instead of PEM. @param text The result of `pemText(given)`. */

@@ -16,7 +16,7 @@ import { type TrustStore, usesOf } from './trust-store'
 /** Describes the certificate that the other side of a handshake has presented. */
 
 /**
- * Certificates beyond this chain length are ignored, which bounds the signature checks that an
+ * At most this many certificates of a chain are read, which bounds the signature checks that an
  * unknown caller can cause. Usual chains have up to four.
  */
 export const CHAIN_LENGTH_MAX = 10
@@ -48,7 +48,7 @@ class PresentedCertificate implements PeerCertificate {
   readonly fingerprint: string
   readonly commonName: string
   readonly problem: string | undefined
-  /** Caches the chain to a CA of `store`. It is found lazily, as that repeats OpenSSL's work. */
+  /** The chain to a CA of `store`. It is computed lazily, as that repeats OpenSSL's work. */
   private found: { readonly path: readonly X509Certificate[] | undefined } | undefined
 
   /** @param failure OpenSSL's error code; undefined if OpenSSL verified the certificate. */
@@ -88,7 +88,7 @@ class PresentedCertificate implements PeerCertificate {
     return path ? datesProblem(path.map(infoOf), Date.now()) : CERTIFICATE_PROBLEMS.unknownCa
   }
 
-  /** Explains OpenSSL's code, which names only the last error and not its certificate. */
+  /** Explains OpenSSL's error code, which does not say which certificate of the chain failed. */
   private explain(code: string): string {
     if (code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID') {
       const { expired, early } = CERTIFICATE_PROBLEMS
@@ -115,7 +115,7 @@ export function infoOf(certificate: X509Certificate): CertificateInfo {
   }
 }
 
-/** Empty unless there is exactly one common name. Avoids `subject`, whose text has escapes. */
+/** Empty unless there is exactly one common name. `certificate.subject` would have escapes. */
 function commonNameOf(certificate: X509Certificate): string {
   const name: unknown = certificate.toLegacyObject().subject?.CN
   return typeof name === 'string' ? name : ''

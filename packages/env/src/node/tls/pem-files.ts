@@ -2,7 +2,7 @@ import { readFile, stat } from 'node:fs/promises'
 import { IS_WINDOWS } from '../platform'
 import { pemText, readCertificateBlocks, readPrivateKey } from './pem'
 
-/** Four times the size of the largest CA bundles. */
+/** The size limit of a PEM file: four times the size of the largest CA bundles. */
 const FILE_BYTES_MAX = 1024 * 1024
 const READABLE_BY_ALL = 0o004
 const REASONS: Readonly<Record<string, string>> = {
@@ -35,7 +35,7 @@ export async function readKeyFile(path: string): Promise<string> {
 }
 
 async function readSmall(path: string): Promise<{ bytes: Buffer; mode: number }> {
-  // The error must not repeat `path` in this case, because it may be a private key.
+  // This error must not quote `path`, which may be the text of a private key.
   if (path.includes('-----BEGIN')) throw new Error('PEM was given instead of the path of a file')
   try {
     const stats = await stat(path)

@@ -6,7 +6,7 @@ import { type Issuer, NEVER_MS, newIssuer, writeCertificate } from './x509'
 /**
  * The CA that is derived from a secret. Its private key is scrypt(secret) as a P-256 key, and its
  * name and dates are fixed. So all copies of its certificate differ only in serial number and
- * signature, and each of them verifies what any holder of the secret has signed.
+ * signature, and any copy verifies what any holder of the secret has signed.
  *
  * Clients keep that certificate for years: nothing in this derivation may ever change.
  */

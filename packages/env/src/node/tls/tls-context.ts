@@ -9,7 +9,7 @@ import { chainOf, TrustStore } from './trust-store'
 /** Called once, when a handshake is done or has failed. */
 type OnHandshake = (secure: TLSSocket, failure?: Error) => void
 
-/** Loaded when first needed, since a process without TLS should not pay for it. */
+/** Loads `node:tls` when first needed, so that a process without TLS does not pay for it. */
 function nodeTls(): typeof import('node:tls') {
   return require('node:tls')
 }
@@ -46,7 +46,7 @@ export class NodeTlsContext implements TlsContext {
     this.chainText = chain.join('')
     const [first] = this.chain
     this.certificate = first && { validFromMs: first.validFromMs, validToMs: first.validToMs }
-    // Certificates outside the chain come last. They may be cross-signed CAs that others need.
+    // Certificates outside our chain are sent last. They may be cross-signed CAs that a peer needs.
     const sent: X509Certificate[] = own
       ? [...chainOf(own.certificate, own.others), ...own.others]
       : []
@@ -58,8 +58,8 @@ export class NodeTlsContext implements TlsContext {
         key: own.privateKey.export({ type: 'pkcs8', format: 'pem' }),
       }),
       minVersion: 'TLSv1.2',
-      // No session tickets: a resumed session counts as authorized without a certificate, and its
-      // name is not checked. No renegotiation: it could change the certificate after the login.
+      // No session tickets: a resumed session counts as authorized without a certificate, and the
+      // peer's name is not checked. No renegotiation: it could swap the certificate after a login.
       secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
     }
     try {

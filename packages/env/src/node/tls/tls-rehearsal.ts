@@ -5,7 +5,7 @@ import type { Rehearsal } from '../../ports/tls'
 import { channelOf } from './peer-certificate'
 import type { NodeTlsContext } from './tls-context'
 
-/** See `Tls.rehearse`. The handshake runs in memory, so OpenSSL applies all of its rules. */
+/** Implements `Tls.rehearse`: a trial handshake in memory, with all checks of OpenSSL. */
 export async function rehearse(server: NodeTlsContext, client: NodeTlsContext): Promise<Rehearsal> {
   const [near, far] = [pipeTo(() => far), pipeTo(() => near)] as [Duplex, Duplex]
   const dialled = client.connect(near as Socket, undefined)

@@ -69,7 +69,7 @@ export function newIssuer(commonName: string, publicKey: KeyObject, privateKey: 
   return { name: distinguishedName(commonName), keyId: keyIdOf(publicKey), privateKey }
 }
 
-/** The issuer for an existing CA. Verifiers compare its name and key id byte by byte. */
+/** The `Issuer` for an existing CA. Name and key id are copied: verifiers compare their bytes. */
 export function issuerOf(certificate: X509Certificate, privateKey: KeyObject): Issuer {
   const fields = childrenOf(childrenOf(certificate.raw)[0]!)
   const wrapped = fields.find((field) => field[0] === Tag.wrapper + 3)

@@ -5,15 +5,15 @@ import { runInNewContext } from 'node:vm'
 /** How often to check whether the process is idle. */
 const CHECK_EVERY_MS = 1_000
 /**
- * The process counts as idle if its event loop was busy for at most this share of the time. That
- * includes waiting for a processor on a busy machine.
+ * The process counts as idle if its event loop was busy for at most this share of the time. Time
+ * spent waiting for a processor counts as busy.
  */
 const ACTIVE_MAX = 0.2
 
 /**
  * Collects garbage once, after the first second in which the event loop had little to do. V8
  * collects only while a program allocates, so an idle process would keep its startup garbage. The
- * pause of about 20 ms then affects few requests.
+ * collection takes about 20 ms, which delays few requests at such a time.
  * @param collect Replaced in tests, like `checkEveryMs`.
  */
 export function collectWhenIdle(collect = collectGarbage, checkEveryMs = CHECK_EVERY_MS): void {
@@ -30,16 +30,16 @@ export function collectWhenIdle(collect = collectGarbage, checkEveryMs = CHECK_E
 }
 
 /**
- * Options for a collection that also returns to the system the memory that V8 keeps for new
- * objects. Node.js 20 ignores the options, and so frees little.
+ * Options for a collection that also gives the young generation's spare memory back to the
+ * operating system. Node.js 20 ignores the options, and so frees little.
  */
 const FULL_COLLECTION = { type: 'major', execution: 'sync', flavor: 'last-resort' }
 
 function collectGarbage(): void {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as (options?: typeof FULL_COLLECTION) => void
-  // V8 rejects bytecode that was compiled under other flags, and Node.js loads some of its modules
-  // later. So the flag is reset.
+  // Reset the flag: Node.js loads some of its modules later, and V8 would reject their cached
+  // bytecode under changed flags.
   setFlagsFromString('--no-expose-gc')
   collect()
   // The second collection runs in a later turn, because each one pauses the event loop.

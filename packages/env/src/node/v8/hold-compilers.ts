@@ -4,8 +4,8 @@ import { setFlagsFromString } from 'node:v8'
 const FILTERS = ['--turbo-filter', '--maglev-filter'] as const
 
 /**
- * Disables or enables V8's optimising compilers, in all threads of the process. V8 rejects cached
- * bytecode that was made under the other setting.
+ * Disables V8's optimising compilers in all threads of the process, or enables them if `isHeld` is
+ * false. V8 rejects cached bytecode that was made under the opposite setting.
  */
 export function holdCompilers(isHeld: boolean): void {
   for (const filter of FILTERS) setFlagsFromString(`${filter}=${isHeld ? '-*' : '*'}`)

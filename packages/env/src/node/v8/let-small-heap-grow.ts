@@ -2,7 +2,7 @@ import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8'
 
 /** A small heap may grow by this much between full collections. V8 itself never allows more. */
 const GROWING_PERCENT = 300
-/** `GROWING_PERCENT` applies up to this size of the old generation, so it costs 96 MiB at most. */
+/** A heap is small if its old generation is at most this large. Its growth costs up to 96 MiB. */
 const SMALL_BYTES_MAX = 32 * 1024 * 1024
 const CHECK_EVERY_MS = 1_000
 /** In a process with little memory, the heap and its buffers grow by only this much. */
@@ -18,16 +18,16 @@ export function keepHeapTight(): void {
 /**
  * Avoids full garbage collections that are caused only by short-lived buffers. V8 counts the bytes
  * of new buffers as growth of the old generation, and lets a small old generation grow by only
- * about 10 MiB. A node's heap is small, because its data lies outside it, so changes of a large
- * value would start several full collections a second. With a higher limit, the cheap collection of
- * young objects frees those buffers first.
+ * about 10 MiB. A node's heap is small, because the data is stored off-heap, so updates of a large
+ * value would start several full collections a second. If the heap may grow further, the cheap
+ * collection of young objects frees those buffers first.
  */
 export function letSmallHeapGrow(): void {
   let percent = 0
   const adjust = () => {
     const old = getHeapSpaceStatistics().filter(({ space_name }) => OLD_SPACES.has(space_name))
     const bytes = old.reduce((sum, { space_used_size }) => sum + space_used_size, 0)
-    // With 0, V8 chooses.
+    // 0 lets V8 choose the percentage.
     const usual = bytes <= SMALL_BYTES_MAX ? GROWING_PERCENT : 0
     const wanted = heap.isTight ? TIGHT_PERCENT : usual
     if (wanted !== percent) setFlagsFromString(`--heap-growing-percent=${wanted}`)

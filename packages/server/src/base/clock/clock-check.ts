@@ -6,9 +6,9 @@ export interface ClockProblem {
   /** The clock shows a time before this program was built, as after a boot without a battery. */
   readonly isUnset: boolean
   /**
-   * Milliseconds by which the clock is ahead of most others; negative if it is behind. If the clock
-   * was never set and no other node has reported yet, it is compared with the earliest time that
-   * can be right.
+   * Milliseconds by which this node's clock is ahead of most other clocks; negative if behind. If
+   * the clock was never set and no other node has reported yet, it is compared with the earliest
+   * time that can be right.
    */
   readonly aheadMs: number
   /** When the problem began, by the monotonic clock. */

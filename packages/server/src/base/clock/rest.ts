@@ -6,9 +6,10 @@ const LOCAL_REST_AFTER_MS = 5_000
 const NEVER_MS = 2 ** 31
 
 /**
- * Returns how long a node may be idle before it stops reserving stamp time on disk; undefined means
- * never. A node that listens only on loopback most likely runs on a laptop, whose disk should rest
- * while nothing is written. A server keeps reserving, so that no write has to wait for a sync.
+ * A node may issue stamps only up to a time that it has reserved on disk. Returns how long a node
+ * may be idle before it stops renewing that reservation; undefined means never. A node that listens
+ * only on loopback most likely runs on a laptop, whose disk should rest while nothing is written. A
+ * server keeps reserving, so that no write has to wait for a sync.
  */
 export function restAfterMs(
   { listen }: { readonly listen: string },

@@ -12,9 +12,9 @@ export interface Due {
 }
 
 /**
- * Many deadlines on one timer, in a binary heap. Most work ends long before its deadline, so the
- * timer is not set again when work is removed. It then fires in vain, and is set for the earliest
- * deadline that is left.
+ * Serves many deadlines with one timer and a binary heap. Most work ends long before its deadline,
+ * so the timer is not reset when work is removed. The timer may thus fire with nothing due, and is
+ * then set for the earliest deadline that is left.
  */
 export class Deadlines {
   private readonly heap: Due[] = []
@@ -78,7 +78,7 @@ export class Deadlines {
     if (heap.length > 0 && heap[0]!.dueMs < this.timerMs) this.arm(heap[0]!.dueMs)
   }
 
-  /** Moves the gap at `from` up until the work fits, and puts the work there. */
+  /** Moves the empty slot at index `from` up the heap until `work` fits, and puts it there. */
   private siftUp(work: Due, from: number): void {
     let index = from
     while (index > 0) {
@@ -90,7 +90,7 @@ export class Deadlines {
     this.put(work, index)
   }
 
-  /** Moves the gap at `from` down until the work fits. @returns the gap's index. */
+  /** Moves the empty slot at index `from` down until `work` fits. @returns the slot's index. */
   private siftDown(work: Due, from: number): number {
     const { heap } = this
     for (let index = from; ; ) {

@@ -1,6 +1,6 @@
 import { type FilesSetting, LOCAL_FILES, parseDuration } from '@cassiopeia/protocol'
 
-/** A deleted file's objects are kept this long, as backups may still refer to them. */
+/** A deleted file's objects stay in the bucket this long, as backups may still refer to them. */
 const KEEP_DEFAULT = '30d'
 
 interface FilesOptions {
@@ -8,7 +8,7 @@ interface FilesOptions {
   readonly filesKeep?: unknown
 }
 
-/** Returns where the options say to store files. They must have passed `filesViolations`. */
+/** Returns where files are stored. The options must have passed `filesViolations`. */
 export function filesSettingOf({ files, filesKeep }: FilesOptions): FilesSetting | undefined {
   if (typeof files !== 'string') return undefined
   return { address: addressOf(files), keepMs: parseDuration(String(filesKeep ?? KEEP_DEFAULT)) }

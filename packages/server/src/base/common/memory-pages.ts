@@ -5,7 +5,7 @@ const FREE_BYTES_MAX = 8 * 1024 * 1024
 
 /** A piece of memory, kept for as long as its content is needed. */
 export class MemoryPage {
-  /** How many users need its content, plus 1 while more is being written to it. */
+  /** The number of users that need the content, plus 1 while the page is being filled. */
   private users = 1
 
   constructor(
@@ -32,12 +32,12 @@ export class MemoryPage {
 
 /**
  * A pool of pages for cells and answers that are needed for a while. The pages are reused, because
- * allocating and garbage-collecting buffers costs more than all other work on them. Pure.
+ * allocating and garbage-collecting buffers costs more than all other work on those buffers. Pure.
  */
 export class MemoryPages {
   /** The page that holds the latest reservation. The next call of `reserve` may change it. */
   page: MemoryPage
-  /** The offset of the next reservation, unless that needs another page. */
+  /** The offset in `page` of the next reservation, if that reservation still fits. */
   at = 0
   /** Free pages, by size. */
   private readonly free = new Map<number, MemoryPage[]>()
@@ -59,8 +59,8 @@ export class MemoryPages {
   }
 
   /**
-   * Makes the next reservation reuse the page from its start if no user needs it. That memory is
-   * still in the processor's cache.
+   * If no user needs the current page, makes the next reservation begin at the page's start. That
+   * memory is still in the processor's cache.
    */
   rewind(): void {
     if (this.page.isUnused) this.at = 0

@@ -1,8 +1,8 @@
 import type { Random } from '@cassiopeia/env'
 
 /**
- * Chooses a few items at a time, in a random order, and each item once before any is chosen again.
- * Independent draws would leave some items out for a long time.
+ * Chooses a few items at a time, in a random order. Every item is chosen once before any item is
+ * chosen again. Independent draws would leave some items out for a long time.
  */
 export class Rotation<Item> {
   private rest: Item[] = []

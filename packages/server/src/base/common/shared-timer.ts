@@ -1,9 +1,8 @@
 import type { Timer, Timers } from '@cassiopeia/env'
 
 export interface RegularWork {
-  /** The time between two runs. */
   intervalMs(): number
-  /** A run may come this much late. */
+  /** A run may be delayed by this long, so that it can share a wake-up with other work. */
   readonly toleranceMs: number
   /** @param lateMs How late the timer fired, because the event loop was busy. */
   run(lateMs: number): void
@@ -28,7 +27,7 @@ export class SharedTimer {
     private readonly nowMs: () => number,
   ) {}
 
-  /** The first run comes after one interval. @returns a timer that ends the work. */
+  /** Adds work, which first runs after one interval. @returns a handle to cancel the work. */
   add(work: RegularWork): Timer {
     const job: Job = {
       intervalMs: () => work.intervalMs(),

@@ -9,7 +9,7 @@ export interface TlsSettings {
   readonly tlsNames: readonly string[] | undefined
 }
 
-/** Each secret in `secretsAlso` adds a proof to the handshake, whose size is limited. */
+/** The handshake's size is limited, and each extra secret (`secretsAlso`) adds a proof to it. */
 const SECRETS_ALSO_MAX = 8
 
 /** Whether the options ask for TLS explicitly. The node then cannot run without it. */

@@ -4,7 +4,7 @@ export interface TraceOptions {
   readonly endpoint: string
   /** Headers of each request to the endpoint, such as `authorization`. They are never shown. */
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** Attributes of this node. Default for `service.name`: 'cassiopeia'. */
+  /** OpenTelemetry resource attributes of this node. Default `service.name`: 'cassiopeia'. */
   readonly resource?: Readonly<Record<string, string>> | undefined
   /** Compresses the requests. Default: 'none'. */
   readonly compression?: 'gzip' | 'none' | undefined
@@ -26,7 +26,7 @@ const NAMES = ['endpoint', 'headers', 'resource', 'compression', 'timeoutMs', ..
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/
 const HEADER_VALUE = /^[\t\x20-\x7e]*$/
 
-/** Returns the mistakes in the option `traces`. They quote nothing that may be a secret. */
+/** Returns the mistakes in the option `traces`. No message quotes a possible secret. */
 export function traceViolations(given: unknown): string[] {
   if (typeof given !== 'object' || given === null) return []
   const { endpoint, headers = {}, resource = {} } = given as TraceOptions

@@ -15,8 +15,8 @@ export interface FrequentKey {
 
 /**
  * Finds the most frequent keys in bounded memory: it counts at most `size` keys. A key that gets
- * more than 1/`size` of all requests is certainly among them. The data is in arrays, because most
- * keys stay only for a short time. Pure.
+ * more than 1/`size` of all requests is certainly among them. The data is in preallocated arrays,
+ * because most keys are soon replaced by other keys. Pure.
  *
  * @see Metwally, Agrawal and El Abbadi, "Efficient Computation of Frequent and Top-k Elements in
  * Data Streams", ICDT 2005: Space-Saving.

@@ -11,22 +11,22 @@ import { FrequentKeys } from './frequent-keys'
 const SIZE = 128
 /** Keys with a smaller share of all requests are not reported. */
 const SHARE_LEAST = 0.01
-/** Reports cover one to two times this period. */
+/** A report covers the recent past: at least this long, and at most twice this long. */
 const SPAN_MS = 30_000
 /** On average, one request in this many is sampled. */
 const GAP_MEAN = 128.5
-/** Keys with fewer samples may be there by chance. */
+/** Keys with fewer samples are not reported, as they may have been sampled by chance. */
 const SAMPLES_LEAST = 4
 
-/** The keys that this node gets the most requests for, estimated from one request in 128. */
+/** Finds the keys for which this node gets the most requests, by sampling 1 request in 128. */
 export class HotKeys {
   private recent = new FrequentKeys(SIZE)
   private before = new FrequentKeys(SIZE)
   private recentSinceMs: number
   private beforeSinceMs: number
   /**
-   * The samples since the start, by keyspace number. A keyspace that reuses a number has another
-   * id, and its count begins anew.
+   * The number of samples since the node started, by keyspace number. A new keyspace may reuse an
+   * old one's number, but gets a new id. The count then begins anew.
    */
   private readonly byKeyspace: ({ id: number; samples: number } | undefined)[] = []
   private left = 1
@@ -38,8 +38,8 @@ export class HotKeys {
   }
 
   /**
-   * Whether to sample the next request. The gaps vary, because requests often come in a regular
-   * pattern. A fixed sequence of numbers is enough for that.
+   * Whether to sample the next request. The gaps between samples vary, because requests often come
+   * in a regular pattern. A pseudo-random sequence with a fixed seed varies them enough.
    */
   isDue(): boolean {
     this.left -= 1

@@ -3,12 +3,12 @@ import type { RequestTimes, Verb } from './request-times'
 import { percentileMs, TIME_BUCKETS } from './time-buckets'
 
 const EVERY_MS = 2_000
-/** How many copies of the counts are kept. One is taken every `EVERY_MS`: ten seconds in all. */
+/** The request histogram is copied every `EVERY_MS`. This many copies are kept: ten seconds. */
 const KEPT = 5
 
 /** How long requests of the given kinds (`verbs`) have taken in the last ten seconds. */
 export class RecentTimes {
-  /** Earlier copies of the request counts by time bucket, the oldest first. */
+  /** Earlier copies of the histogram of request durations, the oldest first. */
   private readonly earlier: Float64Array[] = [new Float64Array(TIME_BUCKETS)]
   private takenMs = Number.NEGATIVE_INFINITY
   private changes = 0
@@ -22,7 +22,7 @@ export class RecentTimes {
   tick(nowMs: number): void {
     if (nowMs < this.takenMs + EVERY_MS) return
     this.takenMs = nowMs
-    // The array that is dropped is used again.
+    // Reuse the array of the oldest copy, which is dropped now.
     const sums =
       this.earlier.length === KEPT ? this.earlier.shift()! : new Float64Array(TIME_BUCKETS)
     const { changes } = this.times

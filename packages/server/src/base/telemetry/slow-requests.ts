@@ -25,7 +25,7 @@ export class SlowRequests {
   private kept: SlowRequest[] = []
   private nextId = 0
 
-  /** @param limitMs 0: no request is slow. */
+  /** @param limitMs If 0, no request counts as slow. */
   constructor(
     limitMs: number,
     private readonly clock: Pick<Clock, 'wallMs'>,

@@ -1,7 +1,7 @@
 /**
- * The number of buckets into which durations are sorted. The buckets have fixed limits, four for
- * each doubling. So a percentile is at most an eighth off. The smallest unit is 1/64 ms, so that
- * powers of two in whole milliseconds are limits of buckets. Pure.
+ * The number of buckets into which durations are sorted. Each doubling of the duration is divided
+ * into four buckets, so a percentile is at most an eighth off. Durations are counted in units of
+ * 1/64 ms, so that 1 ms, 2 ms, 4 ms and so on fall on bucket boundaries. Pure.
  */
 export const TIME_BUCKETS = 77
 const LAST = TIME_BUCKETS - 1
@@ -25,8 +25,8 @@ export function lowestMs(bucket: number): number {
 }
 
 /**
- * @param counts By bucket.
- * @param share 0.99 for the duration that 99 % of the requests do not exceed.
+ * @param counts The number of requests in each bucket.
+ * @param share For example 0.99, for the duration that 99 % of the requests do not exceed.
  * @returns milliseconds; null if `counts` is all zero.
  */
 export function percentileMs(counts: ArrayLike<number>, share: number): number | null {

@@ -9,7 +9,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { endOf } from './reload-check'
 
 interface Verdict {
-  /** The TLS context whose CAs were searched for `path`, the certificate's chain of trust. */
+  /** The TLS context whose CAs were used to find the certificate's chain of trust, `path`. */
   readonly context: TlsContext
   readonly path: readonly CertificateInfo[] | undefined
   readonly endMs: number
@@ -19,14 +19,14 @@ interface Verdict {
 const WITHDRAWN = 'is signed by a CA that is no longer trusted'
 
 /**
- * Decides whether the certificate of an open connection is still trusted. A handshake checks it
- * only once, but a connection may last for months. Trust ends when any certificate of the chain
- * expires, or when a reload removes its CA. Trust never returns, even if the clock is set back.
+ * Decides whether the certificate of an open connection is still trusted. A handshake checks the
+ * certificate once, but a connection may last for months. Trust ends when any certificate in the
+ * chain expires, or a reload removes its CA. Trust never returns, even if the clock is set back.
  */
 export class CertificateTrust {
   private readonly verdicts = new WeakMap<PeerCertificate, Verdict>()
 
-  /** @param context Has the node's CAs. Replace it when they change. */
+  /** @param context Holds the node's CAs. Replace the context when the CAs change. */
   constructor(
     public context: TlsContext,
     private readonly clock: Clock,
@@ -50,7 +50,7 @@ export class CertificateTrust {
     return verdict.problem
   }
 
-  /** Like `problemOf`, but undefined unless `problemOf` has been asked about the certificate. */
+  /** Like `problemOf`, but returns undefined for a certificate that was never checked before. */
   lapseOf(certificate: PeerCertificate | undefined): string | undefined {
     return certificate && this.verdicts.has(certificate) ? this.problemOf(certificate) : undefined
   }

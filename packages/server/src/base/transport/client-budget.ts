@@ -4,16 +4,16 @@ import { CassioError, type ErrorCode, invariant } from '@cassiopeia/protocol'
  * Each connection may hold this much even if the budget is used up. So a few clients that take the
  * whole budget do not stop the small transactions and subscriptions of the others.
  */
-const FREE_BYTES = 16 * 1024
+const GUARANTEED_BYTES = 16 * 1024
 
 /**
  * Limits the memory that a node keeps on behalf of its clients, such as queued commands or the
- * names of subscriptions. Such memory is freed only when the client wants, so a request that does
- * not fit is refused instead of waiting. Each connection has an account, which may hold half of the
- * budget. Pure.
+ * names of subscriptions. Only the client decides when such memory is freed, so waiting might never
+ * end: a request that does not fit is refused. Each connection has an account, which may hold up to
+ * half of the budget. Pure.
  */
 export class ClientBudget {
-  /** The bytes held by all accounts, not counting the `FREE_BYTES` of each. */
+  /** The bytes held by all accounts, not counting the `GUARANTEED_BYTES` of each. */
   bytes = 0
 
   /**
@@ -37,7 +37,7 @@ export class ClientAccount {
   fits(bytes: number): boolean {
     const { budget } = this
     const own = this.bytes + bytes
-    return own <= FREE_BYTES || (own <= budget.bytesMax / 2 && !this.isBudgetShort(bytes))
+    return own <= GUARANTEED_BYTES || (own <= budget.bytesMax / 2 && !this.isBudgetShort(bytes))
   }
 
   /**
@@ -70,7 +70,7 @@ export class ClientAccount {
   }
 
   private chargeFor(bytes: number): number {
-    return Math.max(this.bytes + bytes, FREE_BYTES) - Math.max(this.bytes, FREE_BYTES)
+    return Math.max(this.bytes + bytes, GUARANTEED_BYTES) - Math.max(this.bytes, GUARANTEED_BYTES)
   }
 
   private count(bytes: number): void {

@@ -1,12 +1,12 @@
 import { type Ports, type Timers, tuningOf } from '@cassiopeia/env'
 import { FrameMemory } from '@cassiopeia/protocol'
 
-/** The limit for buffers that are kept for later frames. */
+/** At most this many bytes of buffers are kept for reuse by later frames. */
 const MEMORY_BYTES_MAX = 8 * 1024 * 1024
 /**
- * If a link has collected more output than this in a turn, the output is sent immediately, so that
- * the other side can work on it. Otherwise nodes that are busy for milliseconds in each turn would
- * wait for each other.
+ * If a link has collected more output than this in one turn of the event loop, the output is sent
+ * immediately, so that the other side can work on it. Otherwise nodes that are busy for
+ * milliseconds in each turn would wait for each other.
  */
 const EARLY_BYTES = 16 * 1024
 
@@ -16,8 +16,8 @@ export interface Flushable {
 }
 
 /**
- * Writes each connection once, at the end of an event-loop turn, however many messages it has
- * collected. Writing all connections in a row is also cheaper than writing them between other work:
+ * Writes to each connection once, at the end of an event-loop turn, however many messages it has
+ * collected. Doing all these writes in a row is also cheaper than doing them between other work:
  * each receiving process wakes up only once.
  */
 export class Flusher {

@@ -1,12 +1,12 @@
-/** Roughly the size of a message's header, and of the function that sends it. */
+/** The rough memory cost of a held message beyond its body: a header and a closure. */
 const OVERHEAD_BYTES = 128
 
-/** The messages that wait, in order, while a link that was closed for being idle reopens. */
+/** Holds messages, in order, while a link reopens. The link was closed because it was idle. */
 export class HeldMessages {
   private sends: (() => void)[] = []
   private bytes = 0
 
-  /** @param outputBytesMax The link's output limit. Half may be held, to fit once it opens. */
+  /** @param outputBytesMax The link's output limit. Only half is held, so that it all fits. */
   constructor(private readonly outputBytesMax: number) {}
 
   /** A single message always fits, as on an open link. */

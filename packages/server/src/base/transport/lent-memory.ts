@@ -2,19 +2,19 @@ import type { CellStore } from '@cassiopeia/storage'
 
 /** A connection that sends values directly from the store's memory. */
 export interface LentMemoryHolder {
-  /** Bytes that it has to send, and that the operating system has not taken yet. */
+  /** Bytes that the connection has to send, and that the operating system has not taken yet. */
   readonly outputBytes: number
 }
 
 type Lender = Pick<CellStore, 'lend' | 'takeBack'>
 
-/** When the limit is reached, at most this many holders are polled for memory to return. */
+/** When lent memory is at its limit, up to this many holders are checked for memory to free. */
 const CHECKS_MAX = 4
 
 /**
- * Limits the pieces of the store's memory from which values are being sent without a copy. A piece
- * cannot be freed before all of its values have been sent, so its whole size counts. Beyond the
- * limit, values are copied. Pure.
+ * Limits the memory that the store has lent to connections, which send values from it without a
+ * copy. The store lends whole pieces. A piece cannot be freed before all of its values have been
+ * sent, so its whole size counts. Beyond the limit, values are copied. Pure.
  */
 export class LentMemory {
   /** The size of all pieces that have holders. */
@@ -45,7 +45,7 @@ export class LentMemory {
     return true
   }
 
-  /** Returns the holder's pieces. Call it once the operating system has taken all its output. */
+  /** Gives the holder's pieces back. Call it once the operating system has all the output. */
   settle(holder: LentMemoryHolder, store: Lender): void {
     const own = this.holders.get(holder)
     if (own === undefined) return
@@ -61,7 +61,7 @@ export class LentMemory {
     }
   }
 
-  /** Settles holders without output. It polls a few, because no event signals an empty buffer. */
+  /** Settles holders that have sent everything. No event reports that, so a few are polled. */
   private settleIdle(store: Lender): void {
     let checks = 0
     for (const [holder, own] of this.holders) {

@@ -1,6 +1,6 @@
-/** An idle link waits this many intervals between pings. */
+/** An idle link waits this many of the usual ping intervals between two pings. */
 const IDLE_INTERVALS = 5
-/** A pong that takes longer tells the peer's clock only roughly, so pings stay frequent. */
+/** A slower pong gives only a rough reading of the peer's clock, so pings then stay frequent. */
 const PROMPT_MS = 250
 
 /**
@@ -8,7 +8,7 @@ const PROMPT_MS = 250
  * its pings are answered promptly. Times are by the monotonic clock. Pure.
  */
 export class PingPace {
-  /** Whether the link may ping less often. In a small cluster that would save little. */
+  /** Whether an idle link may ping less often. A small cluster would save little by that. */
   maySlowDown = false
   private isSlow = false
   private isUsed = false

@@ -1,7 +1,7 @@
 import type { Logger } from '@cassiopeia/env'
 import { CassioError, isLoopbackHost, type PlainConnections } from '@cassiopeia/protocol'
 
-/** How many hosts with plaintext connections are named. Few, as every heartbeat lists them. */
+/** How many hosts with plaintext connections are listed. Few, as the list is in each heartbeat. */
 const HOSTS_SHOWN_MAX = 5
 /** Plaintext connections from other machines are logged at most this often. */
 const REPORT_MS = 3_600_000
@@ -12,7 +12,7 @@ export const REDIS_REFUSAL =
   `ERR CASSIO_TLS_REQUIRED ${REQUIRED}: use rediss://, or redis-cli --tls --cacert ca.crt ` +
   '(cassio cert ca prints that file)'
 
-/** @param knowsCode False for old releases, which cannot decode CASSIO_TLS_REQUIRED. */
+/** @param knowsCode False if the caller is too old to decode CASSIO_TLS_REQUIRED. */
 export function nativeRefusal(knowsCode: boolean): CassioError {
   const advice =
     "Use a version of Cassiopeia that has TLS, and do not turn it off. Without a secret, add the client option 'tls'."

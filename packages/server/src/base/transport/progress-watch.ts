@@ -15,7 +15,7 @@ export interface Progress {
 }
 
 /**
- * A caller counts as stalled when it has read nothing for this many checks, which are
+ * A caller (the other side) has stalled when it has read nothing for this many checks, which are
  * `frameTimeoutMs` apart. A caller gets more time to read than to send, because the operating
  * system may report progress only when a whole batch of output has been sent.
  */
@@ -24,7 +24,7 @@ const STALLED_CHECKS_MAX = 6
 /**
  * Checks a connection every `frameTimeoutMs`. An incoming message is late if it had begun by the
  * last check and is still incomplete, unless this side has stopped reading. A caller has stalled if
- * the output to it is full or closed, and it has read nothing for several checks.
+ * it has read nothing for several checks, while the output is full or the connection is closed.
  */
 export class ProgressWatch {
   private messagesAtLastCheck = -1

@@ -14,8 +14,8 @@ const LF = 10
 
 /**
  * Detects the protocol of a connection from the bytes that have arrived so far. Returns undefined
- * while they may still become either an HTTP request (`GET /live HTTP/1.1`) or an inline Redis
- * command (`GET /live`). Pure.
+ * while the bytes could still be the start of both an HTTP request (`GET /live HTTP/1.1`) and an
+ * inline Redis command (`GET /live`). Pure.
  */
 export function protocolOf(bytes: Buffer): Protocol | undefined {
   const first = bytes[0]!

@@ -4,9 +4,9 @@ import { type Clock, Sleeper, type Timers } from '@cassiopeia/env'
 const BURST_MS = 20
 
 /**
- * Limits the rate of background traffic to other datacenters: hints, and the cells of moves and
- * repairs. Senders go in the order in which they ask. A message of any size may go once the earlier
- * messages have had their time at this rate. Each sender waits, which bounds the queue.
+ * Limits the rate of background traffic to other datacenters: hints, and the data of moves and
+ * repairs. Senders are served in the order in which they ask. Each message, of any size, delays the
+ * next one by its size divided by the rate. The queue is bounded, as each sender awaits its turn.
  */
 export class RemoteRate {
   /** The total of all bytes passed to `spend` and `take`. */

@@ -27,7 +27,7 @@ export interface TransportPorts {
   readonly flusher: Flusher
   readonly outputBudget: OutputBudget
   readonly turnClock: TurnClock
-  /** For decoding the large calls of clients. */
+  /** Spreads the decoding of clients' large calls over turns of the event loop. */
   readonly callSlices: TimeSlices
   /** Undefined if the node has no TLS. */
   readonly tls?: NodeTls | undefined
@@ -35,7 +35,7 @@ export interface TransportPorts {
   readonly tracing?: Tracing | undefined
 }
 
-/** @param answerBytesMax The limit for answers that wait for slow clients. */
+/** @param answerBytesMax The most bytes of answers that may wait for slow clients. */
 export function transportPorts(
   { network, timers, random, logger, tuning }: Ports,
   time: LoopTime,

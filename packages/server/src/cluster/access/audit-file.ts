@@ -9,7 +9,7 @@ const WAITING_CHARS_MAX = 4 * 1024 * 1024
  * Requests never wait for the disk: a failing disk loses lines, but fails no request.
  */
 export class AuditFile {
-  /** How many lines were lost since `takeDropped`. */
+  /** How many lines were lost since the last call of `takeDropped`. */
   private dropped = 0
   private lines: string[] = []
   private chars = 0

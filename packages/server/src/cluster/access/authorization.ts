@@ -53,7 +53,7 @@ export type Principal =
       readonly user: string
       readonly fixed: Permissions
       readonly tokenId?: string | undefined
-      /** The session of a browser, which a logout ends. */
+      /** The id of a browser's session. A logout revokes this id. */
       readonly sessionId?: string | undefined
     }
   | {

@@ -7,15 +7,15 @@ import { REDIS_NEEDS } from './needs/redis'
 type Fields = Readonly<Record<string, unknown>>
 
 /**
- * Calls that need only a login here. Scans and watches are filtered to readable keys later, and
- * `AccessCalls` checks the edits of the call `access`.
+ * Calls for which `checkCall` requires only a login. Scans and watches are later filtered to the
+ * keys that the caller may read. The call `access` is checked by `AccessCalls`.
  */
 const CHECKED_LATER: ReadonlySet<string> = new Set(['scan', 'scan-by-key', 'watch', 'access'])
 
 /**
  * Checks that the caller has the permission that `CALL_NEEDS` requires for this call.
- * @throws CassioError as `Login.check`; CASSIO_INVALID for a method without an entry, and for a
- *   colocated (internal) key, which not even the root user may name.
+ * @throws CassioError as `Login.check`. CASSIO_INVALID for a method that is not in `CALL_NEEDS`,
+ * and for a colocated (internal) key, which not even the root user may name.
  */
 export function checkCall(login: Login, method: string, params: unknown): void {
   const { key, command, action, reads, writes } = (params ?? {}) as Fields

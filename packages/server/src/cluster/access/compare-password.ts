@@ -3,7 +3,7 @@ import type { Principal } from './authorization'
 import type { PasswordAttempt } from './password-guard'
 import type { PasswordHasher } from './password-hasher'
 
-/** How the secret and the passwords of users are compared. `PasswordGuard` decides when. */
+/** Checks a login against the cluster's secret or a user's passwords, for `PasswordGuard`. */
 
 export type Comparison = Pick<PasswordAttempt, 'salt' | 'recall' | 'accept'>
 

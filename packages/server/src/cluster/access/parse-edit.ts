@@ -35,7 +35,7 @@ type Fields = Readonly<Record<string, unknown>>
 type Keyspaces = { readonly keyspaces?: readonly Keyspace[] | undefined }
 
 /**
- * Validates a caller's edit, and copies only the fields that it may have. Pure.
+ * Validates a requested edit of users, tokens or the TLS mode, and drops unknown fields. Pure.
  * @throws CassioError CASSIO_INVALID, CASSIO_NO_KEYSPACE.
  */
 export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<DigestedPassword> {

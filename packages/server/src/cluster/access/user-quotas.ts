@@ -2,13 +2,13 @@ import type { Clock } from '@cassiopeia/env'
 import { CassioError, invariant, type User, type UserLimits } from '@cassiopeia/protocol'
 
 /**
- * Enforces the limits of users. Each node counts by itself, over all protocols, and asks no other
- * node. A user without limits has no `UserQuota`, so its requests cost nothing here.
+ * Enforces each user's limits on connections and request rate. Each node counts by itself, over all
+ * protocols. A user without limits has no `UserQuota`, so its requests cost nothing here.
  */
 
 export type LimitName = keyof UserLimits
 
-/** Refusals come by the thousand, so each limit gets at most one audit entry in this time. */
+/** A limit may refuse thousands of requests, so it gets at most one audit entry in this time. */
 const RECORD_EVERY_MS = 1_000
 
 const WORDS = Object.freeze({
@@ -85,7 +85,7 @@ export interface QuotaUsage extends Pick<UserQuota, 'limits' | 'refusals'> {
 
 export class UserQuotas {
   private quotas: ReadonlyMap<string, UserQuota> = new Map()
-  /** Counted for all users, so that a new limit includes connections that are already open. */
+  /** Open connections by user. Users without limits count too, as they may get a limit later. */
   private readonly connections = new Map<string, number>()
 
   constructor(private readonly clock: Clock) {}

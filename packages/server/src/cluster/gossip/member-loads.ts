@@ -5,9 +5,9 @@ import type { ClusterView } from '../topology/cluster-view'
 import { parseStates } from './endpoint-state'
 import type { GossipCore } from './gossip-core'
 
-/** A member that has not answered within this time is shown with its earlier load. */
+/** If a member does not report its load within this time, its earlier load is shown. */
 const ANSWER_MS = 1_000
-/** A load up to this age counts as current, so that many callers cause few calls. */
+/** A load report up to this age is not fetched again, so that many callers cause few calls. */
 const CURRENT_MS = 2_000
 
 export interface MemberLoadsParts {
@@ -20,8 +20,8 @@ export interface MemberLoadsParts {
 }
 
 /**
- * The loads and problems that members report. In a large cluster, heartbeats carry them seldom and
- * only between connected nodes, so this class fetches them on demand.
+ * Provides the loads and problems that members report. In a large cluster, heartbeats carry these
+ * reports rarely and only between connected nodes, so this class fetches them on demand.
  */
 export class MemberLoads {
   private asking: Promise<void> | undefined

@@ -1,6 +1,6 @@
 import type { ClusterView } from '../topology/cluster-view'
 
-/** Members form a ring. A node's partners are at distances that are powers of this number. */
+/** Members form a ring. A node keeps links open to those at distances that are powers of this. */
 const RING_BASE = 2
 
 /**

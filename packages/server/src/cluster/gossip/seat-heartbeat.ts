@@ -3,13 +3,13 @@ import type { GossipCore } from './gossip-core'
 import { type SeatCounters, seatsIn } from './seat-counters'
 import { withKnownShares } from './unchanged-shares'
 
-/** A heartbeat from `FeatureLevel.seatGossip` on. It has no answer. */
+/** The heartbeat of clusters at `FeatureLevel.seatGossip` or above. It gets no answer. */
 export interface SeatHeartbeat {
   /** A heartbeat counter for each seat (a member's number in the cluster map). */
   readonly counters: Uint8Array
   /** The seats of the members that the sender does not count as live. Absent if there are none. */
   readonly unused?: readonly number[]
-  /** The sender's state, perhaps followed by those of members that are down. Usually absent. */
+  /** The sender's state, and perhaps the states of members that are down. Usually absent. */
   readonly states?: readonly EndpointState[]
 }
 
@@ -21,7 +21,7 @@ export function parseSeatHeartbeat(message: unknown): Required<SeatHeartbeat> | 
   return { counters, unused: seats, states: parseStates(states) }
 }
 
-/** Whether the sender of a heartbeat sends requests to the member with this seat. */
+/** Returns a test of whether the heartbeat's sender sends requests to the member in a seat. */
 export function usesSeat({ counters, unused }: Required<SeatHeartbeat>): (seat: number) => boolean {
   const seats = seatsIn(counters)
   return (seat) => seat < seats && !unused.includes(seat)

@@ -1,15 +1,15 @@
 import type { KeyspaceBytes } from '@cassiopeia/protocol'
 import type { EndpointState } from './endpoint-state'
 
-/** Replaces the keyspace sizes in a node's gossiped state if they have not changed. */
+/** A marker that a node gossips instead of its keyspace sizes if they have not changed. */
 const UNCHANGED: KeyspaceBytes = '='
 /** The sizes are left out of at most this many states in a row, in case a heartbeat was lost. */
 const OMISSIONS_MAX = 11
 
 /**
- * Leaves a node's shares (the bytes that it holds of each keyspace) out of its heartbeats while
- * they do not change. If many keyspaces have quotas, the shares are most of a heartbeat. Use this
- * only for states that go to all peers. Pure.
+ * Leaves a node's shares (its keyspace sizes: the bytes that it holds of each keyspace) out of its
+ * heartbeats while they do not change. If many keyspaces have quotas, the shares are most of a
+ * heartbeat. Use this only for states that go to all peers, so that every peer has them. Pure.
  */
 export class UnchangedShares {
   private sent: KeyspaceBytes | undefined

@@ -11,7 +11,7 @@ import {
 import { isInFuture } from '../members/backups/edit-backups'
 import type { Finding } from './own-problems'
 
-/** Backups are late after this many intervals. One failed or slow backup is no cause for alarm. */
+/** Backups are late after this many scheduled intervals, so one failed backup raises no alarm. */
 const INTERVALS_LATE = 3
 
 /** Returns the fields about backups and restores for a node's status report. Pure. */
@@ -84,7 +84,7 @@ function lateBackups(late: readonly RepositoryRecord[], wallMs: number): Finding
         : `the last backup to ${to} is ${formatDuration(msSince(takenAtMs, wallMs))} old`
     return `${last}, and one is due every ${formatDuration(everyMs!)}`
   })
-  // The problem's duration comes from the record's times, if usable, so it survives restarts.
+  // Derive the duration from the records' times if possible, so that it survives restarts.
   const sinceMs = Math.round(Math.max(...late.map((record) => lateMs(record, wallMs))))
   return {
     kind: 'backup-late',

@@ -82,7 +82,7 @@ function adviceOn({ names, command }: SilentDatacenters): string {
 }
 
 function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacenters): Finding {
-  // If the silent datacenter is just this node, and no quorum needs it, the usual advice applies.
+  // The usual advice applies if the node is alone in its datacenter and no quorum depends on it.
   const isDatacenterOutage =
     silence?.addresses.includes(address) === true &&
     (silence.blocksQuorum || silence.addresses.length > 1)
@@ -99,7 +99,7 @@ function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacent
   }
 }
 
-/** Mixed releases work together, so only this problem reveals an unfinished upgrade. */
+/** Reports an unfinished upgrade. Nothing else would reveal it: mixed releases work together. */
 function differentVersions(members: readonly SeenMember[]): Finding[] {
   const nodes = new Map<string, string[]>()
   for (const { address, version } of members) {

@@ -3,9 +3,9 @@ import { factorIn, sharingIn, sitesOf } from '../members/plan/replications'
 import type { Finding } from './own-problems'
 
 /**
- * Finds keyspaces that have lost the replicas of a whole datacenter, and could get them back: in
- * another datacenter that now holds data, or in the same one once it has enough nodes. While there
- * is no such datacenter, an operator can do nothing about the loss, so it is not reported. Pure.
+ * Finds keyspaces that have lost the replicas of a whole datacenter, and could get them back. The
+ * replicas could go to another datacenter that now holds data, or to the same one once it has
+ * enough nodes. If neither is possible, an operator can do nothing, so nothing is reported. Pure.
  */
 export function findKeyspaceProblems(map: ClusterMap): readonly Finding[] {
   const cases = (map.keyspaces ?? []).flatMap((keyspace) => describeLack(map, keyspace) ?? [])

@@ -4,7 +4,7 @@ import type { StoreStats } from '@cassiopeia/storage'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { NodeTls } from '../../base/transport/node-tls'
 
-/** A `Problem` whose duration is optional. By default it counts from when it was first noticed. */
+/** A `Problem` whose duration is optional. The default is the time since it was first noticed. */
 export type Finding = Omit<Problem, 'sinceMs'> & Partial<Pick<Problem, 'sinceMs'>>
 
 export interface OwnState {
@@ -14,7 +14,7 @@ export interface OwnState {
   readonly clock: string | undefined
 }
 
-/** A healthy disk writes and syncs within some milliseconds, and rarely takes a few hundred. */
+/** A sync is slow from this on. Healthy disks take some milliseconds, rarely a few hundred. */
 const SLOW_SYNC_MS = 1_000
 
 /** Finds the problems of this node itself. Other nodes receive them with its heartbeats. Pure. */
@@ -58,8 +58,8 @@ export function findOwnProblems({ address: node, store, clock }: OwnState): read
 }
 
 /**
- * Warn 14 days before a certificate expires, or a sixth of its lifetime before if that is less.
- * Tools such as cert-manager renew a certificate when a third of its lifetime is left.
+ * The warning begins 14 days before a certificate expires, but not before the last sixth of its
+ * lifetime. Tools such as cert-manager renew a certificate earlier, when a third is left.
  */
 const WARNING_MS = 14 * 24 * 3_600_000
 const WARNING_SHARE = 1 / 6
@@ -95,7 +95,7 @@ export function findTlsProblems(
   return dates === undefined ? [] : [{ kind: 'certificate', node, ...dates }]
 }
 
-/** Describes the most urgent validity date in the node's own chain, and among its CAs. */
+/** Describes the certificates that expire soon or are not valid: the node's own, and its CAs'. */
 function describeDates(
   chain: readonly CertificateInfo[],
   authorities: readonly CertificateInfo[],

@@ -18,9 +18,9 @@ interface PartitionCount {
 }
 
 /**
- * Caches the states of partitions as long as the same nodes are live. In a large cluster almost
- * every partition has different replicas. Counting 65,536 partitions then takes about 20 ms, in
- * which the node serves no requests.
+ * Caches the states of partitions as long as the same nodes are live, because counting is slow. In
+ * a large cluster almost every partition has a replica set of its own. Counting 65,536 partitions
+ * then takes about 20 ms, in which the node serves no requests.
  */
 export class PartitionWatch {
   private count: PartitionCount | undefined
@@ -94,7 +94,7 @@ function datacenterStates(view: ClusterView): ReadonlyMap<string, PartitionState
   return all
 }
 
-/** Yields each distinct replica set, its partition count per keyspace, and the keyspaces. */
+/** Yields each distinct replica set (`Row`), its partitions per keyspace, and those keyspaces. */
 function* countRows(
   view: ClusterView,
 ): Iterable<[row: Row, partitions: number, keyspaces: readonly number[]]> {

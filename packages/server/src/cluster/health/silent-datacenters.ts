@@ -6,13 +6,13 @@ import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 export interface SilentDatacenters {
   readonly names: readonly string[]
   readonly addresses: readonly string[]
-  /** Whether some partition lacks a quorum, and would have one with these datacenters. */
+  /** Whether some partition lacks a quorum, but would have one if these datacenters answered. */
   readonly blocksQuorum: boolean
   /** The `cassio` command that declares them lost. */
   readonly command: string
 }
 
-/** @returns undefined if there are none, or if no datacenter with replicas answers. */
+/** @returns undefined if no datacenter is silent, or if all those with replicas are. */
 export function silentDatacenters(view: ClusterView): SilentDatacenters | undefined {
   const { map, everyone } = view
   if (map.tables === undefined) return undefined

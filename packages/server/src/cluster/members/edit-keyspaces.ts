@@ -40,14 +40,14 @@ export interface EditedKeyspaces {
 type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
 
 /**
- * Applies an edit unless the map has its id already (see `access/edit-once.ts`). Otherwise a resent
- * purge could hit a new keyspace that has been created with the same name since.
+ * Applies an edit unless the map has recorded the edit's id (see `access/edit-once.ts`). Without
+ * this check, a resent purge could hit a new keyspace that has since been given the same name.
  * @throws as `editKeyspaces`.
  */
 export function editKeyspacesOnce(map: ClusterMap, call: KeyspaceEditCall): EditedKeyspaces {
   if (hasEdit(map.access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
   const { change, id } = editKeyspaces(map, call.edit)
-  // An edit without effect is recorded only if it was resent: its first attempt may still arrive.
+  // Record an edit without effect only if it was resent, as its first attempt may still arrive.
   if (change === undefined && call.isRepeat !== true) return { change, id }
   return { change: { epoch: map.epoch, ...change, access: withEdit(map.access, call) }, id }
 }
@@ -161,7 +161,7 @@ function changedReplicas(
     )
   }
   const each = scheme.map(({ datacenter, factor }) => [datacenter, replicationFactor ?? factor])
-  // A factor of 0 for a lost datacenter is allowed, although the cluster no longer knows it.
+  // Ignore a factor of 0 for a lost datacenter: the cluster may no longer know its name.
   const isAbsent = (name: string) =>
     lostReplicas.some(({ datacenter }) => datacenter === name) &&
     scheme.every(({ datacenter }) => datacenter !== name)

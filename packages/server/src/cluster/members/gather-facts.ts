@@ -20,16 +20,16 @@ export interface FactSources {
 
 export interface GatheredFacts {
   readonly facts: PlanFacts
-  /** Empty if all members are in one datacenter. */
+  /** How each member sees the other datacenters. Empty if all members are in one datacenter. */
   readonly answers: readonly SurveyAnswer[]
 }
 
 /**
- * Gets what a plan needs from the members: their loads, the sizes of the keyspaces, and how they
- * see other datacenters.
+ * Asks the members for the facts that are needed to plan a change of members: their loads, the
+ * sizes of the keyspaces, and how they see other datacenters.
  *
- * @throws CassioError if the request is malformed, needs a higher feature level, or gives up a
- * datacenter that answers.
+ * @throws CassioError if the request is malformed, needs a higher feature level, or declares a
+ * datacenter lost that still answers.
  */
 export async function gatherFacts(
   { settings, membership, loads, keyspaceSizes }: FactSources,

@@ -15,8 +15,8 @@ import { ACCESS_FORMAT } from '../topology/map-format'
 import { refuse } from './plan/plan-input'
 
 /**
- * Returns the change that adds a node as a member without data, or gives a member another address.
- * Returns undefined if the map already has the node at this address.
+ * Returns the map change that admits a joining node. A new node becomes a member without data, and
+ * a known member gets its new address. Returns undefined if the map has the node at this address.
  *
  * @param isLive Whether the member with this id answers at the address of the joining node.
  * @throws CassioError if the node cannot join; the message says why.

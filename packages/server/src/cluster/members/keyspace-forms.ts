@@ -14,9 +14,9 @@ import {
   ROW_HOLDERS_MAX,
 } from '@cassiopeia/protocol'
 
-/** Converts between keyspaces in the cluster map and in calls. Pure. */
+/** Converts keyspaces between their form in the cluster map and their form in calls. Pure. */
 
-/** The length limit is Cassandra's. A name begins with a letter, so it is never a number. */
+/** A keyspace's name. Its length limit is Cassandra's. It cannot be mistaken for a number. */
 const NAME = /^[A-Za-z][\w-]{0,47}$/
 
 interface Field {

@@ -22,7 +22,7 @@ import type { HoldEdit } from './backups/tombstone-holds'
  */
 export interface Leader {
   members(call: MembersParams): Promise<MembersAnswer>
-  /** @returns the encoded cluster map, which has the node as a member. */
+  /** @returns the encoded cluster map, in which the joining node is a member. */
   join(call: JoinParams): Promise<Buffer>
   /** Changes users, revoked tokens or the TLS mode. */
   access(call: AccessEdit<HashedPassword> & EditId): Promise<EditDecision>

@@ -14,8 +14,8 @@ interface Sample {
 }
 
 /**
- * The progress of moving partitions between nodes. Every node can compute it, from the cluster map
- * and the loads that nodes report.
+ * Tracks the progress of partitions that move between nodes. Every node can compute the progress,
+ * from the cluster map and the loads that nodes report.
  */
 export class MoveWatch {
   private samples: Sample[] = []

@@ -17,12 +17,12 @@ export interface PeerCertificatesParts {
 }
 
 /**
- * Moves a node's links to renewed certificates, if it runs with `tlsPeers: 'certificate'`.
+ * Moves a node's links to renewed certificates, if the node runs with `tlsPeers: 'certificate'`.
  *
  * A link ends when its certificate is no longer trusted. After a renewal, all links still have the
  * earlier certificates, and would end together when these expire or their CA is removed. Each node
  * therefore redials its links: after its own renewal, and when a peer connects with a different
- * certificate. It redials one link at a time, so that it keeps its quorums.
+ * certificate. The node redials one link at a time, so that it keeps its quorums.
  */
 export class PeerCertificates implements CheckingPeers {
   /** The TLS channels of dialled links whose peer has since presented a different certificate. */
@@ -44,7 +44,7 @@ export class PeerCertificates implements CheckingPeers {
   async refusersOf(chainText: string): Promise<readonly string[]> {
     const { parts } = this
     const links = parts.membership.peers.filter(({ isUsable }) => isUsable)
-    // Nodes of earlier releases answer with an error, because they do not know the call.
+    // An error counts as consent, because nodes of earlier releases do not know the call.
     const ask = (peer: PeerLink) =>
       parts.calls.call(peer, 'knows-ca', { chainText }, ANSWER_MS).catch(() => true)
     const answers = await Promise.all(links.map(ask))

@@ -11,11 +11,11 @@ export interface PeerClaim {
 }
 
 /**
- * Checks whether a node that connects is a member. Its id decides, because its address may have
- * changed.
+ * Checks whether a node that connects is a member. Members are recognised by id, because an address
+ * may have changed.
  *
  * @param map This node's map; undefined if it has none yet.
- * @throws CassioError if the node is not a member. The message tells it why.
+ * @throws CassioError if the connecting node is not a member. The message says why.
  */
 export function checkMember(
   map: ClusterMap | undefined,

@@ -18,8 +18,8 @@ import { decodeFounder, type FoundingView } from './founding-core'
 import type { Goal } from './goal-rows'
 
 /**
- * Computes the first cluster map. Every founding member gets the same result from the same facts.
- * The cluster's id is a hash of these facts, so other facts give another id.
+ * Computes the first cluster map. Every founding member gets the same result from the same inputs.
+ * The cluster's id is a hash of the members and their settings, so other inputs give another id.
  *
  * @throws CassioError CASSIO_IDENTITY when two members have the same node id, or the same `nodeTag`
  * (which breaks ties between stamps); CASSIO_CONFIG when the founders' datacenters do not fit the

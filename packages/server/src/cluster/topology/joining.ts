@@ -30,13 +30,13 @@ import { CHANGING_FORMAT } from './map-format'
 const CALL_TIMEOUT_MS = 15_000
 /** The pause between two rounds of calls. */
 const PAUSE_MS = 1_000
-/** Besides its seeds (option `join`), a node asks at most this many members that dialled it. */
+/** A joining node asks its seeds (option `join`), and up to this many members that dialled it. */
 const CALLERS_MAX = 8
 
 /**
  * Lets a new node join an existing cluster. The node calls the addresses in its option `join` as a
- * client would: first for the cluster map, which contains the layout of the data, then to become a
- * member. It keeps trying until one of them answers.
+ * client would: first to get the cluster map, which contains the layout of the data, then to become
+ * a member. It keeps trying until one of the addresses answers.
  */
 export class Joining implements PeerLinkOwner {
   private readonly links: PeerLink[] = []
@@ -86,7 +86,7 @@ export class Joining implements PeerLinkOwner {
     link.start()
   }
 
-  /** The cluster map, and this node's address as the others see it. */
+  /** Fetches the cluster map. `host` is this node's own host on the connection that answered. */
   async find(): Promise<{ readonly map: ClusterMap; readonly host: string }> {
     // Without `knowsDatacenters`, the answer has only the members of one datacenter.
     const params: MapParams = { knowsDatacenters: true, datacenters: [this.settings.datacenter] }
@@ -105,7 +105,7 @@ export class Joining implements PeerLinkOwner {
     return decodeClusterMap(answer)
   }
 
-  /** The epoch and the moves of data, as the leader of the voters knows them. */
+  /** Asks the Raft leader for the map's epoch and the progress of moving data. */
   async progress(): Promise<MembersAnswer> {
     const read = (answer: unknown) => answer as MembersAnswer
     return (await this.ask('members', { action: 'progress' }, read)).answer
@@ -120,8 +120,8 @@ export class Joining implements PeerLinkOwner {
   }
 
   onPeerOpen(peer: PeerLink, { epoch }: Welcome): void {
-    // Epoch 0: the peer has no map. Its name may stand for several nodes, even this one, so the
-    // next attempt may reach another.
+    // Epoch 0 means that the peer has no map. Its host name may resolve to several nodes, including
+    // this one, so the next attempt may reach a node that has a map.
     if (epoch === 0) {
       peer.refuse(
         new CassioError('CASSIO_UNAVAILABLE', `${peer.name} has not joined a cluster itself yet`),
@@ -168,7 +168,7 @@ export class Joining implements PeerLinkOwner {
         if (isRejected(failure.code) || refusesConnection(failure.code)) throw failure
       }
       const reason = failure?.message ?? 'not reached yet'
-      // A founding member usually finds no cluster, so it logs this without a warning.
+      // A founding member usually finds no existing cluster, so that deserves no warning.
       const level = method === 'map' && this.settings.members.length > 0 ? 'info' : 'warn'
       if (reason !== loggedReason)
         logger[level]('waiting for the cluster to join', { seeds, reason })

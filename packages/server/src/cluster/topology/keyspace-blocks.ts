@@ -2,24 +2,24 @@ import { type ClusterMap, KEYSPACES_MAX, keyspaceNumber } from '@cassiopeia/prot
 import { type GoalRows, isSameBlockGoal } from './goal-rows'
 
 /**
- * The limit for the partitions of all keyspaces together. A change of members may give each a row
- * of about 20 bytes in the map, which must fit into one message.
+ * The limit for the partitions of all keyspaces together. A change of members may add about 20
+ * bytes per partition to the cluster map, and the map must fit into one message.
  */
 const PARTITIONS_MAX = 2 ** 19
 
-/** The limit on keyspaces, with the default one. It is lower if `partitionBits` exceeds 13. */
+/** The most keyspaces, including the default one. Above 13 `partitionBits`, fewer fit. */
 export function keyspacesMaxOf(partitionBits: number): number {
   return Math.max(1, Math.min(KEYSPACES_MAX, PARTITIONS_MAX / 2 ** partitionBits))
 }
 
-/** The numbers of all keyspaces, from 0. Each number names one block of partitions. */
+/** The numbers of all keyspaces, from 0. A keyspace's range of partitions is called its block. */
 export function usedBlocks({ keyspaces = [] }: Pick<ClusterMap, 'keyspaces'>): number[] {
   return [0, ...keyspaces.map(({ id }) => keyspaceNumber(id))]
 }
 
 /**
- * Groups the keyspaces whose partitions have the same replicas, position by position. Keyspaces
- * share the placement tables, so a question about replicas needs only one keyspace of each group.
+ * Groups the keyspaces that are placed alike: the n-th partition of each has the same replicas. A
+ * question about replicas then needs to look at only one keyspace of each group.
  * @returns the keyspace numbers in each group.
  */
 export function groupBlocks(map: ClusterMap, goal: GoalRows): number[][] {

@@ -3,8 +3,8 @@ import { pack, unpack } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 
 /**
- * The file `known-cluster` says that a node without a cluster map has seen a cluster to join. Such
- * a node never founds a new cluster, even if it restarts while that cluster cannot be reached.
+ * The file `known-cluster` records that a node has seen a cluster, but has no map of it yet. Such a
+ * node never founds a new cluster, even if it restarts while that cluster cannot be reached.
  */
 export function knownClusterPath(dataDirectory: string): string {
   return `${dataDirectory}/known-cluster`

@@ -10,11 +10,11 @@ export interface LedPartition {
 }
 
 /**
- * The partitions whose repair this node leads: those of which it is the first live replica in the
+ * Finds the partitions whose repair this node leads. The leader is the first live replica in the
  * order of `Row.holders`. Two nodes that consider each other dead may both lead a partition for a
  * while. That costs work, but does no harm. Moving partitions have no leader, because repair cannot
  * prove that all their replicas have a tombstone. `led` and `held` cover the default keyspace; for
- * others, use `among`.
+ * other keyspaces, use `among`.
  */
 export class Leadership {
   private known: readonly LedPartition[] = []
@@ -22,7 +22,7 @@ export class Leadership {
 
   constructor(readonly view: ClusterView) {}
 
-  /** All partitions of which this node is a replica, as if it led them. */
+  /** The partitions of which this node is a replica, whether or not it leads their repair. */
   get held(): readonly LedPartition[] {
     return this.among(this.blockAt(0), true)
   }
@@ -67,7 +67,7 @@ function ledBy(
 ): LedPartition[] {
   const { ownIndex } = view
   const led: LedPartition[] = []
-  // Many partitions share a row.
+  // Many partitions share a row (a set of replicas), so the result is cached by row.
   const known = new Map<Row, Omit<LedPartition, 'partition'> | undefined>()
   for (const partition of partitions) {
     const row = view.rowOf(partition)

@@ -31,8 +31,8 @@ export interface MapExchangePorts {
 }
 
 /**
- * Brings new cluster maps from the voters to all members. A node with a newer map sends others the
- * changes that they lack.
+ * Spreads new cluster maps from the Raft voters to all members. A node with a newer map sends other
+ * nodes the changes that they lack.
  */
 export class MapExchange implements AuthorityOwner {
   readonly authority: Authority
@@ -62,9 +62,9 @@ export class MapExchange implements AuthorityOwner {
   }
 
   /**
-   * Whether a peer in another datacenter has lately reached a new epoch, and so needs no help.
-   * While data moves, its reports always lag, and every node would resend changes that are on their
-   * way.
+   * Whether a peer in another datacenter has lately reported a new epoch, and so needs no resend.
+   * While data moves, the map changes so often that such a peer's reports always lag. Without this
+   * check, every node would resend changes that are already on their way.
    */
   private isFollowing(peer: PeerLink, epoch: number): boolean {
     if (this.owner.view?.isRemote(peer.member) !== true) return false
@@ -108,7 +108,7 @@ export class MapExchange implements AuthorityOwner {
     if (map.epoch > (this.owner.latest?.epoch ?? 0)) this.owner.offer(map)
   }
 
-  /** The leader sends each change to all members immediately. `inform` makes up for losses. */
+  /** The leader sends each change to all members immediately. `inform` resends lost changes. */
   private spread(epoch: number, map: ClusterMap): void {
     for (const message of this.history.since(epoch, map)) {
       for (const peer of this.owner.peers) {

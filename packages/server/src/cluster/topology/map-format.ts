@@ -1,20 +1,20 @@
 import { CassioError, type ClusterMap, FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import type { ClusterView } from './cluster-view'
 
-/** The format of maps that can change. Nodes that know only format 1 cannot follow changes. */
+/** The format of cluster maps that can change. Nodes that know only format 1 cannot follow. */
 export const CHANGING_FORMAT = 2
 /** The format of maps with users or a TLS mode. */
 export const ACCESS_FORMAT = 3
-/** The format that this release announces. Format 4 is not announced: a feature level gates it. */
+/** The format announced to peers. Format 4 exists, but a feature level enables it instead. */
 export const MAP_FORMAT = ACCESS_FORMAT
 
 /**
  * Keeps nodes of earlier releases out of a cluster that has users or a TLS mode. Such a node drops
- * the fields of a change that it does not know. As a voter it would then decide on maps without
- * users, and as a coordinator it would carry out forwarded commands without checking them.
+ * unknown fields from a map change. As a voter it would then decide on maps without users, and as a
+ * coordinator it would carry out forwarded commands without checking them.
  *
- * The first such map is proposed only when all members have been seen with a later release. This
- * check refuses those that were downgraded since, and those that want to join.
+ * The first map with users or a TLS mode is proposed only when all members run a later release.
+ * This check refuses members that were downgraded since, and old nodes that want to join.
  *
  * @param format The latest format that the node reads; undefined from earlier releases.
  * @throws CassioError CASSIO_FOUNDING_MISMATCH.

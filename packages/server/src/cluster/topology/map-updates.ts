@@ -18,17 +18,17 @@ const CHANGES_MAX = 64
 const BYTES_MAX = 1024 * 1024
 
 /**
- * Returns the changes of partitions' replicas in the maps after `fromEpoch`, up to `toEpoch`.
- * Undefined if this node does not have all changes between these maps.
+ * Returns how the partitions' replicas have changed from the map `fromEpoch` to the map `toEpoch`.
+ * Returns undefined if this node does not have all changes between these maps.
  */
 export type RowHistory = (fromEpoch: number, toEpoch: number) => MapChange['rows']
 
 /**
- * The messages for members whose cluster map is older: the changes since then, or the whole map if
- * some of these changes are no longer stored.
+ * Builds the messages that update a member with an older cluster map. They hold the changes that
+ * the member lacks, or the whole map if some of these changes are no longer stored.
  */
 export class MapUpdates {
-  /** By the epoch that each change was made for. */
+  /** The recent changes, by the epoch of the map to which each one applies. */
   private readonly changes: BoundedMap<Pick<MapChange, 'rows'> & { message: Buffer }, number>
   /** The last whole map that was sent, encoded. */
   private whole: { readonly epoch: number; readonly message: Buffer } | undefined

@@ -18,8 +18,8 @@ export function votersOf(map: ClusterMap): readonly string[] {
 
 /**
  * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
- * over racks, and with a scheme first over datacenters (`votesByDatacenter`). Present voters are
- * preferred, so that as few as possible change.
+ * over racks. With a `scheme` (replicas per datacenter), they are first divided among datacenters.
+ * Present voters are preferred, so that as few as possible change.
  *
  * @param isFit Whether a member answers, or has been silent only for a short time.
  * @param isLive Whether the member answers now. When the number of voters falls, live ones stay.
@@ -49,10 +49,10 @@ interface Location {
 }
 
 /**
- * Divides the voters among the datacenters, as evenly as their members allow. With three or more
- * datacenters, none gets a majority, so Raft survives the loss of any one. With two, the home
- * (which decides on QUORUM) gets the majority. If the members do not allow this, there are fewer
- * voters. A datacenter without data counts too, so one small node in a third location breaks ties.
+ * Divides the voters among the datacenters as evenly as possible. With three or more datacenters,
+ * none gets a majority, so Raft survives the loss of any one. With two, the home datacenter (which
+ * decides on QUORUM) gets the majority. If there are too few members for that, fewer voters are
+ * chosen. Datacenters without data get votes too, so one small node in a third can break ties.
  */
 function votesByDatacenter(
   members: readonly ClusterMember[],
@@ -65,7 +65,7 @@ function votesByDatacenter(
     const role = part === undefined ? 0 : part.isHome ? 2 : 1
     return { candidates, role, voters: candidates.filter(({ id }) => present.includes(id)).length }
   })
-  // The first datacenters get the spare votes: the home, then those with data.
+  // Earlier datacenters get the leftover votes, so the home comes first, then those with data.
   ranked.sort((a, b) => b.role - a.role || b.voters - a.voters)
   for (let count = voterCount(members.length); ; count -= 2) {
     const locations = ranked.map(({ candidates }): Location => ({ candidates, votes: 0 }))

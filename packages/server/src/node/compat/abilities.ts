@@ -4,7 +4,7 @@ import { MAP_FORMAT } from '../../cluster/topology/map-format'
 /**
  * The abilities that this release has, and earlier ones lack. Nodes announce them in the handshake
  * (WELCOME), so that no node gets a request that it does not know. Feature level 1 implies all of
- * these, and later abilities get a level instead of a field.
+ * these. Newer abilities are not listed here: each is tied to a feature level instead.
  */
 export const ABILITIES = Object.freeze({
   mapFormat: MAP_FORMAT,

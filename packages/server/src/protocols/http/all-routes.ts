@@ -29,7 +29,7 @@ export function allRoutes(
   redis: RespGateway,
 ): readonly Route[] {
   const services = new HttpServices(node)
-  // All answers share one copy of the OpenAPI text: callers without a login may leave many unread.
+  // All answers share one copy of the OpenAPI text, as anonymous callers may leave many unread.
   let description: Buffer | undefined
   const routes: Route[] = [
     ...keyRoutes(services),

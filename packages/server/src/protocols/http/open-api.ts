@@ -112,7 +112,7 @@ function schemaOf(parameter: Parameter): Schema {
   }
 }
 
-/** The durations that `parseDuration` accepts. Their parts must not all be 0. */
+/** The durations that `parseDuration` accepts. At least one digit must not be 0. */
 const DURATION = '^(?=.*[1-9])([0-9]+(\\.[0-9]+)?(ms|s|m|h|d|w))+$'
 
 const PROBLEM_CONTENT = Object.freeze({

@@ -11,7 +11,7 @@ export interface FoundRoute {
 }
 
 const METHODS: readonly Method[] = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS']
-/** Limits a variable in a path. It is so high that no request reaches it. */
+/** The router's limit on the length of a path variable, set so high that no request reaches it. */
 const PARAMETER_LENGTH_MAX = 1024 * 1024
 
 export class Router {
@@ -28,7 +28,7 @@ export class Router {
     }
   }
 
-  /** Finds a route. A trailing slash, which many clients send, is ignored if no route has one. */
+  /** Finds a route. If none matches, retries without the trailing slash that many clients add. */
   find(method: string, path: string): FoundRoute | undefined {
     const found = this.findExactly(method, path)
     if (found !== undefined || !path.endsWith('/')) return found
@@ -36,7 +36,7 @@ export class Router {
   }
 
   private findExactly(method: string, path: string): FoundRoute | undefined {
-    // The router would decode escaped bytes as text, and cut the path at #. So both are escaped.
+    // The router would decode %XX as text, and cut the path at #. So % and # are escaped first.
     const found = this.routes.find(
       method as HTTPMethod,
       path.replaceAll(/[%#]/g, encodeURIComponent),

@@ -12,14 +12,14 @@ import type { Link } from '../../base/transport/link'
 
 /** A result up to this size is always sent, because a refusal would need as much memory. */
 const SMALL_BYTES = 256
-/** The other side closes the connection if a frame is larger. */
+/** The maximum size of a result. The receiver closes the connection if a frame is too large. */
 const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
 /**
- * Calls that may have changed data even if their result is too large to send. The calls 'serial'
- * and 'transaction' are not listed: they return values only if they changed nothing. The exception
- * is a 'serial' call that removes items from a collection (`hasPopped`).
+ * Calls that may have changed data by the time their result turns out too large to send. The calls
+ * 'serial' and 'transaction' are not listed, because they return values only if they changed
+ * nothing. A 'serial' call that pops items is an exception (`hasPopped`).
  */
-const CHANGING: ReadonlySet<string> = new Set<ControlMethod>([
+const CHANGING_METHODS: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
   ...(['lease-release', 'access', 'token', 'members', 'at-home'] as const),
 ])
@@ -46,7 +46,7 @@ export async function answerCall(
   }
 }
 
-/** Why a result cannot be sent. The call has been carried out by now. */
+/** Returns the error to send instead of the result, if any. The call has already run. */
 function refusalOf(
   link: Link,
   method: string,
@@ -55,7 +55,7 @@ function refusalOf(
 ): CassioError | undefined {
   if (bytes <= SMALL_BYTES) return undefined
   const hasPopped = method === 'serial' && (answer as SerialAnswer).reply !== undefined
-  const applied = CHANGING.has(method) || hasPopped ? 'unknown' : 'none'
+  const applied = CHANGING_METHODS.has(method) || hasPopped ? 'unknown' : 'none'
   if (bytes > RESULT_BYTES_MAX) {
     const message = `the answer has ${bytes} bytes, and at most ${RESULT_BYTES_MAX} can be sent`
     return new CassioError('CASSIO_VALUE_TOO_LARGE', message, { applied })

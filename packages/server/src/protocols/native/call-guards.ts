@@ -6,21 +6,21 @@ import { isBeatOrLeave } from '../../services/keys/line-edits'
 import type { NodeContext } from '../../services/keys/node-context'
 import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
 
-/** Calls that read or change single keys. They wait at the `RequestGate`, like GET and PUT. */
+/** Calls that read or change single keys. Like GET and PUT, they wait for admission. */
 export const GATED_METHODS: ReadonlySet<string> = new Set([
   ...['serial', 'transaction', 'touch'],
   ...['collection-read', 'items', 'stage'],
 ])
 /** Calls about the node itself. It answers them before the cluster has formed. */
 const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'profile'])
-const UNREFUSED_METHODS = new Set(['map', 'lease-beat', 'lease-release', 'sql-unsubscribe'])
+const RATE_EXEMPT_METHODS = new Set(['map', 'lease-beat', 'lease-release', 'sql-unsubscribe'])
 
 /**
  * Whether a call is served even above its user's rate limit. Without these calls a client would
  * lose its leases, its locks or its cluster map, or could not free what it holds.
  */
 export function isUnrefused(method: string, params: unknown): boolean {
-  if (method !== 'serial') return UNREFUSED_METHODS.has(method)
+  if (method !== 'serial') return RATE_EXEMPT_METHODS.has(method)
   const command = Object(Object(params).command) as { do?: unknown; edit?: unknown }
   return command.do === 'line' && Buffer.isBuffer(command.edit) && isBeatOrLeave(command.edit)
 }

@@ -6,9 +6,9 @@ import { isStamp } from '../../services/keys/serial-call'
 type Fields = Readonly<Record<string, unknown>>
 
 /**
- * Checks the names (unique ids) of the atomic operations in a call. A name begins with a time that
- * later stamps must exceed, so that time must not be far ahead: see `Stamper.isTooFarForUser`.
- * @throws CassioError CASSIO_STAMP_AHEAD
+ * Checks the names (unique ids) of the atomic operations in a call. Each name begins with a time,
+ * and later stamps must exceed that time. So it must not be far ahead of this node's clock.
+ * @throws CassioError CASSIO_STAMP_AHEAD; see `Stamper.isTooFarForUser`.
  */
 export function checkNames(
   { permissions }: Login,

@@ -4,8 +4,8 @@ import type { Requester } from '../../replication/coordinator/operation'
 import type { NodeContext } from '../../services/keys/node-context'
 
 /**
- * Wraps the session for a GET of an internal key, which may name a chunk of a file. A chunk that
- * the replicas lack is read from the S3 bucket, so even SDKs that know no buckets can read it.
+ * Wraps the session for a GET of an internal key, which may name a chunk of a file. If the replicas
+ * lack the chunk, the node reads it from the S3 bucket. So SDKs need no support for buckets.
  */
 export function chunkRequester(
   session: Requester,

@@ -15,7 +15,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
 import type { PlacedCell } from '../../replication/replica/local-replica'
 
-/** A write whose client has given the whole stamp, as it saw it in an earlier answer. */
+/** A write whose stamp was given by the client, which saw it in an earlier answer. */
 export interface StampedWrite extends PlacedCell {
   readonly level: ConsistencyCode
   readonly deadlineMs: number

@@ -26,7 +26,7 @@ export interface PeerSessionParts {
   }
 }
 
-/** A connection that another node has dialled, with that node's requests and their answers. */
+/** A connection that another node has dialled. This node answers the requests on it. */
 export class PeerSession implements LinkOwner, GossipSender {
   readonly address: string
   readonly nodeId: string
@@ -67,7 +67,7 @@ export class PeerSession implements LinkOwner, GossipSender {
     }
   }
 
-  /** Nothing needs to be cancelled: answers to its requests are dropped when the link is closed. */
+  /** Nothing needs to be cancelled: a closed link drops the answers to pending requests. */
   onLinkClosed(): void {}
 
   private onRareMessage(type: number, body: Buffer): void {
@@ -80,7 +80,7 @@ export class PeerSession implements LinkOwner, GossipSender {
       else if (type === MessageType.CALL) this.onCall(body)
       else if (type === MessageType.MAP_CHANGE) membership.changes.onMapChange(body)
       else if (type === MessageType.RAFT) membership.changes.authority.onMessage(this.nodeId, body)
-      // Message types of later releases are ignored, and so is TRACE if tracing is off.
+      // Other types are ignored: those of later releases, and TRACE messages if tracing is off.
     } catch (error) {
       if (error instanceof CassioError) this.link.reject(error)
       else if (error instanceof RangeError) {

@@ -14,18 +14,18 @@ import { expiring, isStamp, isValue, type SerialCallOptions } from '../../servic
 
 const KEYS_MAX = 1_024
 /**
- * Limits a snapshot: the current values of the keys, which a client may request if its reads are
- * outdated. Larger snapshots and large collections are not sent: the client reads each key.
+ * The maximum size of a snapshot: the current values of the keys, sent on request if the client's
+ * reads are outdated. Above this size, or for large collections, the client rereads each key.
  */
 const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024
 
 /**
  * Serves a client's call 'transaction': applies the writes if everything that the client has read
  * is still the same.
- * @param forwarder Runs the call on another node, as `TransactionOptions.elsewhere`. It also gets
- *   the size of the keys and values.
- * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and as
- *   `TransactionCoordinator.run`.
+ * @param forwarder Runs the call on another node; see `TransactionOptions.elsewhere`. Its argument
+ * `bytes` is the size of the keys and values.
+ * @throws CassioError CASSIO_INVALID, CASSIO_KEY_TOO_LARGE, CASSIO_VALUE_TOO_LARGE, and the errors
+ * of `TransactionCoordinator.run`.
  */
 export async function answerTransaction(
   transactions: Pick<TransactionCoordinator, 'run'>,

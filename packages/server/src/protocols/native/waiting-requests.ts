@@ -14,9 +14,7 @@ import type { Link } from '../../base/transport/link'
 import { type RequestGate, refusalError } from '../../replication/coordinator/request-gate'
 import { type Refusal, type Waiter, WaitQueue } from '../../replication/coordinator/wait-queue'
 
-/**
- * Encoded in advance: refusals come by the thousand, and making an error costs more than a write.
- */
+/** Refusals are encoded once: they are frequent, and creating an error costs more than a write. */
 const FAULTS = Object.freeze({
   overloaded: encodeFault(0, refusalError('overloaded')),
   late: encodeFault(0, refusalError('late')),
@@ -42,7 +40,7 @@ export interface WaitingRequestsOwner {
   countBytes(bytes: number): void
 }
 
-/** The requests of one native connection that wait at the `RequestGate`. */
+/** The requests of one native connection that wait for admission by the `RequestGate`. */
 export class WaitingRequests {
   readonly line = new WaitQueue(false)
 
@@ -53,8 +51,8 @@ export class WaitingRequests {
   ) {}
 
   /**
-   * Keeps a copy of a GET or PUT, which must have its whole header.
-   * @returns false if there is no memory for it.
+   * Queues a copy of a GET or PUT. The message must be at least as long as its header.
+   * @returns false if there is no memory for the copy.
    */
   add(type: number, buffer: Buffer, from: number, to: number, deadlineMs: number): boolean {
     if (!this.gate.hasSpaceFor(to - from)) return false
@@ -78,7 +76,7 @@ class WaitingRequest implements Waiter {
     return this.message.length
   }
 
-  /** Whether it keeps waiting under overload. A resent write does, to learn its outcome. */
+  /** Whether the request waits even under overload. A resent write must learn its outcome. */
   get isPatient(): boolean {
     const { type, message } = this
     const hasCell = type === MessageType.PUT && message.length >= Request.rest + CELL_HEADER_BYTES

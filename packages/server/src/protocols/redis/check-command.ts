@@ -13,8 +13,8 @@ import {
   rowOf,
 } from './required-permissions'
 
-const KEYS = 'access one of the keys used as arguments'
-const CHANNELS = 'access one of the channels used as arguments'
+const ACCESS_KEYS_TEXT = 'access one of the keys used as arguments'
+const ACCESS_CHANNELS_TEXT = 'access one of the channels used as arguments'
 
 /**
  * Checks a command's keyspace and permissions, with `checkRequest`. Commands of clients, of
@@ -59,7 +59,7 @@ export function checkCommand(
     row = rowOf(spec, args)
     demands = requiredPermissions(row, spec, args)
   } catch (error) {
-    // Root is checked only for the audit log, so the command itself reports bad arguments.
+    // Root may run everything and is only audited. The command itself reports bad arguments.
     if (login.permissions.isRoot) return
     throw error
   }
@@ -70,9 +70,13 @@ export function checkCommand(
     const prefix = keyspace.id === 0 ? undefined : keyspace.prefix
     throw commandRefused(login.refuse('write-all', what, prefix), row)
   }
-  if (unmet?.of === 'key') throw noPermission(login.refuse(unmet.need, what, unmet.name), KEYS)
+  if (unmet?.of === 'key')
+    throw noPermission(login.refuse(unmet.need, what, unmet.name), ACCESS_KEYS_TEXT)
   if (unmet !== undefined) {
-    throw noPermission(login.refuse(channelNeed(unmet.of, unmet.name), what, unmet.name), CHANNELS)
+    throw noPermission(
+      login.refuse(channelNeed(unmet.of, unmet.name), what, unmet.name),
+      ACCESS_CHANNELS_TEXT,
+    )
   }
   if (login.ended !== undefined) throw login.ended
   // Only a request that is allowed as a whole is recorded as an access.
@@ -84,7 +88,7 @@ export function checkKey(login: Login, need: KeyNeed, what: string, key: Buffer)
   try {
     login.checkKey(need, what, key)
   } catch (error) {
-    throw noPermission(error as CassioError, KEYS)
+    throw noPermission(error as CassioError, ACCESS_KEYS_TEXT)
   }
 }
 
@@ -107,7 +111,7 @@ export function commandRefused(refusal: CassioError, row: string): Error {
   return noPermission(refusal, `run the '${row}' command`)
 }
 
-/** The text begins as in Redis 7.0, and continues with the cause and the remedy. */
+/** Turns a refusal into a NOPERM error: the text of Redis 7.0, then the cause and the remedy. */
 function noPermission(refusal: CassioError, action: string): Error {
   const { code, message, advice } = refusal
   if (code !== 'CASSIO_FORBIDDEN') return refusal

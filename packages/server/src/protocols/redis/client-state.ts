@@ -17,9 +17,9 @@ export class ClientState {
   /** Set by `CLIENT SETNAME`; `library` is set by `CLIENT SETINFO`. */
   name = ''
   readonly library = new Map<string, string>()
-  /** The commands since MULTI. */
+  /** The commands that the client has queued since MULTI. */
   transaction: { readonly commandCount: number; release(): void } | undefined
-  /** The keys since WATCH. */
+  /** The keys that the client has named in WATCH. */
   watched: WatchedKeys | undefined
   subscribed: Subscriptions | undefined
   /** The transaction whose commands EXEC is running one by one. They must not block. */

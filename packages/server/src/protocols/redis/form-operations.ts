@@ -6,7 +6,7 @@ import { parseScan } from './arguments/data-arguments'
 import { changing, dataOf, inBothForms, reading, scanning } from './key-command'
 import { type Reply, same } from './protocol/reply'
 
-/** Like the helpers in key-command.ts, for both forms of a collection: small and large. */
+/** Builds operations from two functions: one for a small collection, one for a large one. */
 export interface FormOperations {
   changing<Result extends Reply>(
     small: (present: Buffer | undefined) => Change<Result>,

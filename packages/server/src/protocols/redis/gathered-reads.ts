@@ -1,12 +1,12 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** The most GETs in one batch. A memtable prefetches at most this many keys at a time. */
+/** The maximum number of GETs in a batch, which is as many keys as a memtable can prefetch. */
 export const GATHERED_MAX = 64
 
 /**
  * Collects consecutive GETs of one pipeline that this node can answer itself. The store then
- * prefetches all their keys together, so that the cache misses overlap. All connections share one
- * instance, which is empty between socket events. Pure.
+ * prefetches all their keys together, so that the CPU's cache misses overlap. All connections share
+ * one instance, which is empty between socket events. Pure.
  */
 export class GatheredReads {
   count = 0

@@ -55,8 +55,8 @@ export async function scanKeys(
   if (keyspace.id === 0 && start !== undefined && isKeyspaceKey(start)) return { keys: [], next: 0 }
   const prefix = keyspace.id === 0 ? start : keyspace.wholePrefix(start ?? Buffer.alloc(0))
   const first = keyspace.number * 2 ** partitionBits
-  // Outside the prefixes that the caller may read, nothing matches. If the caller may read nothing
-  // in this keyspace, the scan below refuses the request.
+  // A prefix that the caller may not read gives an empty result. But if the caller may read nothing
+  // at all in this keyspace, the scan below refuses the request.
   const isOutside = prefix !== undefined && permissions.readableWithin(prefix).isEmpty
   if (isOutside && !permissions.readableWithin(keyspace.prefix).isEmpty)
     return { keys: [], next: 0 }

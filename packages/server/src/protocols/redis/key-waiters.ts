@@ -60,7 +60,7 @@ export class KeyWaiter {
   }
 
   /**
-   * Waits at most `ms`. Only a new change ends the wait within this turn of the event loop.
+   * Waits at most `ms` for a change. After an earlier change, it only yields to the event loop.
    * @returns whether a key was changed through this node since the last wait.
    */
   wait(ms: number): Promise<boolean> {

@@ -1,7 +1,7 @@
 import { BoundedMap } from '@cassiopeia/protocol'
 import type { RespVersion } from './protocol/reply'
 
-/** Commands that read many elements, and whose reply depends only on their arguments and value. */
+/** Commands that read many elements. A reply depends only on the arguments and the key's value. */
 const COMMANDS: ReadonlySet<string> = new Set([
   ...['lrange', 'hgetall', 'hkeys', 'hvals', 'smembers', 'xrange', 'xrevrange'],
   ...['zrange', 'zrangebyscore', 'zrangebylex', 'zrevrange', 'zrevrangebyscore', 'zrevrangebylex'],
@@ -11,8 +11,8 @@ export const KNOWN_BYTES_MAX: number = 4 * 1024 * 1024
 /** One cached reply with its cache key may take at most this share of the budget. */
 const REPLY_SHARE = 1 / 16
 /**
- * The least that a stamp or a reply is charged. A small buffer is a slice of Node's buffer pool,
- * and may keep this many bytes alive.
+ * Each cached stamp and reply counts as at least this many bytes. A small buffer is a slice of
+ * Node's buffer pool, and may keep this much memory alive.
  */
 const REPLY_BYTES_MIN = 8 * 1024
 
@@ -49,7 +49,7 @@ export class KnownReplies {
     return name
   }
 
-  /** Returns the encoded reply for the version of the key that has this stamp. */
+  /** Returns the cached reply, if it was made when the collection's header had this stamp. */
   get(name: string, stamp: Buffer): Buffer | undefined {
     const known = this.replies.get(name)
     return known?.stamp.equals(stamp) === true ? known.encoded : undefined

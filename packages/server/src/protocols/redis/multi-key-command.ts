@@ -30,9 +30,9 @@ export class CommandRunner {
   constructor(private readonly keys: AtomicKeys) {}
 
   /**
-   * Runs one command. Keep calling this after a refusal. Commands guess at collection elements that
-   * have not been read yet, and a wrong guess may have caused the refusal. If all commands run, all
-   * their guesses are checked in one round trip.
+   * Runs one command. Keep calling this after a refusal: commands guess the collection elements
+   * that have not been read yet, and a wrong guess may have caused the refusal. If all commands
+   * run, all their guesses are checked in one round trip.
    * @returns the command's reply, or its error. A command that fails changes nothing.
    */
   run<Result>(operation: (keys: AtomicKeys) => Result): Result | ReplyError {

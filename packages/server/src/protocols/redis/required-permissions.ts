@@ -9,8 +9,8 @@ import { isEventChannel, mayMatch, maySubscribe } from './pubsub/channel-access'
 import { findSubcommand } from './subcommands'
 
 /**
- * Works out which permissions a request needs, from its words and the table `REDIS_NEEDS`. Stored
- * data is never consulted, so a refusal reveals nothing about a key. Pure.
+ * Works out which permissions a Redis command needs, from its name and arguments. Stored data is
+ * never consulted, so a refusal reveals nothing about a key. Pure.
  */
 
 export type RequiredPermission =
@@ -20,7 +20,7 @@ export type RequiredPermission =
   | { readonly of: 'key'; readonly need: KeyNeed; readonly name: Buffer }
   | { readonly of: 'publish' | 'subscribe' | 'pattern'; readonly name: Buffer }
 
-/** Detects options that make a write return or compare the stored value, which is a read too. */
+/** By command: detects options that make a write also read, to return or compare the value. */
 const READING_OPTIONS: ReadonlyMap<string, (args: readonly Buffer[]) => boolean> = new Map([
   ['set', (args: readonly Buffer[]) => args.slice(2).some((arg) => isWord(arg, /^(get|ifeq)$/i))],
   ['zadd', (args: readonly Buffer[]) => optionsOfZadd(args).some((arg) => isWord(arg, /^incr$/i))],
@@ -28,7 +28,7 @@ const READING_OPTIONS: ReadonlyMap<string, (args: readonly Buffer[]) => boolean>
 const OPTION_BYTES_MAX = 4
 
 /**
- * Returns the name of a request's row in `REDIS_NEEDS`.
+ * Returns the name of a request's row in the permission table `REDIS_NEEDS`.
  * @throws ReplyError for an unknown subcommand, or one with a wrong number of arguments.
  */
 export function rowOf({ name, subcommands }: CommandSpec, args: readonly Buffer[]): string {
@@ -103,7 +103,7 @@ function optionsOfZadd(args: readonly Buffer[]): readonly Buffer[] {
   return args.slice(1, end < 0 ? args.length : end)
 }
 
-/** Whether an argument matches. Like the commands' parsers, it upper-cases latin1 text. */
+/** Whether an argument matches `words`. It is upper-cased as latin1, as the commands do. */
 function isWord(arg: Buffer, words: RegExp): boolean {
   return arg.length <= OPTION_BYTES_MAX && words.test(arg.toString('latin1').toUpperCase())
 }

@@ -4,13 +4,13 @@ import type { Waiter } from '../../replication/coordinator/wait-queue'
 import type { CommandSpec } from './command'
 import type { RespGateway } from './resp-gateway'
 
-/** How many requests begin per turn at the `RequestGate`. Their answers share a system call. */
+/** Each admission lets this many requests begin, so that their answers share a system call. */
 const TURN_REQUESTS = 16
 
 /**
- * Whether a command waits at the `RequestGate`. Blocking commands do not, because they wait for
- * other clients anyway. Nor does WATCH, which must never be refused: the EXEC that follows it in a
- * pipeline would run unguarded.
+ * Whether a command waits for admission at the `RequestGate`. Blocking commands do not, because
+ * they wait for other clients anyway. Nor does WATCH, which must never be refused: the EXEC that
+ * follows it in a pipeline would run unguarded.
  */
 export function takesTurn({ name, flags, isTransaction }: CommandSpec): boolean {
   if (isTransaction === true || name === 'exec') return true
@@ -24,8 +24,8 @@ function mayRefuse(spec: CommandSpec): boolean {
 
 /**
  * Admission control for one Redis connection. Only the connection's next request waits at the
- * node's `RequestGate`. Later requests wait in the socket without a time limit, because a bulk load
- * relies on that and cannot be told from a client that sends too much.
+ * node's `RequestGate`. Later requests wait in the socket without a time limit. Bulk loads rely on
+ * this, and the node cannot tell a bulk load from a client that sends too much.
  */
 export class SessionAdmission {
   /** Whether the gate has refused the waiting request. The session then calls `takeRefusal`. */
@@ -43,7 +43,7 @@ export class SessionAdmission {
     this.gate = gateway.node.coordinator.gate
   }
 
-  /** Whether the next request may begin or be refused now. If not, `serve` is called later. */
+  /** Whether the next request can be begun or refused now. If not, `serve` is called later. */
   allows(spec?: CommandSpec): boolean {
     if (this.isWaiting) return false
     if (this.gate.isOpen || this.isRefused) return true
@@ -56,7 +56,7 @@ export class SessionAdmission {
     return false
   }
 
-  /** Call this as each command begins. Returns the error to answer with, if it is refused. */
+  /** Call this as each command begins. If the command is refused, returns the error to send. */
   takeRefusal(spec: CommandSpec | undefined): CassioError | undefined {
     if (!this.isRefused) return undefined
     this.isRefused = false

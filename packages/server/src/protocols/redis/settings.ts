@@ -59,9 +59,9 @@ export class Settings {
   }
 
   /**
-   * Changes all of these settings, or none.
-   * @param fixed Settings that are fixed when the node starts. It is no error to set one to the
-   *   value that it has.
+   * Changes all of the `wanted` settings, or none.
+   * @param fixed The settings that cannot change while the node runs. Setting one of them to its
+   * current value is not an error.
    * @throws ReplyError
    */
   set(wanted: ReadonlyMap<string, string>, fixed: Readonly<Record<string, string>>): void {

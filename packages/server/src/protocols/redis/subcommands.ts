@@ -5,7 +5,7 @@ import { type Reply, Status } from './protocol/reply'
 import type { RespSession } from './resp-session'
 
 export interface Subcommand {
-  /** The number of words, with command and subcommand. A negative is a minimum: -3 is 3 or more. */
+  /** The number of words, including command and subcommand. A value of -n means at least n. */
   readonly arity: number
   readonly arguments?: readonly CommandArgument[]
   readonly summary: string

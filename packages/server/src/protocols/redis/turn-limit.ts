@@ -2,7 +2,7 @@ import { nextTurn } from '@cassiopeia/env'
 import { CassioError, formatDuration } from '@cassiopeia/protocol'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 
-/** An atomic transaction is stopped after this long, the default time limit of a request. */
+/** An atomic transaction is stopped after this long, which is a request's default time limit. */
 const ATOMIC_MS_MAX = 5_000
 
 /** Bounds how long the commands of one transaction keep a node from serving others. */

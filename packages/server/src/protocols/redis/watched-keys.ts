@@ -3,7 +3,7 @@ import type { ClientAccount } from '../../base/transport/client-budget'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { BlankKeys } from './blank-keys'
 
-/** The memory that a watched key takes besides its name, for its version and its map entry. */
+/** The memory for a watched key's version and map entry. The key's own bytes are extra. */
 const KEY_BYTES = 192
 
 /** The keys that a connection watches until its next EXEC. */
@@ -14,11 +14,11 @@ export class WatchedKeys {
   readonly keyspaces = new Map<number, ClientKeyspace>()
   /**
    * Whether a WATCH has failed, so that the next EXEC must not run. Programs do not check WATCH's
-   * answer, since in Redis it cannot fail. A later WATCH does not clear this flag, because it does
-   * not guard what the program has read in between.
+   * answer, since in Redis it cannot fail. A later WATCH does not clear this flag, because that
+   * WATCH does not guard what the program has read in between.
    */
   isIncomplete = false
-  /** Set once a key without a value or a tombstone is watched. */
+  /** Tracks the watched keys that have neither a value nor a tombstone, if there are any. */
   blank: BlankKeys | undefined
   private bytes = 0
 
@@ -34,7 +34,7 @@ export class WatchedKeys {
     this.bytes += bytes
   }
 
-  /** May be called twice. */
+  /** Returns the reserved memory to `account`. May be called twice. */
   release(): void {
     this.blank?.close()
     this.account.give(this.bytes)

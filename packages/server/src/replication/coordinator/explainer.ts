@@ -29,7 +29,7 @@ import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { leadingMember } from '../../cluster/topology/leadership'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 
-/** How far repair has compared the replicas of each partition, as this node knows it. */
+/** Reports up to which time repair has compared each partition's replicas, as this node knows. */
 export interface ProofSource {
   provenMs(partition: number): number
   verifiedState(partition: number): VerifiedState | undefined

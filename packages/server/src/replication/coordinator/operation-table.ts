@@ -20,7 +20,7 @@ export class OperationTable {
   private readonly freeMutations: MutationOperation[] = []
   private lastSerial = 0
   size = 0
-  /** How many of the operations in flight are slices and mutations. */
+  /** How many operations in flight read (slice) or write (mutation) several cells together. */
   partitionOperations = 0
 
   /** Returns the next sequence number. It is never 0, and repeats only after 2³² - 1 calls. */
@@ -82,7 +82,7 @@ export class OperationTable {
     return operation
   }
 
-  /** Returns the operation with this ticket (slot and serial); undefined if it has ended. */
+  /** Returns the operation for a ticket, which packs a slot and a serial; undefined if it ended. */
   findByTicket(ticket: number): Operation | undefined {
     const operation = this.slots[slotOf(ticket)]
     return operation !== undefined && operation.serial === serialOf(ticket) ? operation : undefined

@@ -82,8 +82,8 @@ function isUnpacked(page: Partial<PackedPage | PageResult> | null): page is Page
 }
 
 /**
- * Copies the cells of a page into one buffer. A replica that sends unpacked pages also ignores the
- * scan's `from` and `to`, so these bounds are applied here.
+ * Copies the cells of a page into one buffer. A replica that sends its cells separately also
+ * ignores the scan's `from` and `to`, so these bounds are applied here.
  */
 function pack({ cells, until }: PageResult, bounds: KeyBounds): PackedPage {
   const span = spanOf(bounds)

@@ -154,7 +154,7 @@ export class SliceCoordinator {
     if (ownVote !== 0) this.askSelf(read)
   }
 
-  /** Asks replicas whose hashes differ for their cells. */
+  /** Requests the cells from replicas that have sent only a hash, which nothing matches. */
   private fetch(read: SliceOperation, replicas: number): void {
     if (replicas === 0) return
     this.shared.counters.sliceMismatches += 1
@@ -164,7 +164,7 @@ export class SliceCoordinator {
     this.watchHedge(read)
   }
 
-  /** Asks one of the wanted replicas. @returns false if no live one is left. */
+  /** Asks one replica of the bit mask `wanted`. @returns false if none can be reached. */
   private askOneMore(read: SliceOperation, wanted: number, takesHash: boolean): boolean {
     const choose = () => chooseRemote(read, wanted)
     for (let replica = choose(); replica >= 0; replica = choose()) {
@@ -217,7 +217,7 @@ export class SliceCoordinator {
     this.writeBack(read)
   }
 
-  /** Answers if enough replicas hold the merged cells. Otherwise writes them back to more. */
+  /** Answers if enough replicas hold the merged cells, or else repairs more replicas. */
   private writeBack(read: SliceOperation): void {
     const { core, quorum, resolve } = read
     while (!core.isSettled) {

@@ -1,6 +1,6 @@
-/** A partition is reported to repair once reads skip this many tombstones in `PERIOD_MS`. */
-const PASSED_MAX = 10_000
-/** A read that skips fewer tombstones is not counted: they cost less than the read itself. */
+/** If reads skip this many tombstones of a partition in `PERIOD_MS`, repair is notified. */
+const SKIPPED_MAX = 10_000
+/** A read is counted only if it skips this many tombstones. Fewer cost less than the read. */
 const PILE_MIN = 64
 /** A partition is reported at most once per period: the store does not try to purge more often. */
 const PERIOD_MS = 60_000
@@ -26,6 +26,6 @@ export class TombstonePiles {
     }
     const before = this.passed.get(partition) ?? 0
     this.passed.set(partition, before + tombstones)
-    if (before < PASSED_MAX && before + tombstones >= PASSED_MAX) this.onPile(partition)
+    if (before < SKIPPED_MAX && before + tombstones >= SKIPPED_MAX) this.onPile(partition)
   }
 }

@@ -1,6 +1,6 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** Why a request that has waited is not begun. */
+/** Why a waiting request is refused. */
 export type Refusal =
   /** The node has more work than it can do. */
   | 'overloaded'
@@ -13,7 +13,7 @@ export interface Waiter {
   readonly deadlineMs: number
   /** The memory that the request holds. */
   readonly bytes: number
-  /** Whether it waits until its deadline, however overloaded the node is. */
+  /** Whether the request waits until its deadline, however overloaded the node is. */
   readonly isPatient: boolean
   /** @returns how many requests have begun, which is more than one for a pipeline. */
   begin(): number
@@ -27,16 +27,16 @@ const TAKEN_MAX = 1_024
 export class WaitQueue {
   private waiters: Waiter[] = []
   /**
-   * For each waiter, `RequestGate.busyMs` at its arrival. Infinity if the waiter is never refused
-   * as overloaded.
+   * The arrival time of each waiter, by the clock `RequestGate.busyMs`. Infinity if the waiter must
+   * never be refused as overloaded.
    */
   private sincesMs: number[] = []
   private head = 0
 
   /**
    * @param isRationed Whether refusals are rate-limited. Set it if each request has a connection
-   * and system calls of its own. Refusing such a request costs a large part of what answering it
-   * costs.
+   * and system calls of its own, because refusing such a request is not much cheaper than answering
+   * it.
    */
   constructor(readonly isRationed: boolean) {}
 

@@ -64,7 +64,7 @@ export class OwnCells implements ReadSink, RangeSink {
 
 const NAME_AT = CELL_HEADER_BYTES + ELEMENT_NAME_AT
 
-/** Returns the name of an element's cell as latin1. */
+/** Returns the name of the element in a cell, as a latin1 string. */
 export function nameIn(cell: Buffer): string {
   return cell.toString('latin1', NAME_AT, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
 }

@@ -6,23 +6,24 @@ import type { CellStore, ReadSink } from '@cassiopeia/storage'
 export interface HeaderOutside {
   readonly key: Buffer
   readonly header: Header
-  /** The partition of both the key and its elements. The caller checks that it is the same. */
+  /** The partition of the key. The caller checks that the elements are in this partition too. */
   readonly partition: number
+  /** Repair has shown that all replicas have every cell with a stamp up to this time. */
   readonly provenMs: number
 }
 
 /**
- * Whether the replicas outside the home datacenters have the elements that belong to a header.
- * Elements are written at QUORUM, which waits only for the home. So only repair can show that they
- * have arrived: it proves that all replicas have every cell up to `provenMs` (`proof-rule.ts`).
+ * Whether the replicas outside the home (the datacenters that run Paxos) have the elements that
+ * belong to a header. Elements are written at QUORUM, which waits only for the home. So only repair
+ * can show that the elements have arrived (`proof-rule.ts`). Two conditions must hold:
  *
- * 1. The header's stamp `written` must not be above `provenMs`. Then each replica has the cell of
- *    every element that the header does not list, or a newer cell, which the read notices.
- * 2. The read would miss a newer cell that is a purged tombstone. But such a tombstone was written
- *    after a newer header was decided, and before a comparison by repair. That comparison has
- *    copied the newer header to each replica whose own header was below `provenMs`. So this node
- *    must still have exactly this header, with a stamp up to `provenMs`, after the elements were
- *    read.
+ * 1. The header's stamp `written` is not above `provenMs`. The header itself lists all changes
+ *    after `written`. Each replica then has the cell of every other element, or a newer cell, which
+ *    the read notices.
+ * 2. After the elements were read, this node still has exactly this header, with a stamp up to
+ *    `provenMs`. The read would miss a newer cell that is a purged tombstone. But such a tombstone
+ *    was written after a newer header was decided, and before a comparison by repair. That
+ *    comparison has copied the newer header to each replica whose own header was below `provenMs`.
  */
 export function isProven(
   store: Pick<CellStore, 'read'>,

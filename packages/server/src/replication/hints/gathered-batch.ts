@@ -43,7 +43,6 @@ export class GatheredBatch {
     return batch
   }
 
-  /** Calls `visit` with the partition of each hint. */
   forEach(visit: (partition: number) => void): void {
     for (let at = BATCH_HEADER_BYTES; at < this.bytes; ) {
       visit(this.buffer.readUInt32BE(at))

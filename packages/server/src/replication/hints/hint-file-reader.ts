@@ -23,8 +23,8 @@ export interface HintBatch {
 }
 
 /**
- * Reads the batches of one file in order, up to the bytes that are known to be written. Damage is
- * reported once for each damaged section. Reading continues at the next intact batch.
+ * Reads the batches of one hint file in order, as far as the file is known to be written. Each
+ * damaged section is reported once. Reading continues at the next intact batch.
  */
 export class HintFileReader {
   private readonly batches: BatchReader<HintBatchHeader>
@@ -46,7 +46,6 @@ export class HintFileReader {
     this.batches = new BatchReader(HINT_FRAMING, file.seed)
   }
 
-  /** The offset of the next batch. */
   get nextPosition(): number {
     return this.position
   }
@@ -114,7 +113,6 @@ export class HintFileReader {
     return handle
   }
 
-  /** Returns the intact batch at `position`, and moves past it. */
   private accept({ hintBytes, keptMs }: HintBatchHeader): HintBatch {
     const { file, position, batches } = this
     const from = position - batches.offset + BATCH_HEADER_BYTES

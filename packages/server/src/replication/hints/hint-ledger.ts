@@ -4,7 +4,7 @@ import type { Counters } from '../../base/common/counters'
 import { FILE_HEADER_BYTES } from './hint-format'
 import type { HintOwner } from './hints'
 
-/** While hints are being dropped, that is logged at this interval. */
+/** The least time between two log messages about dropped hints. */
 const DROP_LOG_INTERVAL_MS = 60_000
 
 /** Counts the bytes of all members' hints against their limits, and reports lost hints. */
@@ -13,7 +13,7 @@ export class HintLedger {
   bytes = 0
   /** The part of `bytes` that is in memory, and waits to be written. */
   pendingBytes = 0
-  /** Reserved for one file header per `HintWriter`, so that each can always begin a new file. */
+  /** Space for one file header per `HintWriter`, so that each writer can always begin a file. */
   reservedBytes = 0
   private isOpen = false
   /** Hints were lost before `open`, so the `HintOwner` has not been notified yet. */

@@ -13,9 +13,9 @@ import { HintsInFlight } from './hints-in-flight'
 /** While there are hints, the service checks this often for hints to send, resend or drop. */
 const TICK_MS = 250
 /**
- * Hints for other datacenters may fill only this share of `hintBytesMax`. While the link to a
- * datacenter is cut, every write leaves a hint for it. The rest is kept for the hints of members
- * nearby.
+ * Hints for other datacenters may fill only this share of `hintBytesMax`, because every write
+ * leaves a hint while the link to a datacenter is cut. The remaining space is kept for members in
+ * this node's datacenter.
  */
 const REMOTE_SHARE = 3 / 4
 
@@ -40,8 +40,8 @@ interface Member {
  * Opens the hints that earlier processes have left, and begins to replay them.
  *
  * Damaged files and a failing disk do not stop the service: it continues with what it can read,
- * tries the rest again from time to time, and reports what is lost. It calls `owner` only after the
- * turn of the event loop in which this promise resolves.
+ * tries the rest again from time to time, and reports what is lost. The service calls `owner` only
+ * after the turn of the event loop in which the returned promise resolves.
  */
 export async function openHints(
   settings: HintSettings,
@@ -167,7 +167,7 @@ class HintService implements Hints {
     }
   }
 
-  /** @returns undefined if the id cannot be the name of a directory. */
+  /** Sets up the hints for a member. @returns undefined if `id` cannot name a directory. */
   private join(id: string): Member | undefined {
     if (!isMemberId(id)) return undefined
     const { settings, ports, owner, ledger, tokens } = this

@@ -2,7 +2,7 @@ import { cellSize } from '@cassiopeia/protocol'
 import type { HintBatch } from './hint-file-reader'
 import { HINT_HEADER_BYTES } from './hint-format'
 
-/** The state of a hint that is being replayed. `settled`: it need not be sent again. */
+/** The state of a hint that is being replayed. A `settled` hint need not be sent again. */
 export const HintState = Object.freeze({ waiting: 0, sent: 1, settled: 2 })
 export type HintState = (typeof HintState)[keyof typeof HintState]
 

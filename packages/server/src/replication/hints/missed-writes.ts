@@ -24,8 +24,8 @@ export function keepHints(
   cell: Buffer,
   at: number,
 ): void {
-  // A replica that is still copying the partition needs no hint: it is compared with the others
-  // before it serves reads.
+  // A replica that is still copying the partition needs no hint, because its data is compared with
+  // that of the other replicas before it serves reads.
   const copier = row.move?.stage === 'copying' ? row.move.joiner : -1
   const wants = (seat: number) =>
     seat !== view.ownIndex && seat !== copier && view.memberAt(seat) !== undefined
@@ -42,7 +42,7 @@ export function keepHints(
   }
 }
 
-/** The ids of members are UUIDs, so none begins like this. */
+/** Begins the id for a datacenter's hints. It cannot clash with member ids, which are UUIDs. */
 export const DATACENTER_ID_PREFIX = 'datacenter-'
 
 const HINT_IDS = new WeakMap<ClusterView, ReadonlyMap<string, string>>()

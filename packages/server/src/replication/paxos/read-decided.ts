@@ -17,8 +17,9 @@ const NOTHING = Buffer.alloc(0)
  * Returns the version of a key that Paxos has decided, as a plain cell: a tombstone if the key has
  * no value. It does not wait for a transaction that has locked the key.
  *
- * @param proposed The stamp of a proposal that some replica has accepted. If the result is older,
- * that proposal can no longer take effect: the result was decided again, under a later ballot.
+ * @param proposed The stamp of a proposal that some replica has accepted. If the returned version
+ * is older, it has been decided again under a later ballot, so the proposal can no longer take
+ * effect.
  * @throws as `SerialService.run`.
  */
 export async function readDecided(

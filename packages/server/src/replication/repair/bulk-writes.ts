@@ -21,15 +21,15 @@ export interface BulkWritesParts {
 }
 
 /**
- * Writes many cells from another replica, which lie back to back in one buffer. The store does not
+ * Writes many cells that another replica has sent back to back in one buffer. The store does not
  * search its tables for newer versions: the newest version wins anyway, and the caller need not
- * know which cells were needed.
+ * know which cells were outdated.
  */
 export class BulkWrites implements WriteSink {
   readonly ignoresNewer = true
   /**
-   * Cells that were not written, because repair has proven that all replicas were equal up to a
-   * stamp at or above theirs. The caller must check these cells one by one.
+   * Cells that were not written, because repair has already proven the replicas equal up to the
+   * cell's stamp, or further. The caller must check these cells one by one.
    */
   readonly proven: Buffer[] = []
   private pending = 0

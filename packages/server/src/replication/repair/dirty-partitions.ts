@@ -3,8 +3,8 @@ import { leadingMember } from '../../cluster/topology/leadership'
 import type { Participant } from './repair-calls'
 
 /**
- * Partitions for which some replica is known to lack data. They wait here until the nodes that lead
- * their repair have been notified. They are only in memory: after a crash, the next regular
+ * Partitions for which some replica is known to lack data. Each waits here until the node that
+ * leads its repair has been notified. The set is only in memory: after a crash, the next regular
  * comparison finds the differences anyway.
  */
 export class DirtyPartitions {

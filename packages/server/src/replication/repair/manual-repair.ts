@@ -3,7 +3,7 @@ import type { Blocker } from './session-plan'
 
 /** A repair that a user has started: its partitions, and its progress. */
 export class ManualRepair {
-  /** Partitions that differed, cells and bytes copied, and versions of keys examined. */
+  /** Counts of differing partitions, copied cells, copied bytes, and examined key versions. */
   differed = 0
   cells = 0
   bytes = 0
@@ -30,7 +30,7 @@ export class ManualRepair {
     return this.pending.has(partition)
   }
 
-  /** Gives up pending partitions that this node no longer leads. It still leads `partitions`. */
+  /** Gives up the pending partitions outside `partitions`, the set that this node still leads. */
   keepOnly(partitions: ReadonlySet<number>, node: string): void {
     const blockers = [{ node, reason: 'another node leads the partition now' }]
     for (const partition of [...this.pending]) {

@@ -6,7 +6,7 @@ import { compareEntries, type Difference } from './entries'
 import type { Participant, RepairPeer } from './repair-calls'
 import type { RepairContext, Work } from './repair-context'
 
-/** Copies between replicas run for this many partitions at a time. */
+/** The most partitions that are copied concurrently. */
 const COPIES_MAX = 8
 const ALL_LEAVES = Buffer.alloc(DIGEST_LEAVES / 8, 0xff)
 
@@ -63,8 +63,8 @@ export class PairedCopy {
   }
 
   /**
-   * Lists this node's entries up to and including the key `until`, or all if `until` is undefined.
-   * The other replica may lack millions of them, so the list may end at an earlier key.
+   * Lists this node's entries (keys with their versions) up to and including the key `until`, if
+   * given. The list may end at an earlier key, because the range may hold millions of entries here.
    */
   private async listOwn(
     call: Parameters<RepairPeer['list']>[0],
@@ -103,7 +103,7 @@ function isAfter(entry: Buffer, until: Buffer | undefined): boolean {
   return until !== undefined && Buffer.compare(entryKey(entry), until) > 0
 }
 
-/** One bit for each leaf that differs; undefined if none does. */
+/** Compares the leaves of two hash trees. @returns a bit mask, or undefined if all are equal. */
 function differingLeaves(a: Buffer, b: Buffer): Buffer | undefined {
   const bits = Buffer.alloc(DIGEST_LEAVES / 8)
   let any = false

@@ -18,7 +18,7 @@ export interface RelayPeer {
   copy(call: RepairCopy): Promise<PackedPage>
 }
 
-/** The calls that relay repaired cells, so that each crosses a link between datacenters once. */
+/** The calls that relay repaired cells, so that a cell travels between datacenters only once. */
 export const RELAYS = new PeerInterface<RelayPeer>(
   {
     send: {

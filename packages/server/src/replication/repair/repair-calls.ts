@@ -34,7 +34,7 @@ import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/pee
 
 /** The timeout of calls that are answered from memory, or after one write. */
 const QUICK_MS = 10_000
-/** The timeout of calls that hash whole partitions. If they take long, callers ask for fewer. */
+/** The timeout of calls that hash whole partitions. A slow answer makes the next call smaller. */
 const DIGEST_MS = 30_000
 
 /**
@@ -263,8 +263,6 @@ export interface Participant {
   readonly peer: RepairPeer
   /** The member's index in the cluster map. Absent for this node. */
   readonly seat?: number
-  /**
-   * The node runs an earlier release. It does not know `judgedMs`, and judges expiry by the cutoff.
-   */
+  /** Set for an earlier release, which checks expiry at the time `cutoffMs`, not at `judgedMs`. */
   readonly judgesByCutoff?: boolean
 }

@@ -4,15 +4,15 @@ import { type Ports, tuningOf } from '@cassiopeia/env'
 export interface RepairLimits {
   /** Partitions that are compared in one repair session. */
   readonly sessionPartitions: number
-  /** Bytes of entries, cells or promised keys in one message, unless a single one is larger. */
+  /** The most bytes of entries, cells or keys in a message, unless one item alone is larger. */
   readonly messageBytes: number
   /** Keys or promises in one message. */
   readonly messageKeys: number
   /** Cells that are examined for one answer, so that a call stays short. */
   readonly examinedCells: number
-  /** Keys that a thread examines for one page of a digest: some tenths of a second. */
+  /** Keys that a thread hashes for one page of a digest. This takes some tenths of a second. */
   readonly pageCells: number
-  /** Partitions whose leaf hashes are cached, enough for one or two sessions. Each takes 2 KiB. */
+  /** Partitions whose leaf hashes (2 KiB per partition) are cached: one or two sessions' worth. */
   readonly cachedLeaves: number
 }
 

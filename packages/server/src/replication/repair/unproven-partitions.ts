@@ -1,7 +1,7 @@
 export interface Unproven {
-  /** The time of the newest stamp that has arrived. Repair up to this time removes the entry. */
+  /** The newest stamp's time. The entry is removed once repair has covered this time. */
   newestMs: number
-  /** When anti-entropy first saw this entry, by the wall clock; 0 until then. */
+  /** When background repair first saw this entry, by the wall clock; 0 until then. */
   sinceMs: number
   /** The repair leader that was last reminded of the partition, and when, by the wall clock. */
   reminded?: { readonly leader: number; readonly atMs: number }

@@ -13,12 +13,12 @@ const LAST_TAG = Buffer.alloc(STAMP_TAG_BYTES, 0xff)
 /** Keeps the store from purging the tombstones that the next incremental backup must find. */
 export class HeldTombstones {
   /**
-   * Tombstones with later stamps are kept. The limit comes from the cluster map, so it is undefined
-   * until a starting node has read the map. Until then, all tombstones are kept.
+   * Tombstones stamped after this time are kept. The time comes from the cluster map, so it is
+   * undefined until a starting node has read the map. Until then, all tombstones are kept.
    */
   private limitMs: number | undefined
 
-  /** @returns whether more may be purged than before. */
+  /** @returns whether more tombstones may be purged than before. */
   setMap(map: ClusterMap): boolean {
     const before = this.limitMs ?? -1
     this.limitMs = Math.min(...activeHolds(map).map(({ sinceMs }) => sinceMs))

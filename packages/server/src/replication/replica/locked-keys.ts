@@ -2,7 +2,7 @@ import { isLocked } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
 import type { OpenPromise, Promises } from './promises'
 
-/** Restores transactions' locks after a restart. Each locked key has a promise in the log. */
+/** Restores transactions' locks after a restart. Every locked key has a logged Paxos promise. */
 export async function restoreLocks(store: CellStore, promises: Promises): Promise<void> {
   const restore = (promise: OpenPromise): Promise<void> =>
     new Promise((resolve) => {
@@ -12,7 +12,7 @@ export async function restoreLocks(store: CellStore, promises: Promises): Promis
       }
       const sink: ReadSink = {
         onRead: (_token, cell, at) => settle(cell !== undefined && isLocked(cell, at)),
-        // A key that cannot be read counts as locked. The next operation on it finds out.
+        // An unreadable key counts as locked, until the next operation on it learns the true state.
         onReadFailed: () => settle(true),
       }
       const { key, partition, hash } = promise

@@ -122,7 +122,7 @@ export function unpackPage({ cells, ends, until }: PackedPage): PageResult {
   return { cells: pairs, ...(until && { until }) }
 }
 
-/** Checks the parameters of another node. @throws CassioError CASSIO_INVALID. */
+/** Validates the parameters that another node has sent. @throws CassioError CASSIO_INVALID. */
 export function parsePageParams(params: unknown): PageParams {
   const page = params as Partial<PageParams> | null
   const isValid =

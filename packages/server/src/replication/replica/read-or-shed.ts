@@ -10,7 +10,7 @@ export const BEHIND: CassioError = new CassioError(
 /**
  * Reads a key for a client's request, like `CellStore.read`. While the disk is behind, a read that
  * needs the disk fails with CASSIO_OVERLOADED. Otherwise the disk's queue would grow without bound:
- * a request that times out makes space for the next request, but its read stays in the queue.
+ * when a request times out, the next one is admitted, but the old read stays in the queue.
  */
 export function readOrShed(
   store: CellStore,

@@ -5,9 +5,9 @@ import { trailerBytes, writeTrailer } from './relay-format'
 import { type ReplicaCall, sendBody, type WriteBody } from './replica-channel'
 
 /**
- * The deadline of a write to another datacenter. It is longer than the 250 ms of a client's
- * attempt, which would be over on arrival: the one-way delay counts twice against a deadline. A
- * late write is as harmless as a hint.
+ * The timeout of a write to another datacenter. The 250 ms of a client's attempt would be over on
+ * arrival: the one-way delay counts twice, in transit and as a margin for the receiver's clock. A
+ * write that arrives late is as harmless as a hint.
  */
 export const REMOTE_WRITE_MS = 5_000
 
@@ -18,7 +18,7 @@ export const REMOTE_WRITE_MS = 5_000
  * @param seats Live replicas in that datacenter; at least one.
  */
 export function chooseReceiver(seats: readonly number[], partition: number): number {
-  // The placement rotates with the partition's number, so the number is mixed first.
+  // Mix the partition's number first, because the placement of replicas rotates with it too.
   return seats[(Math.imul(partition, 0x9e3779b1) >>> 16) % seats.length]!
 }
 

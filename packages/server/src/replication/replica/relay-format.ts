@@ -2,8 +2,8 @@ import { MessageType, ReplicaRequest } from '@cassiopeia/protocol'
 
 /**
  * The format of the message RELAY, which brings a write to several replicas in another datacenter.
- * It is a WRITE or a MUTATE request with a trailer: the u16 seat of each further replica, u8 their
- * count, u8 the request's type. The request comes first, so the receiver serves it in place. Pure.
+ * It is a WRITE or a MUTATE request with a trailer: a u16 member number (seat) per further replica,
+ * their u8 count, and the request's u8 type. The request comes first, to be served in place. Pure.
  * @see docs/internals/formats/wire.md
  */
 

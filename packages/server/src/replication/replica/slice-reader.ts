@@ -5,7 +5,7 @@ import { BEHIND, readOrShed } from './read-or-shed'
 import type { Slice } from './slice'
 import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 
-/** A slice reads several keys of a partition. This many may wait for the disk together. */
+/** A slice is a read of several keys and ranges. This many of its keys are read concurrently. */
 const READS_MAX = 8
 
 /** An answer up to this size is sent even if only its hash was asked for: hashing costs more. */
@@ -45,7 +45,7 @@ class SliceReader implements ReadSink, RangeSink {
   private readonly answer = new AnswerWriter()
   private keysAsked = 0
   private rangesAsked = 0
-  /** Copies of cells that have arrived before those of earlier keys, by the index of their key. */
+  /** Copies of the cells that the store has returned out of order, by the index of their key. */
   private early: Map<number, Buffer | undefined> | undefined
   private isFull = false
   private isProceeding = false

@@ -43,11 +43,11 @@ export function placeCells(
 /**
  * Stores the cells of a mutation (a write of several cells of one partition) on this replica.
  *
- * @param mode With `write`, all cells are stored or none. With `repair`, they are copies from other
- *   replicas, and each is judged by itself: some may be ignored because repair has already proven
- *   their stamps, while others are needed.
+ * @param mode With `write`, all cells are stored or none. With `repair`, the cells are copies from
+ * other replicas, and each is handled by itself: a cell may be ignored if repair has already proven
+ * the replicas equal up to its stamp.
  * @param onStored Gets `applied` once the replica durably holds each cell or a newer one, or else a
- *   refusal. It is never called before this returns.
+ * refusal. It is never called before this returns.
  * @returns the outcome if it is known immediately. Then `onStored` is not called.
  */
 export function storeMutation(

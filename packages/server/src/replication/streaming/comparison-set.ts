@@ -4,8 +4,8 @@ import type { MovingRow } from '../../cluster/members/rebalance/row-moves'
 import type { Row } from '../../cluster/topology/cluster-view'
 
 /**
- * Chooses the nodes that compare a moving partition before its next holders (its replicas after the
- * move) count for quorums:
+ * Chooses the nodes that must compare their copies of a moving partition, before the replicas after
+ * the move (the next holders) may count for quorums:
  *
  * - enough replicas for the rule of `Handover`: together they have every acknowledged write, and a
  *   majority of each next group of replicas will have these writes afterwards;
@@ -13,7 +13,7 @@ import type { Row } from '../../cluster/topology/cluster-view'
  * - the live replicas of a datacenter that begins or ceases to count for consistency levels.
  *
  * @param own The node that leads the comparison.
- * @param isUsable Whether a holder can take part.
+ * @param isUsable Whether a replica can take part.
  * @param isGone Whether the comparison may do without the leaving node.
  * @param isMember false for a removed node.
  * @returns the other nodes that take part, no more than necessary; undefined if there are too few.

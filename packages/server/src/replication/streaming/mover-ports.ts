@@ -16,7 +16,7 @@ export interface MoverPorts {
   readonly local: LocalReplica
   readonly state: RepairState
   readonly calls: PeerCalls
-  /** This node as a participant of a comparison. It refuses calls that a newer map forbids. */
+  /** This node's side of a comparison. It refuses calls that a newer cluster map forbids. */
   readonly own: Participant
   /**
    * Stores a partition's well-formed cells, packed in one buffer, on this node. The caller has

@@ -9,9 +9,9 @@ const BATCH_MAX = 64
 
 /**
  * Runs a full repair of partitions before a newly filled datacenter begins to count for quorums.
- * The repair proves that the replicas agree up to some stamp. The comparison in the move's
- * `joining` stage then reads only later cells, instead of all cells. This only saves time, so each
- * partition gets one attempt, and none while a replica is down.
+ * The repair proves that the replicas agree up to some stamp, so the comparison in the move's
+ * `joining` stage reads only later cells. Since the repair is only an optimization, each partition
+ * gets one attempt, and is skipped if a replica is down.
  */
 export class RowProver {
   constructor(

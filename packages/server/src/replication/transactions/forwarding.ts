@@ -4,13 +4,13 @@ import type { Batch, TransactionBatches } from './transaction-batches'
 import type { Job } from './transaction-job'
 
 /**
- * One node runs the contended transactions of all nodes. This function forwards as many
- * transactions of a batch as possible to that node. The others stay in the batch, or go back to the
+ * Forwards as many transactions of a batch as possible to the *runner*: the one node that runs the
+ * contended transactions of all nodes. The other transactions stay in the batch, or go back to the
  * queue.
  *
  * Transactions with the same `line` (such as those of one Redis connection) must take effect in
- * order, but that node does not know of lines. So it gets only the first transaction of a line, and
- * the rest of the line waits for the answer. If the first one stays here, the whole line stays.
+ * order, but the runner does not know of lines. So it gets only the first transaction of a line,
+ * and the rest of the line waits for the answer. If the first one stays here, the line stays too.
  * @param onAnswered Called when waiting transactions may begin.
  */
 export function forward(

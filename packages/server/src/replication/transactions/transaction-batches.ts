@@ -8,13 +8,13 @@ export interface BatchMember {
   readonly isOver: boolean
 }
 
-/** What a batch occupies: the name of a key, or a `line`. */
+/** A thing that only one running batch may use: the name of a key, or a `line`. */
 export type BatchName = string | object
 
 /** Transactions that run one after the other and are committed together. */
 export interface Batch<Job extends BatchMember> {
   jobs: Job[]
-  /** The names of all keys that they need, and their lines. */
+  /** The keys and the lines of all transactions in `jobs`. */
   readonly names: Set<BatchName>
 }
 

@@ -11,8 +11,9 @@ import {
 } from '@cassiopeia/protocol'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 
-// Atomic operations on a transaction record, the key in which a transaction commits. A node that
-// finds a stale lock *bars* (aborts) its transaction there. The package `protocol` has the format.
+// Atomic operations on a transaction record: the key whose write commits a transaction. A node that
+// finds a stale lock *bars* (aborts) the lock's transaction by writing to that record. The record's
+// format is in the package `protocol`.
 
 /** @param nodeId In hex digits. */
 export function recordKeyOf(nodeId: string, slot: number, keyspaceId = 0): Buffer {
@@ -42,7 +43,7 @@ export function renewing(transaction: StampText) {
   }
 }
 
-/** @returns an operation that commits a transaction unless barred, and yields true on commit. */
+/** @returns an operation that commits a transaction and returns true, or false if it is barred. */
 export function committing(transaction: StampText, writes: readonly KeyWrite[]) {
   invariant(writes.length > 0, 'only a transaction that writes is committed')
   return (keyState: KeyState): Effect => {
@@ -72,7 +73,7 @@ export function barring(transaction: StampText) {
   }
 }
 
-/** @returns an operation that removes a transaction's writes, once all keys have their values. */
+/** @returns an operation that clears the record's writes. Run it once they are all applied. */
 export function emptying(transaction: StampText) {
   return (keyState: KeyState): Effect => {
     const record = decodeTransactionRecord(keyState)

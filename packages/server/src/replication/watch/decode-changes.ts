@@ -15,7 +15,7 @@ import { rowOfKey } from './feed-scope'
 import { isCounted, type ReplicaChange, type Replicas } from './key-versions'
 import { factorOf, type WatchLevel } from './watched-replicas'
 
-/** Whether repair has copied cells from another datacenter to a replica in the watch's quorum. */
+/** Whether `replica` is in the watch's quorum, and got cells from another datacenter by repair. */
 export function hasCopies(
   view: ClusterView,
   replica: string,
@@ -60,7 +60,7 @@ export function* decodeChanges(
     const replicas = replicasOf(view, row, level)
     const isHolder = row.holders.includes(seat) && isCounted(replicas, replica)
     // A joining node counts in Paxos rounds, but may lack earlier changes, so its plain writes are
-    // skipped. Changes from other non-holders are kept: they may have been holders at the time.
+    // skipped. Other nodes that are not replicas now may have been so when they got the change.
     if (isAtomic === false && row.move?.joiner === seat) continue
     const isValueless = (mark & ChangeMark.valueless) !== 0
     const change = { cell, isValueless, replica, stamp, isAtomic, isLate, isHolder, ballot, parent }
@@ -77,8 +77,8 @@ function inDatacenters(
 ): ReplicaChange {
   const mayBeFromAfar = (mark & ChangeMark.hinted) !== 0 && row.scheme!.length > 1
   if (!change.isAtomic || !avoidsHome(row, level)) return { ...change, mayBeFromAfar }
-  // Only the *home* datacenters run Paxos. This one may have been the home earlier, and may still
-  // hold a proposal that only the new home can decide.
+  // Only the *home* datacenters run Paxos. The watched datacenter may have been the home earlier,
+  // and may still hold a proposal that only the new home can decide.
   if ((mark & ChangeMark.decided) === 0) return { ...change, mayBeFromAfar, ballot: undefined }
   return { ...change, mayBeFromAfar, isDecided: true, ballot: change.stamp, parent: undefined }
 }

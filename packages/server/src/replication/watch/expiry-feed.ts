@@ -49,7 +49,7 @@ export class ExpiryFeed {
     return seats.filter((seat) => !this.followed.has(seat)).map((seat) => this.follow(seat))
   }
 
-  /** @returns after the first answer or failure of the member. */
+  /** Begins to poll a member. Resolves after the member's first answer or failure. */
   private async follow(seat: number): Promise<void> {
     this.followed.add(seat)
     const cursor = await this.ask(seat, undefined)
@@ -62,16 +62,16 @@ export class ExpiryFeed {
     while (!this.isClosed && this.ports.view()?.everyone.includes(seat)) {
       if (next === undefined) await this.wait(RETRY_MS)
       if (!this.isClosed) next = await this.ask(seat, cursor)
-      // The cursor is kept after a failure, because the member's journal may remain: the request
-      // may have failed only because it shared a poll with a shorter timeout.
+      // After a failure the old cursor is kept, because it may still be valid: the request may have
+      // failed only because it was sent together with one that had a shorter timeout.
       cursor = next ?? cursor
     }
     this.followed.delete(seat)
   }
 
   /**
-   * @returns the cursor for the next request. Undefined if this one has failed, as it does with
-   * nodes of an earlier release.
+   * @returns the cursor for the next request, or undefined if this request has failed. Requests to
+   * nodes of an earlier release always fail.
    */
   private async ask(
     seat: number,

@@ -28,9 +28,9 @@ export interface FeedReadsParts {
 }
 
 /**
- * Returns the functions by which a feed reads keys. The *home* datacenters run a key's Paxos
- * rounds. A feed that follows another datacenter reads only there, so that it keeps working while
- * the home is unreachable: see rule 10 in `key-versions.ts`.
+ * Returns the functions by which a change feed reads keys. The *home* datacenters run a key's Paxos
+ * rounds. A feed that follows a datacenter outside the home reads only in that datacenter, so that
+ * it keeps working while the home is unreachable: see rule 10 in `key-versions.ts`.
  */
 export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
   const { serial, collections, time, view } = parts
@@ -43,7 +43,7 @@ export function feedReads(level: WatchLevel, parts: FeedReadsParts): FeedReads {
     assemble: (cell) => collections.assembleVersion(cell, level, time.refresh() + ASSEMBLY_MS),
     async repair(key) {
       if (isOutside(key)) return false
-      // A read at ALL gives the newest cell to every replica.
+      // A read at ALL writes the newest cell back to every replica that lacks it.
       return (await readVersion(parts, key, ConsistencyLevel.ALL).catch(() => {})) !== undefined
     },
   }

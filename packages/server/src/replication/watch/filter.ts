@@ -32,7 +32,7 @@ export function prefixesOf(filter: KeyFilter | ExpiryFilter): readonly Buffer[] 
   return 'prefixes' in filter ? filter.prefixes : []
 }
 
-/** Parses the filter of another node. @throws as `parseFilter`. */
+/** Parses a filter that another node has sent. @throws as `parseFilter`. */
 export function parsePeerFilter(given: unknown): KeyFilter | ExpiryFilter {
   const { expired, prefixes } = (given ?? {}) as Partial<ExpiryFilter & PrefixesFilter>
   if (expired === true) return { expired }
@@ -40,7 +40,7 @@ export function parsePeerFilter(given: unknown): KeyFilter | ExpiryFilter {
   return areValid ? { prefixes } : parseFilter(given)
 }
 
-/** Returns the same name for equal filters. */
+/** Returns a string that identifies a filter: equal filters get the same name. */
 export function filterName(filter: KeyFilter | ExpiryFilter): string {
   if ('expired' in filter) return EXPIRED
   if ('prefixes' in filter) {
@@ -61,7 +61,7 @@ export function parseFilter(given: unknown): WatchFilter {
   const { key, prefix } = (given ?? {}) as { readonly key?: unknown; readonly prefix?: unknown }
   const named = key ?? prefix
   if (Buffer.isBuffer(named) && (key === undefined || prefix === undefined)) {
-    // Every key has the empty prefix.
+    // A prefix may be empty, unlike a key. It then matches every key.
     const fault = named === prefix && named.length === 0 ? undefined : sizeFault(named.length)
     if (fault !== undefined) throw fault
     return named === prefix ? { prefix: named } : { key: named }

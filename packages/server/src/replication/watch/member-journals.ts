@@ -25,9 +25,10 @@ export interface MemberJournalsPorts {
 }
 
 /**
- * Connects this node's feeds with the journals of all members, and serves this node's journal to
- * their feeds. From feature level 2 on, all feeds share one poll for each member. Below that level,
- * each feed has its own poll. Both use the same cursors, so a feed does not notice the switch.
+ * Connects this node's change feeds with the journals of all members, and serves this node's
+ * journal to their feeds. From feature level 2 on, all feeds share one poll per member. Below that
+ * level, each feed polls by itself. Both ways use the same cursors, so feeds do not notice a
+ * switch.
  */
 export class MemberJournals implements WatchPeer {
   private readonly server: PollServer

@@ -2,7 +2,7 @@ import { type ClusterMap, FeatureLevel, featureLevelOf } from '@cassiopeia/proto
 import { EARLY_EPOCH, FIRST_EPOCH, type WatchCursor } from './cursor'
 import type { WatchedReplicas } from './watched-replicas'
 
-/** The cluster map that a feed had before the present one, or that its cursor names. */
+/** The last cluster map that a change feed knew: its previous map, or the one in its cursor. */
 export interface KnownMap {
   readonly epoch: number
   /** Whether later maps show changes of replication factors, as they do from feature level 2 on. */
@@ -13,7 +13,7 @@ export function knownMapOf(map: ClusterMap): KnownMap {
   return { epoch: map.epoch, recordsFactors: featureLevelOf(map) >= FeatureLevel.factorEpoch }
 }
 
-/** A cursor that names no epoch may be as old as the cluster. */
+/** Returns the map that a cursor names. If it names none, the cluster's first map is assumed. */
 export function knownMapIn({ scope, membership }: WatchCursor): KnownMap {
   const epoch = membership?.epoch ?? FIRST_EPOCH
   return {
@@ -28,7 +28,7 @@ export interface UnseenMaps {
   readonly departed: readonly string[]
   /** Whether it is certain that no partition has had another replication factor or scheme. */
   readonly hasSameFactors: boolean
-  /** Whether a watched partition may have had replicas that neither of the two maps names. */
+  /** Whether a watched partition may have had replicas that only the skipped maps name. */
   readonly mayHideHolders: boolean
 }
 
@@ -36,8 +36,8 @@ export function unseenSince(known: KnownMap, replicas: WatchedReplicas): UnseenM
   const { epoch, recordsFactors } = known
   const { removed, factorEpoch = FIRST_EPOCH } = replicas.view.map
   const departed = removed.filter((node) => node.epoch > epoch)
-  // Raft voters that were lost may have moved partitions in maps that the other nodes never got:
-  // see `afterLostVoters`. Lost voters cannot have moved the replicas of another datacenter.
+  // A removed node may be a lost Raft voter, which may have moved partitions in maps that no other
+  // node got (`afterLostVoters`). It cannot have moved the replicas of another datacenter.
   const isAfterFork = departed.some(
     (node) => node.epoch > epoch + 1 && !replicas.isElsewhere(node.datacenter),
   )

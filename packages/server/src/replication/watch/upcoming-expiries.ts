@@ -11,8 +11,8 @@ const BYTES_MAX = 32 * 1024 * 1024
 const OVERHEAD_BYTES = 200
 
 /**
- * The keys that expire next, the earliest first, as many as fit. Keys that expire at `horizonMs` or
- * later are not included, and must be searched for before that time. Pure.
+ * The keys that expire next, the earliest first, as many as fit in memory. Keys that expire at
+ * `horizonMs` or later are left out, so the caller must search for them before that time. Pure.
  */
 export class UpcomingExpiries {
   horizonMs = Number.POSITIVE_INFINITY
@@ -103,7 +103,7 @@ function fitting(
   const dropped = all[count]?.expiryMs
   if (dropped === undefined) return { count }
   const before = all.findIndex(({ expiryMs }) => expiryMs === dropped)
-  // If more keys expire in one millisecond than fit, the rest of them is given up, because another
-  // search would find the same keys.
+  // If more keys expire in one millisecond than fit, the surplus keys are never reported: another
+  // search would only find the same first keys again.
   return before === 0 ? { count, horizonMs: dropped + 1 } : { count: before, horizonMs: dropped }
 }

@@ -2,9 +2,9 @@ import { CassioError, invariant } from '@cassiopeia/protocol'
 
 /** A watcher takes this much memory, besides the copies of its filter (its key or prefixes). */
 const WATCHER_BYTES = 1024
-/** A filter is in memory about this many times: in its feed, its session and members' journals. */
+/** About this many copies of a filter exist: in its feed, its session and members' journals. */
 const FILTER_COPIES = 8
-/** Answers are kept for sending again. One up to this size is kept even beyond the budget. */
+/** A watcher's last answer is kept for resending. Up to this size, it may exceed the budget. */
 const SMALL_ANSWER_BYTES = 256
 
 /**
@@ -17,7 +17,7 @@ export class WatchBudget<Watcher> {
   private ownBytes = 0
   private answerBytes = 0
 
-  /** @param option The node's option that raises `bytesMax`, for errors. */
+  /** @param option The name of the option that raises `bytesMax`, for error messages. */
   constructor(
     private readonly bytesMax: number,
     private readonly option = 'memoryBytesMax',

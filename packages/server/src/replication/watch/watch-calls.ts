@@ -18,7 +18,7 @@ export interface WatchPeer {
   poll(call: PollParams): Promise<PollAnswer>
 }
 
-/** A call asks the member to wait for changes. It times out this long after that wait. */
+/** A call times out this long after `waitMs`, the time for which the member waits for changes. */
 const GRACE_MS = 2_000
 
 /** The calls by which feeds follow the journals of members. */
@@ -51,7 +51,7 @@ export function isChangesCursor(value: unknown): value is ChangesCursor {
   return typeof journal === 'string' && Number.isSafeInteger(number)
 }
 
-/** Validates a question, except for its filter, which is checked when it is used. */
+/** Validates one feed's part of a poll. Its filter is checked only when it is used. */
 function isQuestion(value: unknown): boolean {
   const { id, from } = fieldsOf<PollQuestion>(value)
   return isCount(id) && (from === undefined || isChangesCursor(from))

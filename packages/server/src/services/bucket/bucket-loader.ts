@@ -6,9 +6,9 @@ import type { BucketService, BucketServiceParts } from './bucket-service'
 import type { ProbeAnswer } from './shared-bucket'
 
 /**
- * Lazily loads the code for files in a bucket: when this node has `--files`, or first finds a
- * file's chunk missing on the replicas. Reading works without `--files`, because a file's
- * `CopyRecord` contains the bucket's address.
+ * Lazily loads the code for files in a bucket. It is loaded if this node has `--files`, or when a
+ * file's chunk is first found missing on the replicas. Reading works without `--files`, because a
+ * file's `CopyRecord` contains the bucket's address.
  */
 export class BucketLoader {
   private service: BucketService | undefined

@@ -13,7 +13,7 @@ import type { Membership } from '../../cluster/topology/membership'
 import { agreedSetting, isSameSetting } from './copy-core'
 import { namesOf, type SharedBucket, withProbe } from './shared-bucket'
 
-/** The pause after a failed probe: a test write, read and delete in the bucket. */
+/** The pause after a failed probe. A probe writes, reads and deletes an object in the bucket. */
 const PROBE_MS = 10_000
 const SAME_FLAGS_ADVICE =
   'Start all members with this version, and the same --files and --files-keep.'
@@ -56,7 +56,7 @@ export class SettingAgreement {
     }
   }
 
-  /** Says why the map does not have this node's setting; undefined if it has. */
+  /** Explains why this node's setting is not in the cluster map; undefined if it is. */
   obstacle(view: ClusterView): { readonly message: string; readonly advice: string } | undefined {
     const { wanted, membership } = this.parts
     if (isSameSetting(wanted, view.map.files)) return undefined

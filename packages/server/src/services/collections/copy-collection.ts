@@ -11,13 +11,13 @@ import {
   unapplied,
 } from './staging'
 
-/** The most bytes that a transaction copies. The copy's header must also be able to list them. */
+/** The most bytes that a transaction copies. The copied elements must also fit into a header. */
 const TRANSACTION_BYTES_MAX = 8 * 1024 * 1024
 
 /**
  * Copies a large collection within a transaction. The copy's elements get a key prefix of their
  * own: a new *generation*.
- * @param limit 'page' allows one page; 'whole' allows up to `TRANSACTION_BYTES_MAX`.
+ * @param limit 'page' allows one `stagedPage`; 'whole' allows up to `TRANSACTION_BYTES_MAX`.
  * @throws CopyLimitError.
  */
 export function copyInTransaction(
@@ -83,7 +83,7 @@ export interface CopyOrder {
 }
 
 /**
- * Copies a large collection of any size through a `Staging`. Each page has its own time limit. A
+ * Copies a large collection page by page to a hidden key (`Staging`), with a time limit per page. A
  * final transaction commits the copy if the source is unchanged since the first page.
  *
  * @returns true if copied; false if the target exists and must not be replaced; undefined if the

@@ -64,12 +64,12 @@ export class GenerationEraser {
     return !isComplete
   }
 
-  /** Writes the *mark* of `generation-sweeper.ts`: its stamp says when elements were deleted. */
+  /** Writes the *mark*, a cell whose stamp records when the elements were deleted. */
   async mark(): Promise<void> {
     await this.write([markKeyOf(this.prefix)], 0, undefined)
   }
 
-  /** Deletes the mark, and then the generation's first cell, by which searches find it. */
+  /** Deletes the mark, and then the generation's first cell, which names the collection's key. */
   async finish(mark: Buffer): Promise<void> {
     const { serial, counters, deadlineMs } = this.parts
     await this.write([markKeyOf(this.prefix)], CellFlag.tombstone, mark)

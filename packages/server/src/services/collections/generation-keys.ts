@@ -24,13 +24,13 @@ export const COLOCATED_KEYS: { readonly lower: Buffer; readonly upper: Buffer } 
   upper: afterPrefix(COLOCATED_KEY_PREFIX)!,
 })
 
-/** Returns the range with the keys of all generations of a keyspace. */
+/** Returns the key range that contains all generations of a keyspace. */
 export function generationKeysIn(keyspaceId: number): { lower: Buffer; upper: Buffer } {
   const table = colocatedKey(0, Buffer.alloc(0), keyspaceId).subarray(0, COLOCATED_TOKEN_AT)
   return { lower: table, upper: afterPrefix(table)! }
 }
 
-/** Whether the header at `bytes[at]` refers to a generation. */
+/** Whether the collection header at `bytes[at]` refers to the generation `prefix`. */
 export function refersTo(bytes: Buffer, at: number, prefix: GenerationPrefix): boolean {
   // The partition token and the generation id are adjacent in a header, as in a key.
   const shift = at + HeaderField.token - COLOCATED_TOKEN_AT
@@ -44,18 +44,18 @@ export function partitionOfPrefix(prefix: GenerationPrefix, partitionBits: numbe
   return partitionOfKey(prefix, partitionBits)
 }
 
-/** The key of a generation's *first cell*, which names the key of the collection. */
+/** The key of a generation's *first cell*, whose value is the key of the collection. */
 export function firstKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, FIRST_NAME])
 }
 
-/** A quick test for the key of a first cell or of a mark (below). It has false positives. */
+/** A quick test for the result of `firstKeyOf` or `markKeyOf`. It has false positives. */
 export function mayBeFirstKey(bytes: Buffer, at: number, length: number): boolean {
   const isColocated = bytes[at] === RESERVED_BYTE && length > PREFIX_BYTES
   return isColocated && bytes[at + PREFIX_BYTES] === FIRST_NAME[0]
 }
 
-/** The key of the mark: a cell that records the first deletion of a generation's elements. */
+/** The key of the *mark*, a cell whose stamp records when the elements were first deleted. */
 export function markKeyOf(prefix: GenerationPrefix): Buffer {
   return Buffer.concat([prefix, MARK_NAME])
 }

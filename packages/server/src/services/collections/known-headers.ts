@@ -12,7 +12,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type GenerationPrefix, refersTo } from './generation-keys'
 
-/** Limits the remembered collection headers. Very large collections may add as many again. */
+/** The most headers that are remembered. Twice as many are allowed for very large collections. */
 const HEADERS_MAX = 8_192
 const VERY_LARGE_BYTES = 1024 * 1024
 /** Longer keys are not remembered, so that all entries together take a few megabytes. */
@@ -29,14 +29,14 @@ interface KnownHeader {
 
 /**
  * Remembers which keys in this node's replica hold the header of a large collection, to notice when
- * a header is deleted, replaced or expires. Nothing else can tell, because a plain write does not
- * read what it replaces. This is best effort: the regular search finds what it misses. Pure.
+ * a header is deleted, is replaced or expires. A plain write cannot notice that itself, because it
+ * does not read what it replaces. The sweeper's regular search finds what this class misses. Pure.
  */
 export class KnownHeaders {
   private readonly byHash = new Map<number, KnownHeader>()
   private earliestExpiryMs = Number.POSITIVE_INFINITY
 
-  /** @param onEnded Gets a generation that may have ended, and the partition of its header. */
+  /** @param onEnded Called for a collection that may be gone, with its header's partition. */
   constructor(private readonly onEnded: (prefix: GenerationPrefix, partition: number) => void) {}
 
   /** Called with every cell that the replica takes. */

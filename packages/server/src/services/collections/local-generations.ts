@@ -15,19 +15,19 @@ import {
   PREFIX_BYTES,
 } from './generation-keys'
 
-/** The size limit of a read of two cells without values. Any two elements' keys fit. */
+/** The byte limit of `twoCells`, which reads no values. The keys of any two elements fit. */
 const PAGE_BYTES = 16 * 1024
 
 /** A generation, the cells of one large collection, in this node's possibly stale replica. */
 export interface LocalGeneration {
   readonly prefix: GenerationPrefix
-  /** The collection's key, as the generation's first cell names it, if there is that cell. */
+  /** The collection's key, from the generation's first cell. Undefined if that cell is missing. */
   readonly key: Buffer | undefined
-  /** The sweeper's mark. It may outlast the first cell, if a second node has written it late. */
+  /** The cell that records the deletion of the elements. A late one may outlast the first cell. */
   readonly mark: Buffer | undefined
 }
 
-/** Finds the generations in this node's store, with one seek per generation of any size. */
+/** Finds the generations in this node's store. Each costs one seek, however large it is. */
 export class LocalGenerations {
   constructor(private readonly store: Pick<CellStore, 'read' | 'readRange'>) {}
 
@@ -59,7 +59,7 @@ export class LocalGenerations {
     })
   }
 
-  /** Reads the next two cells, even tombstones, so that a deleted generation is not walked. */
+  /** Reads the next two cells. Tombstones count too, or the read would scan past all of them. */
   private twoCells(partition: number, lower: Buffer, upper: Buffer): Promise<Buffer[]> {
     const limits = { cellsMax: 2, bytesMax: PAGE_BYTES, withTombstones: true, keysOnly: true }
     return new Promise((resolve, reject) => {

@@ -14,14 +14,14 @@ export interface ResultOrder<Cursor> {
   readonly to: Buffer
   /** All keys that the result depends on. */
   readonly sources: readonly Buffer[]
-  /** Computes a page. It gets a cursor only while no source has changed since the first page. */
+  /** Computes the page at `cursor`. No source has changed since the first page. */
   page(keys: TransactionKeys, cursor: Cursor | undefined): CollectionPage<Cursor>
   /** Stores a result that has at most one page. @returns its number of items. */
   store(keys: TransactionKeys, value: Buffer | undefined): number
 }
 
 /**
- * Stores a result of any size through a `Staging`. Each page has its own time limit. A final
+ * Writes a result page by page to a hidden key (`Staging`), with a time limit per page. A final
  * transaction commits the result if all sources are unchanged since the first page.
  *
  * @returns the number of items; undefined if a source has changed during every attempt.
@@ -51,7 +51,7 @@ async function storeOnce<Cursor>(
   }
   let pages = 0
   const append = (value: Buffer) => staging.append(pages++, value).catch(unapplied)
-  // Hold a page back until the next one, so that a single page becomes a small collection.
+  // Each page waits for the next, so that a one-page result is stored as a small collection.
   let last: Buffer | undefined
   do {
     check()

@@ -1,8 +1,8 @@
 import { invariant } from '@cassiopeia/protocol'
 
-/** Limits the jobs that are queued or running. The search for more work pauses at this limit. */
+/** The most jobs that may be queued or running. At this limit the sweeper's search pauses. */
 export const JOBS_MAX = 16_384
-/** How many jobs run at a time. Even a small generation waits for several disk syncs. */
+/** How many jobs run at a time. Even a small job spends time waiting for several disk syncs. */
 const LANES = 8
 /** A job that has failed this often is dropped. The sweeper's next search finds it again. */
 const FAILURES_MAX = 3
@@ -26,7 +26,7 @@ export interface SweepJobsParts {
   /** How long a delayed step or a retry waits, by the clock `nowMs`. */
   readonly delayMs: number
   readonly nowMs: () => number
-  /** Runs a step, and then rests for as long as the node needs. */
+  /** Runs a step, and then pauses to leave time for clients' requests. */
   readonly paced: <Result>(step: () => Promise<Result>) => Promise<Result>
   readonly onFailed: (error: Error) => void
 }
@@ -49,7 +49,7 @@ export class SweepJobs {
     return this.names.size
   }
 
-  /** Does nothing if the generation has a job, or if there are `JOBS_MAX`. */
+  /** Adds a job, unless one with this name exists or `JOBS_MAX` is reached. */
   add(name: string, step: SweepStep): void {
     if (this.names.has(name) || this.size >= JOBS_MAX) return
     this.names.add(name)

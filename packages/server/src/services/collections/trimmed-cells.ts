@@ -14,12 +14,12 @@ export interface TrimmedCellsParts {
 
 /**
  * Deletes the cells that a trim has left outside a large collection's bounds. Later commands would
- * do that too, but none may come. Each step changes the header, so that its deletes get new stamps.
+ * delete them too, but may never come. Each `remove` changes the header, to get new delete stamps.
  */
 export class TrimmedCells {
   constructor(private readonly parts: TrimmedCellsParts) {}
 
-  /** Whether the collection with this header may have such cells. Sends no request. */
+  /** Whether the collection with this header may have trimmed cells. Sends no request. */
   areLeft(key: Buffer, header: Buffer): boolean {
     const { keyService, headers } = this.parts
     const form = keyService.forms(header[HeaderField.type]!)
@@ -31,7 +31,7 @@ export class TrimmedCells {
       return form.tidy(collection) || collection.isChanged
     } catch {
       // This node may lack the cells that `tidy` asks for, or the collection is damaged. Neither
-      // may stop the search for other generations.
+      // error may stop the caller's search through the other collections.
       return true
     }
   }

@@ -17,7 +17,7 @@ import type { ReservedKeys } from '../../replication/replica/compat/reserved-key
 export const LEFTOVERS_MAX = 1_000
 
 const NO_REST = Buffer.alloc(0)
-/** In keyspace 0, all keys of collection elements begin so. A partition token follows. */
+/** The prefix of all keys of collection elements in keyspace 0. A partition token follows. */
 const ELEMENTS_PREFIX = colocatedKey(0, NO_REST).subarray(0, -4)
 
 /** A key that an old release stored under a now reserved prefix, and the partition it lies in. */
@@ -33,8 +33,8 @@ export interface LeftoverSource {
 }
 
 /**
- * Finds the leftovers that have a value in this node's store. A partition's collection elements are
- * adjacent, so one seek skips them. Damaged blocks are skipped too: a rebuild restores their keys.
+ * Finds the leftovers that have a value in this node's store. One seek skips all collection
+ * elements of a partition. Damaged blocks are skipped too, because a rebuild restores their keys.
  */
 export async function findLeftovers(
   { store, reserved, partitionBits }: LeftoverSource,

@@ -6,7 +6,7 @@ import type { ReservedKeys } from '../../replication/replica/compat/reserved-key
 import { findLeftovers, LEFTOVERS_MAX, type Leftover } from './find-leftovers'
 import type { RenameParts } from './rename-leftover'
 
-/** The first search for leftovers (see `LeftoverWatch`) waits, so as not to slow the start. */
+/** The delay of the first search (see `LeftoverWatch`), so that it does not slow the start. */
 const FIRST_AFTER_MS = 60_000
 /** Leftovers may also expire or move away, so the search is repeated while there are any. */
 const AGAIN_AFTER_MS = 10_000
@@ -26,7 +26,7 @@ export interface LeftoverWatchParts extends RenameParts {
 
 /**
  * Handles the leftovers in this node's store: keys that an old release stored under a prefix that
- * is now reserved, so that no request can read them (`replica/compat/reserved-keys.ts`). It reports
+ * is now reserved. No request can read them (`replica/compat/reserved-keys.ts`). This class reports
  * them as a problem, refuses a feature level that would rule out going back to that release, and
  * renames them if the operator has asked for that.
  *
@@ -34,7 +34,7 @@ export interface LeftoverWatchParts extends RenameParts {
  */
 export class LeftoverWatch {
   private found: readonly Leftover[] = []
-  /** The count of arrived leftovers when the last complete search began; -1 before the first. */
+  /** `reserved.arrivals` when the last complete search began; -1 before the first search. */
   private searchedArrivals = -1
   private searching: Promise<void> | undefined
   private nextAtMs: number

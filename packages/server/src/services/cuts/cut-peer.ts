@@ -9,11 +9,11 @@ import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/pee
 
 /** A node's part in a cut, the cluster-wide snapshot of a backup. See `cut-attempt.ts`. */
 export interface CutPeer {
-  /** Catches up with the map, and frees memory for a hold. Writes continue. */
+  /** Catches up with the cluster map, and frees memory for `hold`. Writes continue meanwhile. */
   prepare(call: { readonly epoch: number } & Purpose): Promise<Prepared>
-  /** Pauses the store's commits, and pins a snapshot. `longerMs` extends the hold's time limit. */
+  /** Pauses the store's commits (a hold), and pins a snapshot. `longerMs` extends the hold. */
   hold(call: { readonly id: string; readonly longerMs?: number } & Purpose): Promise<Held>
-  /** Resumes commits. Returns null, and ends the pin, if the hold had expired or not yet begun. */
+  /** Resumes commits. If the hold has expired or not begun, drops the snapshot and returns null. */
   release(call: { readonly id: string }): Promise<Released | null>
   page(call: CutPageParams): Promise<PackedPage>
   keep(call: CutKeepParams): Promise<null>
@@ -39,7 +39,7 @@ export interface Prepared {
 export interface Held {
   /** The epoch of the node's map when the hold was asked for. */
   readonly epoch: number
-  /** The map's entry that keeps tombstones for this repository, read after the pin was made. */
+  /** The cluster map's entry that keeps tombstones for this repository, read after the snapshot. */
   readonly tombstones: Pick<TombstoneHold, 'epoch' | 'sinceMs'> | null
 }
 

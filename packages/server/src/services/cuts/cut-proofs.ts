@@ -4,11 +4,11 @@ import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { PROOF_BYTES, type Prepared } from './cut-peer'
 
 /**
- * Finds the oldest proof of each keyspace. A partition's proof is a stamp up to which repair has
- * shown that all replicas have its newest cells, and can get nothing older. Pure.
+ * Finds the oldest proof of each keyspace. A partition's proof is a stamp: repair has shown that
+ * all replicas have the newest cells up to that stamp, and can receive no older ones. Pure.
  *
  * A proof that one replica knows holds for all replicas, in every datacenter. So a write that only
- * a datacenter outside the home has acknowledged stays above the proof until the home has it.
+ * one datacenter has acknowledged stays above the proof until the others have it too.
  *
  * Nodes report a proof for each partition of keyspace 0. That would take megabytes with many
  * keyspaces, so for each other keyspace a node reports only the lowest proof of its partitions.
@@ -38,7 +38,7 @@ export function oldestProof(prepared: ReadonlyMap<number, Prepared>, partitions:
   return oldestMs
 }
 
-/** Returns the oldest proof of another keyspace. Ignores nodes whose row differed from `view`. */
+/** Returns the oldest proof of keyspace `id`. Ignores reports from too old or too new a map. */
 export function oldestProofIn(
   id: number,
   view: ClusterView,

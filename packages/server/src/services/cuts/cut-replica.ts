@@ -23,13 +23,13 @@ import {
 import { ownProofs } from './cut-proofs'
 import { readPinnedPage, SKIPPED_CELLS_MAX } from './pinned-page'
 
-/** A hold pauses commits, for at most 100 ms. This limit is lower, because timers can be late. */
+/** A hold is a pause of commits. It must end within 100 ms, so this allows for late timers. */
 export const HOLD_LIMIT_MS = 80
 /** A hold across datacenters is extended by a round trip, up to this limit. */
 export const LONGER_MS_MAX = 1_000
-/** The most snapshots (pins) that a node keeps. A killed backup leaves its pin for a minute. */
+/** The most pinned snapshots (pins) per node. A killed backup leaves its pin for a minute. */
 const PINS_MAX = 8
-/** Pins that only backups may use. An export may keep its pin for days, and can scan instead. */
+/** Pins reserved for backups. An export may keep its pin for days, and can do without one. */
 const BACKUP_PINS = 2
 
 export interface CutReplicaParts {
@@ -46,7 +46,7 @@ interface PinnedCut {
   idle: Timer
 }
 
-/** This node's side of cuts: it pauses commits (holds) and keeps snapshots (pins), by cut id. */
+/** This node's part in a cut, a cluster-wide snapshot. It pauses commits and keeps pins. */
 export class CutReplica implements CutPeer {
   private readonly cuts = new Map<string, PinnedCut>()
   private readonly pageBytes: number

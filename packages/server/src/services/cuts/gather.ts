@@ -7,14 +7,14 @@ export interface GatherRules {
   readonly graceMs: number
   /** How long to wait at most after the first answer. */
   readonly patienceMs: number
-  /** Gets the errors that come in time. */
+  /** Called for each node that fails, or that does not answer in time. */
   readonly onError: (seat: number, error: Error) => void
 }
 
 /**
  * Asks several nodes, and does not wait long for a slow node.
  * @param ask Must have its own timeout.
- * @returns the answers that came in time, by seat. Later answers are dropped.
+ * @returns the answers that came in time, by seat (a node's number in the cluster map).
  */
 export function gather<Answer>(
   timers: Timers,

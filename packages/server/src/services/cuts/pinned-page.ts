@@ -19,9 +19,9 @@ import { type ScanRange, type StorePin, Visit } from '@cassiopeia/storage'
 import { isLeftover } from '../../replication/replica/compat/reserved-keys'
 import { encodeEnds } from '../../replication/replica/page-reader'
 
-/** Incremental backups skip unchanged cells. A page ends after this many, to avoid timeouts. */
+/** A page ends once it has skipped this many unchanged or unwanted cells, to avoid timeouts. */
 export const SKIPPED_CELLS_MAX = 200_000
-/** A high cell count, which makes `CellPacker` allocate a whole page unless the page is tiny. */
+/** The cell count that `CellPacker` expects. It is high, so a whole page is allocated early. */
 const MANY_CELLS = 1_000_000
 
 /** Reads one page of a cut's snapshot, including tombstones, expired values and locks. */

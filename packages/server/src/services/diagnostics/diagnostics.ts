@@ -6,7 +6,7 @@ import { TemporaryLogLevel } from './log-level'
 import { Profiles } from './profiles'
 
 /**
- * Lets an operator look into a running node. It is loaded with the first call.
+ * Lets an operator look into a running node. This code is loaded at the first such call.
  *
  * - `log-level.ts` changes the level of the log for a time.
  * - `profiles.ts` samples where the event loop spends its time.

@@ -5,7 +5,7 @@ import { parseDurationMs } from './duration'
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
 /** How long a change of the log level lasts by default. */
 const DURATION_MS = 600_000
-/** The longest change of the log level. A forgotten one may fill the disk, or hide warnings. */
+/** The longest time that a change may last. If forgotten, it may fill a disk or hide warnings. */
 const DURATION_MS_MAX = 24 * 3_600_000
 
 /** Changes the level of the node's log for a time. A restart ends the change, too. */

@@ -5,12 +5,12 @@ import { parseDurationMs } from './duration'
 const DURATION_MS_MAX = 300_000
 /** A long profile samples less often than every millisecond, to stay near this many samples. */
 const SAMPLES_MAX = 30_000
-/** A larger profile is dropped. The node keeps one in memory while it is read. */
+/** The size limit of a profile, which the node keeps in memory until it has been read. */
 const PROFILE_BYTES_MAX = 32 * 2 ** 20
 const PAGE_BYTES = 256 * 1024
 /**
  * A profile ends when its caller has been silent for this many checks. Checks are counted instead
- * of time, because a stalled node reads no calls, and that is just when a profile is needed.
+ * of time, because a stalled node receives no calls, and must not drop its profile for that.
  */
 const SILENT_CHECKS_MAX = 10
 const CHECK_EVERY_MS = 1_000
@@ -88,7 +88,6 @@ export class Profiles {
     return { bytes: bytes.subarray(offset, offset + PAGE_BYTES), totalBytes: bytes.length }
   }
 
-  /** Ends the profile with this id, if there still is one. */
   end(id: unknown): void {
     if (this.current?.id === id) this.close()
   }
@@ -119,7 +118,7 @@ export class Profiles {
       const message = `the profile has ${bytes.length} bytes, and ${PROFILE_BYTES_MAX} is the limit`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Take a shorter one.' })
     })
-    // The caller may never read it.
+    // Avoids an unhandled rejection if the caller never reads the result.
     profile.result.catch(() => {})
   }
 

@@ -15,9 +15,9 @@ export interface FileSweeperOwner {
 }
 
 /**
- * Removes chunks that abandoned uploads have left behind. Every hour one live node does this. A
- * read-only node skips its sweep, so a fixed sweeper could stop all sweeps. Hence the nodes take
- * turns. If two nodes sweep in the same hour, the second finds nothing.
+ * Removes file chunks that abandoned uploads have left behind. Every hour one live node does this.
+ * The nodes take turns: if it were always the same node, and that node were read-only, no sweep
+ * would run. If two nodes sweep in the same hour, the second finds nothing.
  */
 export class FileSweeper {
   private nextSweepAtMs: number
@@ -53,8 +53,8 @@ export class FileSweeper {
 }
 
 /**
- * Whether it is this node's turn to look after files in this hour. Only nodes in the home
- * datacenters take turns, because all records of files are read and written there, at QUORUM.
+ * Whether it is this node's turn to look after files in this hour. Only nodes in the datacenters
+ * that run Paxos take turns, because all records of files are read and written there, at QUORUM.
  */
 export function hasTurn(view: ClusterView, wallMs: number): boolean {
   const live = view.everyone.filter(

@@ -4,8 +4,8 @@ import type { Task } from '../../replication/paxos/operations/advance'
 
 /**
  * A sequence of changes (see `inSequence`) ends once its results have this size, so that the client
- * reads them first. The limit is small, because `ValueBudget` has reserved memory for only one
- * value.
+ * reads them before more are produced. The limit is small, because `ValueBudget` has reserved
+ * memory for only one value.
  */
 export const RESULT_BYTES_MAX: number = 32 * 1024
 /** A sequence also ends once the values it wrote and the elements it read reach this size. */
@@ -53,7 +53,7 @@ export function inSequence<Result>(
       } catch (error) {
         results.push(error as Error)
       }
-      // A key with a fence must record its deletion before it is created again.
+      // A key with a fencing token must store its deletion before it is created again.
       if (next === null && found.fence !== NEVER) break
       // The next change must not find a value that has expired already.
       if (next && next.expiryMs > 0 && next.expiryMs <= wallMs()) break

@@ -13,18 +13,18 @@ export interface ElementRead<Result> {
    * collection's header was read, and its tombstone purged.
    */
   readonly freshUntilMs: number
-  /** Reads elements, and guesses at those not fetched yet. Reruns until all guesses hold. */
+  /** Reads elements, and gets guesses for unfetched ones. It is rerun until no guess is wrong. */
   readonly run: (elements: ElementSession) => Result
 }
 
 /**
  * Runs a function that reads the elements of large collections, whose headers were read before. At
- * ONE it reads one replica, so elements may be old or missing. Higher levels read at QUORUM,
- * because only a quorum is sure to have the cells.
+ * consistency level ONE it reads one replica, so elements may be old or missing. Higher levels read
+ * at QUORUM, because only a quorum is sure to have the elements.
  *
- * A header that was read at LOCAL_QUORUM outside the home datacenters may be of any age, and its
- * cells may still be on their way. Unless repair has proven the header (`proven-header.ts`), the
- * read counts as outdated as soon as it needs an element that the header itself does not list.
+ * A header that was read at LOCAL_QUORUM outside the home (the datacenters that run Paxos) may be
+ * of any age, and its elements may not have arrived. Unless repair has shown that they have
+ * (`proven-header.ts`), the read is `OUTDATED` once it needs an element that is not in the header.
  * @throws the errors of `run`; CassioError like all reads.
  */
 export async function readElements<Result>(
@@ -60,7 +60,7 @@ export async function readElements<Result>(
   }
 }
 
-/** Adds to an error why a read at a LOCAL level needed the home datacenters. */
+/** Extends an error's message with the reason why a LOCAL read needed the home datacenters. */
 export function homeError(error: CassioError): CassioError {
   if (error.code !== 'CASSIO_UNAVAILABLE' && error.code !== 'CASSIO_TIMEOUT') return error
   const why = 'a large collection is read in the home, unless repair has proven it on this node'

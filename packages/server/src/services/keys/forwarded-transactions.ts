@@ -1,8 +1,8 @@
 import { NotForwarded } from '../../replication/paxos/forwarder'
 
-/** A transaction that may have to be forwarded to the home datacenters of its keys. */
+/** A transaction that may be forwarded to its keys' home: the datacenters that run Paxos. */
 export interface AwayTransaction<Reply> {
-  /** Transactions with the same `line`, such as one connection's, take effect in order. */
+  /** An ordering key, such as a connection. Transactions that share it take effect in order. */
   readonly line: object | undefined
   readonly deadlineMs: number
   /** Forwards the transaction. Undefined or a `NotForwarded` error means: run it here. */

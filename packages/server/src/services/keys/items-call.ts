@@ -26,7 +26,7 @@ import type { KeyService } from './key-service'
 interface Cursor {
   /** The id of the collection's generation, which changes when the key is deleted or replaced. */
   readonly generation: Buffer
-  /** The stamp that the key had at the first page. */
+  /** The stamp that the key had when the first page was read. */
   readonly stamp: Buffer
   /** Where the next page begins, within that generation only. See `CollectionForm.page`. */
   readonly position: Buffer

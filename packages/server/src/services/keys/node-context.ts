@@ -100,7 +100,7 @@ export class NodeContext {
     return view
   }
 
-  /** 0 until the cluster has formed. */
+  /** The epoch of the cluster map; 0 until the cluster has formed. */
   get epoch(): number {
     return this.parts.membership.view?.map.epoch ?? 0
   }

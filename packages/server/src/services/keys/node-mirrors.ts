@@ -27,8 +27,8 @@ export class NodeMirrors {
   ) {}
 
   /**
-   * Returns a mirror, for use until `signal` fires. If its first scan fails, it ends with that
-   * error instead of trying again: the caller may have another node to ask.
+   * Returns a mirror, for use until `signal` fires. If the mirror's first scan fails, the mirror
+   * ends with that error instead of retrying, because the caller may have another node to ask.
    */
   use(filter: PrefixFilter, signal: AbortSignal, level: WatchLevel): Mirror {
     const name = feedName({ filter, level })
@@ -66,7 +66,7 @@ export class NodeMirrors {
     return shared
   }
 
-  /** @throws CassioError CASSIO_REFUSED, which ends the mirror that has grown beyond the limit. */
+  /** Updates `bytes`. @throws CassioError CASSIO_REFUSED above the limit; this ends the mirror. */
   private count(shared: Shared): void {
     const { bytes } = shared.mirror
     this.bytes += bytes - shared.bytes

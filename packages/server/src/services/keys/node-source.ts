@@ -16,14 +16,14 @@ import type { NodeContext } from './node-context'
 /** The keys with one prefix, or with one of several. */
 export type PrefixFilter = { readonly prefix: Buffer } | PrefixesFilter
 
-/** A mirror gets an event this often even without changes, so it knows that it is current. */
+/** Even without changes, a mirror (see `nodeSource`) gets an event this often, as a heartbeat. */
 const WAIT_MS = 1_000
 /** The limit for one batch of changes. The mirror applies it without yielding to requests. */
 const BATCH_BYTES_MAX = 256 * 1024
 const PAGE_CELLS = 1_000
 const PAGE_MS = 5_000
 
-/** Feeds a mirror, a self-updating copy of keys, inside a node. No login is checked. */
+/** The data source of a mirror (a self-updating copy of keys) in a node. It checks no login. */
 export function nodeSource(
   node: NodeContext,
   filter: PrefixFilter,

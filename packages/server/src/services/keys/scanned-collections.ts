@@ -33,8 +33,8 @@ const ASSEMBLED_MAX = 128
 const ITEM_BYTES = 8
 
 /**
- * Replaces the headers of large collections in a scan's page by assembled values. The page ends
- * early if those are too large or too many. A collection deleted meanwhile is left out.
+ * Replaces the header of each large collection in a scan's page by the whole collection, as one
+ * value. The page ends early if these are too large or too many. Deleted collections are left out.
  * @throws CassioError like all reads.
  */
 export async function withoutHeaders(
@@ -67,7 +67,7 @@ function hasHeader(cells: Buffer): boolean {
   return false
 }
 
-/** Returns how many cells fit into a page once they have their values. The first always does. */
+/** Returns how many cells fit into a page once collections replace headers. At least one. */
 function countFitting(reader: CollectionReader, cells: readonly Buffer[]): number {
   let bytes = 0
   let assembled = 0

@@ -17,12 +17,12 @@ import type { FoundKey, TransactionView } from '../../replication/transactions/t
  * key before it reads.
  */
 
-/** The result of an operation that has given up on rounds without changing anything. */
+/** The result of an operation that was overtaken, has changed nothing, and now needs a lock. */
 const NEEDS_LOCK: unique symbol = Symbol('needs a lock')
 
 export interface SlowOperation {
   readonly key: Buffer
-  /** It may only use `next` and `result` of its `Effect`. */
+  /** The operation may use only `next` and `result` of its `Effect`. */
   readonly operation: Task['run']
   readonly deadlineMs: number
 }
@@ -37,7 +37,7 @@ export function runInRoundsOrLocked(
   slow: SlowOperation,
   inRounds: (operation: Task['run']) => Promise<unknown>,
 ): Promise<unknown> {
-  // If an overtaken round took effect after all, its stored result is returned before this runs.
+  // This is not called again if an overtaken round has taken effect: its stored result is used.
   const unlessOvertaken: Task['run'] = (keyState, stamp, elements) =>
     elements!.isOvertaken && keyState.value?.kind === HEADER_KIND
       ? { result: NEEDS_LOCK }
@@ -69,7 +69,7 @@ export function runInTransaction(
   return transactions.run(program, [key], deadlineMs, { locksFirst })
 }
 
-/** Fetches the stamp only on demand, because fetching it may end the batch of transactions. */
+/** A key's state in a transaction. `changed` is lazy, as reading it may end the whole batch. */
 class StateInView implements KeyState {
   readonly value: StoredValue | undefined
   readonly fence: Moment = NEVER

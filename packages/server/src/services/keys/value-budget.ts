@@ -6,15 +6,15 @@ import {
   OutputShare,
 } from '../../base/transport/output-budget'
 
-/** No memory is reserved for values up to this size. */
+/** No memory is reserved while the expected size of a value (`usualBytes`) is at most this. */
 const SMALL_BYTES = 4 * 1024
-/** A smaller value lowers the expected size (`usualBytes`) by this share of the difference. */
+/** After a value below the expected size, that size falls by this share of the difference. */
 const DECAY = 1 / 16
-/** Values may reserve only this share of the memory for answers, since sending copies them. */
+/** Values may reserve only this share of the memory for answers, as they are copied when sent. */
 const SHARE_MAX = 1 / 8
 
 /**
- * Reserves memory for values that commands have read and not answered yet, as a part of the node's
+ * Reserves memory for values that commands have read but not yet sent, as a part of the node's
  * memory for answers. The size of a value is known only after the read. So each read reserves as
  * much as the latest reads have needed.
  */
@@ -37,7 +37,7 @@ export class ValueBudget implements OutputHolder {
     this.share = new OutputShare(budget, this, Number.POSITIVE_INFINITY)
   }
 
-  /** Whether reads are waiting for memory. Callers that hold a value should then start no more. */
+  /** Whether reads wait for memory. If so, a caller that holds a value should start no new read. */
   get isShort(): boolean {
     return this.waiting.size > 0
   }

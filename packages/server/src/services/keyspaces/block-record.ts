@@ -8,7 +8,7 @@ import { readRecord, writeRecord } from '@cassiopeia/storage'
  */
 const ID_BYTES = 4
 
-/** @returns the ids by number. @throws CassioError CASSIO_CORRUPT; the disk's errors. */
+/** @returns ids by keyspace number. @throws CassioError CASSIO_CORRUPT; the disk's errors. */
 export async function readBlockRecord(disk: Disk, directory: string): Promise<Map<number, number>> {
   const path = `${directory}/keyspaces`
   const bytes = (await readRecord(disk, path)) ?? Buffer.alloc(0)

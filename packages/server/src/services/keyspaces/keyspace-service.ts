@@ -17,7 +17,7 @@ import type { Membership } from '../../cluster/topology/membership'
 import { BlockKeeper, type BlockKeeperParts } from './block-keeper'
 import { KeyspaceSizes, type KeyspaceSizesParts } from './keyspace-sizes'
 
-/** How long a keyspace change waits for a member to get the map, and again to apply it. */
+/** A keyspace change waits this long for a member to get the map, and as long for it to apply. */
 const CONFIRM_MS = 1_500
 
 export interface KeyspaceServiceParts
@@ -87,7 +87,7 @@ export class KeyspaceService {
     return this.sizes.measureShares()
   }
 
-  /** Lists the keyspaces, with sizes for those with a quota; undefined if only 'default' exists. */
+  /** Lists the keyspaces, and the size of each that has a quota. Undefined if there is only one. */
   status(): KeyspaceInfo[] | undefined {
     const map = this.parts.membership.view?.map
     if (map === undefined || (map.keyspaces ?? []).length === 0) return undefined
@@ -101,7 +101,7 @@ export class KeyspaceService {
     return this.keeper.close()
   }
 
-  /** Sizes need a permission, because an exact size reveals writes to unreadable keys. */
+  /** Showing a size needs a permission: it reveals writes to keys that the user may not read. */
   private async list(withSizes: boolean, login: Login): Promise<KeyspaceList> {
     const sizes = withSizes ? await this.sizes.ofAll() : undefined
     const { map } = this.parts.membership.view!

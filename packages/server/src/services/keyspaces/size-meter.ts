@@ -15,7 +15,7 @@ import { leadingMember } from '../../cluster/topology/leadership'
 import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { type Measured, SizeEstimate } from './size-estimate'
 
-/** A sample of partitions reads about this much, unless a single partition is larger. */
+/** One sample of partitions reads about this many bytes, unless a single partition is larger. */
 const SAMPLE_BYTES = 2 * 1024 * 1024
 /** The first sample has this many partitions. Later samples grow by up to this factor. */
 const SAMPLE_GROWTH = 8
@@ -28,13 +28,13 @@ export interface SizeMeterParts {
 }
 
 /**
- * Measures this node's share of one keyspace: the live keys and values in the partitions of which
- * it is the first live replica. So the shares of all live nodes add up to one copy.
+ * Measures this node's share of one keyspace: the live keys and values in the partitions whose
+ * first live replica is this node. So the shares of all live nodes add up to one copy of the data.
  */
 export class SizeMeter {
   /** The estimate after the last sample. */
   bytes = 0
-  /** `bytes` is exact until this time, when a value expires; 0 while partitions await measuring. */
+  /** `bytes` is exact until this time, when the first value expires. 0 if it is an estimate. */
   exactUntilMs = 0
   private readonly estimate: SizeEstimate
   private sampleSize = SAMPLE_GROWTH
@@ -46,7 +46,7 @@ export class SizeMeter {
     this.estimate = new SizeEstimate((partition) => parts.cutoffs.arrivals[partition]!)
   }
 
-  /** Measures stale partitions, up to about `SAMPLE_BYTES`. @throws the errors of a scan. */
+  /** Measures partitions of outdated size, up to about `SAMPLE_BYTES`. @throws as a scan does. */
   async sample(view: ClusterView): Promise<void> {
     const { estimate } = this
     const { clock } = this.parts
@@ -98,7 +98,7 @@ export class SizeMeter {
       const arrivals = cutoffs.arrivals[partition]!
       return { partition, arrivals, bytes: 0, expiryMs: Number.POSITIVE_INFINITY }
     })
-    // The scan must see all cells that have been counted.
+    // The scan must see all cells that `arrivals` has counted.
     await store.settled()
     let bytes = 0
     let index = 0

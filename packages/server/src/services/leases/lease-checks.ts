@@ -102,7 +102,7 @@ function check(isValid: boolean, message = 'the request about a lease is malform
   if (!isValid) throw new CassioError('CASSIO_INVALID', message)
 }
 
-/** The user for whom a call runs, on the node that the user called or in the keyspace's home. */
+/** The user for whom a lease call runs, whether on the called node or after being forwarded. */
 export interface LeaseUser {
   readonly name: string
   readonly permissions: Permissions
@@ -122,10 +122,10 @@ export function userOf(login: Login): LeaseUser {
 }
 
 /**
- * A caller may use a lease if it may write all of the lease's keys, and the lease's name as if that
- * were a key. Only such callers may take, renew, release or list the lease.
+ * Whether the caller may write the lease's name, as if that were a key. To take, renew, release or
+ * list a lease, a caller must also be allowed to write all of its keys (`mayUseSession`).
  *
- * The name is checked before the record is read, so a refusal does not show whether a lease exists.
+ * The name is checked before the lease is read, so a refusal does not show whether a lease exists.
  */
 export function mayUseName({ permissions }: Login, keyspaceId: number, name: string): boolean {
   const isOfBackup = keyspaceId === 0 && name.startsWith(BACKUP_LEASE_PREFIX)

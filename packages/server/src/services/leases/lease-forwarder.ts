@@ -7,7 +7,7 @@ import { type LeaseUser, parseLeaseName } from './lease-checks'
 
 const METHODS = ['lease-take', 'lease-write', 'lease-release'] as const
 
-/** A lease call that needs several atomic operations, and so runs in the home datacenters. */
+/** A lease call of several atomic operations. It runs in the home: the Paxos datacenters. */
 export interface HomeCall {
   readonly method: (typeof METHODS)[number]
   readonly params: unknown
@@ -30,8 +30,8 @@ export function isAtHome(view: ClusterView, key: Buffer): boolean {
 
 /**
  * Sends a call to the home datacenters of its keyspace. From outside, taking a lease would cross
- * the long link four times. It also changes keys that all leases share (`NOTICE_KEYS`), and its
- * slow Paxos rounds there would lose to the rounds of the home's own nodes.
+ * the long link four times. Taking also changes keys that all leases share (`NOTICE_KEYS`), and
+ * slow Paxos rounds from outside would lose those keys to the rounds of the home's own nodes.
  *
  * Heartbeats are not forwarded. They need no round, and must not depend on a single node.
  * @param here Carries the call out on this node.

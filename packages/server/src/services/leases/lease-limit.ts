@@ -3,9 +3,9 @@ import type { NodeContext } from '../keys/node-context'
 import { FULL_KEY } from './lease-record'
 import { bytesValue, type LeaseStore } from './lease-store'
 
-/** A node checks the `LeaseLimit` once per this many leases taken. That bounds cost and excess. */
+/** A node checks the limit once per this many new leases, which trades cost against overshoot. */
 const TAKES_PER_CHECK = 100
-/** How long `FULL_KEY` lives. It must outlast a few keeper heartbeats and a change of keepers. */
+/** How long `FULL_KEY` lives: longer than a few `LeaseKeeper` heartbeats plus a failover. */
 const MARK_MS = 5_000
 
 /**

@@ -26,7 +26,7 @@ interface Mark {
   readonly partition: number
 }
 
-/** How many marks a tick looks up. While no new cells arrive, a tick looks up only one. */
+/** How many marks a tick looks up after cells have arrived. Otherwise it looks up only one. */
 const MARKS_PER_TICK = 8
 
 export function isLeaseMethod(method: string): method is LeaseMethod {
@@ -35,14 +35,14 @@ export function isLeaseMethod(method: string): method is LeaseMethod {
 
 /**
  * Loads `LeaseService` when a client calls it, or when this node's store has `IN_USE_KEY`. That key
- * is written before the first lease of a keyspace. Its replicas in the home datacenters therefore
- * start a `LeaseKeeper` even if all nodes have restarted and no holder is left, or the home has
- * moved. Until then an idle node pays one in-memory lookup a second, for any number of keyspaces.
+ * is written before the first lease of a keyspace. So its replicas in the home (the datacenters
+ * that run Paxos) start a `LeaseKeeper` even if all nodes have restarted and no lease holder is
+ * left, or the home has moved. Until then an idle node does one in-memory lookup a second in all.
  */
 export class LeaseLoader implements ReadSink {
   private service: LeaseService | undefined
   private view: ClusterView | undefined
-  /** The marks of which this node is a replica in a home datacenter, next lookup first. */
+  /** The marks for which this node is a replica in the home. The first is looked up next. */
   private marks: Mark[] = []
   /** How many marks have not been looked for since the cells or the map last changed. */
   private unseen = 0

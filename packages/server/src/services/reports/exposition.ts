@@ -15,7 +15,7 @@ export interface Sample {
 
 export interface TimeSample {
   readonly labels?: Labels
-  /** The count in each bucket of `time-buckets`. */
+  /** The count in each histogram bucket, as `time-buckets.ts` defines them. */
   readonly counts: Float64Array
   readonly sumMs: number
 }
@@ -28,7 +28,7 @@ export type WrittenMetric = MetricSamples & { readonly name: string; readonly he
 
 /**
  * Prometheus stores a series for each histogram bucket, so only every fourth bucket bound is
- * exported. The exported bounds begin at 0.25 ms, and each is twice the previous one.
+ * exported. The first is that of bucket 12, 0.25 ms, and each further one is twice as high.
  */
 const FIRST_BOUND = 12
 const BOUND_STEP = 4

@@ -25,7 +25,7 @@ export interface MetricSources {
   readonly leases?: LeaseCounts | undefined
   /** undefined until a bucket for files is used. */
   readonly bucket?: BucketCounts | undefined
-  /** The users that have limits. */
+  /** The usage of each user that has quotas. */
   readonly quotas?: readonly QuotaUsage[]
 }
 

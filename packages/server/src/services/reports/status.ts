@@ -74,7 +74,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
   }
 }
 
-/** Members take turns moving files to the bucket, so the latest progress report is valid. */
+/** Members take turns moving files to the bucket, so only the newest progress report counts. */
 function filesStatus(setting: FilesSetting, members: readonly MemberStatus[]): FilesStatus {
   const counts = members.flatMap(({ load }) => load?.files?.progress ?? [])
   const [progress] = counts.sort((a, b) => b.atMs - a.atMs)

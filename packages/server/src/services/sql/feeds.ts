@@ -14,7 +14,7 @@ type FeedEvent = SqlChangesAnswer['events'][number]
 
 const FEEDS_MAX = 20_000
 const WAIT_MS_MAX = 10_000
-/** A feed, the subscriptions of one client, ends when the client has not polled for this long. */
+/** A client's subscriptions form one feed. The feed ends after this long without a poll. */
 const SILENCE_MS_MAX = 15_000
 const ANSWER_BYTES = 1024 * 1024
 
@@ -25,7 +25,7 @@ class Feed {
    */
   readonly streams = new Map<number, SqlStream | undefined>()
   readonly sleeper: Sleeper
-  /** Counts the polls. Each poll must name this number, which reveals a lost answer. */
+  /** Counts the polls. The client sends its own count, so a difference reveals a lost answer. */
   answered = 0
   idleTimer: Timer | undefined
   error: CassioError | undefined
@@ -122,7 +122,7 @@ export class SqlFeeds {
     return feed
   }
 
-  /** Each connection has its own `Login` object, so no other connection can use the feed. */
+  /** Finds a feed only for the connection that opened it: each connection has its own `Login`. */
   private find(id: string | undefined, login: Login): Feed {
     const feed = this.feeds.get(id ?? '')
     if (feed?.login !== login) throw unknownFeed()

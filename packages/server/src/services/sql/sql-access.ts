@@ -39,7 +39,7 @@ export function checkReads(login: Login, what: string, params: unknown): void {
   const { permissions } = login
   const { tables } = (params ?? {}) as { readonly tables?: object }
   const prefixes = Object.values(tables ?? {})
-  // A caller that can read no table must not make the node open its view.
+  // A caller that can read no table must not make the node load its SQL view.
   if (prefixes.length === 0 || !permissions.readableWithin(SQL_KEY_PREFIX).isEmpty) {
     login.readableWithin(SQL_KEY_PREFIX, what)
   }
@@ -51,8 +51,8 @@ export function checkReads(login: Login, what: string, params: unknown): void {
 }
 
 /**
- * Checks the right to change the schema. Planning a change tries the new schema on the rows, so the
- * audit log records a read of them. @throws as `Login.checkKey`.
+ * Checks the right to change the schema. To plan a change, the node tests the new schema against
+ * the rows, so the audit log records a read of the rows. @throws as `Login.checkKey`.
  */
 export function checkSchemaChange(login: Login, what: string): void {
   if (!login.permissions.mayWrite(SQL_SCHEMA_KEY)) throw login.refuse('write', what, SQL_SCHEMA_KEY)
@@ -61,8 +61,8 @@ export function checkSchemaChange(login: Login, what: string): void {
 
 /**
  * Checks each key that a commit writes. The keys for UNIQUE and AUTOINCREMENT, `sql/TABLE/@…`, need
- * no grant if a row of their table was checked before. The view derives them from the rows, and a
- * grant for some rows would not cover them.
+ * no grant if a row of their table was checked before. They are derived from the rows, and a grant
+ * for only some rows of a table would not cover them.
  * @throws as `Login.checkKey`.
  */
 export function checkCommit(login: Login, what: string, { writes }: TransactionParams): void {

@@ -36,10 +36,10 @@ export class StoreCalls {
       : this.next(call.cursor, call.prefix)
   }
 
-  /** @returns false if a key is no longer as it was read. */
+  /** Commits a transaction. @returns false if a key has changed since it was read. */
   async commit(params: TransactionParams, deadlineMs: number): Promise<boolean> {
     const { node } = this
-    // Use LOCAL_QUORUM, so that queries in this datacenter find the rows once this returns.
+    // A LOCAL level becomes LOCAL_QUORUM, so that later queries in this datacenter see the rows.
     const { level } = node.keyspace
     const given = isLocalLevel(level) ? { ...params, level: 'LOCAL_QUORUM' } : params
     const answer = await node.call('transaction', given, deadlineMs, node.access.own)
@@ -88,5 +88,5 @@ export class StoreCalls {
   }
 }
 
-/** A node's scans and reads time out within seconds, so they need no abort. */
+/** A signal that never fires. A node's scans and reads time out within seconds anyway. */
 const NEVER_ABORTED = new AbortController().signal

@@ -6,7 +6,7 @@ const BACKLOG_BYTES_MAX = 16 * 1024 * 1024
 /** The memory overhead of an event, besides its bytes. */
 const EVENT_BYTES = 200
 
-/** Counts what waits in all `UnsentOutput` queues of a node. */
+/** Counts the bytes in all `UnsentOutput` queues of a node. */
 export interface UnsentTotal {
   bytes: number
   readonly bytesMax: number
@@ -37,7 +37,7 @@ export class UnsentOutput<Item> {
     return undefined
   }
 
-  /** Returns the oldest items up to this size, but at least one. They count until `drop`. */
+  /** Returns the oldest items up to this size, but at least one. They stay queued until `drop`. */
   peek(bytesMax: number): Item[] {
     const taken: Item[] = []
     let sum = 0

@@ -13,7 +13,7 @@ const READ_FILES_MS = 60_000
 const RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
 
 export interface ExportFailure {
-  /** An HTTP status, error code or file error. Never the answer's text: it may echo secrets. */
+  /** An HTTP status, error code or file error. Never the response body, which may echo secrets. */
   readonly reason: string
   readonly isRetryable: boolean
   /** The pause that the collector has asked for; 0 if none. */

@@ -32,8 +32,8 @@ import { keysIn, TRACED_REQUESTS, TracedLink } from './traced-link'
 /**
  * Records and exports a node's traces. `base/telemetry/tracing.ts` explains the hooks.
  *
- * - `traced-link` begins the spans of incoming requests, and this class those of requests to other
- *   nodes. `open-requests` ends both kinds when it sees their answers.
+ * - `traced-link` begins the spans of incoming requests. This class begins the spans of requests to
+ *   other nodes. `open-requests` ends both kinds when it sees their answers.
  * - `span` defines the spans, and limits their rate.
  * - `span-exporter` decides when spans are sent, and `otlp-json` encodes them. `collector` sends
  *   them, and `otlp-answer` reads the collector's answers.
@@ -101,7 +101,7 @@ export class NodeTracing implements Tracing {
     const children = new Map<NodeSpan, NodeSpan | undefined>()
     for (const key of keys) {
       const parent = this.spanOf(key)
-      // A key may be listed twice.
+      // Skip a key that is listed twice: it already carries the new child span.
       if (parent === undefined || children.get(parent.parent as NodeSpan) === parent) continue
       if (!children.has(parent)) children.set(parent, parent.child(name))
       this.source.carried.set(key, children.get(parent) ?? parent)
@@ -169,7 +169,7 @@ export class NodeTracing implements Tracing {
     return this.exporter.close()
   }
 
-  /** Finds a call's parent span: attached to a Paxos step, or to a forwarded call's first key. */
+  /** Finds a call's parent span. It is attached to `params` itself, or to the call's first key. */
   private parentOf(params: unknown): NodeSpan | undefined {
     if (typeof params !== 'object' || params === null) return undefined
     const own = this.source.carried.get(params)
@@ -179,7 +179,7 @@ export class NodeTracing implements Tracing {
     return key && this.spanOf(key)
   }
 
-  /** Waits for a request's answer, and sends the peer a TRACE message with the span's context. */
+  /** Keeps `span` open until the answer, and sends its context to the peer in a TRACE message. */
   private announce(
     peer: TracedPeer,
     wireId: number,

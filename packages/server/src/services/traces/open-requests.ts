@@ -11,9 +11,9 @@ import {
 } from '@cassiopeia/protocol'
 import type { NodeSpan } from './span'
 
-/** Limits a node's spans that wait for answers. Further spans are dropped. */
+/** The most spans that may wait for answers on a node. Further spans are dropped. */
 export const OPEN_SPANS_MAX = 4_000
-/** A span waits this long past its request's deadline: an overdue write is answered late. */
+/** A span stays open this long past its request's deadline, since a write may be answered late. */
 const GRACE_MS = 2_000
 /** Caps how long a span waits for its answer, because callers may send any deadline. */
 const REQUEST_MS_MAX = 600_000
@@ -35,15 +35,15 @@ interface OpenRequest {
   readonly untilMs: number
 }
 
-/** Returns an id for a WRITE or READ message, above the 32-bit ids of the connection's calls. */
+/** Returns an id for a WRITE or READ message. It cannot clash with the 32-bit ids of calls. */
 export function replicaId(sequence: number): number {
   return 2 ** 32 + sequence
 }
 
 /**
  * The traced requests, to and from this node, that are not answered yet. Their spans end when the
- * answer passes on the wire, so no way of answering or refusing a request can be missed. Without an
- * answer they end with the connection, or soon after the deadline.
+ * answer is sent or received on the connection, whichever code has produced it. Without an answer,
+ * the spans end with the connection, or soon after the deadline.
  */
 export class OpenRequests {
   private readonly connections = new Map<object, Map<number, OpenRequest>>()
@@ -88,7 +88,7 @@ export class OpenRequests {
       const id = replicaId(readUint32(buffer, from + ReplicaAnswer.sequence))
       const code = buffer[from + ReplicaAnswer.outcome]!
       const outcome = OUTCOMES.get(code) ?? 'unknown'
-      // 'promised' is no failure: it only turns the write into an atomic operation.
+      // The outcome 'promised' is no failure: the write then continues as an atomic operation.
       const isFailure = isRefusal(code) && code !== ReplicaOutcome.promised
       for (const span of this.take(connection, id)) {
         span.end({ 'cassiopeia.outcome': outcome, ...(isFailure && { 'error.type': outcome }) })

@@ -8,12 +8,12 @@ import type { HttpClientResponse } from '@cassiopeia/env'
 /** Caps `Retry-After`. A longer pause is probably a mistake, and would stop the node's traces. */
 export const ASKED_PAUSE_MS_MAX = 3_600_000
 const MESSAGE_LENGTH_MAX = 300
-/** Words of secrets are redacted from this length on. Short ones like `v1` occur everywhere. */
+/** A word of a secret is redacted only if it is this long. Words like `v1` occur everywhere. */
 const SECRET_LENGTH_MIN = 4
 
 export interface PartialSuccess {
   readonly rejected: number
-  /** The collector's explanation, or a warning if it has rejected nothing. May be empty. */
+  /** Why the collector has rejected spans, or a warning if it has rejected none. May be empty. */
   readonly message: string
 }
 
@@ -41,8 +41,8 @@ function redacted(secrets: readonly string[], message: string): string {
 }
 
 /**
- * The pause that `Retry-After` asks for, in seconds or as a date; 0 without a valid one. A date is
- * compared with the collector's own `Date` if there is one, since the two clocks may differ.
+ * Returns the pause that `Retry-After` asks for, or 0 if the header is missing or invalid. It holds
+ * seconds or a date. A date is compared with the collector's `Date` header, as clocks may differ.
  */
 export function askedPauseMs(headers: HttpClientResponse['headers'], wallMs: number): number {
   const text = headers['retry-after']?.trim() ?? ''
@@ -50,7 +50,7 @@ export function askedPauseMs(headers: HttpClientResponse['headers'], wallMs: num
   return ms > 0 ? Math.min(ms, ASKED_PAUSE_MS_MAX) : 0
 }
 
-/** Parses an HTTP date, or returns NaN. The oldest form names no zone, but also means GMT. */
+/** Parses an HTTP date, or returns NaN. A date in the obsolete form without a zone is in GMT. */
 function timeOf(text = ''): number {
   if (!/^[A-Z][a-z]{2,8},? .* \d\d:\d\d:\d\d /.test(text)) return Number.NaN
   // biome-ignore lint/style/noRestrictedGlobals: parses a text, and reads no clock

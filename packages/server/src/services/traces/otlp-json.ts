@@ -31,7 +31,7 @@ function jsonOf(span: NodeSpan): object {
   }
 }
 
-/** A double holds today's time in microseconds exactly, but not in nanoseconds. */
+/** Rounds to microseconds, because a double cannot hold today's time in nanoseconds exactly. */
 function nanoseconds(ms: number): string {
   return `${Math.max(1, Math.round(ms * 1_000))}000`
 }

@@ -79,7 +79,7 @@ export class SpanExporter implements SpanSink {
     this.lines.close()
   }
 
-  /** Sets the timer for the next export, which also waits for the end of a pause. */
+  /** Schedules the next export after `delayMs`, or at `pauseEndMs` if that is later. */
   private sendAfter(delayMs: number): void {
     if (this.timer !== undefined) return
     const { clock, timers } = this.ports

@@ -5,7 +5,7 @@ import type { Span, SpanAttributes } from '../../base/telemetry/tracing'
 
 /** A node begins at most this many spans in a second, and exports at most as many. */
 export const SPANS_PER_SECOND_MAX = 1_000
-/** This much of the rate is reserved for child spans, so that begun traces stay complete. */
+/** This many spans of the limit are reserved for children, so that traces stay complete. */
 const RESERVED_SPANS = 100
 
 /** The values that OTLP defines. */
@@ -17,9 +17,9 @@ export interface SpanSink {
   onDropped(count: number): void
 }
 
-/** Begins the spans of a node, as long as its rate allows. */
+/** Begins the spans of a node, up to `SPANS_PER_SECOND_MAX`. */
 export class SpanSource {
-  /** The span that an object belongs to. The objects are key buffers and peer calls' parameters. */
+  /** The span that is attached to an object: a key's buffer, or the parameters of a peer call. */
   readonly carried = new WeakMap<object, NodeSpan>()
   private tokens = SPANS_PER_SECOND_MAX
   private filledMs: number
@@ -62,9 +62,9 @@ export class SpanSource {
   }
 
   /**
-   * Estimates `offsetMs` more finely than the wall clock's resolution of a millisecond, since most
-   * spans are shorter. Each reading gives a lower and an upper bound, so the estimate converges,
-   * and follows jumps of the clock.
+   * Estimates `offsetMs`. The wall clock counts only whole milliseconds, and most spans are shorter
+   * than that. Each reading gives a lower and an upper bound for the offset, so the estimate
+   * converges, and follows jumps of the clock.
    */
   private readOffsetMs(): number {
     const beforeMs = this.clock.monotonicMs()
@@ -74,7 +74,7 @@ export class SpanSource {
     return this.offsetMs
   }
 
-  /** Uses a counter, because drawing a random number would change the node's other choices. */
+  /** Uses a counter: a random draw would change the numbers that the rest of the node draws. */
   private newId(): string {
     this.ids += 1
     const words = this.idSeeds.map((seed) => mix32((seed + this.ids) >>> 0) >>> 0 || 1)
@@ -89,7 +89,7 @@ export class NodeSpan implements Span {
   /** By the monotonic clock. */
   beganMs: number
   endedMs: number | undefined
-  /** If requests share a step, only one span has its children. The other spans link to it here. */
+  /** Of the spans that share one piece of work, one gets the children. The rest link to it. */
   link: TraceContext | undefined
 
   constructor(

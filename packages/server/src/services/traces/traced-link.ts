@@ -31,7 +31,7 @@ interface RequestLayout {
 
 const TO_REPLICA = { ...ReplicaRequest, id: ReplicaRequest.sequence, isToReplica: true }
 
-/** The requests that may follow a TRACE message, which carries their caller's trace context. */
+/** The request types that can be traced. A TRACE message before one carries its trace context. */
 export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<number, RequestLayout>([
   [MessageType.GET, { ...Request, name: 'get' }],
   [MessageType.PUT, { ...Request, name: 'put' }],
@@ -43,10 +43,10 @@ export const TRACED_REQUESTS: ReadonlyMap<number, RequestLayout> = new Map<numbe
 ])
 
 /**
- * Sits between an accepted connection and its session, and passes on everything but TRACE.
+ * Sits between an accepted connection and its session, and passes on every message but TRACE.
  *
- * A TRACE message applies only to the next other message, and only if their ids match. So nothing
- * is kept for requests that never come, and a lost frame cannot give a request the wrong trace.
+ * A TRACE message applies only to the next message of another type, and only if their ids match. So
+ * nothing is kept for requests that never come, and no request can get the wrong trace.
  */
 export class TracedLink implements LinkOwner, LinkTraces {
   private parents: TraceContext[] = []
@@ -135,7 +135,7 @@ export class TracedLink implements LinkOwner, LinkTraces {
   }
 }
 
-/** Returns the keys in a call's parameters, which have not been checked yet. */
+/** Returns the keys in a call's parameters. The parameters have not been validated yet. */
 export function keysIn(params: unknown): Buffer[] {
   const { reads, writes } = (params ?? {}) as Readonly<Record<string, unknown>>
   const holders = [params, ...[reads, writes].filter(Array.isArray).flat()]

@@ -8,9 +8,9 @@ const QUIET_MS = 500
  * a processor.
  */
 const QUIET_SHARE = 1 / 256
-/** Merges for expired values are at least this far apart, so that each finds more of them. */
+/** Merges that remove expired values are at least this far apart, so that each removes more. */
 const EXPIRY_DELAY_MS = 1_000
-/** The wall clock may jump, so an expiry is checked again after this time. */
+/** The longest wait for an expiry before it is checked again, because the wall clock may jump. */
 const EXPIRY_WAIT_MS_MAX = 60_000
 
 export interface CompactionTimerParts {

@@ -11,8 +11,8 @@ import type { TableSet } from '../versions/table-set'
 /** Table numbers reserved for one job. */
 const NUMBERS_PER_JOB = 1_000_000
 /**
- * A merge of all data writes about this many tables. It releases its inputs table by table, so more
- * tables mean less extra space. But tiny tables mean many files for little gain, hence the limits.
+ * A merge of all data writes about this many tables. It releases its inputs after each output
+ * table, so more tables need less extra space. Size limits apply, since tiny tables gain little.
  */
 const TABLES_PER_MERGE = 32
 const TABLE_BYTES_MIN = 2 * 1024 * 1024
@@ -48,8 +48,8 @@ export function outputSettings(
 }
 
 /**
- * A merge compresses its output if it writes the bottom (largest) run. It also does if any input is
- * compressed, because the space kept free for merges assumes that no output exceeds its inputs.
+ * A merge compresses its output if it writes the bottom (largest) run, or if any input is
+ * compressed. The latter is needed because the space kept for merges assumes that data never grows.
  */
 export function compressionOf(
   { compression, compressBottomRun }: StoreSettings,

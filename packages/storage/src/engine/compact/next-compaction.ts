@@ -16,7 +16,7 @@ import { writesFormat2 } from '../table-format'
 import type { TableSet } from '../versions/table-set'
 import type { ValueMover } from './value-mover'
 
-/** The smaller runs are merged into the largest only once they hold this many memtables. */
+/** The smaller runs are merged into the largest only once they are this many memtables in size. */
 const SPACE_MEMTABLES = 2
 
 export interface PickerParts {
@@ -25,18 +25,18 @@ export interface PickerParts {
   readonly tables: TableSet
   readonly space: DiskSpaceMonitor
   readonly mover: ValueMover
-  /** Delete tables with nothing left to purge. They are skipped until something changes. */
+  /** Tables of tombstones that had nothing to purge. They are skipped until something changes. */
   readonly tried: ReadonlySet<number>
 }
 
 export interface CompactionFacts {
   /** Whether few writes arrive. Default false. */
   readonly isQuiet?: boolean
-  /** The runs of a merge that is running. Default none. */
+  /** The sorted runs that a merge in progress is reading. Default none. */
   readonly busyRuns?: ReadonlySet<number>
 }
 
-/** Builds the picker's input from the store, and returns its choice; undefined if none is due. */
+/** Calls `pickCompaction` with the store's state. Returns undefined if no compaction is due. */
 export function nextCompaction(
   parts: PickerParts,
   { isQuiet = false, busyRuns }: CompactionFacts,
@@ -91,8 +91,8 @@ export function fullCompaction(
   const undamaged = state.tables.filter(({ info }) => !damage.tables.has(info.number))
   const data = undamaged.filter(({ info }) => info.kind === TableKind.data)
   const deletes = undamaged.filter(({ info }) => info.kind === TableKind.tombstones)
-  // Leave out delete tables that were flushed since the last full merge. They are not applied to
-  // the data yet, and one unapplied input would make the whole output count as unapplied.
+  // A delete table is "applied" once a full merge has removed the values that it deletes. Leave out
+  // the others: one unapplied input would make the whole output count as unapplied.
   const applied = data.length === 0 ? deletes : deletes.filter((entry) => entry.applied)
   const inputs = (type === 'merge' ? data : applied).map(({ info }) => info.number)
   const moved = inputs.length === 0 ? [] : mover.pickAmong(wanted)

@@ -14,9 +14,9 @@ export interface PurgeGateParts {
 }
 
 /**
- * Checks that a job's purges are still safe when its outputs are installed. A job decides by the
- * store's state at its start, so the gate checks which cells have arrived since. It serves one job
- * at a time. `delete-log/purger` has the whole rule.
+ * Checks that a job's purges of tombstones are still safe when its outputs are installed. A job
+ * decides by the store's state at the job's start, so the gate checks which cells have arrived
+ * since. The gate serves one job at a time. `delete-log/purger` has the whole rule.
  */
 export class PurgeGate {
   /** The smallest stamp of any cell that was flushed during the current job. */
@@ -48,8 +48,8 @@ export class PurgeGate {
   }
 
   /**
-   * Whether outputs without the purged cells may be installed. They may not if a cell at least as
-   * old as a purged cell has arrived meanwhile, because a deleted value could reappear.
+   * Whether the job's outputs may be installed. They may not if a cell at least as old as a purged
+   * cell has arrived meanwhile, because a deleted value could then reappear.
    * @throws the error of `beforePurge`. The outputs must not be installed then either.
    */
   async admits({ purgedMaxStamp, purgeTimes }: Purged): Promise<boolean> {

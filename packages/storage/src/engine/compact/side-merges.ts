@@ -3,7 +3,7 @@ import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import { type MergeCompaction, Merger, type MergerParts } from './merger'
 import { nextCompaction } from './next-compaction'
 
-/** `SideMerges` starts once there are this many sorted runs, shortly before writes are slowed. */
+/** Side merges start once there are this many sorted runs, shortly before writes are slowed. */
 const RUNS_MIN = 10
 
 export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | 'isRequested'> {
@@ -13,7 +13,7 @@ export interface SideMergesParts extends Omit<MergerParts, 'worker' | 'gate' | '
 }
 
 /**
- * Merges the runs that are flushed during one full merge, on a second thread. Compressing many
+ * While a full merge is running, merges newly flushed runs on a second thread. A full merge of many
  * gigabytes takes minutes, and the runs that pile up meanwhile would slow down reads and writes.
  *
  * Side merges purge nothing, and share no input with the full merge. Both kinds read delete tables,
@@ -30,7 +30,6 @@ export class SideMerges {
     private readonly busyRuns: ReadonlySet<number>,
   ) {}
 
-  /** Looks for runs to merge. */
   wake(): void {
     const compaction = this.running === undefined ? this.pick() : undefined
     if (compaction === undefined) return
@@ -55,7 +54,7 @@ export class SideMerges {
 
   private pick(): MergeCompaction | undefined {
     const { tables, settings, space } = this.parts
-    // A second job would exceed the limit for bytes per second.
+    // If compaction has a limit of bytes per second, a second job would exceed that limit.
     if (this.isEnding || space.full || settings.compactionBytesPerSecondMax > 0) return undefined
     if (tables.backlog.runs < RUNS_MIN) return undefined
     const picked = nextCompaction({ ...this.parts, tried: new Set() }, { busyRuns: this.busyRuns })

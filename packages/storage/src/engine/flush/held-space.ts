@@ -3,8 +3,8 @@ import type { MemtableWithLog } from '../memtable-with-log'
 
 /**
  * Estimates the bytes on disk that the tombstones in the memtables have deleted, from the average
- * size of a cell. Merges can free these bytes only after a flush. Tombstones are small, so in a
- * quiet store they may never fill their memtable.
+ * size of a cell. Merges can free these bytes only after a flush, which may never come in a quiet
+ * store, because tombstones are too small to fill the memtable.
  */
 export function heldBytes(
   memtables: readonly MemtableWithLog[],

@@ -7,9 +7,9 @@ import type { TableSet } from '../versions/table-set'
 import type { Version } from '../versions/version'
 
 /**
- * Keeps the store's cells of one moment readable: the tables of that moment (a `Version`), plus
- * memtables that receive no more cells. When such a memtable is flushed, the pin holds the new
- * tables instead. So a pin keeps files alive, but never memory.
+ * Keeps the store's cells of one moment readable. A pin holds the tables of that moment (a
+ * `Version`), and memtables that receive no more cells. When such a memtable is flushed, the pin
+ * holds the new tables instead. So a pin keeps files alive, but never memory.
  */
 export class Pin implements StorePin {
   ended: CassioError | undefined

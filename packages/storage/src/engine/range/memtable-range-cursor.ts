@@ -5,9 +5,9 @@ import type { RangeBounds, RangeCursor } from './range-cursor'
 const NO_MEMORY: Buffer = Buffer.alloc(0)
 
 /**
- * A cursor over one partition of a memtable. It walks either the partition's sorted tree, which is
- * valid only until the next write, or a list of cells that the cursor has made, which stays valid
- * as long as the memtable is retained. Reused for many reads. Pure.
+ * A cursor over one partition of a memtable. It walks either the partition's sorted tree, or its
+ * own list of cells. A walk of the tree is valid only until the next write. The list stays valid as
+ * long as the memtable is retained. The cursor is reused for many reads. Pure.
  */
 export class MemtableRangeCursor implements RangeCursor {
   ended = true
@@ -65,7 +65,7 @@ export class MemtableRangeCursor implements RangeCursor {
 
   /**
    * Lists the current cell and the next ones, so that later writes do not change what the cursor
-   * returns. A cell in the memtable never changes, so the list needs only its address.
+   * returns. A cell in the memtable never changes, so the list needs only each cell's address.
    *
    * @param isEnough Called for each listed cell, until it returns true.
    */

@@ -27,7 +27,7 @@ export class PageBuilder implements RangePage {
   count = 0
   skipped = 0
   isComplete = false
-  /** The offset of the cell with the last key. If that cell was skipped, it lies after `bytes`. */
+  /** The offset of the last cell copied. After `endAt`, that cell lies beyond `bytes`. */
   private lastAt = -1
 
   add(cell: Buffer, at: number): void {
@@ -35,7 +35,7 @@ export class PageBuilder implements RangePage {
     this.count += 1
   }
 
-  /** Adds only the header and key of a cell, which may be a reference to a large value. */
+  /** Adds only the header and key of a cell, even if the cell refers to a large value. */
   addKey(cell: Buffer, at: number): void {
     const size = this.copy(cell, at, keyOnlySize(cell, at))
     clearReferenceFlag(this.cells, this.bytes)
@@ -44,7 +44,7 @@ export class PageBuilder implements RangePage {
     this.count += 1
   }
 
-  /** Ends the page at a cell that was skipped. */
+  /** Ends the page at a cell that it does not include. `lastKey` then returns that cell's key. */
   endAt(cell: Buffer, at: number): void {
     this.copy(cell, at, keyOnlySize(cell, at))
   }

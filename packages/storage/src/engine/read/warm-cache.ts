@@ -11,7 +11,7 @@ import { NO_SLOT } from '../../memtable/memtable'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { CellCache } from './cell-cache'
 
-/** Cells that are copied in one turn of the event loop: less than a millisecond. */
+/** How many cells are copied in one turn of the event loop. They take less than a millisecond. */
 const CELLS_PER_TURN = 1_024
 
 export interface WarmCacheParts {
@@ -19,7 +19,7 @@ export interface WarmCacheParts {
   readonly timers: Timers
   /** Oldest first; the first one is being flushed. */
   readonly memtables: readonly MemtableWithLog[]
-  /** Milliseconds of the newest stamp in any table. */
+  /** The time of the newest stamp in any table. */
   readonly tablesMaxStampMs: () => number
 }
 
@@ -27,9 +27,9 @@ export interface WarmCacheParts {
  * Copies cells of the oldest memtable to the cache before the memtable is released. Otherwise all
  * of these keys would miss the cache at the same time, and a busy node would be slow for a second.
  *
- * A cached cell must be the newest version of its key that the tables have. So a cell is copied
- * only if its stamp is above those of all tables, and no newer memtable has its key. If a key is
- * written meanwhile, the write removes it from the cache.
+ * A cached cell must be the newest version of its key. So a cell is copied only if its stamp is
+ * above every stamp in the tables, and no newer memtable has its key. If a key is written
+ * meanwhile, the write removes that key from the cache.
  */
 export async function warmCache(parts: WarmCacheParts): Promise<void> {
   const { cells, timers, memtables, tablesMaxStampMs } = parts

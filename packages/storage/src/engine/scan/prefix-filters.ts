@@ -7,9 +7,9 @@ import { SortedRun } from '../versions/version'
 import type { ScanSpan } from './scan-span'
 
 /**
- * A scan for a range of keys must search each partition of a table, which costs as much as reading
- * this many cells. A filter of key prefixes can save that search. A table gets such a filter once
- * these scans have cost as much as building it.
+ * A scan for a range of keys must search each partition of a table, which in total costs as much as
+ * reading this many cells. A filter of key prefixes can save that search. A table gets such a
+ * filter once its scans have cost as much as building the filter would.
  */
 const CELLS_PER_SCAN = 40_000
 /** Building a filter reads this many cells at a time (about 1 ms), with a pause in between. */
@@ -18,7 +18,7 @@ const PAUSE_MS = 3
 
 /**
  * Builds prefix filters for tables of format 1, and uses them to skip tables that have no keys in a
- * range. Otherwise a scan searches each of thousands of partitions, even when it finds nothing.
+ * range. Without a filter, a scan searches thousands of partitions, even when it finds nothing.
  * Tables of format 2 have such filters built in (`table/filters/outline`).
  */
 export class PrefixFilters {
@@ -31,7 +31,7 @@ export class PrefixFilters {
     private readonly check: () => void,
   ) {}
 
-  /** The run with only the tables that may have keys of the span; undefined if there are none. */
+  /** Returns the run without tables that have no key in the span; undefined if no table is left. */
   narrow(run: SortedRun, span: ScanSpan): SortedRun | undefined {
     if (!span.isBounded) return run
     const { lower, upper } = span

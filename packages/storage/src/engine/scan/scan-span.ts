@@ -6,15 +6,15 @@ export interface ScanRange {
   readonly partitions: readonly number[]
   readonly lower?: Buffer | undefined
   readonly upper?: Buffer | undefined
-  /** In the first partition, only keys above this one. */
+  /** In the first partition, the scan begins after this key. */
   readonly afterKey?: Buffer | undefined
   /** Keys in this range are skipped, without reading their values. */
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
   /** Whether the scan may leave out values that are stored in value files. Default false. */
   readonly withoutValues?: boolean | undefined
   /**
-   * Whether the scan continues after damage instead of failing. It then lacks keys, and may show
-   * versions that a lost cell has overwritten or deleted. Default false.
+   * Whether the scan continues after damage instead of failing. The scan may then miss keys, and
+   * show old versions whose overwrite or delete was lost. Default false.
    */
   readonly skipsDamage?: boolean | undefined
 }
@@ -26,7 +26,7 @@ export class ScanSpan {
   /** An empty key when there is no lower bound. */
   readonly lower: Buffer
 
-  /** @param partitions Undefined: all from `first` to `last`. */
+  /** @param partitions If undefined, the span has all partitions from `first` to `last`. */
   private constructor(
     private readonly partitions: readonly number[] | undefined,
     readonly first: number,

@@ -41,7 +41,7 @@ export interface ScannerParts {
 
 /**
  * Runs scans: merges memtables and tables, and visits the newest version of each key in order. A
- * scan opens its cursors once. They skip partitions that are not wanted or have no wanted cell.
+ * scan opens its cursors once, and they skip the partitions that have no cell in the scan's range.
  */
 export class Scanner {
   private readonly inlineReads: InlineReads
@@ -169,7 +169,7 @@ export class Scanner {
     return finder.foundMany ? span : span.within(finder.partitions(this.parts.settings.partitionOf))
   }
 
-  /** Uses the tables from the scan's start, since the store's may have changed during `narrow`. */
+  /** Uses the scan's own `version`, because the store's tables may have changed during `narrow`. */
   private runCursors(
     span: ScanSpan,
     { version, aboveMs }: ScanSource,

@@ -1,9 +1,9 @@
 import { nextTurn, type Timers } from '@cassiopeia/env'
 
-/** The work of one turn of the event loop, in cells visited: one or two milliseconds. */
+/** A scan yields after visiting this many cells, which takes one or two milliseconds. */
 const TURN_WORK = 2_000
 
-/** Counts a scan's work since its last pause, so that it yields to the event loop in time. */
+/** Counts a scan's work since its last pause, so that the scan yields to the event loop in time. */
 export class TimeSlice {
   private work = 0
 
@@ -18,7 +18,7 @@ export class TimeSlice {
     return this.work >= TURN_WORK
   }
 
-  /** @param work In cells visited. */
+  /** @param work The amount of work, as a number of cells visited. */
   spend(work: number): void {
     this.work += work
   }

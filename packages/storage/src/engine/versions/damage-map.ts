@@ -8,7 +8,7 @@ import {
 import type { TableInfo } from '../../table/table-info'
 import type { LiveTable } from './version'
 
-/** The store's `stats` report at most this many damaged pieces; more are only logged. */
+/** The store's `stats` list at most this many damaged pieces. The rest are only logged. */
 const DAMAGES_MAX = 1_000
 
 export interface DamageMapParts {
@@ -20,7 +20,7 @@ export interface DamageMapParts {
   readonly live: () => readonly LiveTable[]
   /**
    * Called when it is known which partitions a table's damage affects.
-   * @param counts Whether any partition is affected.
+   * @param affectsAny Whether any partition is affected.
    */
   readonly onKnown: (counts: boolean) => void
 }
@@ -73,19 +73,21 @@ export class DamageMap {
     return [...reached].sort((a, b) => a - b)
   }
 
-  /** Removes damage that no longer matters. Call it after tables or drops have changed. */
+  /** Forgets damage that no longer matters. Call it after a table change or a partition drop. */
   refresh(): void {
     if (this.pieces.size === 0) return
     const live = new Map(this.parts.live().map((each) => [each.entry.info.number, each]))
     for (const [table, pieces] of this.pieces) {
       const entry = live.get(table)
       const isGone = this.parts.infoOf(table) === undefined
-      const counts = ({ reach }: Piece) =>
+      const affectsAny = ({ reach }: Piece) =>
         reach === 'unknown' || entry === undefined || visibleIn(entry, reach).length > 0
-      const left = isGone ? [] : pieces.filter((piece) => piece.reach === 'none' || counts(piece))
+      const left = isGone
+        ? []
+        : pieces.filter((piece) => piece.reach === 'none' || affectsAny(piece))
       if (left.length === 0) this.pieces.delete(table)
       else this.pieces.set(table, left)
-      if (!left.some(counts)) this.tables.delete(table)
+      if (!left.some(affectsAny)) this.tables.delete(table)
     }
   }
 
@@ -95,7 +97,7 @@ export class DamageMap {
   }
 
   private async read(): Promise<void> {
-    // Let the caller that has found the damage finish first.
+    // Wait one microtask, so that the caller of `note` finishes first.
     await undefined
     for (;;) {
       const isUnknown = ({ reach }: Piece) => reach === 'unknown'

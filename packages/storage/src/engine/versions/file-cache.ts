@@ -2,13 +2,13 @@ import { ConcurrencyLimit, type Disk, type DiskFile } from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import { ForwardingDisk } from '../../forwarding-disk'
 
-/** When all open files are in use, at most this many reads may each open one more file. */
+/** How many concurrent reads may reopen a file, and so exceed the limit on open descriptors. */
 export const REOPENING_MAX = 64
 
 /**
  * A disk that limits how many descriptors are open for reading, because a large store has more
- * files than a process may open. The least recently used descriptor is closed, and the next read
- * opens its file again. So a file must not be removed before its `close`.
+ * files than a process may open. The least recently used descriptor is closed, and its file is
+ * reopened by path for the next read. So a file must not be removed before its `close`.
  */
 export class FileCache extends ForwardingDisk {
   /** The number of descriptors that are open. */
@@ -57,7 +57,7 @@ export class FileCache extends ForwardingDisk {
     }
   }
 
-  /** Closes the file's descriptor. If it is being read, that happens after the last read. */
+  /** Closes the file's descriptor. If a read is using it, that happens after the last read. */
   async release(file: CachedFile): Promise<void> {
     const { descriptor } = file
     if (descriptor === undefined || file.users > 0) return

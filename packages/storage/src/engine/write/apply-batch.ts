@@ -20,9 +20,9 @@ export interface ApplyParts {
 }
 
 /**
- * Applies a batch of writes to the memtable once the log has it. This makes its cells visible, and
- * calls their sinks (the writers' callbacks) in the order of arrival. If a table or another
- * memtable might have a newer version of a cell, `newer` looks that up and calls the sink later.
+ * Applies a batch of writes to the memtable once the log has the batch. This makes the cells
+ * visible, and calls their sinks (the writers' callbacks) in arrival order. If a table or another
+ * memtable may have a newer version of a cell, `newer` checks that and calls the sink later.
  */
 export function applyBatch(
   batch: Batch,
@@ -42,7 +42,7 @@ export function applyBatch(
     const partition = batch.partitions[index]!
     const { keys } = memtable
     const newerSlot = memtable.apply(hash, partition, chunk, offset)
-    // Remove a new key from the cache. A key that the memtable had already cannot be cached.
+    // Evict the key from the cache. If the memtable already had the key, it cannot be cached.
     if (memtable.keys > keys) cells.forget(hash)
     const sink = batch.sinks[index]!
     const token = batch.tokens[index]!

@@ -8,23 +8,23 @@ const CAPACITY_MIN = 256
 /** A batch that grew beyond this many cells releases its memory afterwards. */
 const CAPACITY_KEPT = 65_536
 /**
- * The size of `marks`, a filter of key hashes. It is several times a usual batch, so that false
- * positives are rare.
+ * The number of slots in `Batch.marks`, a filter of key hashes. There are several times more slots
+ * than a usual batch has cells, so that false positives are rare.
  */
 const MARKS = 4_096
 
 /**
  * The writes of one batch, in parallel arrays. Each write has its cell's address in the memtable's
- * arena, the sink that receives the answer, and a token that is passed to the sink. Reused, so that
- * a write allocates nothing.
+ * arena, the sink that receives the answer, and a token that is passed to the sink. A batch is
+ * reused, so that a write allocates nothing.
  */
 export class Batch {
   /** The memtable that gets the batch's cells; set when the first cell is added. */
   mem: MemtableWithLog | undefined
   count = 0
-  /** Bytes of its cells. */
+  /** The total size of the batch's cells. */
   bytes = 0
-  /** How many of its writes have been answered, from the first on. */
+  /** The writes before this index have been answered. */
   answered = 0
   chunks = new Uint32Array(CAPACITY_MIN)
   offsets = new Uint32Array(CAPACITY_MIN)
@@ -58,7 +58,7 @@ export class Batch {
     this.bytes += size
   }
 
-  /** Whether a cell with this hash has not been answered yet. */
+  /** Whether the batch has an unanswered write whose key has this hash. */
   has(hash: number): boolean {
     if (this.answered === this.count) return false
     const { hashes, marks, count } = this

@@ -2,20 +2,18 @@ import { resized } from '../../words'
 
 const CAPACITY_MIN = 64
 
-/** Where the log has the large cells of a memtable, sorted by their addresses in memory. */
+/** The log locations of a memtable's large cells, sorted by the cells' addresses in memory. */
 export interface LogLocationsImage {
   /** The cell's address in the arena. */
   readonly chunks: Uint32Array
   readonly offsets: Uint32Array
   readonly segments: Float64Array
-  /** Offset in the segment, and CRC-32 of the cell. */
+  /** The cell's offset in its log segment. `checksums` has the cell's CRC-32. */
   readonly segmentOffsets: Uint32Array
   readonly checksums: Uint32Array
 }
 
-/**
- * Remembers where the log has the large cells of a memtable, so that their values can stay there.
- */
+/** Records where a memtable's large cells lie in the log, so that a flush need not copy them. */
 export class LogLocations {
   count = 0
   private chunks = new Uint32Array(CAPACITY_MIN)

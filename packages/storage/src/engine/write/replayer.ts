@@ -13,13 +13,13 @@ export interface ReplayerSettings {
   /** At the start of a log segment, a new memtable begins if the current one has this size. */
   readonly memtableBytes: number
   readonly partitionOf: PartitionOf
-  /** Values of this size or more may stay in the log; 0: none. */
+  /** Values of at least this size may stay in the log after a flush. With 0, no value stays. */
   readonly valueFileBytesMin: number
 }
 
 /**
- * Rebuilds memtables from the log. Copies cells to the arena as they are read, many at a time, and
- * adds them to the index in groups.
+ * Rebuilds memtables from the log. Copies cells to the memtable's arena as they are read, many at a
+ * time, and adds them to the memtable's index in groups.
  */
 export class Replayer implements ReplayTarget {
   /** Oldest first, at least one; complete after `finish`. */
@@ -28,7 +28,7 @@ export class Replayer implements ReplayTarget {
   /** Bytes of log that the current memtable will receive. */
   private bytesExpected = 0
   private segment = 0
-  /** Cells that are not in the index yet: their addresses in the arena, and their key hashes. */
+  /** The number of queued cells, which are not in the index yet. The next fields describe them. */
   private count = 0
   private bytes = 0
   private readonly chunks = new Uint32Array(INDEX_BATCH_CELLS)
@@ -103,7 +103,7 @@ export class Replayer implements ReplayTarget {
     const { partitionOf } = this.settings
     const { memtable, arena } = this.current
     if (memtable.keys === 0 && count > 0) {
-      // Assume that all keys are different: an oversized index costs less than growing one.
+      // Assume that all keys are different: an oversized index costs less than resizing it later.
       memtable.reserve(Math.floor((this.bytesExpected * count) / this.bytes))
     }
     for (let i = 0; i < count; i += 1) {
@@ -127,7 +127,7 @@ export class Replayer implements ReplayTarget {
   }
 }
 
-/** The end offset of as many whole cells from `from` on as fit into `freeBytes`, at least one. */
+/** Returns the end offset of the cells that fit into `freeBytes`. The first cell always counts. */
 function endOfWholeCells(bytes: Buffer, from: number, to: number, freeBytes: number): number {
   if (to - from <= freeBytes) return to
   let end = from + cellSize(bytes, from)

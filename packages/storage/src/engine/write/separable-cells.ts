@@ -10,9 +10,10 @@ export interface BatchLocation {
 }
 
 /**
- * The large cells of a batch. Their values need not be copied to tables, which can refer to them in
- * the log (key-value separation). Each large cell is passed to the log as a byte range of its own,
- * so that it gets its own checksum. The batch's checksum is derived from those of its ranges.
+ * The large cells of a batch. Their values need not be copied to tables, because a table can refer
+ * to a value in the log (key-value separation). Each large cell goes to the log as a separate byte
+ * range, so that it gets its own checksum. The batch's checksum is derived from its ranges'
+ * checksums.
  */
 export class SeparableCells {
   /** Each cell's address in the arena, and the index of its range. */

@@ -19,7 +19,7 @@ export interface DelayParts {
   readonly backlog: () => Backlog
 }
 
-/** Delays batches while flushes or compaction are behind, by as much as `Throttle` says. */
+/** Delays write batches while flushes or compactions are behind. `Throttle` says for how long. */
 export class WriteDelay {
   private readonly rest: Sleeper
   private isOver = false
@@ -42,7 +42,7 @@ export class WriteDelay {
     throttle.heldBack(load, clock.monotonicMs() - startedMs)
   }
 
-  /** Called when the batch is passed to the log. */
+  /** Call it when the batch is handed to the log. */
   passed(batch: Batch): void {
     this.parts.throttle.passed(this.isExempt ? undefined : this.loadOf(batch))
   }

@@ -3,9 +3,7 @@ import { blockTag } from '../block'
 
 /** The smallest cell has a header and a key of one byte. */
 const CELL_BYTES_MIN = CELL_HEADER_BYTES + 1
-/**
- * The most that one cell adds to the trailer: its tag, its offset and an entry for its partition.
- */
+/** The most that a cell adds to a block's trailer: a hash tag, an offset and a partition entry. */
 const TRAILER_BYTES_PER_CELL = 10
 const TRAILER_COUNTS_BYTES = 4
 

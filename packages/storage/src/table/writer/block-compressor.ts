@@ -4,12 +4,12 @@ import type { BlockCompression } from '../table-info'
 /** In the mode 'deflate', a block is stored compressed if it shrinks to this share or less. */
 const SHARE_MAX = 7 / 8
 /**
- * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much. A block
- * of small random values shrinks to four fifths through its headers and keys alone, which is not
- * worth inflating the block for each read.
+ * Replaces `SHARE_MAX` in the mode 'sampled', which compresses only where that saves much. Even a
+ * block of small random values shrinks to four fifths, through its headers and keys alone. That
+ * saving is not worth inflating the block for each read.
  */
 const SAMPLED_SHARE_MAX = 2 / 3
-/** 'sampled' does not compress larger blocks, because the event loop would have to inflate them. */
+/** 'sampled' never compresses blocks above this size, as the event loop would inflate them. */
 const SAMPLED_BYTES_MAX = 64 * 1024
 /** 'sampled' begins to skip blocks after this many in a row have not shrunk enough. */
 const FAILURES_MIN = 4

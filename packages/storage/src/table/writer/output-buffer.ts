@@ -14,7 +14,7 @@ export class OutputChunks {
   }
 
   /**
-   * @param chunk A buffer from `take`, or a view of its beginning. It may not be used afterwards.
+   * Returns a buffer from `take`, or a view of its start, to the pool. Do not use it afterwards.
    */
   give(chunk: Buffer): void {
     if (chunk.buffer.byteLength === CHUNK_BYTES) this.spare.push(Buffer.from(chunk.buffer))
@@ -55,7 +55,7 @@ export class OutputBuffer {
     if (buffers.length === 0) return
     this.finished = []
     this.finishedBytes = 0
-    // After an error the chunks are not reused.
+    // If the append fails, the chunks do not return to the pool.
     await file.append(buffers)
     for (const buffer of buffers) this.chunks.give(buffer)
   }

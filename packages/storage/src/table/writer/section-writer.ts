@@ -27,9 +27,9 @@ export interface FrameOutput {
 }
 
 /**
- * Writes everything in a table of format 2 except the data blocks. The blocks are grouped into
- * *sections*. A section ends before its piece of the index would grow larger than a block. Then its
- * index, filter and outline are written, and only its entry in the top index stays in memory.
+ * Writes everything in a table of format 2 except the data blocks. Blocks are grouped into
+ * *sections*, each with an index of at most about one block. When a section ends, its index, filter
+ * and *outline* (filter of key prefixes) are written. Only its top-index entry stays in memory.
  */
 export class SectionWriter {
   private readonly index = new IndexPieceBuilder()
@@ -54,7 +54,7 @@ export class SectionWriter {
     this.pieceBytes = settings.pieceBytes ?? settings.blockBytes
   }
 
-  /** Begins a block. `key[from..to)` is the key of its separator, its entry in the index. */
+  /** Begins a block. `key[from..to)` is the key of the block's entry in the index. */
   beginBlock(partition: number, key: Buffer, from: number, to: number): void {
     const { index, output } = this
     // A section has at least two blocks, so that long keys do not all end up in the top index.
@@ -63,12 +63,12 @@ export class SectionWriter {
     index.add(output.offset, partition, key, from, to)
   }
 
-  /** Adds a key, which shares `shared` bytes with the previous key of its partition. */
+  /** Adds a key whose first `shared` bytes equal those of the previous key in its partition. */
   addKey(partition: number, key: Buffer, from: number, to: number, shared: number): void {
     this.outline?.add(partition, key, from, to, shared)
   }
 
-  /** Notes a partition's first or last key: only these can be the table's lowest or highest. */
+  /** Notes a partition's first or last key, in order to find the table's lowest and highest key. */
   addBound(key: Buffer, from: number, to: number): void {
     const { lowestKey: lowest, highestKey: highest } = this
     if (lowest === undefined || compareBytes(key, from, to, lowest, 0, lowest.length) < 0) {
@@ -118,7 +118,7 @@ export class SectionWriter {
     tools.blockCells.clear()
   }
 
-  /** The section's filter or locator; undefined when the settings want none. */
+  /** The section's Bloom filter, or for tombstones a locator (hash table); undefined if off. */
   private filter(): Pieces | undefined {
     const { filterBitsPerKey } = this.settings
     if (filterBitsPerKey === 0) return undefined

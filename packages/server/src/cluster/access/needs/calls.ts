@@ -3,7 +3,7 @@ import type { Need } from './need'
 
 /**
  * The permission that each request of the native protocol needs. Calls marked 'peer' are served
- * only to other nodes, which prove the secret.
+ * only to other nodes, which must prove that they know the cluster's secret.
  */
 export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | 'peer'>> = {
   get: 'read',
@@ -14,7 +14,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   items: 'read',
   'collection-read': 'read',
   // Atomic commands may return the value that they found, so they need 'update' (both 'read' and
-  // 'write'). The command 'get' needs only 'read'. A command on a collection needs the same
+  // 'write'). The atomic command 'get' needs only 'read'. A command on a collection needs the same
   // permission as it does from a Redis client.
   serial: 'update',
   // Checked by key: keys that are read need 'read', and keys that are written need 'write'.
@@ -23,7 +23,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'scan-by-key': 'read',
   watch: 'read',
   'watch-hurry': 'login',
-  // These need 'write' for the lease's name and keys, which `leases/lease-checks.ts` checks.
+  // `leases/lease-checks.ts` also requires 'write' on the lease's name and on its keys.
   'lease-take': 'login',
   'lease-beat': 'login',
   'lease-write': 'login',
@@ -41,7 +41,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   // These two need 'update' for the key sql/.schema.
   'sql-plan-schema': 'login',
   'sql-apply-schema': 'login',
-  // Moving the node's stamp clock ahead needs 'root'.
+  // If this call moves the node's stamp clock ahead, it needs 'root'.
   'pass-time': 'login',
   map: 'login',
   whoami: 'login',
@@ -66,7 +66,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   refusals: 'users',
   // Changing the TLS mode needs 'members' instead. Users may revoke their own tokens.
   access: 'users',
-  // The answer is the whole cluster map, with the hashes of passwords.
+  // This needs 'root' because the answer is the whole cluster map, with password hashes.
   join: 'root',
   'has-map': 'peer',
   'slow-requests': 'peer',

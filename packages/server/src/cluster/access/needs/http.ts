@@ -2,7 +2,7 @@ import type { Need } from './need'
 
 /**
  * The permission that each HTTP route needs; HEAD needs the same as GET. Permissions for keys are
- * checked against the key at the end of the path, or else against the keys that the request names.
+ * checked against the key at the end of the path or, if there is none, the keys in the request.
  */
 export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /live': 'anyone',
@@ -31,7 +31,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/browse': 'read',
   'GET /v1/usage': 'read',
   'GET /v1/watch': 'read',
-  // Leases are left out if the caller may not write their name or one of their keys.
+  // A lease is listed only if the caller may write its name and all of its keys.
   'GET /v1/leases': 'login',
   // Lines of a batch that set or delete keys need 'write' instead.
   'POST /v1/batch': 'read',

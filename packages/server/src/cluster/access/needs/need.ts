@@ -1,6 +1,6 @@
 import { type Ability, isPrivilege, type Permissions } from '@cassiopeia/protocol'
 
-/** The permission that a request needs. This folder has one table of needs for each interface. */
+/** The permission that a request needs. This folder has one table of needs for each protocol. */
 export type Need =
   /** No login is needed. */
   | 'anyone'

@@ -1,6 +1,6 @@
 import type { KeyNeed, Need } from './need'
 
-/** A pair is for commands whose first key needs another permission than the other keys. */
+/** What a command needs. With a pair, the first key needs another permission than the rest. */
 export type RedisNeed = Need | readonly [first: KeyNeed, others: KeyNeed]
 
 const MOVE: RedisNeed = ['update', 'write']
@@ -8,11 +8,11 @@ const COPY: RedisNeed = ['read', 'write']
 const STORE: RedisNeed = ['write', 'read']
 
 /**
- * The permission that each Redis command needs. For a command with subcommands, the entry without a
- * subcommand applies to HELP. Only the root user may run a command that is not listed.
+ * The permission that each Redis command needs. Subcommands are listed as `client|id`; the entry
+ * `client` then applies to CLIENT HELP. Only the root user may run a command that is not listed.
  *
- * A command that changes a key and returns something of its value needs 'update'. Some do so only
- * with an option, such as SET with GET: `redis/required-permissions.ts` knows these options.
+ * A command that changes a key and returns part of its value needs 'update'. Some commands do so
+ * only with an option, such as SET with GET: `redis/required-permissions.ts` knows these options.
  */
 export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   // Connections.
@@ -31,7 +31,7 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   'client|info': 'login',
   'client|setinfo': 'login',
   'client|setname': 'login',
-  // Without 'users', the list has only the connections of the caller's user.
+  // A caller without the permission 'users' sees only the connections of its own user.
   'client|list': 'login',
 
   // The node.
@@ -45,7 +45,7 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   'config|get': 'login',
   // CONFIG SET changes the keyspace notifications of all clients.
   'config|set': 'members',
-  // Clients send INFO when they connect. The counts and sizes in it need 'metrics'.
+  // INFO needs only a login, as clients send it on connecting. Its counts and sizes need 'metrics'.
   info: 'login',
   slowlog: 'login',
   'slowlog|get': 'metrics',
@@ -96,7 +96,7 @@ export const REDIS_NEEDS: Readonly<Record<string, RedisNeed>> = {
   'pubsub|channels': 'login',
   'pubsub|numpat': 'login',
 
-  // All keys. The first four cover only the keys that the caller may read.
+  // Commands on all keys. The first four cover only the keys that the caller may read.
   scan: 'read',
   keys: 'read',
   dbsize: 'read',

@@ -11,9 +11,9 @@ import {
 /**
  * Applies the reports of backups and restores to their part of the cluster map. Pure.
  *
- * A report may arrive twice, or out of order. So the time of the latest backup never falls, a run
- * of a restore begins only if it names the previous run, and an ended restore stays ended. The
- * backup's time falls only if it lies in the future, because it then came from a wrong clock.
+ * A report may arrive twice, or out of order. So a new run (attempt) of a restore begins only if it
+ * names the previous run, and an ended restore stays ended. The time of the latest backup never
+ * falls, unless the recorded time lies in the future: that time came from a wrong clock.
  */
 
 /** The clocks of a cluster differ by less than this, unless one is wrong. */
@@ -24,7 +24,7 @@ export function isInFuture(atMs: number | undefined, nowMs: number): boolean {
   return atMs !== undefined && atMs > nowMs + CLOCKS_APART_MS_MAX
 }
 
-/** The map records this many repositories. Beyond that, the oldest unscheduled one goes. */
+/** The most backup repositories in the map. To make space, the oldest unscheduled is dropped. */
 export const REPOSITORIES_MAX = 8
 
 export const NO_BACKUPS: ClusterBackups = Object.freeze({ repositories: [] })
@@ -67,15 +67,15 @@ export function withBackupReport(
           ...(gaps && { gaps: { keyspaces: gaps.keyspaces, files: gaps.files } }),
         }
       : (known ?? { to })),
-    // The first `scheduledAtMs` is kept. Otherwise a backup job in a crash loop would for ever put
-    // off the alarm about late backups.
+    // Keep the first `scheduledAtMs`. Otherwise a backup job in a crash loop would keep postponing
+    // the alarm about late backups.
     ...(everyMs !== undefined && { everyMs, scheduledAtMs: past(known?.scheduledAtMs) ?? nowMs }),
   }
   const others = known ? repositories : [...withSpace(repositories), record]
   return checked(before, { repositories: others.map((each) => (each.to === to ? record : each)) })
 }
 
-/** @returns and throws as `withBackupReport`. */
+/** Applies a restore's report. The result and the errors are as for `withBackupReport`. */
 export function withRestoreReport(
   before: ClusterBackups,
   report: RestoreReport,

@@ -9,18 +9,19 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Edits the holds in the cluster map. A hold keeps nodes from purging recent tombstones, so that
- * the next incremental backup finds the deletes. Pure.
+ * Edits the tombstone holds in the cluster map. A hold keeps nodes from purging recent tombstones,
+ * so that the next incremental backup finds the deletes. Pure.
  *
- *   begin ──▶ held ── lapse, loss, low disk ──▶ ended ── a day ──▶ removed
+ *   begin ──▶ held ── expiry, data loss, low disk ──▶ ended ── a day ──▶ removed
  *
- * Only a change of the map ends a hold, never a node's own clock. So if a node's map still has the
- * hold with its original epoch, the node has kept the tombstones without interruption.
+ * Only a change of the map ends a hold, never a node's own clock. A hold records the map epoch in
+ * which it began. So if a node's map still has the hold with that epoch, the node has kept the
+ * tombstones without interruption.
  */
 
-/** A hold lapses this long after the last backup that is known to be saved. */
+/** A hold lapses (expires) this long after the last backup that is known to be saved. */
 export const HOLD_LAPSE_MS = 24 * 3_600_000
-/** How many holds the map records, one per repository. Further ones get only full backups. */
+/** The most holds in the map, one per repository. Further repositories get only full backups. */
 export const HOLDS_MAX = 8
 
 export type HoldEdit =
@@ -38,7 +39,7 @@ export function activeHolds(map: MapWithHolds): Holds {
 }
 
 /**
- * @returns the part of a change of `map` that carries out the edit; undefined if nothing changes.
+ * @returns the field of a map change that carries out the edit; undefined if nothing changes.
  * @throws CassioError CASSIO_INVALID.
  */
 export function editHolds(
@@ -82,7 +83,7 @@ function edited(holds: Holds, edit: HoldEdit, epoch: number, nowMs: number): Hol
   }
 }
 
-/** A hold that ends days from now was set by a clock that was ahead, and counts as lapsed. */
+/** A hold that ends over two days from now also counts as lapsed: a fast clock has set it. */
 function hasLapsed({ untilMs }: TombstoneHold, nowMs: number): boolean {
   return untilMs <= nowMs || untilMs > nowMs + 2 * HOLD_LAPSE_MS
 }

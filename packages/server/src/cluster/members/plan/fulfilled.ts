@@ -3,11 +3,11 @@ import { namesDatacenter } from './plan-input'
 import { sitesOf } from './replications'
 
 /**
- * Whether the cluster map contains everything that a change of members asks for. Then a change
+ * Whether the cluster map contains everything that a change of members asks for. If so, a change
  * whose answer was lost need not be repeated, whichever client made it. Pure.
  *
- * @param sinceEpoch The epoch of the plan. The change cannot refer to nodes that were removed
- * before that epoch.
+ * @param sinceEpoch The map epoch at which the change was planned. Only nodes that were removed
+ * after that epoch count as removed by the change.
  */
 export function isFulfilled(
   map: ClusterMap,
@@ -59,7 +59,7 @@ function hasScheme({ scheme }: ClusterMap, { factors, home }: MembersRequest): b
   )
 }
 
-/** Matches names like `findMember`. */
+/** Whether `name` is the node's address or a prefix of its id, as in `findMember`. */
 function isNamed({ id, address }: Pick<RemovedMember, 'id' | 'address'>, name: string): boolean {
   const text = name.trim().toLowerCase()
   if (text.includes(':')) return address.toLowerCase() === text

@@ -14,13 +14,13 @@ import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
  * that the keyspace gets them back if the datacenter returns. Pure.
  *
  * 1. `--lost` records the keyspace's replication factor in each datacenter that it gives up.
- * 2. A change that adds nodes to such a datacenter restores the factor, as far as there are nodes.
+ * 2. A change that adds nodes to such a datacenter restores the factor, up to the number of nodes.
  *    The home datacenters stay the same. The record is deleted once the full factor is restored.
- * 3. `--rf` on the keyspace itself deletes the record of each datacenter that it names. A plain
- *    `--rf N` counts as naming all datacenters in which the keyspace has replicas.
+ * 3. `cassio keyspace NAME --rf` deletes the record of each datacenter that it names. A plain `--rf
+ *    N` counts as naming all datacenters in which the keyspace has replicas.
  *
- * Rejected: giving every keyspace replicas in a returning datacenter, as the cluster's first `--rf`
- * by datacenter does. That could copy data to a site that an operator has excluded on purpose.
+ * Rejected: giving every keyspace replicas in a returning datacenter, as happens when replicas are
+ * first set by datacenter. That could copy data to a site that an operator has excluded on purpose.
  */
 
 type LostReplicas = NonNullable<Keyspace['lostReplicas']>
@@ -29,7 +29,7 @@ export function recordsLostReplicas(map: ClusterMap): boolean {
   return featureLevelOf(map) >= FeatureLevel.lostReplicas
 }
 
-/** Step 1. @param keyspace Still has its scheme from before the loss. */
+/** Step 1. @param keyspace The keyspace with the replicas that it had before the loss. */
 export function withLossRecorded(keyspace: Keyspace, lost: readonly string[]): Keyspace {
   const { scheme = [], lostReplicas = [] } = keyspace
   // A datacenter may be lost again before it has all its replicas back.
@@ -60,7 +60,7 @@ export function withReplicasBack<Goal extends Sharing>(map: ClusterMap, goal: Go
   return { ...goal, keyspaces }
 }
 
-/** Step 3. */
+/** Step 3: deletes the records of the datacenters that the new settings name. */
 export function withoutRecordsOf(
   keyspace: Keyspace,
   { factors, replicationFactor }: KeyspaceSettings,

@@ -20,7 +20,7 @@ import {
   sitesOf,
 } from './replications'
 
-/** At most this many replicas are expected to move per second, even if they are empty. */
+/** Time estimates assume that at most this many replicas move per second, even empty ones. */
 const REPLICAS_PER_SECOND = 400
 
 /** Counts of partitions or of bytes for each node, indexed by its seat (member number). */
@@ -165,7 +165,7 @@ function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: n
     for (const seat of wanted) {
       if (holders.includes(seat)) continue
       moves.incoming[seat]! += 1
-      // Only the first copy crosses datacenters. It is the source for the others there.
+      // Only the first copy into a datacenter is remote. Further replicas there copy from it.
       if (!holders.some((each) => sites[each] === sites[seat])) moves.remote[seat]! += 1
       holders.push(seat)
     }

@@ -22,15 +22,15 @@ const LEVELS = [
   'ALL',
 ] as const
 
-/** Times are averaged over this many partitions, whose replicas' datacenters may differ. */
+/** Latencies are averaged over this many partitions, as their replicas may lie differently. */
 const SAMPLED_ROWS = 32
-/** A consistency level counts as slower if its time grows by both of these amounts. */
+/** A consistency level counts as slower if its latency grows by this factor and this minimum. */
 const SLOWER_FACTOR = 1.25
 const SLOWER_MIN_MS = 2
 
 /**
- * Estimates which consistency levels a change slows down in the default keyspace, for clients in
- * each datacenter. A request takes the round trip to the farthest replica that it needs. Pure.
+ * Estimates which consistency levels a change of members slows down in the default keyspace, for
+ * clients in each datacenter. Latency is the round trip to the farthest replica needed. Pure.
  */
 export function slowerLevels(
   map: ClusterMap,

@@ -16,7 +16,7 @@ const PLACE_NAME = /^[^\s,=/]{1,64}$/
 
 export interface PlannedMembers {
   readonly members: readonly ClusterMember[]
-  /** Ids of removed members. */
+  /** The ids of the members that the change removes as dead, without draining them. */
   readonly dead: ReadonlySet<string>
   /**
    * Replacements: from the new member's id to the id of the member whose partitions it takes over.
@@ -56,12 +56,12 @@ export function plannedMembers(
     members.delete(id)
     dead.add(id)
   }
-  /** Replaces a datacenter's name by the ids of its members to which an option applies. */
+  /** Expands each datacenter's name to the ids of those members for which `applies` is true. */
   const nodesIn = (names: readonly string[] = [], applies: (member: ClusterMember) => boolean) =>
     names.flatMap((name) => {
       if (!namesDatacenter(map, requested, name)) return [name]
       const all = map.members.filter(({ datacenter }) => datacenter === name)
-      // If the option applies to no member, the first member is used to produce the error.
+      // If the option applies to no member, return the first member, so that the caller refuses it.
       return (all.some(applies) ? all.filter(applies) : [all[0]!]).map(({ id }) => id)
     })
 

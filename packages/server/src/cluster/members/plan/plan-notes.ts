@@ -12,7 +12,7 @@ import { recordsLostReplicas } from './lost-replicas'
 import type { Replicas } from './plan-schemes'
 import { datacentersOf } from './replications'
 
-/** Returns notes for the operator on the non-default keyspaces that a change affects or skips. */
+/** Returns notes for the operator about how a change affects or skips non-default keyspaces. */
 export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses): string[] {
   const { scheme = [], keyspaces = [] } = goal
   const added = datacentersOf(scheme).filter((name) => !hasReplicas(map.scheme, name))
@@ -37,7 +37,7 @@ export function keyspaceNotes(map: ClusterMap, goal: Replicas, { gone }: Losses)
   })
 }
 
-/** Says how a keyspace gets back the replicas that it loses; empty if it loses none. */
+/** Tells the operator how a keyspace can get back the replicas it loses; empty if it loses none. */
 function onReturn(map: ClusterMap, { name, scheme = [] }: Keyspace, next: Scheme): string {
   const lost = scheme.filter(({ datacenter }) => !hasReplicas(next, datacenter))
   if (lost.length === 0) return ''

@@ -10,17 +10,18 @@ import { datacentersBySeat, datacentersOf } from './replications'
 
 export interface PlanProgress {
   /**
-   * How many replicas the current change moves in all, and how many have arrived. A change of a
-   * partition's scheme (its replicas per datacenter) counts as one more.
+   * How many replicas the current change of members moves in all, and how many have arrived. A
+   * change of a partition's scheme (its replicas per datacenter) counts as one more move.
    */
   readonly total: number
   readonly done: number
   /** How many replicas each node still has to receive, by its seat (member number). */
   readonly waiting: ReadonlyMap<number, number>
-  /** Absent unless replicas are set by datacenter. */
+  /** The steps that partitions are at in each datacenter. Absent without a scheme. */
   readonly steps?: readonly MoveStep[]
 }
 
+/** The steps of a partition's move in one datacenter. `MoveStep` explains them. */
 const STEPS: readonly MoveStep['step'][] = ['fill', 'prove', 'count', 'home', 'remove']
 
 /**
@@ -76,7 +77,7 @@ export class PlanProgressCount {
     this.steps = new Map(names.map((name) => [name, STEPS.map(() => 0)]))
   }
 
-  /** @param by -1 subtracts what was counted for the partition. */
+  /** Adds a partition to the counts. @param by -1 subtracts the partition again. */
   private count(map: ClusterMap, partition: number, by: 1 | -1): void {
     const { before, waiting } = this
     const row = map.rows.get(partition)
@@ -120,7 +121,7 @@ function stepOf(
     return 'home'
   if (without(holders, goal.holders).some(isHere)) return 'remove'
   if (wanted === undefined || present !== undefined) return undefined
-  // Without a scheme, all replicas act as the home (decide on QUORUM), so no step is needed.
+  // Without a scheme, all replicas already decide on QUORUM, as a home does. No step is needed.
   if (scheme === undefined && wanted.isHome) return undefined
   return move?.stage === 'joining' && partIn(move.scheme) !== undefined ? 'count' : 'prove'
 }

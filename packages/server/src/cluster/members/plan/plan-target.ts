@@ -40,9 +40,9 @@ export function nextTarget(
 }
 
 /**
- * Returns the fields of a map change that makes `nextTarget` the new target.
- * @throws CassioError as `nextTarget` does; also while a loss after `--recover` is not accepted,
- * because new tables would let the cluster continue without the lost replicas.
+ * Returns the fields of a map change that makes the result of `nextTarget` the new target.
+ * @throws CassioError as `nextTarget` does; also if `--recover` has lost data and the operator has
+ * not accepted that yet, because new tables would let the cluster continue without that data.
  */
 export function targetChange(map: ClusterMap, changes: Partial<Sharing>): Omit<MapChange, 'epoch'> {
   if (namesFormerMembers(map) && describePastLosses(map) !== undefined) {

@@ -19,8 +19,8 @@ export type Replication = Pick<
 >
 
 /**
- * Names the members that share one placement table: those of one datacenter, or all members
- * (`undefined`) if replicas are not set by datacenter.
+ * The group of members that share one placement table: a datacenter's name, or `undefined` for all
+ * members if replicas are not set by datacenter.
  */
 export type Site = string | undefined
 
@@ -31,7 +31,7 @@ export function replicationsOf(target: Omit<Sharing, 'members'>): Replication[] 
   return [first, ...keyspaces]
 }
 
-/** Returns the replication fields for a keyspace or map with this scheme. */
+/** The replication fields of a keyspace or map with this scheme (replicas per datacenter). */
 export function replicasOf(scheme: Scheme): { replicationFactor: number; scheme: Scheme } {
   return { replicationFactor: homeFactor(scheme), scheme }
 }
@@ -43,7 +43,6 @@ export function sitesOf(target: Sharing): Site[] {
   return datacentersOf(parts)
 }
 
-/** The names of the datacenters, sorted, each once. */
 export function datacentersOf(parts: readonly { readonly datacenter: string }[]): string[] {
   return [...new Set(parts.map(({ datacenter }) => datacenter))].sort()
 }
@@ -54,7 +53,7 @@ export function datacentersBySeat({ seats, members, removed }: ClusterMap): stri
   return seats.map((id) => names.get(id) ?? '')
 }
 
-/** A keyspace's replication factor in a site; its only factor if none is set by datacenter. */
+/** A keyspace's replication factor in a site. Without a scheme, its factor in the cluster. */
 export function factorIn({ replicationFactor, scheme }: Replication, site: Site): number {
   if (scheme === undefined) return replicationFactor
   return scheme.find(({ datacenter }) => datacenter === site)?.factor ?? 0

@@ -10,15 +10,15 @@ export interface RebalancerFacts {
   /** How long the node has been silent; 0 if it answers. */
   silentMs(seat: number): number
   /**
-   * Whether the node is still a Raft voter, which stays a member until it has been replaced. If
-   * this method is absent, no node counts as a voter.
+   * Whether the node is still a Raft voter. A voter stays a member until another node has taken its
+   * vote. If this method is absent, no node counts as a voter.
    */
   isVoter?(seat: number): boolean
 }
 
 /**
- * A snapshot of the members' liveness and racks for one decision of the `Rebalancer`. It detects no
- * failures itself: `gossip/` does.
+ * A snapshot of the members' liveness and racks, for one decision of the `Rebalancer`. This class
+ * detects no failures itself: `gossip/` does.
  */
 export class NodeLiveness {
   /**

@@ -12,13 +12,13 @@ export interface AnonymousReader {
 const BYTES_MAX = 16 * 1024 * 1024
 
 /**
- * Limits the unread answers of callers without a login. They have a budget of their own, so they
- * cannot take the memory of clients. Above the limit, the callers with the oldest unread answers
- * are closed. They have changed nothing, and can ask again. Pure.
+ * Limits the memory of answers that anonymous callers have not read yet. These callers have their
+ * own budget, so they cannot take memory from logged-in clients. Above the limit, the callers with
+ * the oldest unread answers are closed. Their requests changed nothing, and can be repeated. Pure.
  */
 export class AnonymousOutput {
   private bytes = 0
-  /** The bytes that each reader was last seen to hold, the oldest first. */
+  /** The last known `unreadBytes` of each reader. The reader that lags longest comes first. */
   private readonly readers = new Map<AnonymousReader, number>()
 
   /** Call it when a reader's `unreadBytes` have changed. */

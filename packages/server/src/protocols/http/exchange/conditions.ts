@@ -8,9 +8,9 @@ import { HttpProblem } from './problem'
 export type ValueForm = 'own' | 'json' | 'packed'
 
 /**
- * An ETag is the value's stamp, with leading zeros that depend on the form. Different bodies need
- * different ETags, but a condition with any of them means the same version. `parseStamp` ignores
- * leading zeros in all releases, so all nodes accept these ETags.
+ * An ETag is the value's stamp (its version), with leading zeros that depend on the form. Different
+ * bodies need different ETags, but in a condition all three ETags mean the same version.
+ * `parseStamp` ignores leading zeros in all releases, so all nodes accept these ETags.
  */
 const ZEROS: Readonly<Record<ValueForm, string>> = Object.freeze({
   own: '',

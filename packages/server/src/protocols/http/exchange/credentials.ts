@@ -6,7 +6,7 @@ export interface HttpCredentials {
   readonly user?: string | undefined
   /** A password, a token or the secret. */
   readonly password: string | Buffer
-  /** A second reading of the password, as Latin-1. Set only if it is not valid UTF-8. */
+  /** The password decoded as Latin-1, to be tried too. Set only if it is not valid UTF-8. */
   readonly passwordAlso?: string | undefined
 }
 
@@ -14,8 +14,8 @@ type HeaderFields = Readonly<Record<string, string | readonly string[] | undefin
 
 /**
  * Returns the first credentials that the request has, in this order: Bearer, the header
- * `X-Cask-Cluster-Secret`, the cookie, Basic. Basic comes last, because a proxy in front of the
- * node may forward its own Basic password, which must not hide the caller's token.
+ * `X-Cask-Cluster-Secret`, the login cookie, Basic. Basic comes last, because a proxy in front of
+ * the node may forward its own Basic password, which must not hide the caller's token.
  */
 export function credentialsIn(
   headers: HeaderFields,
@@ -37,9 +37,9 @@ export function credentialsIn(
 }
 
 /**
- * Parses Basic credentials. Without a name, the password is a token or the secret. Basic has no
- * fixed encoding: most clients send UTF-8, and Python's `requests` sends Latin-1. The raw bytes are
- * always tried, because a password need not be text.
+ * Parses Basic credentials. If the user name is empty, the password is a token or the secret. Basic
+ * has no fixed encoding: most clients send UTF-8, and Python's `requests` sends Latin-1. The raw
+ * bytes are always tried, because a password need not be text.
  * @see RFC 7617, appendix B.2
  */
 function parseBasic(authorization: string): HttpCredentials {

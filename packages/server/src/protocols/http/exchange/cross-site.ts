@@ -2,18 +2,18 @@ import { isLoopbackHost } from '@cassiopeia/protocol'
 import { HttpProblem } from './problem'
 
 /**
- * Refuses requests that web pages of other sites send. Pure.
+ * Refuses requests that come from web pages of other sites. Pure.
  *
  * Such a page can call a node on its visitor's machine, and the browser adds the passwords and
- * client certificates that it remembers. So the headers in which a browser names the requesting
- * page are always checked. If the cluster has no secret, the Host header must also be a name that
- * always means this machine, because a site could point its own name here (DNS rebinding).
+ * client certificates that it remembers. So the headers Origin and Sec-Fetch-Site are always
+ * checked. If the cluster has no secret, the Host header must also be a name that always means this
+ * machine, because a site could make its own name resolve to this machine (DNS rebinding).
  */
 
 type HeaderFields = Readonly<Record<string, string | readonly string[] | undefined>>
 
 /**
- * Only accepts pages that were loaded from the address that they call.
+ * Accepts a web page's request only if the page was loaded from the address that it calls.
  * @throws HttpProblem 403.
  */
 export function checkOrigin(headers: HeaderFields): void {

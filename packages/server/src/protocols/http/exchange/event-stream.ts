@@ -11,8 +11,8 @@ export function eventText(event: string, data: string, cursor: string | undefine
 }
 
 /**
- * Whether an error is sent as an event, so that the browser tries again. `EventSource` reconnects
- * when a stream ends, but never after a status other than 200.
+ * Whether an error is sent as an event with status 200, so that the browser tries again.
+ * `EventSource` reconnects when a stream ends, but never after a status other than 200.
  */
 export function isSentAsEvent({ status }: HttpProblem): boolean {
   return status === 429 || status === 502 || status === 503 || status === 504

@@ -42,7 +42,7 @@ export const JSON_FORM = {
 } as const satisfies Parameter
 
 /**
- * Loses no information.
+ * The form 'typed', which loses no information.
  * @see docs/internals/formats/export.md
  */
 const TYPED: JsonForm = {
@@ -97,7 +97,7 @@ export const COLLECTION = Object.freeze({
   },
 })
 
-/** Returns a listed key's field `value`; or `collection`, for a collection too large to send. */
+/** Returns `{ value }` for a listed key, or `{ collection }` for a collection too large to send. */
 export function valueField(json: JsonForm, kind: ValueKind, bytes: Buffer): object {
   const collection = omittedIn(kind, bytes)
   return collection === undefined ? { value: json.ofField(kind, bytes) } : { collection }

@@ -16,13 +16,13 @@ import type { Exchange } from './exchange'
  * Authenticates the caller of a request. Each request logs in by itself, because a proxy sends the
  * requests of many callers over one connection.
  *
- * A 401 asks for Bearer and never for Basic, which would open the browser's own dialog over the
- * console.
+ * A 401 asks for Bearer and never for Basic, which would open the browser's own login dialog over
+ * our web console.
  */
 export class Logins {
   /**
-   * The names of the login cookie, one for each accepted secret; the node sets the first. They
-   * differ between clusters, so that one browser can use several clusters.
+   * The names of the login cookie, one for each accepted secret. New cookies get the first name.
+   * The names differ between clusters, so that one browser can use several clusters.
    */
   readonly cookieNames: readonly string[]
 
@@ -69,7 +69,7 @@ export class Logins {
     }
   }
 
-  /** If a text differs from the secret only in white space, describes the difference. */
+  /** If `given` differs from the cluster's secret only in white space, describes the difference. */
   spaceInSecret(given: string): string | undefined {
     const { secret } = this.node.settings
     return whitespaceDifference(given, (text) => secretMatches(secret!, Buffer.from(text)))?.other

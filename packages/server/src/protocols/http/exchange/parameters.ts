@@ -133,7 +133,7 @@ export function decodePercent(text: string): Buffer {
   return Buffer.from(bytes, 'latin1')
 }
 
-/** The expiry time for this time to live. Without one, the keyspace's default applies. */
+/** Returns the expiry time for a time to live. If that is undefined, the keyspace decides. */
 export function expiryAfter(ttlMs: number | undefined, wallMs: number): number {
   if (ttlMs === undefined) return DEFAULT_EXPIRY
   return Number.isFinite(ttlMs) ? Math.min(Math.floor(wallMs) + ttlMs, EXPIRY_MS_MAX) : 0

@@ -64,7 +64,7 @@ export const PROBLEM_TYPE = 'application/problem+json'
 
 export type Headers = Readonly<Record<string, string | number | readonly string[]>>
 
-/** An error that is sent to the client as a problem document. */
+/** An error that is sent to the client as a problem document (RFC 9457). */
 export class HttpProblem extends Error {
   constructor(
     readonly status: number,
@@ -81,14 +81,13 @@ export class HttpProblem extends Error {
   }
 }
 
-/** The answer to a request in plain text while TLS is required. */
+/** The error for a request without TLS, if TLS is required. */
 export function tlsRequired(): HttpProblem {
   const advice = 'Use https. curl needs --cacert ca.crt, and cassio cert ca prints that file.'
   const details = { code: 'CASSIO_TLS_REQUIRED', advice }
   return new HttpProblem(403, 'this node accepts only connections with TLS', {}, details)
 }
 
-/** Converts any error to an HttpProblem. */
 export function problemOf(error: unknown): HttpProblem {
   if (error instanceof HttpProblem) return error
   if (error instanceof CassioError) {
@@ -97,7 +96,7 @@ export function problemOf(error: unknown): HttpProblem {
     // A user's limit gets 429, because a load balancer would treat 503 as a fault of the node.
     const status = error.userLimit === undefined ? STATUSES[code] : 429
     const headers: Headers =
-      // A request that may have been applied must not be repeated automatically.
+      // Invite a retry only if the request was certainly not applied.
       code === 'CASSIO_OVERLOADED' && error.applied === 'none'
         ? { 'Retry-After': 1 }
         : status === 401

@@ -31,11 +31,11 @@ export interface Route<P extends Parameters = Parameters> {
   readonly path: string
   readonly summary: string
   readonly parameters: P
-  /** Whether the route reads or writes keys. Set it if the body decides, not `ROUTE_NEEDS`. */
+  /** Whether the route reads or writes keys. Set it only if `ROUTE_NEEDS` does not imply that. */
   readonly use?: KeyUse
   /** Supported request headers besides the parameters: those of HTTP or another protocol. */
   readonly headers?: Readonly<Record<string, string | HeaderDoc>>
-  /** Headers of every answer, also of a refusal that comes before `run`. */
+  /** Headers that every answer gets, even a refusal that is sent before `run` is called. */
   readonly commonHeaders?: () => Readonly<Record<string, string | number>>
   readonly body?: Readonly<Record<string, Schema>>
   readonly needsBody?: boolean
@@ -50,7 +50,7 @@ export function nameOf({ method, path }: Route): string {
   return `${method} ${path}`
 }
 
-/** Infers the types of a route's parameters. */
+/** Returns its argument. It exists so that TypeScript infers the types of the parameters. */
 export function route<const P extends Parameters>(route: Route<P>): Route {
   return route as unknown as Route
 }

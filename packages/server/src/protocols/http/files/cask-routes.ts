@@ -3,8 +3,8 @@ import type { FileServices } from './file-services'
 import { findFile, receiveFile, sendFile } from './file-transfer'
 
 /**
- * Serves files to programs that were written for the file store Cask. Cask names a file `sha1:`
- * plus its SHA-1. In Cask, `/local/` reaches one node's storage; here it reaches all files.
+ * Serves files to programs that were written for the file store Cask. Cask's key for a file is
+ * `sha1:` plus its SHA-1. In Cask, `/local/` reaches one node's storage; here it reaches all files.
  *
  * @see https://github.com/thraxil/cask
  */

@@ -13,9 +13,9 @@ const BYTES = 'application/octet-stream'
 const SHOWN = /^(?!.*xml)(image\/(?!svg)|audio\/|video\/|text\/plain\b|application\/pdf\b)/i
 
 /**
- * The Content-Security-Policy for files that browsers display. A browser wraps such a file in its
- * own page, with a player or viewer. That page may load the file and nothing else. It would not
- * work with the `sandbox` directive that other answers have.
+ * The Content-Security-Policy for files that browsers display. A browser wraps such a file in a
+ * page of its own, with a player or viewer. That page may load the file and nothing else. The
+ * policy omits the `sandbox` directive of other answers, because that would break the page.
  */
 const SHOWN_POLICY = [
   "default-src 'none'",
@@ -38,7 +38,7 @@ export function fileHeaders({ sha256, record }: FoundFile): Headers {
   return {
     ETag: etagOf(sha256.toString('hex')),
     'Accept-Ranges': 'bytes',
-    // A file's content never changes, but the file may have been deleted.
+    // Clients must revalidate: a file's content never changes, but the file may be deleted.
     'Cache-Control': 'private, no-cache',
     'Content-Type': type === '' ? BYTES : type,
     ...(isShown && { 'Content-Security-Policy': SHOWN_POLICY }),

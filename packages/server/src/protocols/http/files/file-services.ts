@@ -3,7 +3,7 @@ import { CassioError } from '@cassiopeia/protocol'
 import { NodeFileStore } from '../../../services/files/node-file-store'
 import type { HttpServices } from '../exchange/services'
 
-/** Memory per transfer: five chunks for an upload; three, and one in the socket, for a download. */
+/** An upload needs five file chunks; a download needs three, plus one in the socket. */
 const TRANSFER_BYTES = Object.freeze({ uploads: 2.5 * 1024 * 1024, downloads: 2 * 1024 * 1024 })
 
 /** A download from an S3 bucket reads eight chunks ahead, so it counts as this many downloads. */
@@ -19,15 +19,15 @@ export class FileServices {
   }
 
   /**
-   * Runs an upload, or another change.
-   * @throws CassioError CASSIO_OVERLOADED if there are too many.
+   * Runs an upload, or another change to a file.
+   * @throws CassioError CASSIO_OVERLOADED if too many uploads are in progress.
    */
   upload<Result>(run: () => Promise<Result>): Promise<Result> {
     return this.counted('uploads', 1, run)
   }
 
   /**
-   * @param run Gets the file, marked to be read far ahead only if memory is plentiful.
+   * @param run Gets the file. Its `inBucket` flag (read far ahead) is cleared if memory is short.
    * @throws CassioError CASSIO_OVERLOADED if there are too many downloads.
    */
   download(file: FoundFile, run: (file: FoundFile) => Promise<void>): Promise<void> {

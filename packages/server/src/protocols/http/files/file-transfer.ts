@@ -81,20 +81,20 @@ export async function sendFile(
   services: FileServices,
   exchange: Exchange,
   file: FoundFile,
-  others: Headers = {},
+  extraHeaders: Headers = {},
 ): Promise<void> {
-  const known = { ...fileHeaders(file), ...others }
-  const etag = String(known.ETag)
+  const commonHeaders = { ...fileHeaders(file), ...extraHeaders }
+  const etag = String(commonHeaders.ETag)
   checkIfMatch(exchange.header('if-match'), [etag], OTHER_FILE)
   if (isNotModified(exchange.header('if-none-match'), etag)) {
-    exchange.send(304, known)
+    exchange.send(304, commonHeaders)
     return
   }
   // Range only applies to GET. HEAD describes the whole file.
   const range = exchange.isHead ? undefined : exchange.header('range')
   const ifRange = exchange.header('if-range')
   const part = partOf(file.record.size, etag, range, ifRange)
-  const headers = { ...known, ...part.headers }
+  const headers = { ...commonHeaders, ...part.headers }
   if (exchange.isHead) {
     exchange.send(part.status, headers)
     return

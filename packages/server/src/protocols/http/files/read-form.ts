@@ -24,7 +24,7 @@ export function isForm(exchange: Exchange): boolean {
 }
 
 /**
- * Finds the file in a form, as browsers and `curl -F` send it, while the form arrives.
+ * Parses a multipart form while it arrives, and passes the file in it to `take`.
  * @throws errors of `take`; HttpProblem 400; CallerGone.
  */
 export async function readForm<Result>(
@@ -33,12 +33,12 @@ export async function readForm<Result>(
 ): Promise<Result> {
   // Loaded when it is used, because most nodes never receive a form.
   const { Busboy } = require('@fastify/busboy') as typeof import('@fastify/busboy')
-  const wrong = (message: string) => new HttpProblem(400, message, {}, INVALID)
+  const badRequest = (message: string) => new HttpProblem(400, message, {}, INVALID)
   let form: InstanceType<typeof Busboy>
   try {
     form = new Busboy({ headers: exchange.request.headers as BusboyHeaders, limits: LIMITS })
   } catch (error) {
-    throw wrong(`the form cannot be read: ${(error as Error).message}`)
+    throw badRequest(`the form cannot be read: ${(error as Error).message}`)
   }
   let taken: Promise<Result> | undefined
   let failure: unknown
@@ -64,8 +64,8 @@ export async function readForm<Result>(
     // Even if the file is complete, the form may not be.
     await ended
     if (failure !== undefined) throw failure
-    // Browsers send such a part if no file was chosen.
-    if (isEmpty && name === '') throw wrong('the form has no file, because none was chosen')
+    // Browsers send an empty file without a name if the user has chosen no file.
+    if (isEmpty && name === '') throw badRequest('the form has no file, because none was chosen')
   }
   form.on('file', (_field, stream, name, _encoding, type) => {
     file = stream
@@ -76,10 +76,10 @@ export async function readForm<Result>(
     taken = take({ ...terms, parts: partsOf(stream, terms.name) })
     taken.catch(fail)
   })
-  form.on('filesLimit', () => fail(wrong('a form may contain only one file')))
+  form.on('filesLimit', () => fail(badRequest('a form may contain only one file')))
   form.on('finish', end)
   form.on('error', (error) => {
-    fail(wrong(`the form cannot be read: ${(error as Error).message}`))
+    fail(badRequest(`the form cannot be read: ${(error as Error).message}`))
   })
   form.on('drain', () => goOn())
   try {
@@ -106,7 +106,7 @@ export async function readForm<Result>(
   })
   if (failure !== undefined) throw failure
   if (taken === undefined)
-    throw wrong('the form has no file: the part with the file needs a filename')
+    throw badRequest('the form has no file: the part with the file needs a filename')
   return result as Result
 }
 

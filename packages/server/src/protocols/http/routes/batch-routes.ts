@@ -26,7 +26,7 @@ import { JSON_LINES } from './list-routes'
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024
 const LINES_MAX = 10_000
-/** An atomic batch has at most this many keys, like a transaction of the SDK. */
+/** The maximum number of lines in an atomic batch. SDK transactions allow as many keys. */
 const ATOMIC_MAX = 1_024
 /**
  * How many operations run at the same time, and how many of them may be reads. The limit for reads
@@ -98,7 +98,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         )
         return exchange.write(results.map(lineOf).join(''))
       }
-      for (const some of inTurns(operations)) await runSome(some)
+      for (const some of inGroups(operations)) await runSome(some)
       exchange.end()
     },
   })
@@ -126,7 +126,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         `an atomic batch may have at most ${ATOMIC_MAX} lines`,
       )
     }
-    const known = operations.map(({ key }) => key)
+    const batchKeys = operations.map(({ key }) => key)
     const program = (keys: AtomicKeys): object[] => {
       let bytes = 0
       return operations.map(({ key, next }) => {
@@ -138,15 +138,15 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         return shown(found, json)
       })
     }
-    return keyService.transact(program, known, { deadlineMs })
+    return keyService.transact(program, batchKeys, { deadlineMs })
   }
 
   return [batch]
 }
 
 /**
- * Checks the size of the values that an atomic batch reads, before it commits. They can be huge,
- * because its lines may read one key many times.
+ * Checks the total size of the values that an atomic batch reads, before the batch commits. The
+ * total can be huge, because many lines may read the same key.
  * @throws CassioError
  */
 function checkAnswer(exchange: Exchange, bytes: number): void {
@@ -177,8 +177,8 @@ const RESULT_LINE = Object.freeze({
   },
 })
 
-/** Splits a batch into groups that may run concurrently. No group has the same key twice. */
-function* inTurns(operations: readonly Operation[]): Generator<readonly Operation[], void> {
+/** Splits a batch into groups. The operations of a group run concurrently, on distinct keys. */
+function* inGroups(operations: readonly Operation[]): Generator<readonly Operation[], void> {
   let some: Operation[] = []
   let reads = 0
   const keys = new KeySet()

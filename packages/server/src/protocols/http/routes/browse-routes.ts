@@ -17,9 +17,9 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, LEVEL, levelOf, TIMEOUT } from '../exchange/services'
 import { beginsWith, folderOf, KEY_TYPES, type SurveyedKey, sumUp, surveyCell } from './key-survey'
 
-const READ_DEFAULT = 1_000
+const KEYS_READ_DEFAULT = 1_000
 const ENTRIES_DEFAULT = 100
-/** Limits the prefixes in `except`, because each key is compared with each of them. */
+/** The maximum number of prefixes in `except`. Each key is compared with every prefix. */
 const EXCEPTED_MAX = 16
 const NO_BYTES = Buffer.alloc(0)
 
@@ -38,7 +38,7 @@ const SELECTION = {
     type: 'integer',
     min: 1,
     max: PAGE_CELLS_MAX,
-    doc: `How many keys the node reads at most. Default ${READ_DEFAULT}. It stops early at 1 MiB.`,
+    doc: `How many keys the node reads at most. Default ${KEYS_READ_DEFAULT}. It stops early at 1 MiB.`,
   },
   consistency: LEVEL,
   timeout: TIMEOUT,
@@ -158,7 +158,7 @@ export function browseRoutes(services: HttpServices): readonly Route[] {
     isByKey: boolean,
   ): Promise<Page> {
     const { keyspace, login } = exchange
-    const { type, read: limit = READ_DEFAULT } = parameters
+    const { type, read: limit = KEYS_READ_DEFAULT } = parameters
     const excepted = parseExcepted(parameters.except)
     const exceptedOf = (key: Buffer) => excepted.find((each) => beginsWith(key, each))
     const { partition, after, isPrefix } = parseCursor(parameters.from, partitionCount(), isByKey)

@@ -68,7 +68,7 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         const { partitionBits } = view.table
         const partition = partitionOfKey(key, partitionBits)
         const { map } = view
-        // A removed node stays a holder until its row is changed. The map no longer has its rack.
+        // A removed node is still listed until the partition's row changes, but has no rack.
         const replicas = view.rowOf(partition).holders.map((seat) => ({
           id: map.seats[seat],
           address: view.addressOf(seat),

@@ -9,7 +9,7 @@ import { type Route, route } from '../exchange/route'
  * @see docs/operating/console.md
  */
 export function consoleRoutes(): readonly Route[] {
-  // All answers share one copy, because callers without a login may leave many of them unread.
+  // One copy serves all answers, as callers without a login may leave many answers unread.
   let page: { readonly bytes: Buffer; readonly policy: string } | undefined
   return [
     route({

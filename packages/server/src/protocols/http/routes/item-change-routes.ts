@@ -14,7 +14,7 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, KEYSPACE, keyIn, TIMEOUT } from '../exchange/services'
 
 const BODY_BYTES_MAX = 32 * 1024 * 1024
-/** Limits on commands per request, and words per command. For bulk loads, Redis is much faster. */
+/** Limits on commands per request and words per command. Bulk loads are faster over RESP. */
 const COMMANDS_MAX = 16
 const WORDS_MAX = 1_024
 const EXAMPLE = '{"commands":[{"run":["HSET","name","Ann"]}]}'
@@ -65,7 +65,7 @@ export function itemChangeRoutes(services: HttpServices, redis: RespGateway): re
   return [change]
 }
 
-/** Returns a reply in the form that items have in pages: bytes are text if they can be. */
+/** Converts a reply to a string if it is valid UTF-8, as `GET /v1/items` does with items. */
 export function decodedReply(reply: ItemReply): ItemReply {
   return Buffer.isBuffer(reply) && isUtf8(reply) ? reply.toString('utf8') : reply
 }

@@ -54,7 +54,7 @@ const GROUPS = Object.freeze({
   },
 })
 
-/** The command that finds one item of each type. */
+/** For each type of collection, the Redis command that looks up a single item. */
 const FINDERS = Object.freeze({
   hash: 'HGET',
   list: 'LINDEX',

@@ -67,9 +67,9 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
     async run(exchange, { consistency, timeout, json }) {
       const key = keyIn(exchange)
       const deadlineMs = services.deadlineMs(timeout)
-      // Reads and sends the value; false if memory is short. It is a separate function so that the
-      // value is freed while the request waits for memory: a suspended function keeps its
-      // variables.
+      // Reads and sends the value, or returns false if memory is short. This is a separate function
+      // so that the value is freed while the request waits for memory: a suspended function keeps
+      // its variables.
       const sendIfItFits = async () => {
         const level = consistency === SERIAL ? SERIAL : levelOf(exchange, consistency)
         const found = await collections.read(key, level, deadlineMs)
@@ -171,7 +171,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
 
   function writeCondition(exchange: Exchange, key: Buffer) {
     const when = conditionOf(exchange.header('if-match'), exchange.header('if-none-match'))
-    // A condition also needs 'read': its outcome reveals whether the key has a value, and which.
+    // A conditional write needs the right to read, as its outcome reveals the key's state.
     if (when !== undefined) {
       exchange.guard('write', () =>
         exchange.login.checkKey('read', `${exchange.what} with a condition`, key),

@@ -20,9 +20,9 @@ import { sizeOfSmall } from '../../../services/keys/items-call'
 export const KEY_TYPES = ['value', 'hash', 'list', 'set', 'sortedSet', 'stream', 'lock'] as const
 export type KeyType = (typeof KEY_TYPES)[number]
 
-/** A lock is recognised by its field name 'entries', within this many bytes of the value. */
+/** The stored value of a lock has the field name 'entries' within this many first bytes. */
 const LOCK_HEAD_BYTES = 32
-/** The summary of a page names only this many keys outside folders, the largest ones. */
+/** `sumUp` lists at most this many of the largest keys that lie in no folder. */
 const LARGEST_KEYS = 20
 
 export interface SurveyedKey {
@@ -58,7 +58,7 @@ function collectionIn(kind: ValueKind, value: Buffer): CollectionInfo | undefine
   }
 }
 
-/** Locks have no kind of their own, so they are recognised by the shape of `LockLine`. */
+/** Locks have no `ValueKind` of their own, so this checks for the fields of a `LockLine`. */
 function isLock(kind: ValueKind, value: Buffer): boolean {
   if (kind !== ValueKind.messagePack) return false
   if (!value.subarray(0, LOCK_HEAD_BYTES).includes('entries')) return false

@@ -61,7 +61,6 @@ const CHANGE = {
 const CHANGED = { doc: 'The live members have the change.', content: { [JSON_TYPE]: CHANGE } }
 const REFUSED = { doc: 'The change is impossible now. The problem says why.' }
 
-/** `/v1/keyspaces`: lists, creates, changes and removes keyspaces. */
 export function keyspaceRoutes(services: HttpServices): readonly Route[] {
   const parameters = { timeout: TIMEOUT } as const
   const answers = { 200: CHANGED, 409: REFUSED }
@@ -146,7 +145,7 @@ function nameIn({ pathVariables }: Exchange): string {
   return decodePercent(pathVariables.name ?? '').toString('utf8')
 }
 
-/** Drops `factors` and `home` if null, so that callers may send back what an answer had. */
+/** Drops `factors` and `home` if null, so a client can send back the settings that it read. */
 function withoutNullReplicas({ factors, home, ...rest }: Fields): Fields {
   return { ...rest, factors: factors ?? undefined, home: home ?? undefined }
 }

@@ -92,7 +92,7 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         const method = isByKey ? 'scan-by-key' : 'scan'
         const read = () => node.call(method, params, services.deadlineMs(timeout), exchange.login)
         const page = (await services.readPage(exchange, read)) as PackedScanPage
-        // The answer begins after the first page is read, so that early errors get their status.
+        // The answer begins after the first page is read, so an early error can set the status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })
         cursor = exchange.isHead ? undefined : page.next
         const lines = exchange.isHead ? [] : linesOf(page.cells, keysOnly, left, json)

@@ -44,7 +44,7 @@ export class PresentValues {
       const timer = this.node.transport.timers.after(timeoutMs, end)
       exchange.whenOver(() => timer.cancel())
     }
-    // The answer begins only when all values are known, so that a failure has its own status.
+    // The answer begins only when all values are known, so a failure can set the HTTP status.
     await Promise.race([ended, mirror.ready.catch(() => {})])
     if (signal.aborted) {
       const message = 'the request has ended before all values were read'

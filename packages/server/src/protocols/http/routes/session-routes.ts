@@ -9,7 +9,7 @@ import { type Route, route } from '../exchange/route'
 import type { HttpServices } from '../exchange/services'
 import { LOGIN_MS, sessionToken } from './session-token'
 
-/** Limits the body of a login. It is enough for the longest token. */
+/** The maximum size of a login request's body. The longest token fits. */
 const BODY_BYTES_MAX = 8_192
 const JSON_TYPE = 'application/json'
 const TEXT = { type: 'string' } as const
@@ -92,8 +92,8 @@ export function sessionRoutes(services: HttpServices): readonly Route[] {
   }
 
   /**
-   * Returns Set-Cookie values. Each accepted secret has a cookie: that of the node's own secret
-   * gets `token`, if there is one, and all others are deleted.
+   * Returns Set-Cookie values. There is one cookie for each cluster secret that the node accepts.
+   * The cookie for the node's own secret is set to `token`, if given. All others are deleted.
    */
   function cookies({ session }: Exchange, token?: string): readonly string[] {
     const secure = session.connection.channel === undefined ? '' : ' Secure;'

@@ -15,8 +15,9 @@ import type { NodeContext } from '../../../services/keys/node-context'
 /** How long a browser stays logged in. */
 export const LOGIN_MS = 12 * 3_600_000
 /**
- * The owner of sessions that began with an older `cassio1.` token; no user can have this name. Each
- * owner has a limit on revoked session ids, and these logouts must not use up the root user's.
+ * The name that owns the sessions begun with an older `cassio1.` token. No user can have this name.
+ * Each owner may revoke only a limited number of session ids. A separate owner keeps these logouts
+ * from using up the root user's limit.
  */
 const HTTP_TOKENS = 'cassio1 tokens'
 
@@ -36,7 +37,7 @@ export function sessionToken(node: NodeContext, login: Login, given: string): st
   let token = given
   if (method === 'secret') token = makeBrowserToken(settings.secret!, nowMs + LOGIN_MS)
   if (method === 'password') token = access.issueToken(login, login.user, LOGIN_MS).token
-  // A login that has a session keeps it: a copied cookie with a new one would outlive the logout.
+  // An existing session id is kept, or a copied cookie could get a new id and survive a logout.
   if (!features.has(FeatureLevel.browserSessions) || login.sessionId !== undefined) return token
   const idFor = (owner: string, endMs: number) =>
     makeSessionId(owner, transport.random.bytes(TOKEN_RANDOM_BYTES), endMs)

@@ -10,9 +10,9 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Parses the bodies of SQL requests: the JSON format of Corrosion (a replicated SQLite whose
- * clients work here), or SQL text, which never begins like JSON. Pure. All functions throw
- * CassioError CASSIO_INVALID.
+ * Parses the bodies of SQL requests. A body is SQL text, or JSON in the format of Corrosion (a
+ * replicated SQLite whose clients can use these routes). SQL never begins like JSON. All functions
+ * are pure, and throw CassioError CASSIO_INVALID.
  */
 
 const FORMS = '"SQL", ["SQL", [1, 2]], ["SQL", {":name": 1}] or {"query": "SQL", "params": [1]}'
@@ -26,7 +26,7 @@ export function parseStatements(body: Buffer): SqlStatement[] {
   return Array.isArray(json) ? json.map(statementOf) : [statementOf(json)]
 }
 
-/** A schema is SQL, or a list of its statements. */
+/** Parses a schema, which is sent as one SQL text or as a list of statements. */
 export function parseSchema(body: Buffer): string {
   return parseStatements(body)
     .map(({ sql }) => sql)
@@ -64,7 +64,7 @@ function statementOf(json: unknown): SqlStatement {
   throw invalid(`a statement must be ${FORMS}`)
 }
 
-/** Converts JSON to a parameter: a list of bytes to a BLOB, other lists and objects to text. */
+/** Converts JSON to a parameter. A list of bytes becomes a BLOB; other lists or objects, text. */
 function parameterOf(json: unknown): SqlParameter {
   if (typeof json !== 'object' || json === null) return json as SqlParameter
   const isByte = (each: unknown) => typeof each === 'number' && (each & 0xff) === each

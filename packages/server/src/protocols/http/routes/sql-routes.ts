@@ -13,7 +13,7 @@ const TIMEOUT = {
   },
 } as const satisfies Parameters
 
-const TERMS = {
+const OPTIONS = {
   ...TIMEOUT,
   after: { type: 'text', doc: 'The field seen of a write. The statements see that write.' },
   table: {
@@ -64,7 +64,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       method: 'POST',
       path: '/v1/queries',
       summary: 'Runs a SELECT',
-      parameters: TERMS,
+      parameters: OPTIONS,
       body: ONE_STATEMENT,
       needsBody: true,
       answers: { 200: { doc: 'Lines of JSON: columns, each row, and eoq.', content: LINES } },
@@ -80,7 +80,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       method: 'POST',
       path: '/v1/transactions',
       summary: 'Runs statements that change rows: all of them, or none',
-      parameters: TERMS,
+      parameters: OPTIONS,
       body: STATEMENTS,
       needsBody: true,
       answers: {
@@ -95,12 +95,12 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
       method: 'POST',
       path: '/v1/subscriptions',
       summary: 'Runs a SELECT, and reports the changes of its result',
-      parameters: { ...TERMS, skip_rows: SKIP_ROWS },
+      parameters: { ...OPTIONS, skip_rows: SKIP_ROWS },
       body: ONE_STATEMENT,
       needsBody: true,
       answers: { 200: EVENTS },
       async run(exchange, { skip_rows: skipsRows, ...terms }) {
-        // Corrosion's clients read the columns once, and decode each change by them.
+        // Corrosion's clients read the column list only once, so a schema change must not alter it.
         const read = (body: Buffer) => ({ ...parseStatement(body), skipsRows, keepsColumns: true })
         await answers.stream(exchange, 'subscribe', await answers.receive(exchange, terms, read))
       },
@@ -172,7 +172,7 @@ export function sqlRoutes(services: HttpServices, sql: () => SqlService): readon
   ]
   return routes.map((each) => ({
     ...each,
-    // `SqlService` calls `checkRequest` itself, so that those errors get Corrosion's fields.
+    // `SqlService` checks access itself, so that refusals also get Corrosion's error fields.
     use: 'none',
     async run(exchange, parameters) {
       try {

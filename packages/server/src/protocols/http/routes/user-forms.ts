@@ -16,7 +16,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { Fields } from '../exchange/json-body'
 
-/** Users and their changes as JSON, with the schemas. Pure. */
+/** The JSON forms of users and of changes to users, with their JSON schemas. Pure. */
 
 const TEXT = { type: 'string' } as const
 const FLAG = { type: 'boolean' } as const
@@ -100,8 +100,8 @@ export function userDocument(user: UserInfo): object {
 }
 
 /**
- * Converts the body of a request to rules: the single edits of a user.
- * @param schema `NEW_USER` or `USER_CHANGE`. Fields that it lacks are refused.
+ * Converts the body of a request to a list of rules. Each rule is one change to a user.
+ * @param schema `NEW_USER` or `USER_CHANGE`. Fields that the schema lacks are refused.
  * @throws CassioError CASSIO_INVALID.
  */
 export function rulesOf(fields: Fields, schema: { readonly properties: object }): UserRule[] {

@@ -6,7 +6,7 @@ import { type Route, route } from '../exchange/route'
 import { type HttpServices, TIMEOUT } from '../exchange/services'
 import { NEW_USER, rulesOf, USER, USER_CHANGE, userDocument } from './user-forms'
 
-/** Limits a body: enough for the most grants that a user can have, with the longest prefixes. */
+/** The maximum size of a body. It fits a user with the most grants and the longest prefixes. */
 const BODY_BYTES_MAX = 256 * 1024
 const PASSWORD_BYTES = 32
 const JSON_TYPE = 'application/json'
@@ -183,7 +183,6 @@ const TOKEN = {
   properties: { token: TEXT, id: TEXT, user: TEXT, expiresAtMs: { type: 'integer' } },
 } as const
 
-/** Issues and revokes the tokens of users. */
 export function tokenRoutes(services: HttpServices): readonly Route[] {
   const { node } = services
   return [
@@ -200,7 +199,7 @@ export function tokenRoutes(services: HttpServices): readonly Route[] {
         403: { doc: 'The caller has logged in with a token, or may not act for this user.' },
       },
       async run(exchange, { ttl: ttlMs = DEFAULT_LIFE_MS, user }) {
-        // An expiry in a body would be ignored, and the token might live longer than intended.
+        // A body is refused: if an expiry in it were ignored, the token might live too long.
         if (exchange.bodyBytes !== 0) throw invalid('this path takes no body: use ?ttl=1h')
         const deadlineMs = services.deadlineMs(undefined)
         const token = await node.call('token', { user, ttlMs }, deadlineMs, exchange.login)

@@ -113,7 +113,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       const eventFormat = eventFormatFor(exchange.hasEvents, jsonForm(parameters.json))
       const given = parameters.consistency && ConsistencyLevel[parameters.consistency]
       if (parameters.values !== undefined && !('key' in filter)) {
-        // The module is loaded on first use, because it loads the code of mirrors.
+        // The module is loaded on first use, because it imports the mirrors (local copies of keys).
         const loaded = require('./present-values') as typeof import('./present-values')
         present ??= new loaded.PresentValues(node)
         const level = given ?? watchLevelFor(keyspace.level)
@@ -140,7 +140,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         await follow(exchange, watcher, eventFormat)
       } catch (error) {
         if (error instanceof CallerGone) throw error
-        // The client can continue later or at another node, so the error is sent as an event.
+        // The error is sent as an event. The client can resume later, or at another node.
         const problem = isEnding ? exchange.stopProblem : problemOf(error)
         exchange.end(problem && eventFormat.line('error', problemDocument(problem)))
       }
@@ -172,7 +172,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         await exchange.untilMemoryFor(Math.min(watcher.backlogBytes, BATCH_BYTES_MAX))
       }
       await exchange.write(format(watcher.take(BATCH_BYTES_MAX)))
-      // A change of permissions wakes the loop, so that the next write ends a forbidden watch.
+      // A change of permissions wakes the loop. If the watch is now forbidden, `write` ends it.
       exchange.onPermissions = wake
       await watcher.untilReady(sleeper, HEARTBEAT_MS)
     }

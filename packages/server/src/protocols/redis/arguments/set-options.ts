@@ -11,7 +11,7 @@ export interface SetOptions {
   readonly condition: 'present' | 'absent' | { readonly equals: Buffer } | undefined
 }
 
-/** An unparsed expiry time. GETEX validates the time only if the key exists. */
+/** An expiry time that is not parsed yet, because GETEX validates it only if the key exists. */
 export interface GivenTime {
   readonly unit: TimeUnit
   readonly text: Buffer

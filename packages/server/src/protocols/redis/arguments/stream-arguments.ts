@@ -35,15 +35,15 @@ export const TRIM = block(
 
 /**
  * A stream that is trimmed with `MAXLEN ~` (roughly) fills at most this share of its size limit.
- * The rest is for entries that are added without MAXLEN. BullMQ adds entries in both ways, and
- * would stop working if the second kind were refused. This applies only in a cluster without large
- * collections, where a stream is a single value.
+ * The rest is kept for XADD without MAXLEN: BullMQ uses both forms, and would stop working if such
+ * an XADD were refused. This applies only in a cluster that does not support large collections,
+ * where a stream is stored as a single value.
  */
 const ROUGH_SHARE = 3 / 4
 const TILDE = 0x7e
 const EQUALS = 0x3d
 
-/** Returns an option in capitals. */
+/** Returns an argument in upper case, for comparing it with the names of options. */
 export function wordOf(text: Buffer | undefined): string | undefined {
   return text?.toString('latin1').toUpperCase()
 }

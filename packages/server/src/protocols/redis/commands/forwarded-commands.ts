@@ -16,9 +16,9 @@ import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
 
 /**
- * Limits the total size of the answers whose transactions have not committed yet, so that the
- * connection to the sender can take them all. If it refused an answer after the commit, the sender
- * would not know the outcome.
+ * Limits the total size of the answers whose transactions have not committed yet. They must all fit
+ * into the connection to the node that forwarded the commands (the sender). If an answer were
+ * dropped after its commit, the sender would not know the outcome.
  */
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** An answer up to this size is exempt from `WAITING_BYTES_MAX`. */
@@ -75,7 +75,7 @@ async function execute(
   let reservedBytes = 0
   let hasEnded = false
   const reserve = (bytes: number): void => {
-    // A batch of transactions may still run `program` after this request has timed out.
+    // Ignore late calls: a batch of transactions may still run `program` after the timeout.
     if (hasEnded) return
     gateway.forwardedAnswerBytes += bytes - reservedBytes
     reservedBytes = bytes
@@ -113,7 +113,7 @@ async function execute(
   }
 }
 
-/** Whether an answer may be sent. Older senders (no `origin`) cannot run declined commands. */
+/** Whether an answer may be sent. Older senders (no `origin`) have no fallback if declined. */
 function fits(gateway: RespGateway, bytes: number, origin: Origin | undefined): boolean {
   if (origin === undefined) return bytes <= VALUE_BYTES_MAX
   if (bytes > gateway.forwardedAnswerBytesMax) return false

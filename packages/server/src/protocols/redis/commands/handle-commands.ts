@@ -3,8 +3,8 @@
  * corresponding Redis commands.
  *
  * A change runs as an atomic operation on its key, under an id that the client chose, so a retry
- * gets the first result. A Redis command on a contended key may be turned into a transaction. These
- * changes never are, because a transaction does not record that id.
+ * gets the first result. Unlike a command of a Redis client, such a change is never turned into a
+ * transaction when its key is contended, because a transaction does not record that id.
  */
 
 import {
@@ -25,9 +25,9 @@ import { encodeReply, ReplyError } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { COMMANDS } from './.'
 
-/** Limits a read's reply, which is encoded in one turn and sent in one frame, as for `get`. */
+/** The maximum size of a read's reply, which is encoded without yielding and sent in one frame. */
 const READ_BYTES_MAX = 4 * 1024 * 1024
-/** An item of a hash or a sorted set has two arguments. */
+/** Twice the limit on items, because an item of a hash or a sorted set takes two arguments. */
 const ARGUMENTS_MAX = 2 * COMMAND_ITEMS_MAX
 
 /** Serves a client's call 'collection-read'. @throws CassioError. */
@@ -54,7 +54,7 @@ export async function readCollection(
   }
 }
 
-/** Serves the command 'collection' of a client's call 'serial'. @throws CassioError. */
+/** Changes a collection, for a client's call 'serial' (atomic operation). @throws CassioError. */
 export async function changeCollection(
   gateway: RespGateway,
   ...[key, command, epoch, run]: Parameters<CollectionChanger>

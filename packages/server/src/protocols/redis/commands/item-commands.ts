@@ -29,8 +29,8 @@ export interface ItemCommand {
 }
 
 /**
- * Runs Redis commands from the table `COMMANDS` on one collection, for callers without a Redis
- * connection. Their errors become `CassioError`s with the same code and text.
+ * Runs Redis commands on one collection, for callers without a Redis connection. The errors of the
+ * commands become `CassioError`s with the same code and text.
  */
 export class ItemCommands {
   /** @param key The key, including its keyspace's prefix. */

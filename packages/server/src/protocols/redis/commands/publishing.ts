@@ -81,7 +81,7 @@ export const PUBLISHING_COMMANDS: readonly CommandSpec[] = [
     summary: "Sends a message to a channel's subscribers on all nodes. Returns their number.",
     run: ({ gateway, level, writer }, [channel, message]) => {
       checkChannelSize(channel!)
-      // Wait for this client's earlier writes, so that a subscriber can read what is announced.
+      // Wait for this client's earlier writes, so a subscriber that gets the message sees them.
       return writer.afterKeys(() => gateway.publish(channel!, message!, isLocalLevel(level)))
     },
   },
@@ -121,7 +121,7 @@ function subscribing(
       const added = names.filter((each) => had?.has(each.toString('latin1')) !== true)
       const counts = channels.subscribe(session, kind, names)
       const replies = new MultipleReplies(names.map((each, i) => new Push([name, each, counts[i]])))
-      // Confirm the subscription only once no message and no key change can be missed.
+      // The reply waits until the subscriber can no longer miss a message or a key change.
       const announced = isFirst ? remoteSubscribers.announce() : undefined
       const aboutKeys = names.filter((each) => channels.isAboutKeys(each.toString('latin1')))
       const isAboutKeys = aboutKeys.length > 0

@@ -27,7 +27,7 @@ export const TRANSACTION_COMMANDS: readonly CommandSpec[] = [
   },
   {
     name: 'exec',
-    // Redis also ends the transaction if EXEC has arguments.
+    // Any arguments are accepted here: as in Redis, such an EXEC fails but ends the transaction.
     arity: -1,
     flags: ['noscript', 'loading', 'stale', 'skip_slowlog'],
     alone: true,
@@ -112,7 +112,7 @@ async function watch(session: RespSession, keys: readonly Buffer[]): Promise<voi
   const versionOf = (key: Buffer) => keyService.versionOf(key, session.level)
   const beganMs = node.nowMs()
   const versions = await forEach(session, fresh, versionOf)
-  // The connection has closed meanwhile, so nothing would cancel the timer of `BlankKeys`.
+  // Stop if the connection has closed meanwhile: nothing would cancel the timer of `BlankKeys`.
   if (session.watched !== watched) return
   for (const [i, key] of fresh.entries()) {
     const name = key.toString('latin1')

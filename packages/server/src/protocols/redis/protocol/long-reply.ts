@@ -1,7 +1,7 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { Encoded, encodeReply, MultipleReplies, Pairs, type Reply, type RespVersion } from './reply'
 
-/** A reply with more items than this, counting nested ones, is encoded in slices of this size. */
+/** The size of a slice: a part of a reply that is encoded in one step. Nested items count too. */
 export const SLICE_ITEMS = 8_192
 
 /** Whether encoding the reply in one step could keep the node from serving other clients. */
@@ -10,7 +10,7 @@ export function isLong(reply: Reply): boolean {
 }
 
 /**
- * Encodes a reply as `encodeReply` does, and can be suspended after each slice.
+ * Encodes a reply as `encodeReply` does, but yields after each slice of `SLICE_ITEMS` items.
  * @throws CassioError CASSIO_VALUE_TOO_LARGE above `bytesMax`.
  */
 export function* encodeInSlices(
@@ -52,7 +52,7 @@ export function* encodeInSlices(
   return Buffer.concat(slices, bytes)
 }
 
-/** Counts a reply and all that it contains, but stops above `limit`. */
+/** Counts the items of a reply, including itself and nested items. Stops above `limit`. */
 function itemsIn(reply: Reply, limit: number): number {
   if (typeof reply !== 'object' || reply instanceof Buffer) return 1
   const items = reply instanceof Pairs ? reply.pairs : reply

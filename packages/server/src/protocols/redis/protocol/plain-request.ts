@@ -13,10 +13,10 @@ const PX = 0x7078
 const M = 0x6d
 /** OR-ing this bit turns an ASCII letter into lower case, and no other byte into a letter. */
 const LOWER = 0x20
-/** A longer time to live takes the general path, which enforces the latest possible expiry. */
+/** The fast path's maximum time to live. Only the general path caps the expiry time. */
 const TTL_MAX = 1e9
 
-/** Recognises a request by the bytes of its name, without making a string of them. */
+/** Returns the command's name if it can take the fast path. Compares bytes, to avoid a string. */
 export function plainNameOf({ source, starts, ends }: Request): PlainName | undefined {
   const at = starts[0]!
   const length = ends[0]! - at

@@ -20,7 +20,7 @@ export class ChangeFollower {
   constructor(private readonly ports: ChangeFollowerPorts) {}
 
   /**
-   * Resolves when all changes that begin from now on will be reported.
+   * Starts the watch. Every change that begins after this has resolved will be reported.
    * @throws CassioError if this node cannot follow changes.
    */
   begin(): Promise<void> {
@@ -31,7 +31,7 @@ export class ChangeFollower {
     return this.beginning
   }
 
-  /** Like `begin`, but tries until it succeeds or is closed. */
+  /** Like `begin`, but retries until it succeeds or this follower is closed. */
   keepTrying(): void {
     if (this.closed) return
     this.begin().catch(() => this.ports.timers.after(RETRY_MS, () => this.keepTrying()))

@@ -4,10 +4,10 @@ import { EVENT_CHANNELS, eventChannelOf } from './keyspace-events'
 
 /**
  * Decides who may receive which messages. An ordinary channel needs a channel grant. A keyspace
- * notification instead needs permission to read its key, whatever channels are granted. Pure.
+ * notification (an event about a key) instead needs permission to read that key. Pure.
  *
- * A notification channel names its keyspace by number. The functions here use their `keyspace`
- * argument only to find the keyspace with that number.
+ * A notification channel names its keyspace by number. The `keyspace` argument of these functions
+ * can be any keyspace: it is used only to look up the others.
  */
 
 const EVENT_BYTES = Buffer.from(EVENT_CHANNELS)
@@ -58,8 +58,8 @@ export function mayReceive(
 }
 
 /**
- * Returns the prefix of the keyspace that a channel is about, and the whole key if it names one;
- * undefined for ordinary channels.
+ * Returns the prefix of the keyspace that a notification channel is about. If the channel names a
+ * key, also returns that key with the prefix. Returns undefined for ordinary channels.
  */
 function aboutKeys(
   channel: Buffer,

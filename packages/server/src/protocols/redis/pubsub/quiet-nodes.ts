@@ -2,15 +2,15 @@ import type { Timer } from '@cassiopeia/env'
 import { type AnnouncementPorts, hasAnnouncements, TICK_MS } from './announcer'
 
 /**
- * `QuietNodes` has a timer that ticks every `TICK_MS`. If it has not run for this long, this node
- * may have been paused, and other nodes may have stopped waiting for its answer to their
- * announcements. The value is above two ticks and below `SUSPECTED_MS` in `announcer.ts`.
+ * If the timer of `QuietNodes` has not ticked for this long, this node may have been paused. It may
+ * then have missed another node's announcement of a new subscriber. The value is above twice
+ * `TICK_MS`, and below `SUSPECTED_MS` (see `announcer.ts`).
  */
 const PAUSE_MS = 800
 
 /**
- * The members that have promised to announce their first subscriber, and need no messages until
- * then. A promise is dropped whenever its announcement could have been missed: see `announcer.ts`.
+ * Tracks the members without subscribers, which PUBLISH may skip. Each has promised to announce its
+ * first subscriber. A promise is dropped whenever that announcement could have been missed.
  */
 export class QuietNodes {
   private readonly quiet = new Set<string>()
@@ -45,15 +45,15 @@ export class QuietNodes {
     if (askedMs > Math.max(droppedMs, this.allDroppedMs)) this.quiet.add(nodeId)
   }
 
-  /** Call it when a member has announced a subscriber, or its connection was lost. */
+  /** Call this when a member has announced a subscriber, or the connection to it was lost. */
   drop(nodeId: string): void {
     this.quiet.delete(nodeId)
     this.droppedMs.set(nodeId, this.ports.nowMs())
   }
 
   /**
-   * Call this when the cluster map has changed. Founding members promise before they know the
-   * feature level, so all promises are dropped if that level has no announcements.
+   * Call this when the cluster map has changed. While a cluster forms, members give promises before
+   * they know its feature level. If that level lacks announcements, all promises are dropped.
    */
   onView(): void {
     const view = this.ports.view()

@@ -16,7 +16,7 @@ import {
 import type { Channels, Subscribers } from './channels'
 import { QuietNodes } from './quiet-nodes'
 
-/** The answer to 'publish', in place of a count, that promises to announce the first subscriber. */
+/** This answer to 'publish' means: "I have no subscribers, and will announce the first one". */
 const NO_SUBSCRIBERS = 'none'
 
 /**
@@ -69,7 +69,7 @@ export class RemoteSubscribers {
     return null
   }
 
-  /** Returns the field of WELCOME that promises to announce the first subscriber, if it applies. */
+  /** Returns the promise to announce the first subscriber, if any, for the handshake's WELCOME. */
   welcome(hello: Hello): Pick<Welcome, 'hasNoSubscribers'> {
     const level = Math.min(this.ownLevelMax, announcedLevel(hello))
     if (hello.role !== 'peer' || level < FeatureLevel.announcedSubscribers) return {}

@@ -21,13 +21,13 @@ import {
 import { answerBytes, readStep, writeAnswer } from '../steps/step-format'
 import type { SerialReplica } from './serial-replica'
 
-/** An answer up to this size ignores the link's memory budget: a refusal would be as large. */
+/** Answers up to this size are sent even over the link's memory budget: a refusal is as large. */
 const SMALL_BYTES = 256
 
 export interface StepServiceParts {
   readonly replica: SerialReplica
   readonly view: () => ClusterView | undefined
-  /** Undefined as long as the cluster has no datacenters. */
+  /** Passes decided cells on within a datacenter. Undefined in a cluster without datacenters. */
   readonly spreader: () => Pick<CellSpreader, 'spread'> | undefined
   readonly time: { readonly nowMs: number }
 }
@@ -40,8 +40,8 @@ export class StepService {
   constructor(private readonly parts: StepServiceParts) {}
 
   /**
-   * Serves a step of this node's own coordinator. Like the step of another node, it is refused if
-   * the replicas of the partition have changed since the step's epoch.
+   * Serves a step that comes from this node's own coordinator. As with remote steps, the step is
+   * refused if the replicas of the partition have changed since its epoch.
    */
   send(step: Step, sink: StepSink, token: number): void {
     const stale = staleMapError(this.parts.view()!, step.epoch, step.partition)
@@ -49,7 +49,7 @@ export class StepService {
     else sink.onFailed(token, stale)
   }
 
-  /** Serves a STEP message. Its buffer is not reused, so the step needs no copies. */
+  /** Serves a STEP message. The buffer is never reused, so the step may refer to it. */
   onRequest(answers: StepAnswers, buffer: Buffer, from: number, to: number): void {
     const { link } = answers
     if (to - from < Call.rest) {
@@ -63,7 +63,7 @@ export class StepService {
       return
     }
     link.traces?.onCall(id, STEP_METHODS[step.kind], undefined)
-    // A step after its deadline is dropped, because the caller has already given up.
+    // A step that arrives after its deadline is dropped, because the caller has given up.
     if (!(this.parts.time.nowMs <= buffer.readDoubleBE(from + Call.deadline))) return
     if (step.epoch <= (this.parts.view()?.map.epoch ?? -1)) this.serve(step, answers, id)
     else void this.catchUp(step.epoch).then(() => this.serve(step, answers, id))

@@ -3,7 +3,7 @@ import { CassioError, type ControlMethod, errorToWire, type WireError } from '@c
 /** Releases up to 0.4.0 send several Paxos requests as one call, 'serial-many'. */
 type BatchedCall = readonly [method: ControlMethod, params: unknown]
 
-/** `isLeft`: the result did not fit into the message, and the caller must ask for it alone. */
+/** One call's answer. `isLeft` means that the result did not fit, and must be fetched alone. */
 type BatchedAnswer =
   | { readonly result: unknown }
   | { readonly fault: WireError }

@@ -7,7 +7,7 @@ import {
   versionOf,
 } from '@cassiopeia/protocol'
 
-/** The newest cell of a key that this node has seen decided during `DecidedCells.during`. */
+/** The newest decided cell of a key that this node saw while `DecidedCells.during` ran. */
 export interface DecidedCell {
   readonly key: Buffer
   /** Whether a Paxos round or a majority read of the key has ended during that time. */
@@ -19,12 +19,12 @@ export interface DecidedCell {
 }
 
 /**
- * Collects the decided cells that this node's Paxos rounds and majority reads see while some work
- * runs. The work cannot have seen anything newer. So a caller that needs the cells behind the
- * work's result does not have to read the keys again. Pure.
+ * Collects the decided cells that this node's Paxos rounds and majority reads see while a function
+ * `work` runs. `work` cannot have seen newer cells than these. So a caller that needs the cells on
+ * which the result of `work` is based does not have to read the keys again. Pure.
  */
 export class DecidedCells {
-  /** By the key's bytes as latin1. */
+  /** The records of all running calls of `during`, by the key's bytes as latin1. */
   private readonly open = new KeyMap<Set<DecidedCell>>()
 
   /** Runs `work`, and returns its result with one record for each key. */

@@ -7,7 +7,7 @@ export type ForwardedMethod = 'serial' | 'transaction' | 'resp'
 
 /** The data that travels to the home with an operation. The rules are those of `home.ts`. */
 export interface CarriedCells {
-  /** The newest plain cells of the sender's datacenter. The home applies them first (rule 1). */
+  /** The newest plain (non-atomic) cells in the sender's datacenter, to apply first (rule 1). */
   readonly plain: readonly Buffer[]
   /** The operation's keys, as far as they are known. */
   readonly keys: readonly Buffer[]
@@ -21,7 +21,7 @@ export interface CarriedCells {
 export interface HomeCall extends CarriedCells {
   readonly method?: ForwardedMethod | undefined
   readonly params?: unknown
-  /** A node of the home has passed this call on, so it is not passed on again. */
+  /** Whether a node of the home has already passed this call on. That happens only once. */
   readonly isPassedOn?: boolean
 }
 
@@ -30,7 +30,7 @@ export interface HomeAnswer<Result = unknown> {
   readonly cells: readonly Buffer[]
   /** The keys whose cells did not fit into the answer. */
   readonly left: readonly Buffer[]
-  /** The highest version of the keys' rows in the home's map. */
+  /** The last epoch at which the replicas of any of the keys changed, by the home's map. */
   readonly version: number
   /** The sender's map is too old (`version` is above its `epoch`), so the call did nothing. */
   readonly isMapOld?: boolean

@@ -16,14 +16,14 @@ import { seatsAmong } from '../../../cluster/topology/row-levels'
 
 const { QUORUM, LOCAL_ONE, LOCAL_QUORUM, EACH_QUORUM, ALL } = ConsistencyLevel
 
-/** Whether a datacenter is outside the home, and its replicas serve its own LOCAL levels. */
+/** Whether a datacenter is outside the home, and has replicas for its clients' LOCAL levels. */
 export function countsOutside(scheme: Scheme | undefined, datacenter: string): boolean {
   return scheme?.some((each) => each.datacenter === datacenter && !each.isHome) ?? false
 }
 
 /**
- * Returns the replicas that take part in Paxos rounds: those that count for QUORUM, now or after
- * the partition's move, and a node that is copying the partition in the home.
+ * Returns the replicas that take part in Paxos rounds. These are the replicas that count for
+ * QUORUM, now or after the partition's move, and any home node that is copying the partition.
  */
 export function acceptorsOf(view: ClusterView, row: Row): number {
   const { scheme, move, targets } = row
@@ -34,7 +34,7 @@ export function acceptorsOf(view: ClusterView, row: Row): number {
   return joinsHome ? replicas | (1 << targets.indexOf(move.joiner)) : replicas
 }
 
-/** Whether a level gives guarantees to the clients of a datacenter outside the home. */
+/** Whether a consistency level gives guarantees to clients outside the home. */
 export function reachesOutside(level: ConsistencyCode): boolean {
   return level === LOCAL_QUORUM || level === LOCAL_ONE || level === EACH_QUORUM || level === ALL
 }

@@ -36,15 +36,16 @@ export interface OutsideReplicasParts {
 }
 
 /**
- * Reads and writes the replicas that a client's level requires outside the home (the datacenters
- * that run Paxos). This serves rules 1 and 2 of `home.ts`.
+ * Reads and writes the replicas outside the home (the datacenters that run Paxos), as far as a
+ * client's consistency level requires them. This implements rules 1 and 2 of `home.ts`.
  */
 export class OutsideReplicas {
   constructor(private readonly parts: OutsideReplicasParts) {}
 
   /**
-   * Rule 1: returns the newest plain cell of a key at a level. Atomic cells are ignored, even with
-   * a higher stamp, because a round that missed the plain write may have rewritten the older value.
+   * Rule 1: reads a key at `level`, and returns its newest plain cell. Atomic cells (written by
+   * Paxos) are ignored even if their stamp is higher, because a Paxos round that missed the plain
+   * write may have rewritten the older value.
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   async newestPlain(
@@ -105,7 +106,7 @@ export class OutsideReplicas {
     })
   }
 
-  /** @returns undefined once enough replicas have agreed; otherwise why the others have not. */
+  /** @returns undefined once `question` resolves for enough replicas, or else the failures. */
   private async askUntilMet(
     key: Buffer,
     level: ConsistencyCode,
@@ -131,7 +132,7 @@ export class OutsideReplicas {
       )
       if (verdict?.isReached === true) return undefined
       const causes = verdict?.causes ?? []
-      // Retry only for busy replicas: one that is down would delay the client until its deadline.
+      // Retry only if a replica is busy. Retrying a dead one would just use up the client's time.
       const isBusy = causes.some(({ code }) => isOfKind(code, 'busy'))
       if (!isBusy || leftMs() === 0 || this.parts.isClosed()) return causes
       await sleep(timers, Math.min(leftMs(), backoffMs(attempts, REST_MS_MIN, REST_MS_MAX)))
@@ -139,7 +140,7 @@ export class OutsideReplicas {
   }
 }
 
-/** Whether `held` is no older than `cell`. A plain write that `cell` yields to counts too. */
+/** Whether `held` is no older than `cell`, or is a plain write that takes precedence over it. */
 function isAtLeastAsNew(held: Buffer, cell: Buffer): boolean {
   return versionOf(held, 0) >= versionOf(cell, 0) || precedenceOf(held, 0) > precedenceOf(cell, 0)
 }

@@ -8,19 +8,19 @@ import type { CellGuard } from '../../replica/local-replica'
  * atomic cell that would hide a newer plain write.
  *
  * A Paxos round writes its key again under a new stamp, even if nothing has changed. The round may
- * have missed a write at LOCAL_QUORUM that was still on its way to the home. Its cell then has the
- * old value and the higher stamp, and storing it would undo an acknowledged write. So the replica
+ * have missed a write at LOCAL_QUORUM that was still on its way to the home. The round's cell then
+ * has the old value and the higher stamp, and would undo an acknowledged write. So the replica
  * keeps its plain cell and sends it to the home, which later returns a cell with that value.
  */
 
-/** The guard reads the stored cell again if a plain write arrives, up to this many reads. */
+/** The most reads of the stored cell per check. A plain write during a read forces a new read. */
 const READS_MAX = 4
 
 export interface PlainGuardParts {
   readonly store: Pick<CellStore, 'read' | 'readNow' | 'isPending' | 'settled'>
   /** Whether the guard applies to a partition: see `CellGuard`. */
   readonly covers: (partition: number) => boolean
-  /** Called with a copy of each plain cell for whose sake an atomic cell was refused. */
+  /** Called with a copy of the stored plain cell whenever an atomic cell would have hidden it. */
   readonly onKept: (plain: Buffer) => void
 }
 
@@ -74,7 +74,7 @@ export class PlainGuard implements CellGuard {
         if (isKept) verdict = 'hides'
         else if (arrivals === reading.arrivals) verdict = 'free'
       } catch (error) {
-        // No read can return a damaged stored cell, and repair must be able to replace it.
+        // The stored cell is damaged: no read can return it, and repair must be able to replace it.
         if ((error as CassioError).code === 'CASSIO_CORRUPT') verdict = 'free'
         break
       }

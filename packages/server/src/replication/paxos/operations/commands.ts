@@ -15,8 +15,8 @@ import type { Effect, KeyState } from './advance'
 export type KeyCommand = Exclude<SerialCommand, { readonly do: 'outcome' | 'line' | 'collection' }>
 
 /**
- * Applies an atomic command to the state of its key. The result of a change is short, because it is
- * stored in the key's cell, for retries.
+ * Applies an atomic command to the state of its key. A command that changes the key has only a
+ * short result, because that result is stored in the key's cell to answer retries.
  * @throws CassioError CASSIO_INVALID.
  */
 export function perform(command: KeyCommand, keyState: KeyState, stamp: StampText): Effect {
@@ -68,7 +68,7 @@ function fenceOf(when: SerialCondition | undefined): Pick<Effect, 'fence'> {
   return when?.fence === undefined ? {} : { fence: when.fence }
 }
 
-/** @throws CassioError CASSIO_FENCED. */
+/** Whether the key meets the condition `when`. @throws CassioError CASSIO_FENCED. */
 function holds(when: SerialCondition | undefined, { value, changed, fence }: KeyState): boolean {
   const { isThere, stamp } = when ?? {}
   if (when?.fence !== undefined && when.fence < fence) {

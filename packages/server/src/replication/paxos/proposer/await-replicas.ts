@@ -17,10 +17,10 @@ export interface AwaitReplicasParts {
 }
 
 /**
- * Polls until a quorum of the replicas has a cell that is new enough. A Paxos round sends its cell
- * to all replicas but waits only for a majority, which is too few for a write at ALL.
+ * Polls until the required replicas have a cell that is new enough. A Paxos round sends its cell to
+ * all replicas but waits only for a majority, which is too few for a write at ALL.
  *
- * Rejected: a round with a larger quorum. One slow replica would delay all operations on the key.
+ * The round does not wait for more replicas itself: a slow one would delay all work on the key.
  *
  * @returns false if too few replicas have the cell at the deadline, or when the node stops.
  */

@@ -6,7 +6,7 @@ export interface ContendedLockCall {
   readonly id: string
   /** The hashes of the keys. */
   readonly hashes: readonly number[]
-  /** The request is dropped if the lock has not been granted by then. */
+  /** The request is dropped if the lock has not been granted within this time. */
   readonly waitMs: number
   /** The lock expires after this time, in case its holder is lost. */
   readonly holdMs: number
@@ -30,7 +30,7 @@ interface Entry {
   hasBegun: boolean
 }
 
-/** Beyond this many requests, callers go on without a lock. */
+/** The most requests in the queue. Further callers go on without a lock. */
 const ENTRIES_MAX = 4_096
 
 /**
@@ -45,8 +45,8 @@ export class ContendedLockQueue implements ContendedLockPeer {
   constructor(private readonly timers: Timers) {}
 
   /**
-   * @param isLost Whether the caller's node is lost. Its lock then expires when it is granted.
-   *   Otherwise each request of a lost datacenter would delay all others for `holdMs`.
+   * @param isLost Whether the caller's node is lost. If so, its lock expires as soon as it is
+   * granted. Otherwise each request of a lost datacenter would delay all others for `holdMs`.
    */
   async take(call: ContendedLockCall, isLost = () => false): Promise<ContendedLockAnswer> {
     if (this.entries.size >= ENTRIES_MAX || this.entries.has(call.id)) return 'free'

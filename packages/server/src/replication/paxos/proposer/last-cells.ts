@@ -2,25 +2,25 @@ import { BoundedMap, CELL_STAMP_AT, invariant } from '@cassiopeia/protocol'
 import { isLater } from '../../replica/promises'
 
 /**
- * The last cell that this node has written under a key by Paxos, and its next ballot, which a
- * majority has already promised. With these, the key's next round needs no prepare.
+ * The last cell that this node has written under a key by Paxos, and the node's next ballot, which
+ * a majority has already promised. With these, the key's next round needs no prepare.
  */
 export interface LastCell {
   readonly cell: Buffer
   readonly next: Buffer
   /**
-   * The version of the partition's row in the cluster map. After a change of replicas the promise
-   * no longer counts.
+   * The epoch at which the partition's replicas last changed. If they change again, the promise for
+   * `next` no longer counts.
    */
   readonly version: number
 }
 
 /**
- * The largest cell that is cached. It allows for the largest collection that is stored as one
- * value, because each write of such a value would otherwise need a prepare.
+ * The size of the largest cell that is cached. The largest collection that is stored as one value
+ * must fit, because each write of such a value would otherwise need a prepare.
  */
 const CELL_BYTES_MAX = 5 * 1024 * 1024
-/** An entry takes several hundred bytes besides its cell, so their number is limited too. */
+/** Limits the number of entries, because each takes several hundred bytes besides its cell. */
 const CELLS_MAX = 8_192
 
 /** The last cells of keys that this node will write again, up to `bytesMax`. */

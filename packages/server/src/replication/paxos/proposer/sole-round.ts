@@ -6,7 +6,7 @@ import { forgottenBy, type RoundPorts, type RoundResult, type RoundWork, refused
 import { mayFollow, type OwnCell, type SoleReplica } from './sole-replica'
 
 export interface SoleRoundPorts extends Pick<RoundPorts, 'wallMs'> {
-  /** Called again at each step, because the partition may have got other replicas meanwhile. */
+  /** Called again at each step, because the partition's replicas may have changed meanwhile. */
   soleReplica(partition: number): SoleReplica | undefined
   readonly headers?: Pick<Headers, 'withCells'> | undefined
 }
@@ -45,8 +45,8 @@ export async function runSoleRound(
     const { done, cells } = advanceAlone(sole, partition, hash, found, input, ports.headers)
     const { outcomes, hasEffect } = done
     if (elements?.isConfirmed === false) {
-      // A large collection's elements must be read from disk. The key may change meanwhile, so the
-      // operations run again even if they have guessed the elements right.
+      // The operations have guessed elements of a large collection, which are now read from disk.
+      // The key may change meanwhile, so the operations run again even if the guess was right.
       try {
         if (await work.confirm!()) work.rewind!()
       } catch (error) {
@@ -68,8 +68,8 @@ export async function runSoleRound(
 }
 
 /**
- * Runs operations on the cell that a sole replica has found.
- * @returns their outcomes, and the cells that must be stored together if they have an effect.
+ * Runs operations on the cell that the key's only replica has found.
+ * @returns the outcomes, and the cells to store together if the operations have an effect.
  */
 export function advanceAlone(
   sole: SoleReplica,

@@ -4,9 +4,9 @@ import type { AcceptorSet } from './acceptor-set'
 import type { Job } from './key-queue'
 import type { RoundResult } from './round'
 
-/** The spans of one round. A round serves many operations, of which any may be traced. */
+/** The tracing spans of a Paxos round, which serves many operations. Any may be traced. */
 export class RoundTrace {
-  /** The span that gets the calls to replicas as children. */
+  /** The parent span of the round's calls to replicas. */
   readonly span: Span | undefined
   private readonly parent: Span | undefined
   private readonly beganMs: number
@@ -35,7 +35,7 @@ export class RoundTrace {
   }
 }
 
-/** Returns the same acceptors, with a child of `span` for each step. */
+/** Wraps the acceptors, so that each request to them is traced as a child of `span`. */
 export function tracedAcceptorSet(span: Span, acceptors: AcceptorSet): AcceptorSet {
   return { ...acceptors, replicas: acceptors.replicas.map((each) => tracedAcceptor(span, each)) }
 }

@@ -26,8 +26,8 @@ import { readAnswer, stepBytes, writeStep } from './step-format'
 import type { TripTimes } from './trip-times'
 
 /**
- * A cell is sent only if its link still has spare space afterwards: as much as the cell's size, but
- * at most this much. That space is kept for plain writes, which retry less often than Paxos rounds.
+ * A cell is sent only if the link's output budget has space to spare afterwards: the cell's size
+ * again, up to this limit. The space is for plain writes, which retry less often than Paxos rounds.
  */
 const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 
@@ -35,16 +35,16 @@ export interface StepSenderParts {
   /** This node's own replica. */
   readonly own: Pick<Acceptor, 'send'>
   readonly calls: Pick<PeerCalls, 'newId'>
-  /** Sends a step in the format of earlier releases. The promise settles within `ANSWER_MS`. */
+  /** Sends a Paxos request in the format of earlier releases. Settles within `ANSWER_MS`. */
   readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
   readonly time: LoopTime
 }
 
-/** A step that another node has not answered yet. */
+/** A Paxos request (step) that another node has not answered yet. */
 class SentStep implements Due {
   dueIndex = -1
-  /** Set if the round trip is measured. */
+  /** The estimate that this step's round-trip time is added to, if that time is measured. */
   trips: LatencyEstimate | undefined = undefined
 
   constructor(
@@ -63,12 +63,12 @@ class SentStep implements Due {
 
 /** Sends Paxos requests (steps) to the replicas, and routes their answers: see `step.ts`. */
 export class StepSender {
-  /** Set once the cluster has datacenters. */
+  /** Measures round-trip times. Undefined until the cluster has datacenters. */
   trips: TripTimes | undefined
   private readonly sent = new Map<number, SentStep>()
   private readonly deadlines: Deadlines
   private view: ClusterView | undefined
-  /** By the seats of `view`. */
+  /** The cached acceptors, indexed by seat: a member's number in `view`. */
   private acceptors: Acceptor[] = []
   private closed = false
 
@@ -85,7 +85,7 @@ export class StepSender {
     return this.acceptors[seat]
   }
 
-  /** Handles STEP_ACK and FAULT. Ignores unknown ids: those of calls, or of abandoned steps. */
+  /** Handles STEP_ACK and FAULT. Ignores ids that belong to general calls or to ended steps. */
   onMessage(peer: PeerLink, type: number, buffer: Buffer, from: number, to: number): void {
     const sent = to - from < Reply.rest ? undefined : this.sent.get(readUint32(buffer, from))
     if (sent?.peer !== peer) return

@@ -2,7 +2,7 @@ import { LatencyEstimate, type ReplicaQuorum } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 
-/** Caps a measured round trip. No link on earth is slower, so more means a stuck node. */
+/** Caps a measured round trip. No link on earth is this slow, so the node must have been stuck. */
 const TRIP_MS_MAX = 1_000
 
 /**

@@ -23,8 +23,8 @@ import { DEFAULT_LIMITS } from '../repair-limits'
  * the same result, unless one of them receives a write meanwhile.
  *
  * @param partitions In rising order.
- * @param cellsMax The answer ends with the partition in which it reaches this many cells.
- * @returns the roots of the first partitions, as many as fit into one answer, but at least one.
+ * @param cellsMax No further partition is begun once this many cells have been hashed.
+ * @returns the root hashes of as many leading partitions as fit into one answer, at least one.
  * @throws the errors of `CellStore.scanRange`.
  */
 export async function presentRoots(

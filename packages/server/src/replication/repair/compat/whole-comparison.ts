@@ -13,7 +13,7 @@ export class WholeComparison implements Comparison {
   /** The partitions that differ, each with the replicas that differ from this node. */
   private readonly differing = new Map<Work, readonly Participant[]>()
 
-  /** @param paging The replicas that can list their keys above the cutoff. */
+  /** @param paging The replicas that can list keys with cells newer than the repair cutoff. */
   constructor(
     private readonly context: RepairContext,
     private readonly paging: ReadonlySet<Participant>,
@@ -42,8 +42,9 @@ export class WholeComparison implements Comparison {
   }
 
   /**
-   * Roots leave out the keys with a cell above the cutoff, so these are listed separately: see
-   * `proof-rule.ts`. Releases up to 0.3.0 cannot list them, and prove partitions without this step.
+   * Compares the keys with a cell newer than the cutoff, which root hashes leave out: see
+   * `proof-rule.ts`. Releases up to 0.3.0 cannot list these keys, so this step is skipped with
+   * them.
    */
   private async copyLater(equal: readonly Work[]): Promise<void> {
     const { context, paging } = this

@@ -23,7 +23,7 @@ export type ViewEvent = Exclude<SqlEvent | SqlTableEvent, { readonly type: 'erro
 /** Lines are sent in parts of about this many characters. */
 const PART_LENGTH = 256 * 1024
 
-/** The SDK's encoding. An event's row is its id, the type of change (if any), and its values. */
+/** The SDK's encoding. A row in an event has the row id, any type of change, and the values. */
 const packed: Encoding = {
   query: ({ rows, ...head }) => packSql(head, rows),
   write: (answer) => packSql(answer),

@@ -4,7 +4,7 @@ import type { WorkerEntry } from '@cassiopeia/env'
 export const sqlEntry: WorkerEntry = Object.freeze({
   run: (job, context) =>
     (require('./sql-thread') as typeof import('./sql-thread')).runSqlView(job, context),
-  // A bundle has the module in a separate file beside it.
+  // The thread's module, beside this file. It is a separate file even in a bundle.
   module: __filename.replace(/[^/\\]+(\.\w+)$/, 'sql-thread$1'),
   name: 'runSqlView',
 } satisfies WorkerEntry)

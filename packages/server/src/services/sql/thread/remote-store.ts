@@ -18,7 +18,7 @@ interface Waiting {
  * for each page and each batch of changes, so a busy thread gets no more than it can apply.
  */
 export class RemoteStore implements SqlStore {
-  /** The request id of each `access`. The node checks a commit against that request's login. */
+  /** The request id for each `SqlAccess`. A commit is checked against that request's login. */
   readonly requests = new WeakMap<SqlAccess, number>()
   private readonly waiting = new Map<number, Waiting>()
   private lastId = 0

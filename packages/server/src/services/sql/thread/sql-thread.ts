@@ -41,7 +41,7 @@ class ViewThread {
   private engine: SqlEngine | undefined
   /** By request id. The value is undefined until the engine has returned the subscription. */
   private readonly subscriptions = new Map<number, SqlSubscription | undefined>()
-  /** A lower bound for the node's clock minus the thread's. Each delivery may tighten it. */
+  /** A lower bound for (node's clock − thread's clock). Each message from the node may raise it. */
   private offsetMs = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -97,7 +97,7 @@ class ViewThread {
   private async serve(request: ViewRequest, engine: SqlEngine): Promise<void> {
     const { id, method, access, deadlineMs } = request
     const timeoutMs = Math.floor(deadlineMs - this.nowMs())
-    // The request has waited behind others for too long. The node answers it by its own timer.
+    // The request has timed out in the queue. The node's own timer sends the client the error.
     if (timeoutMs < 1 || this.context.cancelled) return
     const params = { ...(request.params as object), timeoutMs }
     this.store.requests.set(access, id)
@@ -112,7 +112,7 @@ class ViewThread {
       this.unsubscribe(id)
       this.send({ type: 'failed', id, error: wireErrorOf(error) })
     }
-    // The next request may run for long, and must not hold back this answer.
+    // Send now, because the next request may block this thread for a long time.
     this.outbox.flush()
   }
 

@@ -19,7 +19,7 @@ import { needOf } from '../../required-permissions'
 
 const NO_PREFIX = Buffer.alloc(0)
 const KEY_KINDS: readonly GrantKind[] = ['read', 'write', 'write-only']
-/** The prefix of categories that Redis lacks. `+@cassio-users` grants the privilege 'users'. */
+/** Begins the names of categories that Redis lacks: `+@cassio-users` grants privilege 'users'. */
 export const PRIVILEGE_CATEGORY = 'cassio-'
 const REVOKE_ADMINISTRATION: UserRule = {
   do: 'revoke-all',
@@ -74,7 +74,7 @@ const WORDS: Readonly<Record<string, readonly UserRule[]>> = {
   '-flushdb': [withhold('flush')],
 }
 
-/** Rules that are ignored: they allow what every user has, or name features that do not exist. */
+/** Rules that are ignored. They allow what every user may do, or name unsupported features. */
 const WITHOUT_EFFECT: ReadonlySet<string> = new Set([
   ...['+@connection', '+@transaction', '+@scripting'],
   ...['+watch', '+eval', '+evalsha', '+eval_ro', '+evalsha_ro', '+script'],
@@ -82,7 +82,8 @@ const WITHOUT_EFFECT: ReadonlySet<string> = new Set([
   ...['sanitize-payload', 'skip-sanitize-payload', 'clearselectors'],
 ])
 /** Redis' finer categories, which cannot be allowed or denied here. */
-const FINER = /^(keyspace|string|bitmap|hash|list|set|sortedset|stream|fast|slow|blocking)$/
+const FINER_CATEGORIES =
+  /^(keyspace|string|bitmap|hash|list|set|sortedset|stream|fast|slow|blocking)$/
 const CATEGORY_ADVICE = 'use +@read, +@write and +@pubsub, and limit the keys with ~PREFIX*'
 const EVERY_USER_HAS_IT = 'every user has these commands, within its keys; leave this rule out'
 
@@ -167,7 +168,7 @@ function categoryRule(isAdded: boolean, name: string): readonly UserRule[] | str
     return 'name what the user needs: +@cassio-metrics, +@cassio-members, +@cassio-users, +flushall'
   }
   if (WITHOUT_EFFECT.has(`+@${name}`)) return EVERY_USER_HAS_IT
-  if (FINER.test(name))
+  if (FINER_CATEGORIES.test(name))
     return `this category cannot be allowed or denied by itself; ${CATEGORY_ADVICE}`
   return 'Unknown command or category name in ACL'
 }

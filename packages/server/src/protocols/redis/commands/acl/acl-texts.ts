@@ -132,7 +132,7 @@ export function logEntry(entry: AuditEntry, wallMs: number): Reply {
   const isChannel = need === 'channel' || /^(publish|p?subscribe|pubsub)/.test(command)
   const ofName = isChannel ? 'channel' : 'key'
   const reason = key === undefined ? 'command' : ofName
-  // Client libraries expect these fields. The connection may be gone, so most have no meaning.
+  // Client libraries expect these fields. Most are dummies, as the connection may be gone.
   const client =
     `id=0 addr=${remote} laddr=${node} fd=0 name= age=0 idle=0 flags=N db=0 sub=0 psub=0 ` +
     'multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0 ' +

@@ -29,12 +29,12 @@ import { ACL_CATEGORIES, commandsIn, logEntry, rootUser, userFields, userLine } 
 type Find = (name: string) => CommandSpec | undefined
 
 const USERNAME = argument('username')
-/** How many entries ACL LOG shows by default. It and the two constants below match Redis. */
+/** ACL LOG shows this many entries by default. These three constants have Redis' values. */
 const LOG_SHOWN = 10n
 const PASSWORD_BITS = 256n
 const PASSWORD_BITS_MAX = 4096n
 
-/** ACL manages the cluster's users: the same ones as `cassio users`. */
+/** Defines the command ACL. It manages the same users as `cassio users` does. */
 export function aclCommand(find: Find): CommandSpec {
   const subcommands: Subcommands = {
     cat: {
@@ -111,7 +111,7 @@ export function aclCommand(find: Find): CommandSpec {
     name: 'acl',
     arity: -2,
     flags: [],
-    // Runs alone, so that later requests of a pipeline see the changed users.
+    // Later requests of a pipeline wait for this command, so that they see the changed users.
     alone: true,
     group: 'server',
     since: '6.0.0',

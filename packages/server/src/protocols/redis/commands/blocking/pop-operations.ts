@@ -35,7 +35,7 @@ export const HIGHEST_SCORE: PopOperation = {
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 
-/** How LMPOP and ZMPOP take up to `count` items from one side. */
+/** The pop operations of LMPOP and ZMPOP, by type and side. Each takes up to `count` items. */
 const SIDES: Readonly<
   Record<'list' | 'sorted-set', Record<string, (count: number) => PopOperation>>
 > = {
@@ -75,7 +75,7 @@ export function parsePopRequest(
   return { keys: args.slice(0, keyCount), pop: fromSide(count) }
 }
 
-/** Takes something from the first key that is not empty, without waiting. */
+/** Returns an operation that pops from the first key that is not empty, without waiting. */
 export function popFirst({ keys, pop }: PopRequest): MultiKeyOperation {
   return (at) => {
     for (const key of keys) {

@@ -11,7 +11,7 @@ import {
 
 /** A subcommand that concerns one key, such as `XGROUP CREATE`. */
 export interface KeySubcommand extends Omit<Subcommand, 'run'> {
-  /** Like a command's plan. It gets the arguments after the key. */
+  /** Parses the arguments after the key, and returns the operation to run on the key. */
   readonly plan: KeyPlan
 }
 
@@ -20,7 +20,7 @@ export interface KeyFamilySpec
   readonly subcommands: Readonly<Record<string, KeySubcommand>>
 }
 
-/** Defines a command whose subcommands each take one key. They work in MULTI and scripts too. */
+/** Defines a command whose subcommands each take one key. It also works in MULTI and scripts. */
 export function keyFamily(spec: KeyFamilySpec): CommandSpec {
   const { name, subcommands } = spec
   const runnable = Object.entries(subcommands).map(([word, each]): [string, Subcommand] => {

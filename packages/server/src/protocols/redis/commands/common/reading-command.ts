@@ -17,8 +17,8 @@ import type { RespSession } from '../../resp-session'
 const KEYS_MAX = 100_000
 
 /**
- * Keys that were read for a command. A key that was not read yet appears to be empty, and is added
- * to `missing`.
+ * The keys that have been read for a command. A key that has not been read yet appears to have no
+ * value, and is added to `missing`.
  */
 class ReadKeys implements AtomicKeys {
   readonly changedKeys = []
@@ -73,8 +73,8 @@ class ReadKeys implements AtomicKeys {
 }
 
 /**
- * Defines a command that only reads several keys. It reads each one separately, at the connection's
- * consistency level. In transactions and scripts it sees all keys at the same moment.
+ * Defines a command that reads several keys and changes none. It reads each key separately, at the
+ * connection's consistency level. In transactions and scripts it sees all keys at the same moment.
  */
 export function readingCommand(
   spec: Omit<CommandSpec, 'run' | 'multiKey'> & Required<Pick<CommandSpec, 'multiKey'>>,
@@ -86,8 +86,8 @@ export function readingCommand(
 }
 
 /**
- * Runs `operation` on keys that were read beforehand. If it asks for further keys, they are read
- * and it runs again, until no key is missing.
+ * Runs `operation` on keys that were read beforehand. If the operation asks for further keys, they
+ * are read and the operation runs again, until no key is missing.
  * @param known Keys that `operation` certainly needs.
  */
 export async function readAndRun(
@@ -104,7 +104,7 @@ export async function readAndRun(
     try {
       return operation(keys)
     } catch (error) {
-      // The error may have occurred only because a missing key appeared to be empty.
+      // The error may have occurred only because an unread key appeared to have no value.
       if (keys.missing.size === 0) throw error
       return undefined
     } finally {

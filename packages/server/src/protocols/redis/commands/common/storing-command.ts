@@ -12,8 +12,8 @@ export interface Computed<Cursor> {
   /** Whether computing all of it in one transaction would delay other clients. */
   isLong(page: PageLimits): boolean
   /**
-   * Computes the whole result as a small collection; undefined if it is empty.
-   * @param alternative The advice that the error gives if the result is too large.
+   * Computes the whole result as a small collection (a single value); undefined if it is empty.
+   * @param advice The advice that the error gives if the result is too large.
    * @throws CassioError CASSIO_VALUE_TOO_LARGE.
    */
   value(alternative: string): Buffer | undefined
@@ -37,10 +37,10 @@ export function storingCommand<Cursor>(
   spec: Omit<CommandSpec, 'run' | 'multiKey'>,
   parse: (args: readonly Buffer[]) => StoreRequest<Cursor>,
 ): CommandSpec {
-  const alternative = `send ${spec.name.toUpperCase()} outside transactions and scripts`
+  const advice = `send ${spec.name.toUpperCase()} outside transactions and scripts`
   const command: CommandSpec = {
     ...spec,
-    multiKey: (_session, args) => storeWhole(parse(args), alternative),
+    multiKey: (_session, args) => storeWhole(parse(args), advice),
     run: (session, args) => {
       const request = parse(args)
       const { keyService } = session.gateway
@@ -48,7 +48,7 @@ export function storingCommand<Cursor>(
         const computed = request.open(keys)
         if (computed.isLong(keyService.stagedPage))
           throw new CassioError('CASSIO_VALUE_TOO_LARGE', 'it needs pages')
-        return store(keys, request.to, computed.value(alternative))
+        return store(keys, request.to, computed.value(advice))
       }
       const elsewhere = forwarderFor(session, command, args)
       return keyService
@@ -89,15 +89,15 @@ async function inPages<Cursor>(
   )
   if (count !== undefined) return count
   caller.check()
-  const alternative = 'a larger result needs sources that do not change while it is stored'
-  return keyService.transact(storeWhole(request, alternative), [to, ...sources])
+  const advice = 'a larger result needs sources that do not change while it is stored'
+  return keyService.transact(storeWhole(request, advice), [to, ...sources])
 }
 
 function storeWhole<Cursor>(
   { to, open }: StoreRequest<Cursor>,
-  alternative: string,
+  advice: string,
 ): (keys: AtomicKeys) => number {
-  return (keys) => store(keys, to, open(keys).value(alternative))
+  return (keys) => store(keys, to, open(keys).value(advice))
 }
 
 function store(keys: AtomicKeys, to: Buffer, value: Buffer | undefined): number {

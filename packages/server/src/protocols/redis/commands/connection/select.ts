@@ -13,7 +13,7 @@ export const SELECT_COMMAND: CommandSpec = {
   name: 'select',
   arity: 2,
   flags: ['loading', 'stale', 'fast'],
-  // Runs alone, so that requests in progress keep their keyspace and consistency level.
+  // Waits for earlier requests to end, so that they keep their keyspace and consistency level.
   alone: true,
   group: 'connection',
   since: '1.0.0',
@@ -33,7 +33,7 @@ export const SELECT_COMMAND: CommandSpec = {
       throw error
     }
   },
-  // Later commands get their keyspace prefix when they are queued, so look the keyspace up now.
+  // In MULTI, find the keyspace now: later commands get its prefix when they are queued.
   whenQueued: ({ gateway, transaction }, [word]) => {
     const queued = (run: CommandSpec['run']) =>
       new Command({ ...SELECT_COMMAND, alone: false, run })
@@ -56,8 +56,8 @@ export const SELECT_COMMAND: CommandSpec = {
 }
 
 /**
- * Whether SELECT has failed only because the keyspace does not exist now. Any other failure would
- * also occur in Redis, where programs expect to stay in their current database afterwards.
+ * Whether SELECT has failed only because the keyspace does not currently exist. Any other failure
+ * also occurs in Redis, where programs expect to stay in their current database afterwards.
  */
 function isMissing(error: unknown, word: Buffer): boolean {
   if ((error as ReplyError).code !== 'CASSIO_NO_KEYSPACE') return false
@@ -71,8 +71,8 @@ function isNumber(word: Buffer): boolean {
 
 /**
  * Returns the keyspace that `word` identifies, by number or by name.
- * @throws ReplyError, with Redis' texts in a cluster that has never had a keyspace; CassioError
- * CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a cluster map.
+ * @throws ReplyError, which has Redis' own text if no keyspace has ever been created.
+ * @throws CassioError CASSIO_NO_KEYSPACE, or CASSIO_UNAVAILABLE before the node has a cluster map.
  */
 export function findKeyspace({ node }: RespGateway, word: Buffer): ClientKeyspace {
   const { keyspace } = node

@@ -19,7 +19,7 @@ import { stagingCallerOf } from '../common/staging-caller'
 import { OUT_OF_RANGE } from '../connection/select'
 import { TWO_KEYS } from '../lists/list-moves'
 
-const SAME = 'source and destination objects are the same'
+const SAME_KEY_TEXT = 'source and destination objects are the same'
 
 export const COPY_COMMAND: CommandSpec = {
   name: 'copy',
@@ -35,7 +35,7 @@ export const COPY_COMMAND: CommandSpec = {
     optional(word('REPLACE')),
   ],
   summary: 'Copies the value of a key to another key.',
-  // Turns the option DB into the destination's keyspace prefix. An invalid DB option is kept.
+  // Turns the option DB into the destination's keyspace prefix. An invalid DB is refused later.
   withKeyspace: (keyspace, [from, to, ...options]) => {
     const rest: Buffer[] = []
     let whole = to!
@@ -65,7 +65,7 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
   since: '1.0.0',
   arguments: [KEY, argument('db', 'integer')],
   summary: 'Moves a key to another keyspace, unless it has a value there.',
-  // Appends the destination's whole key as a third argument, if its keyspace exists.
+  // If the target keyspace exists, appends the key with that keyspace's prefix as an argument.
   withKeyspace: (keyspace, args) => {
     const to = keyIn(keyspace, args[1], args[0]!)
     return to === undefined ? args : [...args, to]
@@ -73,7 +73,7 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
   multiKey: (caller, [from, number, to]) => {
     parseInteger(number!)
     if (to === undefined) throw refusal(OUT_OF_RANGE)
-    if (from!.equals(to)) throw refusal(SAME)
+    if (from!.equals(to)) throw refusal(SAME_KEY_TEXT)
     // Copy and delete instead of renaming: a large collection stores each element under a key of
     // its own, and these keys contain the keyspace.
     const copy = copying(caller, { from: from!, to, isReplacing: false }, 'whole')
@@ -81,7 +81,7 @@ export const MOVE_COMMAND: CommandSpec = multiKeyCommand({
   },
 })
 
-/** Returns `key` with the prefix of keyspace number `word`; undefined if that does not exist. */
+/** Returns `key` with the prefix of keyspace number `word`; undefined for an unknown keyspace. */
 function keyIn(own: ClientKeyspace, word: Buffer | undefined, key: Buffer): Buffer | undefined {
   const number = word && smallInteger(word)
   return number === undefined ? undefined : own.at(number)?.wholeKey(withoutKeyspace(key))
@@ -103,11 +103,11 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   } catch (error) {
     if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
   }
-  const isCopied = await load().copyInPages(node, order, caller)
+  const isCopied = await loadCopier().copyInPages(node, order, caller)
   if (isCopied !== undefined) return Number(isCopied)
   caller.check()
   return keyService.transact(copying(session, order, 'whole'), keys, { level }).catch((error) => {
-    if (!(error instanceof load().CopyLimitError)) throw error
+    if (!(error instanceof loadCopier().CopyLimitError)) throw error
     const message = 'the source has changed during each attempt to copy it; pause its writers'
     throw new CassioError('CASSIO_REFUSED', message)
   })
@@ -120,7 +120,7 @@ function copying(caller: Caller, order: CopyOrder, limit: 'page' | 'whole'): Mul
     const found = keys.find(from)
     if (found === undefined || (!isReplacing && keys.find(to) !== undefined)) return 0
     if (found.kind !== HEADER_KIND) return keys.update(to, () => ({ next: found, reply: 1 }))
-    load().copyInTransaction(keys, caller.gateway.keyService, found, to, limit)
+    loadCopier().copyInTransaction(keys, caller.gateway.keyService, found, to, limit)
     return 1
   }
 }
@@ -135,7 +135,7 @@ function parseCopyRequest([from, to, ...options]: readonly Buffer[]): CopyOrder 
       if (parseInteger(options[i]!) !== 0n) throw refusal(OUT_OF_RANGE)
     } else throw syntaxError()
   }
-  if (from!.equals(to!)) throw refusal(SAME)
+  if (from!.equals(to!)) throw refusal(SAME_KEY_TEXT)
   return { from: from!, to: to!, isReplacing }
 }
 
@@ -143,6 +143,6 @@ function isTooLarge(error: unknown): boolean {
   return (error as CassioError).code === 'CASSIO_VALUE_TOO_LARGE'
 }
 
-function load(): typeof import('../../../../services/collections/copy-collection') {
+function loadCopier(): typeof import('../../../../services/collections/copy-collection') {
   return require('../../../../services/collections/copy-collection')
 }

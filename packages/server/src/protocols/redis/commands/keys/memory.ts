@@ -13,7 +13,7 @@ import { argument, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
 import { type KeySubcommand, keyFamily } from '../common/key-family'
 
-/** The overhead of a cell of a large collection. Its key has a stamp, a kind and 8 more bytes. */
+/** The overhead per element of a large collection. Its key has a stamp, a kind and 8 more bytes. */
 const ELEMENT_BYTES = cellBytes(COLOCATED_REST_AT + STAMP_BYTES + 9, 0)
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {

@@ -80,7 +80,7 @@ async function scan(
   ]
 }
 
-/** Scans do not return types, so each key is read. */
+/** Returns the keys that have this type. Scans do not return types, so each key is read. */
 async function ofType(
   session: RespSession,
   keyspace: ClientKeyspace,

@@ -54,7 +54,7 @@ interface SortRequest {
 
 type Finder = Pick<AtomicKeys, 'find'>
 
-/** Limits the result of SORT with several GET options, to about the size of the longest list. */
+/** The maximum number of results of a SORT with several GETs: about the longest list's length. */
 const RESULTS_MAX = 1_000_000
 const STAR = '*'.charCodeAt(0)
 const NOTHING = Buffer.alloc(0)
@@ -151,8 +151,8 @@ function sort(request: SortRequest, login: Login): MultiKeyOperation {
   const { key, limit, gets, destination } = request
   const prefix = prefixOf(key)
   return (keys) => {
-    // Check the permission for each key. The prefix of a pattern may be readable, and yet form an
-    // internal key together with an element.
+    // Check the permission for each key. Even if the prefix of a pattern is readable, the prefix
+    // and an element together may form an internal key.
     const referred: Finder = {
       find: (name) => {
         const whole = prefix.length === 0 ? name : Buffer.concat([prefix, name])
@@ -238,7 +238,7 @@ function numberOf(text: Buffer | undefined): number {
 
 /**
  * Returns the text that a pattern refers to. The first star in the pattern is replaced by the
- * element. The result is a key or, with `->`, a key and a field of the hash there. The pattern `#`
+ * element. This gives a key or, with `->`, the key of a hash and one of its fields. The pattern `#`
  * refers to the element itself.
  */
 function findBy(keys: Finder, pattern: Buffer, element: Buffer): Buffer | undefined {

@@ -24,7 +24,7 @@ export function pushing(
   )
 }
 
-/** @param replyOf Gets one element; an array if there is a count; null if there is no list. */
+/** @param replyOf Gets the element, or an array if `count` is given, or null for a missing list. */
 export function popping(
   side: list.Side,
   count?: number,

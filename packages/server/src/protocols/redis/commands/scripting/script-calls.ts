@@ -16,13 +16,13 @@ import { isScan, ScanNeeded, type TransactionScans } from '../../transaction-sca
 import { withWholeKeys } from '../../whole-keys'
 import { findKeyspace } from '../connection/select'
 
-/** Limits the arguments of a scan in a script, because they are stored with its reply. */
+/** Limits the size of a scan's arguments in a script, as they are kept with the scan's reply. */
 const SCAN_BYTES_MAX = 4 * 1024
 
 export interface ScriptOptions {
   readonly isReadOnly: boolean
   readonly scans: TransactionScans
-  /** With the same seed, each run of the script picks the same random members. */
+  /** A random seed, so that each rerun of the script picks the same random members. */
   readonly seed: number
   /** The script's initial keyspace. As in Redis, a script's SELECT does not affect its client. */
   readonly keyspace: ClientKeyspace
@@ -96,7 +96,7 @@ export function callsOn(
 }
 
 /**
- * Returns a command's own error, which the script may catch.
+ * Returns `error` if it is the fault of the command. The script may catch such an error.
  * @throws NodeRefusal for any other error. That ends the script, even within `pcall`.
  */
 function caught(error: unknown): ReplyError {

@@ -74,7 +74,7 @@ export function scriptCommands(find: Find): readonly CommandSpec[] {
       subcommands: SUBCOMMANDS,
       summary: 'Manages the scripts that EVALSHA runs.',
       run: runSubcommand('script', SUBCOMMANDS),
-      // In MULTI, SCRIPT LOAD runs after the commit, too late for an EVALSHA there. So load now.
+      // In MULTI, load the script now: SCRIPT LOAD runs after the commit, too late for EVALSHA.
       whenQueued: ({ gateway }, [name, source, ...more]) => {
         const isLoad = nameOf(name!) === 'load' && source !== undefined && more.length === 0
         if (isLoad && gateway.scriptRunner.check(source) === undefined) gateway.scripts.add(source)
@@ -132,8 +132,8 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
         ? 'Runs a Lua script.'
         : 'Runs a Lua script that was sent to this node before, with EVAL or SCRIPT LOAD.',
     keysIn: (args) => parseWords(args).keys,
-    // A script can name more keys as it runs, and these need the keyspace's prefix too. So the
-    // prefix is put before the first argument, which is the script or its SHA-1.
+    // A script can name more keys as it runs, so it must know its keyspace. The keyspace's prefix
+    // is put before the first argument (the script or its SHA-1), where `start` finds it.
     withKeyspace: (keyspace, args) => {
       args[0] = keyspace.wholePrefix(args[0]!)
       return args

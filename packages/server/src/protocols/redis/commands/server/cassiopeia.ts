@@ -19,7 +19,7 @@ export const CASSIOPEIA_COMMANDS: readonly CommandSpec[] = [
     name: 'cassio.consistency',
     arity: -1,
     flags: ['fast'],
-    // Runs alone, so that requests in progress keep their consistency level.
+    // Waits for earlier requests to end, so that they keep their consistency level.
     alone: true,
     group: 'cassiopeia',
     since: '0.1.0',

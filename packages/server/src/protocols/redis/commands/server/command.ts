@@ -7,11 +7,11 @@ import { type Reply, Status } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { runSubcommand, type Subcommand, type Subcommands } from '../../subcommands'
 
-/** Limits the command names in a request: each gets a description 1,000 times its size. */
+/** The maximum number of names in a request. A description can be 1,000 times a name's size. */
 const NAMES_MAX = 1_024
 const NAMES = [optional(many(argument('command-name')))]
 
-/** COMMAND, which describes all commands, including itself. */
+/** Defines the command COMMAND, which describes all commands, including itself. */
 export function commandCommand(others: readonly CommandSpec[]): CommandSpec {
   const named = (name: Buffer) => all.get(name.toString('latin1').toLowerCase())
   const chosen = (names: readonly Buffer[]) => {

@@ -81,7 +81,7 @@ export function parseLimit(options: readonly Buffer[]): number {
   return limit === 0 ? Number.POSITIVE_INFINITY : limit
 }
 
-/** Defines a pair of commands, such as ZUNION and ZUNIONSTORE, which stores the result. */
+/** Defines a pair of commands, such as ZUNION and ZUNIONSTORE. The second stores its result. */
 function combining(
   name: string,
   since: string,

@@ -13,7 +13,7 @@ interface Cursor {
   readonly from: number
 }
 
-/** Describes how to store a sorted set. @param find Returns its members, sorted. */
+/** Returns a request to store a sorted set. @param find Returns its members, sorted. */
 export function storingScored(
   to: Buffer,
   sources: readonly Buffer[],
@@ -35,7 +35,7 @@ export function storingScored(
   return { to, sources, open }
 }
 
-/** A page ends with the member that reaches one of the limits. */
+/** Returns the page at the cursor. It ends with the member that reaches one of the limits. */
 function pageAt({ members, from }: Cursor, limits: PageLimits) {
   const end = Math.min(members.length, from + limits.count)
   let to = from

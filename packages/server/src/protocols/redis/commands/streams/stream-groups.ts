@@ -347,7 +347,7 @@ function parseClaim(idle: Buffer, args: readonly Buffer[], nowMs: number) {
     const value = args[i + 1]
     if (option === 'FORCE') how.isForced = true
     else if (option === 'JUSTID') how.isJustId = true
-    else if (value !== undefined && WITH_VALUE.has(option!)) {
+    else if (value !== undefined && OPTIONS_WITH_VALUE.has(option!)) {
       i += 1
       if (option === 'LASTID') how.lastId = parseIdArgument(value)
       else {
@@ -361,7 +361,7 @@ function parseClaim(idle: Buffer, args: readonly Buffer[], nowMs: number) {
   return { ids, how }
 }
 
-const WITH_VALUE: ReadonlySet<string> = new Set(['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'])
+const OPTIONS_WITH_VALUE: ReadonlySet<string> = new Set(['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'])
 
 /** Replaces a negative or future time by the present: the client's clock may be ahead. */
 function deliveredAt(ms: number | bigint, nowMs: number): number {

@@ -22,13 +22,13 @@ import { type KeySubcommand, keyFamily } from '../common/key-family'
 import { readingStream } from './stream-operations'
 
 /** How many entries, and how many pending entries, XINFO STREAM FULL shows by default. */
-const SHOWN = 10
+const SHOWN_DEFAULT = 10
 /**
  * Redis stores this many entries in one node of its radix tree. There is no such tree here, but
- * tools expect its figures.
+ * tools expect statistics about it, so XINFO derives them from this number.
  */
 const NODE_ENTRIES = 100
-/** The reply items for each pending entry. FULL lists it twice: by group and by consumer. */
+/** How many reply items one pending entry takes. FULL lists it under group and consumer. */
 const PENDING_ITEMS = 7
 
 const SUBCOMMANDS: Readonly<Record<string, KeySubcommand>> = {
@@ -95,9 +95,9 @@ function parseFull(options: readonly Buffer[]): number | undefined {
     wordOf(fullWord) === 'FULL' &&
     (options.length === 1 || (options.length === 3 && wordOf(countWord) === 'COUNT'))
   if (!isValid) throw wrongUse('XINFO', 'STREAM')
-  const given = count === undefined ? SHOWN : parseIndex(count)
+  const given = count === undefined ? SHOWN_DEFAULT : parseIndex(count)
   if (given === 0) return Number.POSITIVE_INFINITY
-  return given < 0 ? SHOWN : given
+  return given < 0 ? SHOWN_DEFAULT : given
 }
 
 function heading(stream: Stream, facts: StreamFacts): [string, Reply][] {

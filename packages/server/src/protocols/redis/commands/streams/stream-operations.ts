@@ -28,8 +28,8 @@ export function streamOf(found: FoundValue | undefined): StreamValue {
 
 /**
  * Defines a command on one stream. If the keyspace exceeds its quota, only commands with the flag
- * 'denyoom' are refused, as in Redis. The other writes help to empty the stream, even if their
- * bookkeeping grows it.
+ * 'denyoom' are refused, as in Redis. The other writes are needed to empty the stream, so they are
+ * allowed even if their bookkeeping makes the stream larger.
  */
 export function streamCommand(spec: Omit<KeyCommandSpec, 'group'>): CommandSpec {
   const { flags } = spec

@@ -17,8 +17,8 @@ import { NodeRefusal, type Reply } from '../../protocol/reply'
 const INTEGER_MAX = 2n ** 63n - 1n
 const INTEGER_MIN = -(2n ** 63n)
 /**
- * Redis' limit for a string. Exceeding it fails only the command. Exceeding the node's own limit is
- * a `NodeRefusal`, which undoes the whole transaction or script.
+ * Redis' size limit for a string. Exceeding it fails only the command. Exceeding the node's own
+ * limit, `valueBytesMax`, throws `NodeRefusal`, which undoes the whole transaction or script.
  */
 const REDIS_TEXT_BYTES_MAX = 512 * 1024 * 1024
 const TOO_LONG = 'string exceeds maximum allowed size (proto-max-bulk-len)'
@@ -159,7 +159,7 @@ function setRange(offset: Buffer, value: Buffer, valueBytesMax: number): KeyOper
   }
 }
 
-/** A value that an SDK stored as a number stays a number. All others are stored as text. */
+/** Encodes a number as text, or as MessagePack if an SDK stored the old value that way. */
 function numberValue(number: bigint, kind?: ValueKind, expiryMs = DEFAULT_EXPIRY): StoredValue {
   if (kind !== ValueKind.messagePack) {
     const digits = String(number)

@@ -221,15 +221,15 @@ function parseUnit(text: Buffer | undefined): 'byte' | 'bit' {
   throw syntaxError()
 }
 
-/** How many words follow the name of each operation. */
-const WORDS: Readonly<Record<string, number>> = { get: 2, set: 3, incrby: 3, overflow: 1 }
+/** How many arguments follow the name of each operation of BITFIELD. */
+const ARGUMENT_COUNTS: Readonly<Record<string, number>> = { get: 2, set: 3, incrby: 3, overflow: 1 }
 
 function parseSteps(args: readonly Buffer[]): BitFieldStep[] {
   const steps: BitFieldStep[] = []
   let overflow: Overflow = 'wrap'
   for (let i = 0; i < args.length; ) {
     const name = args[i]!.toString('latin1').toLowerCase()
-    const words = Object.hasOwn(WORDS, name) ? WORDS[name]! : args.length
+    const words = Object.hasOwn(ARGUMENT_COUNTS, name) ? ARGUMENT_COUNTS[name]! : args.length
     if (i + words >= args.length) throw syntaxError()
     if (name === 'overflow') overflow = parseOverflow(args[i + 1]!)
     else {

@@ -216,7 +216,7 @@ function pairsOf(args: readonly Buffer[], command: string): readonly (readonly [
   return args.flatMap((key, i) => (i % 2 === 0 ? [[key, args[i + 1]!] as const] : []))
 }
 
-/** Defines a command like SET, which reads the old value only if its options depend on it. */
+/** Defines a command like SET. It skips reading the old value unless an option needs it. */
 function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
   const command = keyCommand({ ...spec, mayRace: true, mayBeIdle: true })
   return {
