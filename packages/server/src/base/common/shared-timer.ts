@@ -40,7 +40,7 @@ export class SharedTimer {
     return {
       cancel: () => {
         this.jobs.delete(job)
-        if (this.jobs.size === 0) this.timer?.cancel()
+        if (this.jobs.size === 0) this.arm()
       },
     }
   }

@@ -27,3 +27,15 @@ test('shared timer: deferrable work: runs with other due work, and by its deadli
   await simulation.advance(5_000)
   expect(runs).toHaveLength(5)
 })
+
+test('shared timer: the only work is replaced at the same moment: the new work runs', async () => {
+  const simulation = new Simulation({ seed: 'shared timer' })
+  let nowMs = 0
+  const shared = new SharedTimer(simulation.process('node').ports.timers, () => nowMs)
+  const work = { intervalMs: () => 1_000, toleranceMs: 0, run: jest.fn() }
+  shared.add(work).cancel()
+  shared.add(work)
+  nowMs = 1_000
+  await simulation.advance(1_100)
+  expect(work.run).toHaveBeenCalledTimes(1)
+})
