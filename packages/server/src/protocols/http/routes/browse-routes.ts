@@ -91,7 +91,7 @@ export function browseRoutes(services: HttpServices): readonly Route[] {
     },
     answers: {
       200: {
-        doc: 'The entries. There may be none before the last page.',
+        doc: 'The entries. An empty page need not be the last.',
         content: { 'application/json': ENTRIES },
       },
     },
@@ -235,7 +235,7 @@ const BYTES = {
   ...COUNT,
   description: 'Of keys and values, in one replica, uncompressed.',
 } as const
-const CURSOR = { type: 'string', description: 'The parameter from of the next page, if any.' }
+const CURSOR = { type: 'string', description: 'The `from` of the next page, if any.' }
 const ENTRIES = Object.freeze({
   type: 'object',
   required: ['entries', 'read'],

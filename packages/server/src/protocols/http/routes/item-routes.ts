@@ -35,7 +35,7 @@ const PAGE = Object.freeze({
         '[name, value] for a hash, [member, score] for a sorted set, {id, fields} for a stream, otherwise the elements. It may be empty before the last page.',
     },
     changed: { type: 'boolean', description: 'Whether the key has changed since the first page.' },
-    cursor: { type: 'string', description: 'The parameter from of the next page, if any.' },
+    cursor: { type: 'string', description: 'The `from` of the next page, if any.' },
   },
 })
 

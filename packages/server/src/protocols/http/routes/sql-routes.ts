@@ -15,7 +15,7 @@ const TIMEOUT = {
 
 const OPTIONS = {
   ...TIMEOUT,
-  after: { type: 'text', doc: 'The field seen of a write. The statements see that write.' },
+  after: { type: 'text', doc: 'The `seen` of a write. The statements see that write.' },
   table: {
     type: 'text',
     doc: 'Shows existing keys as read-only tables, as users=user/,orders=order/.',
