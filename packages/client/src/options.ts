@@ -54,7 +54,7 @@ export interface ClientOptions {
   readonly contactPoints?: readonly string[] | undefined
   /**
    * The datacenter in which this program runs. Calls prefer its nodes, and calls at LOCAL
-   * consistency levels stay in it. They need this option if there are several datacenters.
+   * consistency levels stay in it. LOCAL levels need this option with several datacenters.
    */
   readonly datacenter?: string | undefined
   /**

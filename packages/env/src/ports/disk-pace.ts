@@ -1,6 +1,6 @@
 /** A disk read that takes this long is *slow*: too slow to run on the event loop. */
 const SLOW_MS = 5
-/** A disk that is slow stays so after a read this long, even if the kernel saw no disk access. */
+/** Waiting this long for a read keeps a disk marked as slow, even without a counted disk access. */
 const UNCOUNTED_SLOW_MS = 20
 /** A slow disk counts as quick again after this many reads in a row that were not slow. */
 const QUICK_READS = 1_000

@@ -34,7 +34,7 @@ export interface SimulatedClusterOptions extends ClusterOptions {
   readonly tuning?: TuningChoice | undefined
   /**
    * Whether timers such as `setTimeout` use virtual time inside `run` and `advance`. Virtual time
-   * waits for real I/O. `Date` and `performance.now` jump ahead by the waits that the timers skip.
+   * waits for real I/O. `Date` and `performance.now` jump ahead by the skipped delays of timers.
    * With false, timers and clocks stay real. Default true.
    */
   readonly virtualTimers?: boolean | undefined

@@ -54,7 +54,7 @@ export interface ViewOwner {
   onProblem(error: Error): void
 }
 
-/** During the initial load, rows older than this are shown without the rest of their write. */
+/** During the initial load, a row older than this does not wait for the other rows of its write. */
 const SETTLED_MS = 5_000
 /** Memory use is measured again after this many bytes have arrived. */
 const MEASURE_BYTES = 32 * 1024

@@ -15,8 +15,8 @@ function isAhead(counter: number, other: number): boolean {
  * keep the later value of each. A rising counter shows that its node runs, no matter which nodes
  * have relayed the value.
  *
- * - **Maps of different epochs.** Seats are only appended and never reused, so the counters that
- *   two nodes have in common belong to the same members. Counters of unknown seats are ignored.
+ * - **Maps of different epochs.** Only `--recover` reuses seats, so the counters that two nodes
+ *   have in common belong to the same members. Counters of unknown seats are ignored.
  * - **Restarts and wraps.** Counters are not stored, and wrap after 3.6 hours. So after a restart,
  *   or a network partition of 1.8 hours, other nodes may hold a value that seems ahead of the true
  *   one. Such a value spreads like any other until it reaches the counter's owner, which continues

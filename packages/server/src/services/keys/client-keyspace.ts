@@ -70,7 +70,7 @@ export class ClientKeyspace {
     const map = this.ports.map()
     if (map !== this.checkedMap) {
       this.checkedMap = map
-      this.listed = this.others().find(
+      this.listed = this.createdKeyspaces().find(
         (each) => each.id === this.id && servesSince(each, this.epoch),
       )
     }
@@ -79,7 +79,9 @@ export class ClientKeyspace {
 
   /** Returns all keyspaces of the cluster that are not dropped, ordered by number. */
   all(): readonly ClientKeyspace[] {
-    const others = this.others().map(({ id, name }) => new ClientKeyspace(this.ports, id, name))
+    const others = this.createdKeyspaces().map(
+      ({ id, name }) => new ClientKeyspace(this.ports, id, name),
+    )
     return [new ClientKeyspace(this.ports), ...others.sort((a, b) => a.number - b.number)]
   }
 
@@ -87,7 +89,7 @@ export class ClientKeyspace {
   at(number: number): ClientKeyspace | undefined {
     if (number === this.number && !this.isDropped) return this
     if (number === 0) return new ClientKeyspace(this.ports)
-    const found = this.others().find(({ id }) => keyspaceNumber(id) === number)
+    const found = this.createdKeyspaces().find(({ id }) => keyspaceNumber(id) === number)
     return found && new ClientKeyspace(this.ports, found.id, found.name)
   }
 
@@ -152,7 +154,7 @@ export class ClientKeyspace {
     })
   }
 
-  private others(): readonly Keyspace[] {
+  private createdKeyspaces(): readonly Keyspace[] {
     return this.ports.map()?.keyspaces?.filter(({ isDropped }) => isDropped !== true) ?? []
   }
 }

@@ -23,7 +23,7 @@ import {
 /**
  * Refuses a `goal` (the members and replication factors after a change) that has too few nodes.
  *
- * @param earlier The present target placement, then any earlier ones. A cluster that already has
+ * @param earlier The placements before this change, the newest first. A cluster that already has
  * too few nodes may still change, if `goal` is no worse than one of these placements.
  * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
  */
@@ -78,8 +78,8 @@ function refuseTooMany(keyspace: Replication, present: Sharing): void {
 }
 
 /**
- * @throws CassioError CASSIO_REFUSED if a new datacenter is added without a replication factor. If
- * replicas are set by datacenter, its nodes would get no data. If not, quorums would span sites.
+ * @throws CassioError CASSIO_REFUSED if a new datacenter is added without a replication factor. With
+ * factors by datacenter, its nodes would stay empty. With one factor, quorums would cross to it.
  */
 export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: MembersRequest): void {
   const { factors = {}, add = [] } = requested
