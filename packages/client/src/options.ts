@@ -88,7 +88,7 @@ export interface ClientOptions {
   readonly backoffMinMs?: number | undefined
   /**
    * The longest pause between attempts to reconnect, in milliseconds. The pauses double from
-   * `backoffMinMs` up to this. At least `backoffMinMs`, at most 600,000; default 2,000.
+   * `backoffMinMs`, which must not exceed this option. 1 to 600,000; default 2,000.
    */
   readonly backoffMaxMs?: number | undefined
   /**

@@ -1,5 +1,6 @@
 /** A pending timer. `cancel` may be called twice, and does nothing once the timer has fired. */
 export interface Timer {
+  /** Prevents the call. */
   cancel(): void
   /** Lets the process exit while this timer is pending. Absent if timers never prevent that. */
   unref?(): void
