@@ -44,7 +44,9 @@ describe('bundles and bytecode of the cassio command', () => {
   })
 
   test("a node's bundle: has no code that only other commands need", () => {
-    const text = readFileSync(join(bin, '..', 'bundle', bundleFor(['node'])), 'latin1')
+    const bundle = readFileSync(join(bin, '..', 'bundle', bundleFor(['node'])), 'latin1')
+    // The bundler breaks long lines between any two tokens.
+    const text = bundle.replaceAll('\n', '')
     // The SDK, a verb, and the interpreter of Lua.
     const found = ['CassioError=class', 'CassioClient=class', 'delete-all', 'AGFzbQ'].filter(
       (part) => text.includes(part),
