@@ -1,4 +1,6 @@
 import { LINGERING_MAX } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
+import { CHANGE_MUTATIONS_MAX } from '../../../packages/server/src/services/tables/sweep/change-writer'
+import { STEP_PARTITIONS } from '../../../packages/server/src/services/tables/sweep/dead-tables'
 import type { History, OperationRecord } from '../history'
 import type { Violation } from '.'
 
@@ -8,6 +10,8 @@ import type { Violation } from '.'
  */
 const ATTEMPTS = 2
 const REQUESTS_SLACK = 8
+/** The sweep of tables makes requests without a call, within its own limits (seed 160410830008). */
+const SWEEP_REQUESTS_MAX = CHANGE_MUTATIONS_MAX + STEP_PARTITIONS
 /** Deadlines are looked at in steps, and clocks may run slow. */
 const DEADLINE_SLACK_MS = 250
 
@@ -20,7 +24,8 @@ const MEMORY_BYTES_MIN = 1.25 * 1024 * 1024
 /** What nodes hold stays within what they were told. That calls end in time is in `progress`. */
 export function checkBounds({ plan, peaks, records }: History): Violation[] {
   const violations: Violation[] = []
-  const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK
+  const sweepMax = plan.tables === undefined ? 0 : SWEEP_REQUESTS_MAX
+  const requestsMax = ATTEMPTS * callsAtOnce(records) + REQUESTS_SLACK + sweepMax
   for (const { node, inFlight, lingeringMutations, memoryBytes, hintBytes } of peaks) {
     const judge = (what: string, value: number, most: number) => {
       if (value <= most) return

@@ -15,6 +15,8 @@ import { mayJudge } from './sweep-schedule'
 const WAITING_CELLS = 2_048
 const WAITING_PASSES = 32
 const WAITING_MS = 1_000
+/** The most mutations in flight: one of each `Kind` for each pass that has waited. */
+export const CHANGE_MUTATIONS_MAX: number = 3 * WAITING_PASSES
 /** The most bytes in one mutation, unless it is a single cell; also the most that wait. */
 const MUTATION_BYTES = 512 * 1024
 /** Changes wait for the end of a comparison in steps of `POLL_MS`, at most `POLLS_MAX` times. */

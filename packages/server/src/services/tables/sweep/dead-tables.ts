@@ -18,7 +18,8 @@ import { MUTATION_MS, type SweepParts } from './sweep-parts'
 /** One step reads at most this many cells, bytes of keys, and partitions with live cells. */
 const STEP_CELLS = 2_048
 const STEP_BYTES = 512 * 1024
-const STEP_PARTITIONS = 64
+/** A step writes one mutation for each of its partitions, all at the same time. */
+export const STEP_PARTITIONS = 64
 /** A table is searched again after this time, for writes that were under way when it died. */
 const AGAIN_MS = 15_000
 /** Partitions whose tombstones were refused are tried again after this time. */
