@@ -16,6 +16,7 @@ import {
   loadClient,
   microsOfCell,
   parseRowKey,
+  recordOfBatch,
   stampAsRecent,
   writeContent,
 } from '@cassiopeia/cql'
@@ -140,6 +141,17 @@ describe('formats: CQL tables, version 1', () => {
     const bytes = Buffer.from('0200000000000001020000000000000003', 'hex')
     expect(decodeHeader(bytes)).toEqual({ timestamp: 258n, cells: [], replacedLowest: 3n })
     expect(encodeHeader(decodeHeader(bytes))).toEqual(bytes)
+  })
+
+  test('formats: the record of a batch across keyspaces: lies early in keyspace 0', async () => {
+    await withFixture(async ({ node }) => {
+      const all = await cellsOf(node)
+      const cells = [all[0]!, all.at(-1)!]
+      const record = recordOfBatch(Buffer.alloc(BATCH_ID_BYTES, 0xaa), cells)
+      const key = `ff0063617373696f706569612d6700000000ffffffff02${'aa'.repeat(15)}`
+      expect(cellKey(record, 0).toString('hex')).toBe(key)
+      expect(cellValue(record, 0)).toEqual(Buffer.concat([Buffer.of(1), ...cells]))
+    })
   })
 
   test('formats: rows of each type: have the same values and order', async () => {

@@ -257,3 +257,16 @@ test('schema: format 1: is read, and written in the same bytes', () => {
   expect(schema.keyspaces.get('d')!.replication[1]).toEqual(['dc1', '1'])
   expect(encodeSchema(decodeSchema(content))).toEqual(content)
 })
+
+/** The same for a table whose `gc_grace_seconds` was raised. */
+const FORMAT_1_RAISED =
+  'kgGRlc0BAcPDkZKhdZGSoWGjaW50kZmhdMQQAAAAAAAAAAAAAAAAAAAAAQGTlKFrAqNpbnQClKFjA6R0ZXh0BJSh' +
+  'cwSSpmZyb3plbpKkdXNlcqF1AZGSsGdjX2dyYWNlX3NlY29uZHOhNZGVoWmhY6Z2YWx1ZXOgkJGUoXijaW50wqEw' +
+  'wMtCejGFxQAAAA=='
+
+test('schema: format 1 with a raised grace period: keeps the time of the oldest batches', () => {
+  const content = Buffer.from(FORMAT_1_RAISED, 'base64')
+  const keyspaces = decodeSchema(content)
+  expect(keyspaces[0]!.tables).toMatchObject([{ name: 't', batchesFromMs: 1_800_000_000_000 }])
+  expect(encodeSchema(keyspaces)).toEqual(content)
+})
