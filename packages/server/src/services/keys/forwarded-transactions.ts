@@ -16,11 +16,14 @@ export interface AwayTransaction<Reply> {
  * keys' home if possible.
  *
  * A transaction's keys are read before it begins, so transactions could reach the home in any
- * order. Transactions with the same `line` therefore wait for each other here.
+ * order. Transactions with the same `line` therefore wait for each other here. They also wait for
+ * those of their line that run on this node, which a forwarded transaction would overtake.
  */
 export class ForwardedTransactions {
   /** Resolves when the last transaction of a line has ended. */
   private readonly ends = new WeakMap<object, Promise<unknown>>()
+  /** Resolves when all transactions of a line that were given to `noteDirect` have ended. */
+  private readonly directEnds = new WeakMap<object, Promise<unknown>>()
 
   /** @param onQueued Gets 1 when a transaction begins to wait for its line, and -1 afterwards. */
   constructor(
@@ -33,11 +36,23 @@ export class ForwardedTransactions {
     return line !== undefined && this.ends.has(line)
   }
 
+  /**
+   * Notes a transaction that has gone directly to this node's `TransactionCoordinator`. That keeps
+   * the order among such transactions, so they need not wait for each other here.
+   */
+  noteDirect(line: object, reply: Promise<unknown>): void {
+    const { directEnds } = this
+    const end: Promise<unknown> = Promise.allSettled([directEnds.get(line), reply]).then(() => {
+      if (directEnds.get(line) === end) directEnds.delete(line)
+    })
+    directEnds.set(line, end)
+  }
+
   run<Reply>(transaction: AwayTransaction<Reply>): Promise<Reply> {
     const { line, deadlineMs } = transaction
     if (line === undefined) return begin(transaction, deadlineMs)
     const givenMs = deadlineMs - this.time.nowMs
-    const earlier = this.ends.get(line)
+    const earlier = this.ends.get(line) ?? this.directEnds.get(line)
     if (earlier !== undefined) this.onQueued(1)
     const follow = () => {
       this.onQueued(-1)

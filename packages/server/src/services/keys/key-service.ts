@@ -631,7 +631,12 @@ export class KeyService {
         ),
       )
     const isAway = hasLeader || home.isAnyAway(place) || this.away.has(line)
-    return isAway ? this.away.run({ line, deadlineMs, forward, runHere }) : runHere(deadlineMs)
+    if (isAway || (line !== undefined && home.readsOutsideFirst({ ...options, keys }))) {
+      return this.away.run({ line, deadlineMs, forward, runHere })
+    }
+    const reply = runHere(deadlineMs)
+    if (line !== undefined) this.away.noteDirect(line, reply)
+    return reply
   }
 
   /** A text that changes whenever the key's value does. @throws CassioError. */

@@ -295,13 +295,19 @@ export class Home {
     return this.outside.hasAtomicChange(key, since, deadlineMs)
   }
 
+  /** Whether `run` reads replicas outside the home, under rule 1, before it begins its work. */
+  readsOutsideFirst(homeRequest: HomeRequest<never>): boolean {
+    const level = levelOf(homeRequest)
+    return reachesOutside(level) && homeRequest.keys.some((key) => this.reachesOutside(key, level))
+  }
+
   /** Runs `work`, whose rounds this node coordinates. @throws its errors; CassioError. */
   run<Result>(homeRequest: HomeRequest<Result>, work: () => Promise<Result>): Promise<Result> {
     const { keys, changedBy, deadlineMs } = homeRequest
     const level = levelOf(homeRequest)
     if (!reachesOutside(level)) return work()
     const isOutside = (key: Buffer) => this.reachesOutside(key, level)
-    if (keys.some(isOutside)) {
+    if (this.readsOutsideFirst(homeRequest)) {
       return this.runFromOutside(homeRequest, (carried) =>
         this.carryOut(carried, homeRequest, work),
       )

@@ -94,3 +94,22 @@ test('wide home: a commit takes longer than a second: its locks are not cancelle
     { ...WIDE, seed: 1, latencyMs: 250 },
   )
 })
+
+test('wide home: a pipeline of scripts that run here and elsewhere: keeps its order', async () => {
+  await withScene(async (scene, cluster) => {
+    const undeclared = "return redis.call('RPUSH', 'log', ARGV[1])"
+    const declared = "redis.call('INCR', KEYS[1]) return redis.call('RPUSH', 'log', ARGV[1])"
+    for (const name of NAMES) {
+      const client = await scene.dial(name)
+      await cluster.run(client.ask('DEL', 'log'))
+      // The keys have different leaders. A script without keys runs on the client's node.
+      const lengths = [1, 2, 3, 4, 5, 6, 7, 8]
+      const asked = lengths.map((n) =>
+        n % 4 === 1
+          ? client.ask('EVAL', undeclared, 0, n)
+          : client.ask('EVAL', declared, 1, `key-${n}`, n),
+      )
+      expect(await cluster.run(Promise.all(asked), 120_000)).toEqual(lengths)
+    }
+  }, WIDE)
+})
