@@ -1,5 +1,6 @@
 import type { SimulatedCluster } from '../../../src'
 import { SerialService } from '../../../src/replication/paxos/serial-service'
+import { KeyService } from '../../../src/services/keys/key-service'
 import { withCluster } from '../../node/support'
 import { encodeRequest, RespClient } from './resp-client'
 
@@ -55,6 +56,27 @@ describe('resp: waiting', () => {
       await cluster.run(source.ask('RPUSH', 'q', 'job'))
       cluster.heal()
       expect(await cluster.run(worker.ask('BLPOP', 'q', 0.001))).toEqual(['q', 'job'])
+    })
+  })
+
+  test.each([
+    ['BLPOP high low 0', 'RPUSH KEY job'],
+    ['BLMPOP 0 2 high low LEFT', 'RPUSH KEY job'],
+    ['BZPOPMIN high low 0', 'ZADD KEY 1 job'],
+  ])('resp: %s: both keys fill between its reads: takes from the first', async (wait, add) => {
+    await withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
+      const [worker, source] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 1)]
+      const { readInPlace } = KeyService.prototype
+      const reads = jest.spyOn(KeyService.prototype, 'readInPlace')
+      reads.mockImplementation(async function (this: KeyService, ...args) {
+        if (String(args[0]) === 'low') {
+          reads.mockRestore()
+          for (const key of ['high', 'low']) await source.ask(...add.replace('KEY', key).split(' '))
+        }
+        return readInPlace.apply(this, args)
+      })
+      const ask = async () => ((await cluster.run(worker.ask(...wait.split(' ')))) as string[])[0]
+      expect([await ask(), await ask()]).toEqual(['high', 'low'])
     })
   })
 

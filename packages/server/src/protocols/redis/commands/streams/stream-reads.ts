@@ -48,7 +48,7 @@ import {
   type RespVersion,
 } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
-import { seemsToHold, waitUntil } from '../blocking/blocking'
+import { seemsToHold, waitUntil } from '../blocking/wait-until'
 import { changingStream, streamOf } from './stream-operations'
 
 const BLOCK = optional(argument('milliseconds', 'integer', 'BLOCK'))
