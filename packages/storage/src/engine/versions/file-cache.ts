@@ -15,6 +15,8 @@ export class FileCache extends ForwardingDisk {
   private count = 0
   /** The files that have a descriptor and are not being read, least recently used first. */
   private readonly idle = new Set<CachedFile>()
+  /** The descriptors whose `close` has not returned yet. */
+  private readonly closing = new Set<Promise<void>>()
   private readonly reopening = new ConcurrencyLimit(REOPENING_MAX)
 
   /** @param openMax The descriptor limit. Running reads may exceed it by up to `REOPENING_MAX`. */
@@ -65,7 +67,18 @@ export class FileCache extends ForwardingDisk {
     this.idle.delete(file)
     this.count -= 1
     // The file was only read, so a failure to close it does not matter.
-    await descriptor.close().catch(() => {})
+    const closed = descriptor.close().catch(() => {})
+    this.closing.add(closed)
+    await closed
+    this.closing.delete(closed)
+  }
+
+  /**
+   * Waits until the released descriptors are closed. Until then Windows keeps the name of a removed
+   * file, and a store that opens the directory cannot remove it.
+   */
+  async settled(): Promise<void> {
+    await Promise.all(this.closing)
   }
 
   private adopt(path: string, descriptor: DiskFile): CachedFile {

@@ -1,11 +1,4 @@
-import {
-  type Disk,
-  forEachLimited,
-  isDiskFull,
-  type Logger,
-  messageOf,
-  systemCode,
-} from '@cassiopeia/env'
+import { forEachLimited, isDiskFull, type Logger, messageOf, systemCode } from '@cassiopeia/env'
 import { featureLevelOf } from '@cassiopeia/protocol'
 import { bottomOf, plainBytesOf, type SizedRun, weightOf } from '../../compaction/sizes'
 import { tableName, tableNumberOf, valueFileNumberOf } from '../../file-names'
@@ -23,6 +16,7 @@ import { segmentOf, type ValueFileId } from '../../values/value-file-id'
 import type { JobOutcome } from '../compact/install'
 import type { Backlog } from '../write/throttle'
 import { DamageMap } from './damage-map'
+import type { FileCache } from './file-cache'
 import { ValueFiles } from './value-files'
 import { Version } from './version'
 
@@ -30,7 +24,7 @@ export interface TableSetParts {
   readonly directory: string
   /** The commit log's directory. Segments stay there while tables refer to values in them. */
   readonly logDirectory: string
-  readonly disk: Disk
+  readonly disk: FileCache
   readonly logger: Logger
   readonly manifest: Manifest
   readonly cache: BlockCache
@@ -305,6 +299,7 @@ export class TableSet {
     for (const { table } of this.opened.values()) table.release()
     this.opened.clear()
     await this.values.close()
+    await this.parts.disk.settled()
   }
 
   private async perform(

@@ -1,4 +1,4 @@
-import type { Disk, DiskFile } from '@cassiopeia/env'
+import { type Disk, type DiskFile, sleep } from '@cassiopeia/env'
 import { FileCache, REOPENING_MAX } from '../../../src/engine/versions/file-cache'
 import { MemoryDisk } from '../../memory-disk'
 import { makeCell, openClient, recordingDisk, simulate } from '../../support'
@@ -81,6 +81,24 @@ describe('file cache', () => {
       expect(found.every((cell, i) => cell?.equals(cells[i]!))).toBe(true)
       expect(counts.open).toBe(3)
       await reader.store.close()
+      expect(counts.open).toBe(0)
+    })
+  })
+
+  test('file cache: descriptors close slowly: the store is closed only after them', async () => {
+    const { sim, node } = simulate(1)
+    await sim.run(async () => {
+      const { disk, counts } = counting(node.ports.disk)
+      const open: Disk['open'] = async (path, mode) => {
+        const file = await disk.open(path, mode)
+        const close = () => sleep(node.ports.timers, 1_000).then(() => file.close())
+        return mode === 'read' ? { ...file, close } : file
+      }
+      const client = await openClient({ ...node.ports, disk: { ...disk, open } })
+      await client.write(makeCell({ key: 'key', ms: 1, value: 'value' }))
+      await client.store.flush()
+      expect(counts.open).toBe(1)
+      await client.store.close()
       expect(counts.open).toBe(0)
     })
   })
