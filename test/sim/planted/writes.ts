@@ -14,6 +14,7 @@ import {
   WriteCore,
   WriteStep,
 } from '../../../packages/server/src/replication/coordinator/write-core'
+import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
 import { withOneLess } from './quorums'
 
@@ -131,6 +132,20 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     name: 'a repeated write may be stamped below its first attempt',
     suites: ['test/sim/scenarios/ghost-attempt'],
     plant: () => replace(ConnectionPool, 'stampFloor', () => () => 1),
+  },
+  {
+    rig: 'tests',
+    name: 'a repeated write takes a ballot that was promised before its first attempt',
+    suites: ['test/sim/scenarios/ghost-attempt'],
+    plant: () =>
+      replace(
+        SerialService,
+        'run',
+        (run) =>
+          function (this: SerialService, key, operation, deadlineMs, options) {
+            return run.call(this, key, operation, deadlineMs, { ...options, after: undefined })
+          },
+      ),
   },
   {
     // It shows only if the receiver's own write fails, while one that it has forwarded succeeds.

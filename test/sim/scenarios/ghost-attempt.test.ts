@@ -1,5 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { startCluster } from '@cassiopeia/server'
+import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
 
 /** How far the first coordinator's clock is ahead; more than an attempt of a write lasts. */
 const AHEAD_MS = 4_000
@@ -44,6 +45,38 @@ test('scenario: the first attempt of a repeated write does not beat what was wri
   for (let i = 0; i < 10; i += 1) values.push(await cluster.run(client.get('key')))
   expect(new Set(values)).toEqual(new Set(['two']))
   expect(await cluster.run(client.get('key', { consistency: 'ALL' }))).toBe('two')
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
+/** The second coordinator has changed the key often, so it has a ballot that is promised already. */
+test('scenario: a repeated write of a busy key: its stamp is above that of its first attempt', async () => {
+  const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'ghost-attempt' })
+  const { simulation } = cluster
+  const ports = cluster.clientPorts()
+  const client = new CassioClient({ contactPoints: cluster.contactPoints, ports })
+  await cluster.run(client.connect())
+  await cluster.advance(3_000)
+  for (const other of [1, 2]) simulation.resetConnections('client', `node-${other}`)
+  for (const other of [1, 2]) simulation.cut('client', `node-${other}`)
+  const redis = await RespClient.dial(cluster, 1)
+  for (let i = 0; i < 10; i += 1) await cluster.run(redis.ask('INCR', 'key'))
+  await cluster.advance(20)
+
+  for (const other of [1, 2]) simulation.cut('node-0', `node-${other}`)
+  const written = client.set('key', 'one', { timeoutMs: 20_000 })
+  await cluster.advance(40)
+  expect(cluster.node(0).counters.writes).toBe(1)
+  cluster.pause(0)
+  simulation.heal('client', 'node-1')
+  const { stamp } = await cluster.run(written)
+  expect(cluster.node(1).counters.serialWrites).toBe(1)
+  cluster.resume(0)
+  simulation.heal()
+  await cluster.advance(15_000)
+
+  const found = await cluster.run(client.getEntry('key', { consistency: 'ALL' }))
+  expect(found).toMatchObject({ value: 'one', stamp })
   await cluster.run(client.disconnect())
   await cluster.close()
 })

@@ -9,6 +9,7 @@ import {
   cellKind,
   cellValue,
   isTombstone,
+  momentOf,
   NEVER,
   precedenceOf,
   type SerialAnswer,
@@ -92,7 +93,10 @@ export function writeAsSerial(
   // even if the key no longer remembers whether an attempt took effect. That is harmless, because
   // competing plain writes may take effect twice anyway.
   const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
-  const options = { ...named, isRepeat: true, isPlain: true }
+  // The cell's stamp is at least that of any earlier attempt. A ballot that was promised in advance
+  // may be lower. An attempt that a minority holds would then undo the round's other operations.
+  const after = momentOf(stampText(cell, CELL_STAMP_AT))
+  const options = { ...named, isRepeat: true, isPlain: true, after }
   const key = Buffer.from(cellKey(cell, 0))
   requester.spanOf?.(token)?.carry(key)
   const write = async () => {

@@ -12,6 +12,7 @@ import {
   type KeyLock,
   keyHash,
   keyspaceIdOfKey,
+  type Moment,
   momentOf,
   STAMP_BYTES,
   type StampText,
@@ -71,6 +72,7 @@ export interface OperationOptions {
   /** `Task` explains this option and the following ones. */
   readonly mayRepeat?: boolean
   readonly isPlain?: boolean
+  readonly after?: Moment | undefined
   readonly ifForgotten?: unknown
   readonly seesLocks?: boolean
   readonly transaction?: StampText
@@ -329,6 +331,7 @@ export class SerialService {
       transaction: options.transaction,
       comesBack: options.comesBack,
       isPlain: options.isPlain,
+      after: options.after,
       run: operation,
     }
     return this.coordinator.run(key, partition, task, deadlineMs)

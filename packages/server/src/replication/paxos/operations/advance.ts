@@ -127,6 +127,8 @@ export interface Task {
    * built on one of them, the write must not run again.
    */
   readonly isPlain?: boolean | undefined
+  /** If set, the operation waits for a round whose ballot is later than this moment. */
+  readonly after?: Moment | undefined
   /**
    * The result of each attempt, by the moment of that attempt's ballot. Undefined if the task has
    * only one attempt.

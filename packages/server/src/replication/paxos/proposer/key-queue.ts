@@ -92,7 +92,7 @@ export class KeyQueue {
    * operation's name (its token) contains a time too, and the operation must not take effect before
    * that time. A retry relies on this to tell whether the key's record of recent operations may
    * have dropped the operation. So operations whose name is later than `moment` wait for a later
-   * ballot.
+   * ballot. So do those whose `after` is not before `moment`.
    *
    * A ballot that was promised in advance is older than the operations that arrive afterwards, so
    * these could never use it. If this node has chosen such an operation's name, it therefore
@@ -106,7 +106,8 @@ export class KeyQueue {
     const taken: Job[] = []
     this.jobs = this.jobs.filter((job) => {
       if (job.isOver || taken.length === count) return true
-      const { tokens, mayRepeat, isNamedHere } = job.task
+      const { tokens, mayRepeat, isNamedHere, after } = job.task
+      if (after !== undefined && moment <= after) return true
       const token = tokens[0]!
       const isNamedBefore = mayRepeat || momentOf(token) <= moment
       if (isNamedHere === true && !mayBeDone(job)) {

@@ -132,6 +132,7 @@ export class Work implements RoundWork {
         transaction: task.transaction,
         comesBack: task.comesBack,
         isPlain: task.isPlain,
+        after: task.after,
         run,
       }
       return copy
