@@ -60,8 +60,11 @@ test.each(byTier(['5c8dd95', 'f8d857f6'], RELEASES))(
     let changes = 0
     while (!mirror.isReady) await redis.hset('huge', 0, `${++changes}`.padEnd(500_000))
     await expect(client.get('huge')).rejects.toThrow()
-    // This is the mirror's read, which the loop above does not cause every time.
-    expect(await client.getEntry('huge', { valueEncoding: 'stored' })).toHaveProperty('stamp')
+    // This is the read of mirrors before 0.4.0, which the loop above does not cause every time.
+    // Later SDKs know large collections, and refuse it themselves.
+    const stored = client.getEntry('huge', { valueEncoding: 'stored' })
+    if (release === 'cd335eaf') await expect(stored).rejects.toMatchObject(tooLarge)
+    else expect(await stored).toHaveProperty('stamp')
     await redis.hset('medium', 'last', 'change')
     await until('the mirror has the change', () => 'last' in mirror.get('medium')!)
     expect(mirror.getEntry('huge')).toMatchObject({ value: undefined, error: expect.anything() })
