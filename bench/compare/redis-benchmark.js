@@ -27,12 +27,12 @@ async function repeatCommand({ address, words, depth, keys, operations, cpus }) 
     ...pinned(cpus, 'redis-benchmark', [...args, '--precision', '3', ...words]),
     { maxBuffer: 64 * 2 ** 20 },
   )
-  return { operations, ...figuresOf(stdout) }
+  return { operations, ...figuresOf(stdout, operations) }
 }
 
 /** From its long form: the short one, --csv, lacks p99.9. */
-function figuresOf(output) {
-  const rate = /throughput summary: ([\d.]+) requests per second/.exec(output)?.[1]
+function figuresOf(output, operations) {
+  const rate = /throughput summary: ([\d.]+|inf) requests per second/.exec(output)?.[1]
   const summary = /avg +min +p50 +p95 +p99 +max\n +(.+)/.exec(output)?.[1]
   if (rate === undefined || summary === undefined) {
     throw new Error(`redis-benchmark says: ${output.slice(-500)}`)
@@ -41,7 +41,8 @@ function figuresOf(output) {
   // The steps of its distribution are finer towards the end: here 99.902 %.
   const steps = output.matchAll(/^([\d.]+)% <= ([\d.]+) milliseconds/gm)
   const [, , p999] = [...steps].find(([, percentile]) => Number(percentile) >= 99.9)
-  return { rate: Number(rate), p50, p99, p999: Number(p999) }
+  // It counts whole milliseconds, so a run of less than one has an infinite rate.
+  return { rate: rate === 'inf' ? operations * 1_000 : Number(rate), p50, p99, p999: Number(p999) }
 }
 
 async function unavailable() {
