@@ -2,6 +2,7 @@
 import { explain } from '../../linearizable/explain'
 import type { Model, Timed } from '../../linearizable/model'
 import { findOrder } from '../../linearizable/search'
+import { byTier } from '../../tiers'
 import { commandsScript, inMulti } from '../protocols/redis-calls'
 import type { Answer, Command } from '../protocols/redis-client'
 import { OWN_ERRORS, RedisModel, type Result, type Words } from './redis-model'
@@ -24,8 +25,11 @@ export interface Made extends Call, Timed {
   readonly result?: Result
 }
 
-/** A search that needs more steps is undecided, and fails. */
-const STEPS_MAX = 200_000
+/**
+ * A search that needs more steps is undecided, and fails. A few valid histories in a thousand need
+ * more than the gate's: that of seed 967244285 has an order, which takes 441,796 steps to find.
+ */
+const STEPS_MAX = byTier(200_000, 5_000_000)
 
 /** Returns the requests of a call. The last answer is that of the call. */
 export function requestsOf({ form, commands, declared }: Call): readonly Command[] {
