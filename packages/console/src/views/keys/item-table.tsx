@@ -23,10 +23,11 @@ export function ItemTable({ type, items, mayWrite, onOpen, onRemove }: ItemTable
       columns={[words.name, words.value, untitled('Actions')]}
     >
       <tbody>
-        {items.map((item, row) => {
+        {items.map((item) => {
           const { text } = previewOf(item.name, 40)
           return (
-            <tr key={row}>
+            // By name, so that a focused button stays with its item when rows are added above it.
+            <tr key={JSON.stringify(item.name)}>
               <th scope="row">
                 <span class="preview">
                   <WordText word={item.name} />
