@@ -148,6 +148,12 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
+    rig: 'tests',
+    name: 'a read that finds nothing does not ask the next replicas',
+    suites: ['packages/server/test/replication/coordinator/confirm-next'],
+    plant: () => replace(Coordination, 'confirmNext', () => (_read, onConfirmed) => onConfirmed()),
+  },
+  {
     // It shows only if the receiver's own write fails, while one that it has forwarded succeeds.
     rig: 'tests',
     name: 'a forwarded answer counts for the node that forwarded it',

@@ -148,7 +148,8 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
   const { clock, timers, random, logger, buggify, tuning } = ports
   const { repeatedLines, tracing } = transport
   const inner = { clock, timers, random, logger, repeatedLines, time, buggify, tuning, tracing }
-  const coordinator = new Coordinator(store, local, stamper, counters, settings, inner)
+  const withCalls = { ...inner, calls }
+  const coordinator = new Coordinator(store, local, stamper, counters, settings, withCalls)
   coordinator.setHints(parts.hints)
   if (parts.tracing !== undefined) parts.tracing.coordination = coordinator.shared
   time.hybridMs = () => stamper.hybridMs

@@ -45,10 +45,14 @@ import {
   PartitionOperation,
   type Requester,
   WriteOperation,
+  type ReadOperation,
+  type SliceOperation,
 } from './operation'
 import { OperationTable } from './operation-table'
 import type { SerialWrites } from './plain-operations'
 import { TimedRequester } from './timed-requester'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import { confirmNext } from './confirm-next'
 import { TombstonePiles } from './tombstone-piles'
 
 export interface CoordinationOptions {
@@ -70,6 +74,7 @@ export interface CoordinationPorts {
   readonly repeatedLines: RepeatedLines
   readonly time: LoopTime
   readonly tracing?: Tracing | undefined
+  readonly calls: Pick<PeerCalls, 'call'>
 }
 
 /** The tick of the `DeadlineWheel`. Deadlines, and hedged requests, may be this much late. */
@@ -88,8 +93,6 @@ export class Coordination {
   readonly hotKeys: HotKeys
   /** Set once the cluster map is known. */
   view: ClusterView | undefined
-  /** Called when another node knows a newer cluster map. */
-  onOutdated: (view: ClusterView) => void = () => {}
   /** Where writes are kept for replicas that missed them. */
   hints: Pick<Hints, 'keep'> | undefined
   /** Finishes plain reads and writes that have run into an atomic operation on their key. */
@@ -269,10 +272,33 @@ export class Coordination {
     return quorum.joint.isMet(view.liveAmong(members))
   }
 
-  /** Requests the newer cluster map, after a replica has reported that ours is outdated. */
-  awaitMap(operation: Operation): void {
+  /** Counts a request that waits for a newer map. `Coordinator.setView` starts it again. */
+  awaitMap(): void {
     this.counters.outdatedRequests += 1
-    this.onOutdated(operation.view)
+  }
+
+  /**
+   * Runs `confirmNext` for a read that has found nothing. Calls neither function if the read has
+   * ended or begun again meanwhile, or if its time is up, since `onDue` then ends it.
+   */
+  confirmNext(
+    read: ReadOperation | SliceOperation,
+    onConfirmed: () => void,
+    onUnconfirmed: () => void,
+  ): void {
+    const { view, level, row, partition, core, deadlineMs, serial, sequence } = read
+    const { calls, time } = this.ports
+    const isSame = () => read.serial === serial && read.sequence === sequence
+    const reads = [{ partition, row, seats: seatsAmong(row, core.voted) }]
+    this.watch(read, deadlineMs)
+    confirmNext(view, level, reads, calls, deadlineMs - time.nowMs).then(
+      () => isSame() && onConfirmed(),
+      ({ code }: CassioError) => {
+        if (!isSame() || time.refresh() >= deadlineMs) return
+        core.isOutdated ||= code === 'CASSIO_STALE_MAP'
+        onUnconfirmed()
+      },
+    )
   }
 
   /** Counts an operation as in flight, until `end`. */

@@ -196,7 +196,7 @@ export class MutationCoordinator {
     } else if (core.isReached) this.acknowledge(write)
     else if ((core.busy !== 0 && this.busy.awaits(write)) || core.mayReach) return
     // The mutation starts again when the newer map arrives.
-    else if (core.isOutdated && !this.isRetired(write)) this.shared.awaitMap(write)
+    else if (core.isOutdated && !this.isRetired(write)) this.shared.awaitMap()
     else this.giveUp(write, 'CASSIO_FAILED')
   }
 

@@ -26,6 +26,7 @@ import { quorumOf } from '../../cluster/topology/cluster-view'
 import { isWeak, mayPassLocks, remoteReplicasOf } from '../../cluster/topology/row-levels'
 import { readOrShed } from '../replica/read-or-shed'
 import { sendRead } from '../replica/replica-channel'
+import { needsNext } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import { BACKGROUND, type ReadOperation, type Requester, ticketOf } from './operation'
 import { readAsSerial } from './plain-operations'
@@ -383,7 +384,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
   }
 
   private answer(read: ReadOperation): void {
-    const { core, requester, token, deadlineMs, level, row, startedMs, distanceMs } = read
+    const { core, requester } = read
     invariant(
       read.quorum.present.isMet(core.voted) || core.isRepairing,
       'an answer has the votes of its level',
@@ -394,6 +395,16 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       this.perform(read, core.resolve())
       return
     }
+    if (core.winner < 0 && needsNext(read.row, read.level, core.voted)) {
+      core.beginConfirming()
+      const onUnconfirmed = () => this.giveUp(read, 'CASSIO_UNAVAILABLE')
+      this.shared.confirmNext(read, () => this.finish(read), onUnconfirmed)
+    } else this.finish(read)
+  }
+
+  private finish(read: ReadOperation): void {
+    const { core, requester, token, deadlineMs, level, row, startedMs, distanceMs } = read
+    const cell = core.winningCell
     const at = cell === undefined ? 0 : core.winningCellAt
     this.shared.judge(read, Outcome.ok)
     this.end(read)
@@ -447,7 +458,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     const { core, view, members, required } = read
     if (core.isOutdated && code === 'CASSIO_UNAVAILABLE') {
       // The read starts again when the newer map arrives.
-      this.shared.awaitMap(read)
+      this.shared.awaitMap()
       this.shared.watch(read, read.deadlineMs)
       return
     }

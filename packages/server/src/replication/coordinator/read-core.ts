@@ -28,7 +28,8 @@ import {
  *
  * While a partition moves, it has two sets of replicas: the present ones, and the next ones, which
  * will hold it after the move. Only the present replicas vote, but enough of the next replicas for
- * the level must also hold the returned cell (`ReplicaQuorum`).
+ * the level must also hold the returned cell (`ReplicaQuorum`). If there is no cell, they must
+ * confirm that the move has not ended (`confirm-next.ts`).
  *
  * Rejected: to answer first and repair afterwards. Until the repair is done, another read could
  * return the older value.
@@ -62,7 +63,7 @@ const State = Object.freeze({
   lost: 5,
   holds: 6,
 })
-const Phase = Object.freeze({ vote: 0, fetch: 1, repair: 2 })
+const Phase = Object.freeze({ vote: 0, fetch: 1, repair: 2, confirm: 3 })
 
 /** Does no I/O. Instances are pooled, and keep results in fields to avoid allocations. */
 export class ReadCore {
@@ -122,6 +123,12 @@ export class ReadCore {
     this.begin(this.replicas, this.quorum)
     this.excluded = excluded
     for (let i = 0; i < this.replicas; i += 1) if (isIn(excluded, i)) this.state[i] = State.silent
+  }
+
+  /** Ends the vote, which has found no cell. Later answers are ignored. */
+  beginConfirming(): void {
+    invariant(this.winner < 0, 'a cell is confirmed by its repair')
+    this.enter(Phase.confirm)
   }
 
   release(): void {

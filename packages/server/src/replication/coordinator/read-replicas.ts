@@ -150,10 +150,8 @@ export function holdsReplica({ core, members, view, quorum }: VotingOperation): 
 
 /** Whether this node's own vote is enough for a read. */
 export function isLocalRead(view: ClusterView, row: Row, level: ConsistencyCode): boolean {
-  // A node that is giving the partition away is not enough: the new quorum must agree.
-  if (row.readReplicas[0] !== view.ownIndex) return false
-  const { present, leaving } = quorumOf(row, level)
-  return (leaving & OWN_REPLICA) === 0 && present.isMet(OWN_REPLICA)
+  // In a move's joint stage, the vote must also be enough for the next replicas.
+  return row.readReplicas[0] === view.ownIndex && quorumOf(row, level).joint.isMet(OWN_REPLICA)
 }
 
 export function slowestAsked(read: VotingOperation): number {

@@ -40,6 +40,7 @@ import {
   seatsAmong,
 } from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
+import { type AnsweredPartition, confirmNext, needsNext } from './confirm-next'
 import {
   findHiddenWrites,
   findProposals,
@@ -269,7 +270,7 @@ export class Scanner {
     const failed = new Map<number, unknown>()
     let asked = scan
     for (;;) {
-      const assignments = assign(view, scan, question, failed)
+      const { assignments, moving } = assign(view, scan, question, failed)
       const requests = [...assignments].flatMap(([member, partitions]) => {
         const request = requestOf(view, asked, question, partitions)
         return forEachPrefix(request, scan.prefixes).map((each) => ({ member, request: each }))
@@ -288,6 +289,10 @@ export class Scanner {
       if (asked.keysOnly && this.needsRecords(view, scan, pages)) {
         asked = { ...scan, keysOnly: false }
         continue
+      }
+      if (moving.length > 0) {
+        const timeoutMs = deadlineMs - this.ports.nowMs()
+        await confirmNext(view, ConsistencyLevel[scan.level], moving, this.calls, timeoutMs)
       }
       const { frontier, decided } = await this.decide(view, asked, pages, deadlineMs)
       const limits = { cells: scan.limit, bytes: this.pageBytes }
@@ -438,7 +443,7 @@ function requestOf(
 
 /**
  * Chooses which members to ask for which partitions. Each partition gets as many live replicas as
- * the level requires.
+ * the level requires. `moving` has the partitions for which their answers are not enough.
  * @param failed Members that have failed to answer, and why.
  * @throws if too few others are left.
  */
@@ -447,8 +452,9 @@ function assign(
   scan: Scan,
   { from, to }: Question,
   failed: ReadonlyMap<number, unknown>,
-): Map<number, number[]> {
+): { assignments: Map<number, number[]>; moving: AnsweredPartition[] } {
   const assignments = new Map<number, number[]>()
+  const moving: AnsweredPartition[] = []
   // Partitions with the same row of the cluster map have the same replicas: choose only once.
   const chosen = new Map<Row, readonly number[][]>()
   // In the order of keys, the cursor's partition is always 0, so `scan.first` applies.
@@ -460,16 +466,20 @@ function assign(
       const isUsable = (member: number) => view.isLive(member) && !failed.has(member)
       const live = replicaBits(row.readReplicas, isUsable)
       if (!present.isMet(live)) throw refusal(view, partition, present, live, failed)
-      lists = chooseNearest(view, row, present, live).map((member) => {
+      const members = chooseNearest(view, row, present, live)
+      lists = members.map((member) => {
         const partitions = assignments.get(member) ?? []
         assignments.set(member, partitions)
         return partitions
       })
-      chosen.set(row, lists)
+      const answered = replicaBits(row.readReplicas, (member) => members.includes(member))
+      const isInDoubt = needsNext(row, ConsistencyLevel[scan.level], answered)
+      if (isInDoubt) moving.push({ partition, row, seats: members })
+      else chosen.set(row, lists)
     }
     for (const partitions of lists) partitions.push(partition)
   }
-  return assignments
+  return { assignments, moving }
 }
 
 function isLoss(error: unknown): boolean {

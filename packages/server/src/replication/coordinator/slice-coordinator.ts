@@ -17,6 +17,7 @@ import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
+import { needsNext } from './confirm-next'
 import { isIn } from './read-core'
 import {
   chooseRemote,
@@ -103,6 +104,7 @@ export class SliceCoordinator {
     }
     shared.watch(read, read.deadlineMs)
     const { core, quorum } = read
+    if (core.isConfirming) return
     const ask = (wanted: number) =>
       this.askOneMore(read, wanted, core.voted !== 0 && core.takesHash)
     const hasAsked =
@@ -154,6 +156,7 @@ export class SliceCoordinator {
 
   private proceed(read: SliceOperation): void {
     const { core, quorum } = read
+    if (core.isConfirming) return
     if (core.answer !== undefined) this.writeBack(read)
     else if (quorum.present.isMet(core.voted)) this.merge(read)
     else this.collectVotes(read)
@@ -239,7 +242,7 @@ export class SliceCoordinator {
 
   /** Answers if enough replicas hold the merged cells, or else repairs more replicas. */
   private writeBack(read: SliceOperation): void {
-    const { core, quorum, resolve } = read
+    const { core, quorum } = read
     while (!core.isSettled) {
       if (quorum.joint.isMet(core.holding | core.pending)) return
       if (this.repairOneMore(read, core.holding | core.pending)) continue
@@ -248,6 +251,15 @@ export class SliceCoordinator {
       else this.startWithout(read, excluded)
       return
     }
+    if (needsNext(read.row, read.level, core.voted | core.holding)) {
+      core.isConfirming = true
+      const onUnconfirmed = () => this.giveUp(read, 'CASSIO_UNAVAILABLE')
+      this.shared.confirmNext(read, () => this.finish(read), onUnconfirmed)
+    } else this.finish(read)
+  }
+
+  private finish(read: SliceOperation): void {
+    const { core, resolve } = read
     const { tombstones, ports } = this.shared
     tombstones.note(read.partition, tombstonesIn(core.answer!), ports.time.nowMs)
     this.shared.end(read)
@@ -297,7 +309,7 @@ export class SliceCoordinator {
     if (core.isOutdated && !isLate && !this.isRetired(read)) {
       // The slice starts again when the newer map arrives.
       shared.watch(read, read.deadlineMs)
-      shared.awaitMap(read)
+      shared.awaitMap()
     } else if (core.isOverloaded && !isLate) {
       shared.counters.overloads += 1
       const message = 'the replicas of the key get more reads than they can serve'

@@ -24,7 +24,8 @@ import { mergeAnswers, plainCellsOf } from './slice-merge'
  *
  * Hence, after a cell was read at QUORUM, no later read at QUORUM returns an older one. While the
  * partition moves, only its present replicas vote. But enough of its next replicas (those after the
- * move) for the level must also hold the cells (`ReplicaQuorum`).
+ * move) for the level must also hold the cells (`ReplicaQuorum`). If there are none, they must
+ * confirm that the move has not ended (`confirm-next.ts`).
  *
  * Sets of replicas are bit masks. The class does no I/O.
  */
@@ -45,6 +46,8 @@ export class SliceCore {
   isExpired = false
   /** A replica has refused a write-back: see `isLastingRefusal`. */
   isRepairRefused = false
+  /** Whether the answer only waits for `confirmNext`. */
+  isConfirming = false
   /** The merged cells, from step 2 on. */
   answer: SliceAnswer | undefined
   private tried = 0

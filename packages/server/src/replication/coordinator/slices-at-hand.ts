@@ -1,11 +1,10 @@
 import { type ConsistencyCode, cellSize, copyOf, isTombstone } from '@cassiopeia/protocol'
 import type { RangePage, RangeSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
-import { quorumOf } from '../../cluster/topology/cluster-view'
 import type { SlicePage, SliceRange } from '../replica/slice'
 import { sliceLimitsOf } from '../replica/slice-reader'
 import type { Coordination } from './coordination'
-import { isLocalRead, OWN_REPLICA } from './read-replicas'
+import { isLocalRead } from './read-replicas'
 
 /** Never changed. Most reads have one page, and a first `push` would allocate space for 17. */
 const NO_PAGES: SlicePage[] = []
@@ -36,8 +35,7 @@ export class SlicesAtHand implements RangeSink {
   covers(partition: number, level: ConsistencyCode): boolean {
     const { view } = this.shared
     if (!this.isOn || view === undefined) return false
-    const row = view.rowOf(partition)
-    return isLocalRead(view, row, level) && quorumOf(row, level).joint.isMet(OWN_REPLICA)
+    return isLocalRead(view, view.rowOf(partition), level)
   }
 
   /** @returns the pages of a `SliceAnswer`; undefined if the slice must be coordinated. */

@@ -485,7 +485,7 @@ export class WriteCoordinator implements WriteSink {
 
   private fail(write: WriteOperation): void {
     // The write starts again when the newer map arrives.
-    if (write.core.isOutdated) this.shared.awaitMap(write)
+    if (write.core.isOutdated) this.shared.awaitMap()
     else this.giveUp(write, 'CASSIO_FAILED')
   }
 

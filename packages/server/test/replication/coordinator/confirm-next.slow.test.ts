@@ -1,0 +1,114 @@
+import { partitionOfKey } from '@cassiopeia/placement'
+import type { CassioError, ClusterMap } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { Membership } from '../../../src/cluster/topology/membership'
+import { Scanner } from '../../../src/replication/coordinator/scanner'
+import { withCluster } from '../../node/support'
+import { partsOf } from '../transactions/internals'
+import { PartitionCells } from './partition-cells'
+import { Door, keysOf } from './two-sites'
+
+const PARTITION_BITS = 10
+const LEAVER = 3
+
+interface Move {
+  readonly cluster: SimulatedCluster
+  readonly key: string
+  readonly cells: PartitionCells
+  /** A present replica that stays. It and the leaving one have missed the end of the move. */
+  readonly behind: number
+  /** The next replicas that know of the end: the other one that stays, and the newcomer. */
+  readonly ahead: readonly [number, number]
+  /** Gives `behind` the newest map. */
+  catchUp(): void
+}
+
+afterEach(() => jest.restoreAllMocks())
+
+/**
+ * Drains one of four nodes, until one partition's move has ended.
+ * @param isMissedByAll If set, no node learns of the end.
+ */
+function withMove(isMissedByAll: boolean, body: (move: Move) => Promise<void>): Promise<unknown> {
+  const node = { partitionBits: PARTITION_BITS, hintBytesMax: 0 }
+  return withCluster({ nodes: 4, seed: 1, node }, async (cluster) => {
+    const viewOf = (index: number) => cluster.node(index).coordinator.shared.view!
+    const nodes = [0, 1, 2, 3]
+    const holdersOf = (key: string) =>
+      nodes.filter((index) => {
+        const partition = partitionOfKey(Buffer.from(key), PARTITION_BITS)
+        return viewOf(index).rowOf(partition).holders.includes(viewOf(index).ownIndex)
+      })
+    const key = keysOf(100).find((each) => holdersOf(each).includes(LEAVER))!
+    const partition = partitionOfKey(Buffer.from(key), PARTITION_BITS)
+    const [behind, stayer] = holdersOf(key) as [number, number]
+    const joiner = nodes.find((index) => !holdersOf(key).includes(index))!
+    const late = isMissedByAll ? [behind, LEAVER, stayer, joiner] : [behind, LEAVER]
+    const lateSeats = late.map((index) => viewOf(index).ownIndex)
+
+    const { onMap } = Membership.prototype
+    const held = new Map<Membership, ClusterMap>()
+    const holding = jest.spyOn(Membership.prototype, 'onMap')
+    holding.mockImplementation(function (this: Membership, map) {
+      const isLate = lateSeats.includes(this.view!.ownIndex)
+      const isJoint = this.view!.rowOf(partition).move?.stage === 'joining'
+      if (isLate && isJoint && map.rows.get(partition)?.move === undefined) held.set(this, map)
+      else onMap.call(this, map)
+    })
+    const catchUp = () => {
+      holding.mockRestore()
+      for (const [membership, map] of held) {
+        if (membership.view!.ownIndex === lateSeats[0]) membership.onMap(map)
+      }
+    }
+    void cluster.members.change({ drain: [cluster.contactPoints[LEAVER]!] }).catch(() => {})
+    const hasEnded = (index: number) =>
+      late.includes(index)
+        ? [...held.keys()].some(({ view }) => view === viewOf(index))
+        : !viewOf(index).rowOf(partition).holders.includes(viewOf(LEAVER).ownIndex)
+    await cluster.simulation.runUntil(() => nodes.every(hasEnded), 60_000)
+    const cells = new PartitionCells(partition, PARTITION_BITS)
+    await body({ cluster, key, cells, behind, ahead: [stayer, joiner], catchUp })
+  })
+}
+
+/** Reads the partition in each way. Each outcome is the number of keys found, or an error's code. */
+function readAll({ cluster, key, cells }: Move, index: number): Promise<unknown[]> {
+  const node = cluster.node(index)
+  const { store, calls, time } = partsOf(cluster, index)
+  const scanner = new Scanner(store, calls, node.context, () => Promise.reject())
+  const { partition } = cells
+  const range = { ...cells.range(), first: partition, end: partition + 1, level: 'QUORUM' } as const
+  const codeOf = ({ code }: CassioError) => code
+  return Promise.all([
+    new Door(cluster, index)
+      .get(key, 'QUORUM')
+      .then(({ value, error }) => error?.code ?? Number(value !== undefined)),
+    cells.read(node).then(({ length }) => length, codeOf),
+    scanner
+      .colocatedPage(node.coordinator.shared.view!, range, time.refresh() + 2_000)
+      .then((page) => page.cells.length, codeOf),
+  ])
+}
+
+test('a move has ended, and a quorum of the old replicas has missed that: reads miss no write', () =>
+  withMove(false, async (move) => {
+    const { cluster, key, cells, behind, ahead, catchUp } = move
+    const written = await cluster.run(new Door(cluster, ahead[0]).set(key, 'value', 'QUORUM'))
+    expect(written.error).toBeUndefined()
+    await cluster.run(cells.write(cluster.node(ahead[0]), { row: 'value' }))
+    const refused = expect.stringMatching(/^CASSIO_(UNAVAILABLE|TIMEOUT|STALE_MAP)$/)
+    expect(await cluster.run(readAll(move, behind))).toEqual([refused, refused, refused])
+    catchUp()
+    expect(await cluster.run(readAll(move, behind))).toEqual([1, 1, 1])
+  }))
+
+test('a move goes on, and a replica is down: the newcomer confirms that there is nothing', () =>
+  withMove(true, async (move) => {
+    const { cluster, behind, ahead } = move
+    cluster.kill(ahead[0])
+    await cluster.advance(5_000)
+    for (const index of [behind, LEAVER, ahead[1]]) {
+      expect(await cluster.run(readAll(move, index))).toEqual([0, 0, 0])
+    }
+  }))
