@@ -37,7 +37,8 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    has seen all earlier versions.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
  *    replicas that the feed does not know. No move ends before a majority of the holders has the
- *    map with that move.
+ *    map with that move. But these may miss its end, so in the joint stage the feed counts as
+ *    current only if one member of each quorum of the next replicas answers too.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). A journal
  *    from its earlier time as a replica would silently lack the writes in between.
  * 5. *The holders in maps that the feed has not seen count as former holders.* The feed's node may
@@ -278,6 +279,11 @@ export class FeedScope {
   coversWrites(isKnown: (id: string) => boolean): boolean {
     const isCovered = (holders: FormerHolders) => holders.isDrained || holders.isWitnessed(isKnown)
     return this.coversNewWrites(isKnown) && this.former.every(isCovered)
+  }
+
+  /** Like `coversWrites`, also for the writes under a map that this node has missed (rule 3). */
+  coversLatestWrites(isKnown: (id: string) => boolean): boolean {
+    return this.coversWrites(isKnown) && this.replicas!.noticesEndOfMoves(isKnown)
   }
 
   /** Like `coversWrites`, but only for the writes that the present holders acknowledge. */

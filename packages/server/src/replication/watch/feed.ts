@@ -111,7 +111,7 @@ export class Feed {
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   readonly started: Promise<void>
-  readonly freshness = new Freshness((isKnown) => this.scope.coversWrites(isKnown))
+  readonly freshness = new Freshness((isKnown) => this.scope.coversLatestWrites(isKnown))
   private readonly scope: FeedScope
   private readonly votes: ChangeVotes
   private readonly reporter: Reporter

@@ -94,6 +94,8 @@ export class WatchedReplicas {
   private moves: { readonly epoch: number; readonly hasMoved: boolean } | undefined
   /** The last result of `holdersSince`. */
   private past: { readonly epoch: number; readonly sets: HolderSet[] | undefined } | undefined
+  /** The rows that are in the joint stage of a move. */
+  private joint: readonly Row[] | undefined
   private latestVersion: number | undefined
 
   private constructor(
@@ -164,6 +166,19 @@ export class WatchedReplicas {
     const { view } = this
     if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
     return this.isWitnessed(isKnown)
+  }
+
+  /**
+   * Whether one of the members that pass `isKnown` would know if a move had ended and its next
+   * replicas had acknowledged a write. The present replicas need not: see `confirm-next.ts`.
+   */
+  noticesEndOfMoves(isKnown: (id: string) => boolean): boolean {
+    const { view, level } = this
+    const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
+    this.joint ??= this.rows.filter(({ move }) => move?.stage === 'joining')
+    const hasWitness = (row: Row) =>
+      quorumOf(row, level).next.isWitnessed(replicaBits(row.targets, isKnownAt))
+    return this.joint.every(hasWitness) || view.everyone.every(isKnownAt)
   }
 
   /** Whether the watch has a LOCAL level, and `datacenter` is not this node's. */

@@ -3,7 +3,7 @@ import type { CassioError, ClusterMap } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { Scanner } from '../../../src/replication/coordinator/scanner'
-import { withCluster } from '../../node/support'
+import { connectClient, withCluster } from '../../node/support'
 import { partsOf } from '../transactions/internals'
 import { PartitionCells } from './partition-cells'
 import { Door, keysOf } from './two-sites'
@@ -101,6 +101,21 @@ test('a move has ended, and a quorum of the old replicas has missed that: reads 
     expect(await cluster.run(readAll(move, behind))).toEqual([refused, refused, refused])
     catchUp()
     expect(await cluster.run(readAll(move, behind))).toEqual([1, 1, 1])
+  }))
+
+test('a move has ended, and a quorum of the old replicas has missed that: a watch is stale', () =>
+  withMove(false, async ({ cluster, key, behind, ahead }) => {
+    // Without the others, the leaving node does not learn that it may stop.
+    cluster.partition([[behind, LEAVER, 'client'], ahead])
+    const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[behind]!] })
+    const watch = client.watch({ key })
+    await cluster.run(watch.started)
+    const written = await cluster.run(new Door(cluster, ahead[0]).set(key, 'value', 'QUORUM'))
+    expect(written.error).toBeUndefined()
+    const next = watch.next().catch(() => {})
+    await cluster.advance(8_000)
+    expect(watch.staleMs).toBeGreaterThanOrEqual(8_000)
+    await cluster.run(Promise.all([client.disconnect(), next]))
   }))
 
 test('a move goes on, and a replica is down: the newcomer confirms that there is nothing', () =>
