@@ -553,6 +553,7 @@ export class StoreEngine implements CellStore {
     await this.digester.close()
     await this.ranges.close()
     await this.reader.idle()
+    await this.scanner.idle()
     try {
       if (this.failure !== undefined) await this.log.abandon()
       else await this.log.close()

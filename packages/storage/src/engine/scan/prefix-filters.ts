@@ -23,7 +23,8 @@ const PAUSE_MS = 3
  */
 export class PrefixFilters {
   private readonly scans = new WeakMap<Table, number>()
-  private isMaking = false
+  /** Set while a filter is being made. It never rejects. */
+  making: Promise<void> | undefined
 
   /** @param check Throws when the store has been closed. */
   constructor(
@@ -48,13 +49,12 @@ export class PrefixFilters {
   private count(table: Table): void {
     const scans = (this.scans.get(table) ?? 0) + 1
     this.scans.set(table, scans)
-    if (this.isMaking || scans * CELLS_PER_SCAN < table.info.cells) return
+    if (this.making !== undefined || scans * CELLS_PER_SCAN < table.info.cells) return
     if (!table.hasRoomForPrefixFilter()) return
     // Reset the count: if the cache evicts the filter, scans must justify the next one anew.
     this.scans.delete(table)
-    this.isMaking = true
-    void this.make(table).finally(() => {
-      this.isMaking = false
+    this.making = this.make(table).finally(() => {
+      this.making = undefined
     })
   }
 

@@ -49,6 +49,8 @@ export interface ScannerParts {
 export class Scanner {
   private readonly inlineReads: InlineReads
   private readonly prefixFilters: PrefixFilters
+  private running = 0
+  private readonly whenIdle: (() => void)[] = []
 
   /**
    * @param check Throws when the store has been closed.
@@ -119,6 +121,7 @@ export class Scanner {
     )
     for (const mem of memtables) mem.retain()
     version.retain()
+    this.running += 1
     const slice = new TimeSlice(this.parts.ports.timers, this.check)
     const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
     let merged: SkippingMerge | undefined
@@ -134,11 +137,22 @@ export class Scanner {
       tables.quarantineThrown(error)
       throw this.errorOf(error)
     } finally {
-      await merged?.close()
-      version.release()
-      for (const mem of memtables) mem.release()
+      try {
+        await merged?.close()
+      } finally {
+        version.release()
+        for (const mem of memtables) mem.release()
+        this.running -= 1
+        if (this.running === 0) for (const resolve of this.whenIdle.splice(0)) resolve()
+      }
       this.onSorted()
     }
+  }
+
+  /** Resolves when no scan has a table open. Scans of a closed store end after their next read. */
+  async idle(): Promise<void> {
+    if (this.running > 0) await new Promise<void>((resolve) => this.whenIdle.push(resolve))
+    await this.prefixFilters.making
   }
 
   private async memoryCursors(

@@ -85,6 +85,22 @@ describe('file cache', () => {
     })
   })
 
+  test('file cache: a scan waits for the disk: the store is closed only after it', async () => {
+    const { sim, node } = simulate(1)
+    await sim.run(async () => {
+      const { disk, counts } = counting(node.ports.disk)
+      const client = await openClient({ ...node.ports, disk }, { readInPlace: false })
+      await client.write(makeCell({ key: 'key', ms: 1, value: 'value' }))
+      await client.store.flush()
+      node.disk.faults.readDelayMs = 1_000
+      const scan = client.store.scan(0, 16, undefined, () => true).catch(() => {})
+      await sleep(node.ports.timers, 10)
+      await client.store.close()
+      expect(counts.open).toBe(0)
+      await scan
+    })
+  })
+
   test('file cache: descriptors close slowly: the store is closed only after them', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
