@@ -185,14 +185,17 @@ describeWithChromium('console: data', () => {
     expect(await redis.hgetBuffer('pet', 'bytes')).toEqual(Buffer.of(0xfe, 0xff))
   })
 
-  deepTest('console: a member is added above the focused one: the focus stays with it', async () => {
-    await redis.zadd('scores', 1, 'ann', 2, 'bo')
-    await openKey('scores')
-    await page.getByRole('button', { name: 'Remove bo', exact: true }).focus()
-    await redis.zadd('scores', 0, 'cy')
-    await page.getByRole('button', { name: 'Remove cy', exact: true }).waitFor()
-    expect(await page.locator(':focus').getAttribute('aria-label')).toBe('Remove bo')
-  })
+  deepTest(
+    'console: a member is added above the focused one: the focus stays with it',
+    async () => {
+      await redis.zadd('scores', 1, 'ann', 2, 'bo')
+      await openKey('scores')
+      await page.getByRole('button', { name: 'Remove bo', exact: true }).focus()
+      await redis.zadd('scores', 0, 'cy')
+      await page.getByRole('button', { name: 'Remove cy', exact: true }).waitFor()
+      expect(await page.locator(':focus').getAttribute('aria-label')).toBe('Remove bo')
+    },
+  )
 
   deepTest(
     'console: a list, a set and a sorted set: items are added, changed and removed',

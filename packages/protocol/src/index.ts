@@ -490,6 +490,7 @@ export {
 export { sum, sumOf, totalLength } from './common/sums'
 export * from './compat/deprecated'
 export * from './resp/integers'
+export * from './resp/parse-reply'
 export * from './resp/refusals'
 export {
   BigNumber,

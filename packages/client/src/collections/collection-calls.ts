@@ -11,6 +11,7 @@ import {
   encodeText,
   errorToWire,
   keyHash,
+  parseReply,
 } from '@cassiopeia/protocol'
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { isUnknownToNode } from '../atomic/counters'
@@ -24,7 +25,7 @@ import {
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
 import { type ItemsOptions, readPages } from '../keys/items'
-import { parseReply, type Reply } from './replies'
+import type { Reply } from './replies'
 
 const FEATURE = 'handles for collections'
 

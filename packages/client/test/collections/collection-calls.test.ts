@@ -1,5 +1,4 @@
-import { CassioError, MALFORMED_COMMAND, MessageType } from '@cassiopeia/protocol'
-import { parseReply } from '../../src/collections/replies'
+import { CassioError, MALFORMED_COMMAND, MessageType, parseReply } from '@cassiopeia/protocol'
 import { World } from '../world'
 
 test('handles: a node of an older version: reads and changes say so', async () => {

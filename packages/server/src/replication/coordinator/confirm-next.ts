@@ -11,7 +11,12 @@
  * set that meets an overlapping level. That replica has refused all writes of later versions so
  * far. So none was acknowledged before the read began.
  */
-import { CassioError, type ConsistencyCode, type PageParams, replicaBits } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ConsistencyCode,
+  type PageParams,
+  replicaBits,
+} from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'

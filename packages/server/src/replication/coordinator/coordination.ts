@@ -30,11 +30,13 @@ import {
 import { SlowRequests } from '../../base/telemetry/slow-requests'
 import type { Span, Tracing } from '../../base/telemetry/tracing'
 import type { LoopTime } from '../../base/transport/loop-time'
+import type { PeerCalls } from '../../base/transport/peer-calls'
 import { type ClusterView, downCause, quorumOf } from '../../cluster/topology/cluster-view'
 import { describeLack, remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
 import type { Hints } from '../hints/hints'
 import { keepHints } from '../hints/missed-writes'
 import type { LocalReplica } from '../replica/local-replica'
+import { confirmNext } from './confirm-next'
 import { DeadlineWheel } from './deadline-wheel'
 import { KeyspaceRules } from './keyspace-rules'
 import {
@@ -43,16 +45,14 @@ import {
   type Operation,
   PARTITION_OPERATIONS_MAX,
   PartitionOperation,
-  type Requester,
-  WriteOperation,
   type ReadOperation,
+  type Requester,
   type SliceOperation,
+  WriteOperation,
 } from './operation'
 import { OperationTable } from './operation-table'
 import type { SerialWrites } from './plain-operations'
 import { TimedRequester } from './timed-requester'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import { confirmNext } from './confirm-next'
 import { TombstonePiles } from './tombstone-piles'
 
 export interface CoordinationOptions {

@@ -15,9 +15,9 @@ import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'
 import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
+import { needsNext } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
-import { needsNext } from './confirm-next'
 import { isIn } from './read-core'
 import {
   chooseRemote,

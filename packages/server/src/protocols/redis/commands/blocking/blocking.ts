@@ -3,6 +3,7 @@ import type { FoundValue } from '../../../../services/keys/key-operation'
 import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
+import type { Forwarder, Words } from '../../forwarding'
 import { typeOf } from '../../key-command'
 import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
@@ -19,7 +20,7 @@ import {
   parsePopRequest,
   popFirst,
 } from './pop-operations'
-import { type Attempt, takeFrom } from './take-from'
+import { type Attempt, attemptForwarder, takeFrom } from './take-from'
 import { seemsToHold, waitUntil } from './wait-until'
 
 /** The type name that the TYPE command reports, by command group. */
@@ -38,8 +39,9 @@ const TIMEOUT_MS_MAX = 2 ** 47
  * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
  * and its command must take nothing more. The connection is checked for the last time when the pop
  * is applied to the value. If the client disconnects while the replicas commit that pop, the
- * element is put back. So an element is lost only if the client disconnects while the answer is on
- * its way, or if the node stops before it has put the element back.
+ * element is put back. That also holds while another node pops for this one (`forwarding.ts`). So an
+ * element is lost only if the client disconnects while the answer is on its way, if the node stops
+ * before it has put the element back, or if the pop fails with an unknown outcome.
  *
  * There is one exception. A command's first attempt to pop is made even if the sending side is
  * closed, because a client may send its requests, close that side and then read the answers. To
@@ -107,7 +109,10 @@ function popping(
     since,
     arguments: [many(KEY), TIMEOUT],
     summary,
-    ...taking(group, (args) => ({ keys: args.slice(0, -1), pop, timeout: args.at(-1)! })),
+    ...taking(name, group, (args) => {
+      const timeout = args.at(-1)!
+      return { keys: args.slice(0, -1), pop, timeout, argsFor: (keys) => [...keys, timeout] }
+    }),
   }
 }
 
@@ -118,8 +123,11 @@ function multiPopping(
   summary: string,
   sides: readonly string[],
 ): CommandSpec {
-  const read = ([timeout, ...rest]: readonly Buffer[]) => {
-    return { ...parsePopRequest(group, rest), timeout: timeout! }
+  const read = ([timeout, ...rest]: readonly Buffer[]): BlockingPop => {
+    const request = parsePopRequest(group, rest)
+    const options = rest.slice(1 + request.keys.length)
+    const argsFor = (keys: Words) => [timeout!, Buffer.from(`${keys.length}`), ...keys, ...options]
+    return { ...request, timeout: timeout!, argsFor }
   }
   return {
     name,
@@ -131,14 +139,21 @@ function multiPopping(
     since: '7.0.0',
     arguments: [TIMEOUT, ...multiPopArguments(sides)],
     summary,
-    ...taking(group, read),
+    ...taking(name, group, read),
   }
+}
+
+interface BlockingPop extends PopRequest {
+  readonly timeout: Buffer
+  /** Returns the command's arguments, with these keys in place of its own. */
+  readonly argsFor: (keys: Words) => Words
 }
 
 /** The implementation of commands that take something from the first key that is not empty. */
 function taking(
+  name: string,
   group: 'list' | 'sorted-set',
-  read: (args: readonly Buffer[]) => PopRequest & { readonly timeout: Buffer },
+  read: (args: readonly Buffer[]) => BlockingPop,
 ): Pick<CommandSpec, 'multiKey' | 'run'> {
   return {
     multiKey: (_session, args) => {
@@ -147,8 +162,11 @@ function taking(
       return popFirst(request)
     },
     run: (session, args) => {
-      const { keys, pop, timeout } = read(args)
-      return waitFor(session, group, keys, timeout, (attempt) => takeFrom(session, pop, attempt))
+      const { keys, pop, timeout, argsFor } = read(args)
+      const wordsFor = (some: Words) => [Buffer.from(name), ...argsFor(some)]
+      return waitFor(session, group, keys, timeout, (attempt) =>
+        takeFrom(session, { ...pop, wordsFor }, attempt),
+      )
     },
   }
 }
@@ -177,11 +195,14 @@ function moving(
     run: (session, given) => {
       const move = moveOf(given)
       const keys = given.slice(0, 2)
-      return waitFor(session, 'list', keys.slice(0, 1), given.at(-1)!, async ({ isGone }) => {
+      return waitFor(session, 'list', keys.slice(0, 1), given.at(-1)!, async (attempt) => {
         // A disconnect during the move loses nothing: the element is in the other list.
-        const moveUnlessGone: MultiKeyOperation = (at) => (isGone() ? null : move(at))
+        const moveUnlessGone: MultiKeyOperation = (at) => (attempt.isGone() ? null : move(at))
         const { gateway, level } = session
-        return (await gateway.keyService.transact(moveUnlessGone, keys, { level })) ?? undefined
+        const pass = attemptForwarder(session, attempt, () => [[Buffer.from(name), ...given]])
+        const elsewhere: Forwarder = (...call) => pass(...call)?.then(([element]) => element)
+        const moved = await gateway.keyService.transact(moveUnlessGone, keys, { level, elsewhere })
+        return moved ?? undefined
       })
     },
   }

@@ -1,8 +1,8 @@
 import type { ScoredMember, Side } from '@cassiopeia/collections'
 import { sortedSetRanges as ranges, smallSortedSet as sorted } from '@cassiopeia/collections'
-import { refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
+import { type ParsedReply, refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
-import { parseIndex } from '../../arguments/data-arguments'
+import { parseIndex, parseScore } from '../../arguments/data-arguments'
 import type { MultiKeyOperation } from '../../command'
 import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
 import { popping, pushing } from '../lists/list-operations'
@@ -16,6 +16,8 @@ export interface PopOperation {
    */
   readonly take: () => KeyOperation<Reply>
   readonly putBack: (taken: readonly Reply[]) => KeyOperation<Reply>
+  /** Converts the items in another node's reply to those that `take` would have given. */
+  readonly fromParsed: (taken: readonly ParsedReply[]) => readonly Reply[]
 }
 
 /** A request to pop from the first of these keys that is not empty. */
@@ -28,10 +30,12 @@ export const FIRST_ELEMENT: PopOperation = elementsAt('left')
 export const LAST_ELEMENT: PopOperation = elementsAt('right')
 export const LOWEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmin(present), scored),
+  fromParsed: parsePair,
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 export const HIGHEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmax(present), scored),
+  fromParsed: parsePair,
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 
@@ -46,10 +50,12 @@ const SIDES: Readonly<
   'sorted-set': {
     MIN: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
+      fromParsed: parsePairs,
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
     MAX: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
+      fromParsed: parsePairs,
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
   },
@@ -97,6 +103,7 @@ export function parsePositive(text: Buffer, message: string): number {
 function elementsAt(side: Side, count?: number): PopOperation {
   return {
     take: () => popping(side, count, elementReply),
+    fromParsed: (taken) => taken,
     putBack: ([taken]) =>
       pushing(side, count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()),
   }
@@ -116,6 +123,14 @@ function allScored(found: readonly ScoredMember[]): Reply {
 
 function pairOf({ member, score }: ScoredMember): Reply[] {
   return [member, new Double(score)]
+}
+
+function parsePair([member, score]: readonly ParsedReply[]): Reply[] {
+  return pairOf({ member: member as Buffer, score: parseScore(score as Buffer) })
+}
+
+function parsePairs([pairs]: readonly ParsedReply[]): Reply[] {
+  return [(pairs as readonly ParsedReply[][]).map(parsePair)]
 }
 
 /** Puts members back into a sorted set, unless another client has added them meanwhile. */

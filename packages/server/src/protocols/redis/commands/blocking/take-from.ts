@@ -1,18 +1,24 @@
 /** The pop of a blocking command, which is undone if the client has gone: see `blocking.ts`. */
 import { sleep } from '@cassiopeia/env'
-import { withoutKeyspace } from '@cassiopeia/protocol'
+import { type ParsedReply, parseReply, withoutKeyspace } from '@cassiopeia/protocol'
+import { NotForwarded } from '../../../../replication/paxos/forwarder'
+import type { Elsewhere } from '../../../../replication/transactions/transaction-job'
 import {
   despiteQuota,
   type FoundValue,
   type KeyOperation,
 } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import { Encoded, encodeReply, type Reply } from '../../protocol/reply'
+import { changeKey, forward, type Words } from '../../forwarding'
+import { Encoded, encodeReply, type Reply, ReplyError } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import type { PopOperation } from './pop-operations'
 
 /** Long enough for a TCP reset to come back from a client that has closed its connection. */
 const RESET_WAIT_MS = 50
+/** The depth of the arrays in the reply of BZMPOP, which has the most. */
+const REPLY_DEPTH = 3
+const PEXPIRETIME = Buffer.from('pexpiretime')
 
 /** An attempt to take something, after a key has seemed to hold it. */
 export interface Attempt {
@@ -30,25 +36,86 @@ interface Popped {
   readonly expiryMs: number
 }
 
+/** A command that pops. */
+export interface Pop extends PopOperation {
+  /** Returns the command's words, with these keys in place of its own. */
+  readonly wordsFor: (keys: readonly Buffer[]) => Words
+}
+
+/**
+ * Returns a function that forwards commands for an attempt, and gives their replies in RESP 2. The
+ * other node does not wait. This node runs the attempt itself if the client has gone, or if a
+ * command fails, since only this node knows what an error means for the attempt.
+ */
+export function attemptForwarder(
+  { gateway, login, keyspace, level }: RespSession,
+  { isGone }: Attempt,
+  commandsOf: () => readonly Words[],
+): Elsewhere<readonly ParsedReply[]> {
+  const caller = { gateway, login, keyspace, level, version: 2 } as const
+  const parse = (reply: Reply) => {
+    if (reply instanceof ReplyError) throw new NotForwarded()
+    return parseReply((reply as Encoded).bytes, REPLY_DEPTH)
+  }
+  return (deadlineMs, keys) => {
+    if (isGone()) return undefined
+    const forwarded = forward(caller, { commands: commandsOf() }, deadlineMs, keys)
+    // Only the last command changes something, so the others' errors must not repeat it.
+    return forwarded?.then((replies) =>
+      replies!.map((reply, i) =>
+        reply instanceof ReplyError && i < replies!.length - 1 ? undefined : parse(reply),
+      ),
+    )
+  }
+}
+
+/** Forwards a pop, behind reads of the keys' expiry times, which are needed to undo it. */
+function popForwarder(
+  session: RespSession,
+  { wordsFor, fromParsed }: Pop,
+  attempt: Attempt,
+): Elsewhere<Popped | undefined> {
+  const { keys } = attempt
+  const commandsOf = () => [...keys.map((key) => [PEXPIRETIME, key]), wordsFor(keys)]
+  const pass = attemptForwarder(session, attempt, commandsOf)
+  return (deadlineMs, known) =>
+    pass(deadlineMs, known)?.then((replies) => {
+      const [name, ...taken] = (replies.at(-1) ?? []) as readonly ParsedReply[]
+      if (name === undefined) return undefined
+      const at = keys.findIndex((key) => withoutKeyspace(key).equals(name as Buffer))
+      const expiryMs = Math.max(0, Number(replies[at] ?? 0))
+      return { key: keys[at]!, taken: fromParsed(taken), expiryMs }
+    })
+}
+
 /**
  * Pops from the first key that is not empty. Several keys need a transaction, since an earlier key
  * may have got an element after it was read. Programs rely on the order of keys for priorities.
  */
 function popAtomically(
-  { gateway: { keyService }, level }: RespSession,
-  { take }: PopOperation,
-  { keys, isThere, isGone }: Attempt,
+  session: RespSession,
+  pop: Pop,
+  attempt: Attempt,
 ): Promise<Popped | undefined> {
+  const {
+    gateway: { keyService },
+    level,
+  } = session
+  const { keys, isThere, isGone } = attempt
+  const elsewhere = popForwarder(session, pop, attempt)
   const popping =
     (key: Buffer): KeyOperation<Popped | undefined> =>
     (found) => {
       if (isGone() || !isThere(found)) return { reply: undefined }
-      const effect = take()(found)
+      const effect = pop.take()(found)
       const taken = effect.reply as readonly Reply[] | null
       const reply = taken === null ? undefined : { key, taken, expiryMs: found!.expiryMs }
       return { ...effect, reply }
     }
-  if (keys.length === 1) return keyService.update(keys[0]!, popping(keys[0]!), { level })
+  if (keys.length === 1) {
+    const key = keys[0]!
+    return changeKey(session, key, elsewhere, () => keyService.update(key, popping(key), { level }))
+  }
   const popFromFirst = (at: AtomicKeys) => {
     for (const key of keys) {
       const popped = at.update(key, popping(key))
@@ -56,15 +123,11 @@ function popAtomically(
     }
     return undefined
   }
-  return keyService.transact(popFromFirst, keys, { level })
+  return keyService.transact(popFromFirst, keys, { level, elsewhere })
 }
 
 /** @returns the key and the items taken; undefined if there were none or the client is gone. */
-export async function takeFrom(
-  session: RespSession,
-  pop: PopOperation,
-  attempt: Attempt,
-): Promise<Reply> {
+export async function takeFrom(session: RespSession, pop: Pop, attempt: Attempt): Promise<Reply> {
   const { keyService, waiters, repeatedLines } = session.gateway
   const popped = await popAtomically(session, pop, attempt)
   if (popped === undefined) return undefined

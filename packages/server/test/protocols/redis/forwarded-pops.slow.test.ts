@@ -1,0 +1,86 @@
+import type { SimulatedCluster } from '../../../src'
+import { Forwarder } from '../../../src/replication/paxos/forwarder'
+import { withCluster } from '../../node/support'
+import { withScene } from '../../replication/paxos/home/home-scene'
+import { encodeRequest, RespClient } from './resp-client'
+
+afterEach(() => jest.restoreAllMocks())
+
+/** Lets workers empty the list `low`, and expects that each job is delivered once. */
+async function drain(cluster: SimulatedCluster, workers: RespClient[], pop: string, count: number) {
+  const jobs = Array.from({ length: count }, (_, i) => `job-${1_000 + i}`)
+  await cluster.run(workers[0]!.ask('RPUSH', 'low', ...jobs))
+  const taken: unknown[] = []
+  const work = async (worker: RespClient) => {
+    for (;;) {
+      const answer = await worker.ask(...pop.split(' '))
+      if (answer === null) return
+      if (answer instanceof Error) throw answer
+      taken.push([answer].flat(2).at(-1))
+    }
+  }
+  await cluster.run(Promise.all(workers.map(work)), 20_000)
+  expect(taken.sort()).toEqual(jobs)
+}
+
+test.each(['BRPOP low 0.01', 'BRPOP high low 0.01'])(
+  'resp: %s of many workers on three nodes: each job comes once, without an error',
+  (pop) =>
+    withCluster({ nodes: 3, seed: 2, node: { partitionBits: 10 } }, async (cluster) => {
+      const workers: RespClient[] = []
+      for (let i = 0; i < 12; i += 1) workers.push(await RespClient.dial(cluster, i % 3))
+      await drain(cluster, workers, pop, 400)
+    }),
+)
+
+test('resp: workers outside the home: each job comes once, without an error', () =>
+  withScene(async (scene, cluster) => {
+    const workers: RespClient[] = []
+    for (let i = 0; i < 6; i += 1) workers.push(await scene.dial('west', i % 3))
+    for (const pop of [
+      'BRPOP high low 0.01',
+      'BLMPOP 0.01 2 high low LEFT',
+      'BRPOPLPUSH low busy 0.01',
+    ]) {
+      await drain(cluster, workers, pop, 30)
+    }
+  }))
+
+test('resp: a pop is forwarded: its answer is as usual, and it is undone if its client goes', () =>
+  withScene(async (scene, cluster) => {
+    const east = await scene.redis('east')
+    const forwarded = jest.spyOn(Forwarder.prototype, 'runOnce')
+    const list = ['RPUSH low job', 'LRANGE low 0 -1'] as const
+    const sorted = ['ZADD low -inf job', 'ZRANGE low 0 -1 WITHSCORES'] as const
+    const cases = [
+      ['BLPOP high low 0', ...list],
+      ['BLMPOP 0 1 low RIGHT COUNT 2', ...list],
+      ['BZPOPMAX low 0', ...sorted],
+      ['BZMPOP 0 2 high low MIN', ...sorted],
+    ].map((lines) => lines.map((line) => line.split(' ')))
+    for (const [pop, add, read] of cases) {
+      const answers: unknown[] = []
+      for (const datacenter of ['east', 'west']) {
+        const worker = await scene.dial(datacenter)
+        await cluster.run(worker.ask('HELLO', 3))
+        await east(...add!)
+        await cluster.advance(200)
+        answers.push(await cluster.run(worker.ask(...pop!)))
+      }
+      expect(answers[1]).toEqual(answers[0])
+
+      await east(...add!)
+      await east('PEXPIRE', 'low', 3_600_000)
+      const before = [await east(...read!), await east('PEXPIRETIME', 'low')]
+      await cluster.advance(200)
+      const worker = await scene.dial('west')
+      forwarded.mockClear()
+      worker.write(encodeRequest(pop!))
+      await cluster.simulation.runUntil(() => forwarded.mock.results.some(({ value }) => value))
+      await cluster.advance(20)
+      worker.destroy()
+      await cluster.advance(3_000)
+      expect([await east(...read!), await east('PEXPIRETIME', 'low')]).toEqual(before)
+      await east('DEL', 'low')
+    }
+  }))
