@@ -116,6 +116,7 @@ async function openLocked(
       onFailed,
     )
     space.mergeHeadroom = () => mergeHeadroomOf(tables.state)
+    space.unflushedBytes = () => memtables.reduce((sum, { usedBytes }) => sum + usedBytes, 0)
     await space.measure()
     engine = new StoreEngine(
       { settings, ports, lock, tables, cache, space, memtables, pool, recovered, rule },

@@ -23,6 +23,11 @@ const FREE_BYTES_AGE_MS = 10_000
 const FREE_BYTES_MIN = 1024 * 1024
 /** Deletes may not use this share of the reserve: flushes and merges need it to free space. */
 const KEPT_SHARE = 1 / 4
+/**
+ * Deletes also leave space for their own flush: this many times their size, because a table has
+ * long keys again in its index. A flush that lacks space would keep all deletes from freeing any.
+ */
+const FLUSH_FACTOR = 2
 /** On a full disk, a merge may always use this share of the free space for value files. */
 const HEADROOM_SHARE = 1 / 4
 
@@ -45,8 +50,12 @@ export class DiskSpaceMonitor {
   onFull: () => void = () => {}
   /** The space that merges need before they free any. */
   mergeHeadroom: () => MergeHeadroom = () => ({ tableBytes: 0, valueBytes: 0 })
+  /** The size of the memtables. */
+  unflushedBytes: () => number = () => 0
   /** Bytes that removals may still use while the disk is full. */
   private forRemovals = 0
+  /** The bytes of the removals since the disk has become full. */
+  private removedBytes = 0
   private sinceMeasured = 0
   /** The sum of the bytes passed to `spend`. The last amount may not be on disk yet. */
   private spentBytes = 0
@@ -75,6 +84,7 @@ export class DiskSpaceMonitor {
     this.spentBytes += bytes
     this.lastSpentBytes = bytes
     this.forRemovals -= bytes
+    this.removedBytes = this.full ? this.removedBytes + bytes : 0
     if (this.reserveBytes === 0) return
     if (
       this.sinceMeasured <
@@ -134,7 +144,11 @@ export class DiskSpaceMonitor {
       // A disk stays full until its free space is well above the reserve, to avoid flapping.
       const enough = this.full ? Math.max(reserve * 1.25, FREE_BYTES_MIN) : reserve
       const keptBytes = (this.reserveBytes || FREE_BYTES_MIN) * KEPT_SHARE
-      this.forRemovals = free - keptBytes - (this.spentBytes - writtenBytes)
+      const leftBytes = free - (this.spentBytes - writtenBytes)
+      // Each further removal is in the log, and has to be flushed too.
+      const unflushedBytes = Math.min(this.unflushedBytes(), this.removedBytes)
+      const besideFlushes = (leftBytes - FLUSH_FACTOR * unflushedBytes) / (1 + FLUSH_FACTOR)
+      this.forRemovals = Math.min(leftBytes - keptBytes, besideFlushes)
       if (free < enough) this.setFull()
       else this.setFree()
     } catch (error) {

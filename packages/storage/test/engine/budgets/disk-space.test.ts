@@ -42,6 +42,23 @@ describe('space watch', () => {
     expect(lines.filter((line) => line.startsWith('the disk'))).toHaveLength(2)
   })
 
+  test('space watch: removals wait for their flush: they leave twice their size for it', async () => {
+    const { sim, node } = await world()
+    const watch = new DiskSpaceMonitor('/data', 4 * MIB, node.ports)
+    let [freeBytes, removedBytes] = [3.5 * MIB, 0]
+    watch.unflushedBytes = () => removedBytes
+    for (;;) {
+      setFree(node, freeBytes)
+      await sim.run(watch.measure())
+      if (!watch.takes(10_000, true)) break
+      watch.spend(10_000)
+      ;[freeBytes, removedBytes] = [freeBytes - 10_000, removedBytes + 10_000]
+    }
+    expect(removedBytes).toBeGreaterThan(MIB)
+    expect(freeBytes).toBeGreaterThanOrEqual(2 * removedBytes)
+    watch.close()
+  })
+
   test('space watch: free bytes: come from the last check, which a later call repeats', async () => {
     const { sim, node } = await world()
     const watch = new DiskSpaceMonitor('/data', 4 * MIB, node.ports)
