@@ -46,6 +46,30 @@ test('resp: workers outside the home: each job comes once, without an error', ()
     }
   }))
 
+test('resp: workers outside the home go while those in it keep popping: no job is lost', () =>
+  withScene(async (scene, cluster) => {
+    const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
+    for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
+    for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
+    const east = await scene.redis('east')
+    await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
+    await cluster.advance(500)
+    let [taken, isOver] = [0, false]
+    const work = async (worker: RespClient) => {
+      for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
+        if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
+      }
+    }
+    const working = Promise.all(steady.map(work))
+    for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
+    await cluster.advance(20)
+    for (const worker of leaving) worker.destroy()
+    await cluster.advance(6_000)
+    isOver = true
+    await cluster.run(working)
+    expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
+  }))
+
 test('resp: a pop is forwarded: its answer is as usual, and it is undone if its client goes', () =>
   withScene(async (scene, cluster) => {
     const east = await scene.redis('east')

@@ -1,6 +1,6 @@
 import type { ScoredMember, Side } from '@cassiopeia/collections'
 import { sortedSetRanges as ranges, smallSortedSet as sorted } from '@cassiopeia/collections'
-import { type ParsedReply, refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
+import { formatScore, type ParsedReply, refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { parseIndex, parseScore } from '../../arguments/data-arguments'
 import type { MultiKeyOperation } from '../../command'
@@ -16,6 +16,8 @@ export interface PopOperation {
    */
   readonly take: () => KeyOperation<Reply>
   readonly putBack: (taken: readonly Reply[]) => KeyOperation<Reply>
+  /** The words of a command that does the same as `putBack`. */
+  readonly putBackWords: (key: Buffer, taken: readonly Reply[]) => readonly Buffer[]
   /** Converts the items in another node's reply to those that `take` would have given. */
   readonly fromParsed: (taken: readonly ParsedReply[]) => readonly Reply[]
 }
@@ -30,11 +32,13 @@ export const FIRST_ELEMENT: PopOperation = elementsAt('left')
 export const LAST_ELEMENT: PopOperation = elementsAt('right')
 export const LOWEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmin(present), scored),
+  putBackWords: (key, pair) => zaddWords(key, [pair]),
   fromParsed: parsePair,
   putBack: ([member, score]) => addScored([[member, score]]),
 }
 export const HIGHEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmax(present), scored),
+  putBackWords: (key, pair) => zaddWords(key, [pair]),
   fromParsed: parsePair,
   putBack: ([member, score]) => addScored([[member, score]]),
 }
@@ -50,11 +54,13 @@ const SIDES: Readonly<
   'sorted-set': {
     MIN: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
+      putBackWords: (key, [pairs]) => zaddWords(key, pairs as Reply[][]),
       fromParsed: parsePairs,
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
     MAX: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
+      putBackWords: (key, [pairs]) => zaddWords(key, pairs as Reply[][]),
       fromParsed: parsePairs,
       putBack: ([pairs]) => addScored(pairs as Reply[][]),
     }),
@@ -101,11 +107,14 @@ export function parsePositive(text: Buffer, message: string): number {
 
 /** Takes one element from a list, or an array of them if there is a count. */
 function elementsAt(side: Side, count?: number): PopOperation {
+  const elementsOf = ([taken]: readonly Reply[]) =>
+    count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()
+  const push = Buffer.from(side === 'left' ? 'lpush' : 'rpush')
   return {
     take: () => popping(side, count, elementReply),
     fromParsed: (taken) => taken,
-    putBack: ([taken]) =>
-      pushing(side, count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()),
+    putBack: (taken) => pushing(side, elementsOf(taken)),
+    putBackWords: (key, taken) => [push, key, ...elementsOf(taken)],
   }
 }
 
@@ -139,6 +148,14 @@ function addScored(pairs: readonly (readonly Reply[])[]): KeyOperation<Reply> {
     return { member: member as Buffer, score: (score as Double).value }
   })
   return changingSorted((present) => sorted.zadd(present, entries, { nx: true }), nothing)
+}
+
+function zaddWords(key: Buffer, pairs: readonly (readonly Reply[])[]): Buffer[] {
+  const entries = pairs.flatMap(([member, score]) => [
+    Buffer.from(formatScore((score as Double).value)),
+    member as Buffer,
+  ])
+  return [Buffer.from('zadd'), key, Buffer.from('NX'), ...entries]
 }
 
 function nothing(): Reply {

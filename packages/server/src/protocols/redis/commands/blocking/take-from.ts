@@ -12,12 +12,15 @@ import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import { changeKey, forward, type Words } from '../../forwarding'
 import { Encoded, encodeReply, type Reply, ReplyError } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
+import { EXPIRY_COMMANDS } from '../keys/expiry'
 import type { PopOperation } from './pop-operations'
 
 /** Long enough for a TCP reset to come back from a client that has closed its connection. */
 const RESET_WAIT_MS = 50
 /** The depth of the arrays in the reply of BZMPOP, which has the most. */
 const REPLY_DEPTH = 3
+const EXISTS = Buffer.from('exists')
+const PEXPIREAT = EXPIRY_COMMANDS.find(({ name }) => name === 'pexpireat')!
 const PEXPIRETIME = Buffer.from('pexpiretime')
 
 /** An attempt to take something, after a key has seemed to hold it. */
@@ -49,7 +52,7 @@ export interface Pop extends PopOperation {
  */
 export function attemptForwarder(
   { gateway, login, keyspace, level }: RespSession,
-  { isGone }: Attempt,
+  { isGone }: Pick<Attempt, 'isGone'>,
   commandsOf: () => readonly Words[],
 ): Elsewhere<readonly ParsedReply[]> {
   const caller = { gateway, login, keyspace, level, version: 2 } as const
@@ -128,32 +131,47 @@ function popAtomically(
 
 /** @returns the key and the items taken; undefined if there were none or the client is gone. */
 export async function takeFrom(session: RespSession, pop: Pop, attempt: Attempt): Promise<Reply> {
-  const { keyService, waiters, repeatedLines } = session.gateway
+  const { waiters, repeatedLines } = session.gateway
   const popped = await popAtomically(session, pop, attempt)
   if (popped === undefined) return undefined
-  const { key, taken, expiryMs } = popped
-  const { level } = session
+  const { key, taken } = popped
   if (!attempt.isGone()) {
     const answer = [withoutKeyspace(key), ...taken]
     if (!session.isInputEnded || session.executing) return answer
     const rest = await beginAnswer(session, answer)
     if (rest !== undefined) return rest
   }
-  const restore = pop.putBack(taken)
-  const restoreWithExpiry: KeyOperation<Reply> = (found) => {
-    const effect = restore(found)
-    // If the pop took the last element, it deleted the key. Then restore the expiry time too.
-    if (found !== undefined || !effect.next) return effect
-    return { ...effect, next: { ...effect.next, expiryMs } }
-  }
   try {
-    await keyService.update(key, despiteQuota(restoreWithExpiry), { level })
+    await putBack(session, pop, popped)
     waiters.wake(key)
   } catch (error) {
     const event = 'an element may be lost: its client has gone, and it could not be put back'
     repeatedLines.warn(event, { key: key.toString(), error })
   }
   return undefined
+}
+
+/** Undoes a pop. If the key is gone, as after its last element, its expiry time returns too. */
+function putBack(session: RespSession, pop: Pop, { key, taken, expiryMs }: Popped): Promise<void> {
+  const restore = pop.putBack(taken)
+  const restoreWithExpiry: KeyOperation<Reply> = (found) => {
+    const effect = restore(found)
+    if (found !== undefined || !effect.next) return effect
+    return { ...effect, next: { ...effect.next, expiryMs } }
+  }
+  const { gateway, level } = session
+  // This also runs if the other node refuses the command because of the keyspace's quota.
+  const runHere = async () => {
+    await gateway.keyService.update(key, despiteQuota(restoreWithExpiry), { level })
+  }
+  const commandsOf = () => [[EXISTS, key], pop.putBackWords(key, taken)]
+  const pass = attemptForwarder(session, { isGone: () => false }, commandsOf)
+  const elsewhere: Elsewhere<void> = (deadlineMs, keys) =>
+    pass(deadlineMs, keys)?.then(async ([existed]) => {
+      if (expiryMs === 0 || String(existed) !== '0') return
+      await PEXPIREAT.run(session, [key, Buffer.from(`${expiryMs}`), Buffer.from('NX')])
+    })
+  return changeKey(session, key, elsewhere, runHere)
 }
 
 /**
