@@ -74,7 +74,7 @@ export function confirmNext(
     let stale: CassioError | undefined
     const settle = () => {
       const lost = open.find((read) => !isPossible(read))
-      if (lost !== undefined) reject(stale ?? unavailable(lost))
+      if (lost !== undefined) reject(stale ?? unconfirmed('CASSIO_UNAVAILABLE', lost))
       else if (open.every(isConfirmed)) resolve()
     }
     for (const [seat, partitions] of asked) {
@@ -92,7 +92,11 @@ export function confirmNext(
   })
 }
 
-function unavailable({ partition }: AnsweredPartition): CassioError {
+/** The error of a read that too few of the next replicas have confirmed. */
+export function unconfirmed(
+  code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE',
+  { partition }: Pick<AnsweredPartition, 'partition'>,
+): CassioError {
   const message = `partition ${partition} is moving, and too few of its next replicas have answered`
-  return new CassioError('CASSIO_UNAVAILABLE', message)
+  return new CassioError(code, message)
 }

@@ -26,7 +26,7 @@ import { quorumOf } from '../../cluster/topology/cluster-view'
 import { isWeak, mayPassLocks, remoteReplicasOf } from '../../cluster/topology/row-levels'
 import { readOrShed } from '../replica/read-or-shed'
 import { sendRead } from '../replica/replica-channel'
-import { needsNext } from './confirm-next'
+import { needsNext, unconfirmed } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import { BACKGROUND, type ReadOperation, type Requester, ticketOf } from './operation'
 import { readAsSerial } from './plain-operations'
@@ -460,6 +460,10 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
       // The read starts again when the newer map arrives.
       this.shared.awaitMap()
       this.shared.watch(read, read.deadlineMs)
+      return
+    }
+    if (core.isConfirming) {
+      this.fail(read, unconfirmed(code, read))
       return
     }
     const isLate = code === 'CASSIO_TIMEOUT'

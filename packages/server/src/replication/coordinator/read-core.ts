@@ -148,6 +148,10 @@ export class ReadCore {
     return this.phase === Phase.vote
   }
 
+  get isConfirming(): boolean {
+    return this.phase === Phase.confirm
+  }
+
   get isRepairing(): boolean {
     return this.phase === Phase.repair
   }

@@ -135,7 +135,8 @@ export class Scanner {
   constructor(
     private readonly store: CellStore,
     private readonly calls: PeerCalls,
-    private readonly ports: { nowMs(): number; wallMs(): number },
+    /** `view` is the node's newest, which may have changed since a page began. */
+    private readonly ports: { nowMs(): number; wallMs(): number; readonly view?: ClusterView },
     /** Reads a key atomically: see `paxos/read-decided.ts`. */
     private readonly readDecided: (key: Buffer, deadlineMs: number) => Promise<Buffer>,
     tuned: Pick<Ports, 'tuning'> = {},
@@ -370,7 +371,14 @@ export class Scanner {
     deadlineMs: number,
   ): Promise<PackedPage> {
     if (member === view.ownIndex) {
-      return method === 'page' ? readPage(this.store, request) : readPageByKey(this.store, request)
+      const page = await (method === 'page' ? readPage : readPageByKey)(this.store, request)
+      // A node deletes a partition after the map in which it has given it away.
+      const newest = this.ports.view ?? view
+      const isGone = (partition: number) =>
+        newest.rowOf(partition).readReplicas[0] !== newest.ownIndex
+      const gone = newest === view ? undefined : request.partitions.find(isGone)
+      if (gone === undefined) return page
+      throw new CassioError('CASSIO_STALE_MAP', `partition ${gone} has moved during the scan`)
     }
     // The other half of the time is left for another replica.
     const timeoutMs = Math.max(1, (deadlineMs - this.ports.nowMs()) / 2)

@@ -15,7 +15,7 @@ import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'
 import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
-import { needsNext } from './confirm-next'
+import { needsNext, unconfirmed } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
 import { isIn } from './read-core'
@@ -310,6 +310,8 @@ export class SliceCoordinator {
       // The slice starts again when the newer map arrives.
       shared.watch(read, read.deadlineMs)
       shared.awaitMap()
+    } else if (core.isConfirming) {
+      shared.fail(read, unconfirmed(code, read))
     } else if (core.isOverloaded && !isLate) {
       shared.counters.overloads += 1
       const message = 'the replicas of the key get more reads than they can serve'

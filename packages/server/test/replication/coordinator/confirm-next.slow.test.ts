@@ -4,6 +4,7 @@ import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { Scanner } from '../../../src/replication/coordinator/scanner'
 import { connectClient, withCluster } from '../../node/support'
+import { RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
 import { PartitionCells } from './partition-cells'
 import { Door, keysOf } from './two-sites'
@@ -127,3 +128,37 @@ test('a move goes on, and a replica is down: the newcomer confirms that there is
       expect(await cluster.run(readAll(move, index))).toEqual([0, 0, 0])
     }
   }))
+
+test('a node gives partitions away while its scan waits for a peer: no key is left out', () => {
+  const node = { partitionBits: PARTITION_BITS, replicationFactor: 1 }
+  return withCluster({ nodes: 2, seed: 1, node }, async (cluster) => {
+    const redis = await RespClient.dial(cluster, 1)
+    // The tombstones make a page ask its replicas several times.
+    const keys = keysOf(1_000)
+    await cluster.run(Promise.all(keys.map((key) => redis.ask('SET', key, 'value'))))
+    await cluster.run(redis.ask('DEL', ...keys.slice(100)))
+    const { calls } = partsOf(cluster, 1)
+    const { counters } = cluster.node(1).coordinator.shared
+    const call = calls.call.bind(calls)
+    calls.call = async (...given: unknown[]) => {
+      const answer = await call(...given)
+      const isScan = given[1] === 'page' && counters.partitionsLeft === 0
+      while (isScan && counters.partitionsLeft < 100) await cluster.simulation.sleep(1)
+      return answer
+    }
+    const first = redis.ask('SCAN', 0, 'COUNT', 100)
+    await cluster.advance(2)
+    void cluster.members.change({ drain: [cluster.contactPoints[1]!] }).catch(() => {})
+    const page = await cluster.run(first)
+
+    const other = await RespClient.dial(cluster, 0)
+    let [cursor, found] = page instanceof Error ? ['', []] : (page as [string, string[]])
+    while (cursor !== '0') {
+      const next = await cluster.run(other.ask('SCAN', cursor || 0, 'COUNT', 100))
+      if (next instanceof Error) continue
+      const [nextCursor, more] = next as [string, string[]]
+      ;[cursor, found] = [nextCursor, [...found, ...more]]
+    }
+    expect(found.sort()).toEqual(keys.slice(0, 100))
+  })
+})
