@@ -292,3 +292,16 @@ testSeeds(
     }
   },
 )
+
+test('select: an empty key beside an empty IN: is refused if Cassandra would read statics', async () => {
+  const outcomeOf = async (columns: string) => {
+    const select = prepare(`SELECT ${columns} FROM t WHERE k = ? AND c IN ()`)
+    try {
+      return (await select(new MemoryTables(), { values: [Buffer.alloc(0)] })).rows
+    } catch (error) {
+      return (error as Error).message
+    }
+  }
+  const refusal = 'Key may not be empty'
+  expect(await Promise.all(['v', 's, v', 'c'].map(outcomeOf))).toEqual([[], refusal, refusal])
+})

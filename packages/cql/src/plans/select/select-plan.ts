@@ -1,5 +1,5 @@
 import { invalid } from '../../common/errors'
-import type { Schema } from '../../schema'
+import type { Column, Schema } from '../../schema'
 import type { Marker, SelectStatement } from '../../syntax'
 import { TermScope } from '../../terms'
 import { CqlLevel, type Execution, type Plan, type RowsResult, type TableReader } from '../plan'
@@ -43,6 +43,14 @@ export function planSelect(
   }
 }
 
+/** Whether Cassandra reads static columns. It reads all columns if a query names only keys. */
+function fetchesStatics({ selection, table, where }: Query): boolean {
+  if (selection.hasStatics || !table.hasStatics) return selection.hasStatics
+  const filtered = [...where.partitionFilter, ...where.rowFilter].flatMap(({ columns }) => columns)
+  const isKey = ({ kind }: Column) => kind === 'partition' || kind === 'clustering'
+  return [...selection.columns, ...filtered].every(isKey)
+}
+
 function execute(
   query: Query,
   execution: Execution,
@@ -60,9 +68,9 @@ function execute(
   const ranges = hasRanges ? rangesOf(where.clustering, execution) : ALL_ROWS
   const isEmpty = ranges.length === 0 || keys?.length === 0
   // Cassandra makes the next checks only if it reads something. If an `IN` names no row, it still
-  // reads the selected static columns.
+  // reads static columns.
   const namesRows = where.clustering.prefixLength === table.clustering.length
-  const isChecked = !isEmpty || (keys?.length !== 0 && namesRows && query.selection.hasStatics)
+  const isChecked = !isEmpty || (keys?.length !== 0 && namesRows && fetchesStatics(query))
   if (keys !== undefined && isChecked) checkPartitionKeys(keys)
   if (query.sortOrder !== undefined && isPaged && (query.isGrouped || isChecked)) {
     throw invalid(
@@ -81,7 +89,7 @@ function execute(
   if (query.warning !== undefined) execution.warn(query.warning)
   if (isEmpty) {
     // A scan that selects static columns has its tokens checked, even if it can find no row.
-    if (keys === undefined && query.selection.hasStatics) tokenRangeOf(where.token, execution)
+    if (keys === undefined && fetchesStatics(query)) tokenRangeOf(where.token, execution)
     return collector.finish(undefined)
   }
   const reading: Reading = { query, execution, reader, ranges, collector, start }
