@@ -281,9 +281,9 @@ export class FeedScope {
     return this.coversNewWrites(isKnown) && this.former.every(isCovered)
   }
 
-  /** Like `coversWrites`, also for the writes under a map that this node has missed (rule 3). */
-  coversLatestWrites(isKnown: (id: string) => boolean): boolean {
-    return this.coversWrites(isKnown) && this.replicas!.noticesEndOfMoves(isKnown)
+  /** Rule 3: whether the members that pass `hasAnswered` would show that a move has ended. */
+  noticesEndOfMoves(hasAnswered: (id: string) => boolean): boolean {
+    return this.replicas?.noticesEndOfMoves(hasAnswered) ?? false
   }
 
   /** Like `coversWrites`, but only for the writes that the present holders acknowledge. */

@@ -111,7 +111,10 @@ export class Feed {
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   readonly started: Promise<void>
-  readonly freshness = new Freshness((isKnown) => this.scope.coversLatestWrites(isKnown))
+  readonly freshness = new Freshness(
+    (isKnown, hasAnswered) =>
+      this.scope.coversWrites(isKnown) && this.scope.noticesEndOfMoves(hasAnswered),
+  )
   private readonly scope: FeedScope
   private readonly votes: ChangeVotes
   private readonly reporter: Reporter

@@ -1,7 +1,13 @@
 import { heldAtLeastMs } from '@cassiopeia/protocol'
 
-/** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
-export type CoversWrites = (isKnown: (id: string) => boolean) => boolean
+/**
+ * Whether every acknowledged write has reached at least one member that passes `isKnown`.
+ * @param hasAnswered Also passes members that have lost changes, since they still report their map.
+ */
+export type CoversWrites = (
+  isKnown: (id: string) => boolean,
+  hasAnswered: (id: string) => boolean,
+) => boolean
 
 /** What a *feed*, which polls the members' journals of changes, knows about one member. */
 interface Witness {
@@ -102,9 +108,15 @@ export class Freshness {
    */
   advanceByQuorums(nowMs: number, wantedMs: number): void {
     if (this.seenMs > nowMs - USUAL_LAG_MS && this.seenMs >= wantedMs) return
-    const times = [...this.witnesses.keys()].map((id) => this.coveredBy(id)).sort((a, b) => b - a)
+    const times = [...this.witnesses.values()]
+      .map(({ coveredMs }) => coveredMs)
+      .sort((a, b) => b - a)
     const isSeen = (ms: number) =>
-      ms > this.seenMs && this.coversWrites((id) => this.coveredBy(id) >= ms)
+      ms > this.seenMs &&
+      this.coversWrites(
+        (id) => this.coveredBy(id) >= ms,
+        (id) => (this.witnesses.get(id)?.coveredMs ?? NEVER) >= ms,
+      )
     this.seenMs = times.find(isSeen) ?? this.seenMs
   }
 
