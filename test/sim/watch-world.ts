@@ -136,7 +136,11 @@ export async function runWatchWorld(
   // does not cover the key's only replica after it.
   const isExposed = (filter: Filter, i: number) =>
     moves !== undefined && ('prefix' in filter || (moves.replicationFactor === 1 && isResumed(i)))
-  const mayHaveGaps = filters.map((filter, i) => isHard || isExposed(filter, i))
+  // After a change of the replication, one silent node gives a gap to a watch of many partitions
+  // that continues from a cursor, as all do after a cut. The manual says so (seed 179444919).
+  const spansMove = (filter: Filter) =>
+    sites?.movesHome === true && 'prefix' in filter && filter.prefix !== TAGGED
+  const mayHaveGaps = filters.map((each, i) => isHard || isExposed(each, i) || spansMove(each))
   return { writes, told, filters, mayHaveGaps }
 }
 
