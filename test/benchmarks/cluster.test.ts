@@ -264,6 +264,10 @@ deepTest('benchmarks: versions, small: each turn has a figure for both clusters'
   const { rows } = JSON.parse(run('bench/versions.js', ...flags))
   const turns = [[expect.any(Number), expect.any(Number)]]
   const atomic = ['increment', 'transaction'].flatMap((name) => [name, `${name}, one at a time`])
-  const works = [...['set', 'get', ...atomic].map((name) => `sdk: ${name}`), 'bullmq: job']
+  const works = [
+    ...['set', 'get', ...atomic].map((name) => `sdk: ${name}`),
+    'bullmq: job',
+    'sql: row of an import',
+  ]
   expect(rows).toMatchObject(works.map((work) => ({ nodes: 3, work, turns, rates: turns })))
 })
