@@ -1,5 +1,5 @@
 import { CassioClient } from '@cassiopeia/client'
-import { startCluster } from '@cassiopeia/server'
+import { startCluster } from '../../../packages/server/src'
 import { RespClient } from '../../../packages/server/test/protocols/redis/resp-client'
 
 /** How far the first coordinator's clock is ahead; more than an attempt of a write lasts. */

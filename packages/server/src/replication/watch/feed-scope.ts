@@ -10,7 +10,6 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 import type { RowHistory } from '../../cluster/topology/map-updates'
 import { EARLY_EPOCH, FIRST_EPOCH, type Membership, type WatchCursor } from './cursor'
 import type { KeyFilter } from './filter'
-import type { CoversWrites } from './freshness'
 import { type KnownMap, knownMapIn, knownMapOf, unseenSince } from './unseen-maps'
 import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-replicas'
 
@@ -70,7 +69,7 @@ interface FormerHolders {
   readonly ids: readonly string[]
   readonly factor: number
   /** Whether each quorum of these holders has a member that passes the given test. */
-  readonly isWitnessed: CoversWrites
+  readonly isWitnessed: (isKnown: (id: string) => boolean) => boolean
   /** The last cluster map that the feed had before the move. */
   readonly since: KnownMap
   /** Whether these holders matter only for the partitions whose rows are newer than `since`. */

@@ -1,6 +1,12 @@
 import type { ScoredMember, Side } from '@cassiopeia/collections'
 import { sortedSetRanges as ranges, smallSortedSet as sorted } from '@cassiopeia/collections'
-import { formatScore, type ParsedReply, refusal, syntaxError, withoutKeyspace } from '@cassiopeia/protocol'
+import {
+  formatScore,
+  type ParsedReply,
+  refusal,
+  syntaxError,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { parseIndex, parseScore } from '../../arguments/data-arguments'
 import type { MultiKeyOperation } from '../../command'
