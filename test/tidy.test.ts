@@ -100,8 +100,8 @@ const SERVER_LAYERS = {
     ...['redis/protocol', 'redis/arguments', 'redis/pubsub'],
     'redis',
     ...within('redis/commands', [
-      ...['common', 'lists', 'sorted-sets', 'blocking', 'sets', 'streams', 'strings'],
-      ...['server', 'connection', 'keys', 'scripting', 'acl'],
+      ...['common', 'lists', 'sorted-sets', 'strings', 'server', 'connection', 'keys'],
+      ...['blocking', 'sets', 'streams', 'scripting', 'acl'],
     ]),
     ...within('cql', ['system']),
     ...['http/exchange', 'http/routes', 'http/files', 'http'],
