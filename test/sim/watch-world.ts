@@ -9,6 +9,10 @@ const WRITERS = 4
 const WATCHERS = 2
 const LIFE_MS = byTier(15_000, 40_000)
 const SETTLE_MS = byTier(10_000, 20_000)
+/** Within this time after a restart, feeds have covered the node's loss, and cursors say so. */
+const COVERED_MS = 3_000
+/** One silent node suffices for this gap: see rule 7 of `KeyVersions` (seed 350278855). */
+const UNPROVEN = /whether an overwritten change took effect/
 const KEYSPACE = 'run'
 /** With datacenters, the keys with an even number have this hash tag. */
 const TAGGED = 'k{even}'
@@ -33,6 +37,8 @@ export interface WatchWorld {
   readonly filters: readonly Filter[]
   /** Whether each watcher may get gaps. It must not while one node at a time is away. */
   readonly mayHaveGaps: readonly boolean[]
+  /** The times at which all may get one, because two nodes have restarted within seconds. */
+  readonly gapSpans: readonly (readonly [fromMs: number, toMs: number])[]
 }
 
 /** A world in which the members change. Each key has a watcher of its own, too. */
@@ -72,6 +78,8 @@ export async function runWatchWorld(
   const { simulation } = cluster
   const writes: Written[] = []
   const told: [number, WatchEvent][][] = []
+  const gapSpans: [number, number][] = []
+  let restartedMs = Number.NEGATIVE_INFINITY
   let isOver = false
 
   const connect = async (name: string, index: number) => {
@@ -122,8 +130,13 @@ export async function runWatchWorld(
       }
       while (moves === undefined && simulation.nowMs < untilMs) {
         await rest(500 + random.below(3_000))
+        const fromMs = simulation.nowMs
         if (sites && random.chance(0.5)) await cutLink(cluster, random, rest)
-        else await harm(cluster, isHard ? 2 : 1, random, rest)
+        else if (await harm(cluster, isHard ? 2 : 1, random, rest)) {
+          const isClose = fromMs < restartedMs + COVERED_MS
+          restartedMs = simulation.nowMs
+          if (isClose) gapSpans.push([fromMs, restartedMs + COVERED_MS])
+        }
       }
       isOver = true
       await Promise.all(writers)
@@ -141,7 +154,7 @@ export async function runWatchWorld(
   const spansMove = (filter: Filter) =>
     sites?.movesHome === true && 'prefix' in filter && filter.prefix !== TAGGED
   const mayHaveGaps = filters.map((each, i) => isHard || isExposed(each, i) || spansMove(each))
-  return { writes, told, filters, mayHaveGaps }
+  return { writes, told, filters, mayHaveGaps, gapSpans }
 }
 
 function matches(filter: Filter, key: string): boolean {
@@ -249,13 +262,13 @@ function runningNodes(cluster: SimulatedCluster): number[] {
   return [...cluster.contactPoints.keys()].filter((index) => cluster.isRunning(index))
 }
 
-/** Something happens to as many nodes, and ends. */
+/** Something happens to as many nodes, and ends. @returns whether they have restarted. */
 async function harm(
   cluster: SimulatedCluster,
   count: number,
   random: KeyedRandom,
   pause: (ms: number) => Promise<void>,
-): Promise<void> {
+): Promise<boolean> {
   const running = runningNodes(cluster)
   const first = random.below(running.length)
   const victims = Array.from({ length: count }, (_, i) => running[(first + i) % running.length]!)
@@ -268,18 +281,23 @@ async function harm(
   if (kind === 0) await Promise.all(victims.map((victim) => cluster.restart(victim)))
   else if (kind === 1) cluster.heal()
   else for (const victim of victims) cluster.resume(victim)
+  return kind === 0
 }
 
 /** What a watcher must not do. @returns what is wrong, in words; nothing when all is well. */
-export function faultsOf({ writes, told, filters, mayHaveGaps }: WatchWorld): string[] {
+export function faultsOf(world: WatchWorld): string[] {
+  const { writes, told, filters, mayHaveGaps, gapSpans } = world
+  const isExcused = (ms: number, reason: string) =>
+    UNPROVEN.test(reason) || gapSpans.some(([fromMs, toMs]) => fromMs <= ms && ms <= toMs)
   const faults: string[] = []
   const byValue = new Map(writes.map((write) => [write.value, write]))
   for (const [watcher, events] of told.entries()) {
     const last = new Map<string, string>()
     const seen = new Set<string>()
     const gaps = events.filter(([, event]) => event.type === 'gap').map(([ms]) => ms)
-    if (gaps.length > 0 && !mayHaveGaps[watcher]) {
-      const [, gap] = events.find(([, event]) => event.type === 'gap')!
+    const [, gap] =
+      events.find(([ms, event]) => event.type === 'gap' && !isExcused(ms, event.reason)) ?? []
+    if (gap !== undefined && !mayHaveGaps[watcher]) {
       faults.push(
         `watcher ${watcher}: a gap, though one node at a time was away: ${JSON.stringify(gap)}`,
       )
