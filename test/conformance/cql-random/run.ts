@@ -110,6 +110,13 @@ function overlooksUnsetBound({ text, values }: Step, ours: Answer, cassandras: A
   return hasBothForms && /^c/i.test(name) && values?.includes('unset') === true
 }
 
+/** Cassandra leaves an unset tuple out of a filter's `IN`. */
+function overlooksUnsetItem({ text }: Step, ours: Answer, cassandras: Answer): boolean {
+  const name = /^Invalid unset value for column (.+)/.exec(ours.message ?? '')?.[1]
+  const isTuple = cassandras.variables?.includes(`${name} tuple<`) === true
+  return isTuple && text.includes(`${name} IN (`) && text.endsWith('ALLOW FILTERING')
+}
+
 /** Cassandra takes an empty string or blob in `(a, b) IN …` for a value that is not set. */
 function mistakesEmptyValue({ text, values }: Step, { message = '' }: Answer): boolean {
   const isRefused = message.startsWith('Invalid unset value for column')
@@ -148,7 +155,12 @@ function selectsWrongly(table: DrawnTable, select: string, earlier: readonly Ste
   // SAI compares IPv4 with IPv6 addresses in another order than the table and its filters do.
   const slicesAddress = ({ name, type }: DrawnColumn): boolean =>
     type.kind === 'inet' && new RegExp(`${name}\\)? [<>]`).test(where)
-  if (table.create.at(-1)!.endsWith("'sai'") && table.indexed.some(slicesAddress)) return true
+  const hasSai = table.create.at(-1)!.endsWith("'sai'")
+  if (hasSai && table.indexed.some(slicesAddress)) return true
+  // SAI finds no element in a frozen collection. Without the index, Cassandra finds it.
+  const searchesFrozen = ({ name, type }: DrawnColumn): boolean =>
+    !hasElements(type) && where.includes(`${name} CONTAINS`)
+  if (hasSai && table.columns.some(searchesFrozen)) return true
   const namesRows = table.clustering.some(({ name }) => where.includes(name))
   return table.statics.some((column) => {
     const { name, type } = column
@@ -298,6 +310,7 @@ export async function replay(server: Server, recorded: RecordedCase): Promise<st
     if (compared(answer) === compared(expected)) continue
     if (hasStatics && showsAnotherRow(step, answer, expected)) continue
     if (overlooksCondition(step, answer, expected) || printsMoreDigits(answer, expected)) continue
+    if (overlooksUnsetItem(step, answer, expected)) continue
     if (isKnownRefusal(answer, expected) || overlooksUnsetBound(step, answer, expected)) {
       if (step.kind === 'select' || hasFailedCondition(expected)) continue
       break
