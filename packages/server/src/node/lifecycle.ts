@@ -220,6 +220,7 @@ interface DrainParts {
   readonly coordinator: Coordinator
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
+  readonly nodeCalls: { readonly servedAtHome: number }
   readonly sql: { readonly writesInFlight: number } | undefined
   /** The watches, if they are still open for SQL writes. */
   readonly keptWatches: { close(): void } | undefined
@@ -257,8 +258,12 @@ async function drain(parts: DrainParts): Promise<void> {
     const leaving = [...clients].filter(({ knowsLeaving }) => knowsLeaving).length
     const changes = serial.inFlight + transactions.size + (parts.sql?.writesInFlight ?? 0)
     const statements = cql.gateway?.statements ?? 0
-    const requests = coordinator.unanswered + changes + http.exchanges + statements
+    const forwarded = parts.nodeCalls.servedAtHome
+    const requests = coordinator.unanswered + changes + forwarded + http.exchanges + statements
+    // Another datacenter forwards operations until it has learned of the stop.
+    const isUnheard = elapsedMs < 2 * serial.longestTripMs
     isBusy =
+      (mayLeave && isUnheard) ||
       (mayLeave && leaving + http.size + redis.sessions.size + cql.connections > 0) ||
       (elapsedMs < ANSWERS_MS_MAX && requests > 0)
   }

@@ -101,6 +101,8 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 
 /** Dispatches control calls (named remote calls) of clients and other nodes to the services. */
 export class NodeCalls {
+  /** Forwarded operations in progress. They read replicas before and after their rounds. */
+  servedAtHome = 0
   private readonly explainer: Explainer
   private readonly scanner: Scanner
   private readonly maps: MapCall
@@ -288,20 +290,25 @@ export class NodeCalls {
   }
 
   /** Serves an atomic operation forwarded from outside the home (the Paxos datacenters). */
-  private atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
+  private async atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
     const { serial } = this.parts
     if (serial.home === undefined) {
       throw new CassioError('CASSIO_UNAVAILABLE', "this node's map has no datacenters yet")
     }
-    return serial.home.answer(
-      params,
-      deadlineMs,
-      (method, given) => this.answerPeer(from, method, given, deadlineMs),
-      (keys) =>
-        keys.some((key) => serial.isContended(key))
-          ? serial.forwarder.meetingNodeFor({ keys })
-          : undefined,
-    )
+    this.servedAtHome += 1
+    try {
+      return await serial.home.answer(
+        params,
+        deadlineMs,
+        (method, given) => this.answerPeer(from, method, given, deadlineMs),
+        (keys) =>
+          keys.some((key) => serial.isContended(key))
+            ? serial.forwarder.meetingNodeFor({ keys })
+            : undefined,
+      )
+    } finally {
+      this.servedAtHome -= 1
+    }
   }
 
   private serialOptionsOf(

@@ -1,0 +1,44 @@
+import type { CassioClient } from '@cassiopeia/client'
+import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
+import { connectClient, withCluster } from './support'
+
+const WIDE = {
+  datacenters: { east: 2, west: 1 },
+  latencyMs: 10,
+  node: { home: 'east,west', partitionBits: 10 },
+}
+const TITLE = 'stop: the nodes of a wide home restart in turn: no transaction fails'
+
+testSeeds(TITLE, byTier(2, 10), async (seed) => {
+  await withCluster({ ...WIDE, seed }, async (cluster) => {
+    const failures: string[] = []
+    let [isOver, done] = [false, 0]
+    const work = async ([name, client]: [string, CassioClient]) => {
+      while (!isOver) {
+        try {
+          await client.transaction(async (keys) => {
+            for (const key of [`${name}:a`, `${name}:b`]) {
+              keys.set(key, ((await keys.get<number>(key)) ?? 0) + 1)
+            }
+          })
+          done += 1
+        } catch (error) {
+          failures.push(String(error))
+        }
+      }
+    }
+    const clients = new Map<string, CassioClient>()
+    for (const name of 'abcd') clients.set(name, await connectClient(cluster, { name }))
+    const working = Promise.all([...clients].map(work))
+    for (const node of [0, 1, 2, 0, 1, 2]) {
+      await cluster.advance(500)
+      await cluster.run(cluster.node(node).close())
+      await cluster.run(cluster.restart(node))
+    }
+    isOver = true
+    await cluster.run(working)
+    expect(failures).toEqual([])
+    expect(done).toBeGreaterThan(20)
+  })
+})
