@@ -273,7 +273,7 @@ export async function record(cassandra: Server, steps: readonly Step[]): Promise
     // Where Cassandra fails with an exception of Java, there is no right answer.
     if (answer.error === CqlErrorCode.server || answer.error === CqlErrorCode.readFailure) continue
     // A write that fails in that way may be applied in part, so the data is no longer known.
-    // For a counter, Cassandra reports such a failure as a timeout.
+    // Cassandra's outcome is also unknown after a timeout.
     if (answer.error === CqlErrorCode.writeFailure || answer.error === CqlErrorCode.writeTimeout)
       break
     if (!mistakesEmptyValue(step, answer)) recorded.push({ step, answer })

@@ -47,7 +47,7 @@ class Scenario {
   private present!: Site
   private directory = ''
   private schedule!: Child
-  /** For each journal: the writes that the old backup must have, and the first write after it. */
+  /** Says by journal which writes the old backup must have, and which write came after it. */
   private saved: { required: number[]; end: number }[] = []
 
   constructor(

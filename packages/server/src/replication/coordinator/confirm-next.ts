@@ -1,8 +1,8 @@
 /**
  * Keeps a read from missing writes that were made after a move has ended.
  *
- * In a move's joint stage, only the present replicas answer a read. The coordinator and all of these
- * may have missed the end of the move, and the next replicas then acknowledge writes without them.
+ * In a move's joint stage, only the present replicas answer a read. They and the coordinator may
+ * have missed the end of the move, and the next replicas then acknowledge writes without them.
  * A read that returns cells notices this, because enough next replicas must hold the cells, and
  * these refuse the old version of the partition. A scan, and a read that finds nothing, have no
  * cells to write. So they ask the next replicas whether the version is still the newest.
@@ -41,8 +41,8 @@ export function needsNext(row: Row, level: ConsistencyCode, answered: number): b
 }
 
 /**
- * Asks all next replicas that have not answered, each by one call for all its partitions. Resolves
- * as soon as enough have confirmed.
+ * Asks all next replicas that have not answered, with one call to each. Resolves when each
+ * partition has the confirmations that the level needs.
  * @param reads In the order of their partitions.
  * @throws CassioError CASSIO_STALE_MAP if a replica knows another map, else CASSIO_UNAVAILABLE.
  */

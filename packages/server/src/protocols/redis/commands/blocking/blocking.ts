@@ -28,7 +28,7 @@ const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /**
  * A pop is atomic with the check of at most this many earlier keys, which is well within the limit
- * of a transaction. Any further ones were empty when they were read.
+ * of a transaction. Further keys are checked only by the read before the pop.
  */
 const EARLIER_KEYS_MAX = 1_000
 const TIMEOUT_MS_MAX = 2 ** 47
