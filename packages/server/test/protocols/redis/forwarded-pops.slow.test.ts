@@ -1,7 +1,10 @@
+import { CassioError } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Forwarder } from '../../../src/replication/paxos/forwarder'
 import { withCluster } from '../../node/support'
 import { withScene } from '../../replication/paxos/home/home-scene'
+import { createKeyspaces, editKeyspace } from '../keyspace-support'
 import { encodeRequest, RespClient } from './resp-client'
 
 afterEach(() => jest.restoreAllMocks())
@@ -46,28 +49,78 @@ test('resp: workers outside the home: each job comes once, without an error', ()
     }
   }))
 
-test('resp: workers outside the home go while those in it keep popping: no job is lost', () =>
-  withScene(async (scene, cluster) => {
-    const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
-    for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
-    for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
-    const east = await scene.redis('east')
-    await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
-    await cluster.advance(500)
-    let [taken, isOver] = [0, false]
-    const work = async (worker: RespClient) => {
-      for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
-        if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
+test.each([['above the quota', 1] as const, ...deepOnly(['without a quota', 0])])(
+  'resp: workers outside the home go while others pop, %s: no job is lost',
+  (_, quotaBytes) =>
+    withScene(async (scene, cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
+      for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
+      for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
+      const east = await scene.redis('east')
+      await east('SELECT', 'shop')
+      for (const worker of [...steady, ...leaving]) await cluster.run(worker.ask('SELECT', 'shop'))
+      await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
+      if (quotaBytes > 0)
+        await editKeyspace(cluster, { action: 'change', name: 'shop', quotaBytes })
+      await cluster.advance(5_000)
+      expect(String(await east('SET', 'new', 1))).toMatch(quotaBytes > 0 ? /OOM/ : /OK/)
+      let [taken, isOver] = [0, false]
+      const work = async (worker: RespClient) => {
+        for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
+          if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
+        }
       }
-    }
-    const working = Promise.all(steady.map(work))
-    for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
-    await cluster.advance(20)
-    for (const worker of leaving) worker.destroy()
-    await cluster.advance(6_000)
-    isOver = true
-    await cluster.run(working)
-    expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
+      const working = Promise.all(steady.map(work))
+      for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
+      await cluster.advance(20)
+      for (const worker of leaving) worker.destroy()
+      await cluster.advance(6_000)
+      isOver = true
+      await cluster.run(working)
+      expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
+    }),
+)
+
+test.each([
+  ['none', ['a', 'b']],
+  ['unknown', ['b']],
+] as const)('resp: putting an element back fails, applied %s: the list is %j', (applied, left) =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    await cluster.run(other.ask('RPUSH', 'jobs', 'a', 'b'))
+    const { keyService } = cluster.node(0).context
+    const update = keyService.update.bind(keyService)
+    const error = new CassioError('CASSIO_TIMEOUT', 'no quorum', { applied })
+    jest
+      .spyOn(keyService, 'update')
+      .mockImplementationOnce(async (...given) => {
+        const popped = await update(...given)
+        worker.destroy()
+        await cluster.simulation.sleep(100)
+        return popped
+      })
+      .mockRejectedValueOnce(error)
+      .mockRejectedValueOnce(error)
+    worker.write(encodeRequest(['BLPOP', 'jobs', 0]))
+    await cluster.advance(2_000)
+    expect(await cluster.run(other.ask('LRANGE', 'jobs', 0, -1))).toEqual(left)
+  }),
+)
+
+test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    const keys = Array.from({ length: 10_000 }, (_, i) => `q${i}`)
+    await cluster.run(other.ask('RPUSH', 'q9999', 'low'))
+    const { keyService } = cluster.node(0).context
+    const transact = keyService.transact.bind(keyService)
+    jest.spyOn(keyService, 'transact').mockImplementationOnce(async (...given) => {
+      await other.ask('RPUSH', 'q9998', 'high')
+      return transact(...given)
+    })
+    expect(await cluster.run(worker.ask('BLPOP', ...keys, 0))).toEqual(['q9998', 'high'])
+    expect(await cluster.run(worker.ask('BLPOP', 'more', ...keys, 0))).toEqual(['q9999', 'low'])
   }))
 
 test('resp: a pop is forwarded: its answer is as usual, and it is undone if its client goes', () =>

@@ -27,10 +27,10 @@ import { seemsToHold, waitUntil } from './wait-until'
 const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /**
- * A pop is atomic with the check of at most this many earlier keys, which is well within the limit
- * of a transaction. Further keys are checked only by the read before the pop.
+ * A pop is atomic with the check of this many earlier keys, which fill a transaction. Further keys
+ * are checked only by the read before the pop: earlier releases accept such commands.
  */
-const EARLIER_KEYS_MAX = 1_000
+const EARLIER_KEYS_MAX = 9_999
 const TIMEOUT_MS_MAX = 2 ** 47
 
 /**

@@ -1,6 +1,12 @@
 /** The pop of a blocking command, which is undone if the client has gone: see `blocking.ts`. */
-import { sleep } from '@cassiopeia/env'
-import { type ParsedReply, parseReply, withoutKeyspace } from '@cassiopeia/protocol'
+import { backoffMs, sleep } from '@cassiopeia/env'
+import {
+  type CassioError,
+  isTransient,
+  type ParsedReply,
+  parseReply,
+  withoutKeyspace,
+} from '@cassiopeia/protocol'
 import { NotForwarded } from '../../../../replication/paxos/forwarder'
 import type { Elsewhere } from '../../../../replication/transactions/transaction-job'
 import {
@@ -9,7 +15,7 @@ import {
   type KeyOperation,
 } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import { changeKey, forward, type Words } from '../../forwarding'
+import { type CommandsToForward, changeKey, forward, type Words } from '../../forwarding'
 import { Encoded, encodeReply, type Reply, ReplyError } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { EXPIRY_COMMANDS } from '../keys/expiry'
@@ -17,6 +23,9 @@ import type { PopOperation } from './pop-operations'
 
 /** Long enough for a TCP reset to come back from a client that has closed its connection. */
 const RESET_WAIT_MS = 50
+/** Putting an element back is tried for about a minute, which outlasts the restart of a node. */
+const PUT_BACK_ATTEMPTS_MAX = 20
+const PUT_BACK_WAIT_MS = Object.freeze({ min: 50, max: 4_000 })
 /** The depth of the arrays in the reply of BZMPOP, which has the most. */
 const REPLY_DEPTH = 3
 const EXISTS = Buffer.from('exists')
@@ -54,6 +63,7 @@ export function attemptForwarder(
   { gateway, login, keyspace, level }: RespSession,
   { isGone }: Pick<Attempt, 'isGone'>,
   commandsOf: () => readonly Words[],
+  options?: Pick<CommandsToForward, 'ignoresQuota'>,
 ): Elsewhere<readonly ParsedReply[]> {
   const caller = { gateway, login, keyspace, level, version: 2 } as const
   const parse = (reply: Reply) => {
@@ -62,7 +72,7 @@ export function attemptForwarder(
   }
   return (deadlineMs, keys) => {
     if (isGone()) return undefined
-    const forwarded = forward(caller, { commands: commandsOf() }, deadlineMs, keys)
+    const forwarded = forward(caller, { ...options, commands: commandsOf() }, deadlineMs, keys)
     // Only the last command changes something, so the others' errors must not repeat it.
     return forwarded?.then((replies) =>
       replies!.map((reply, i) =>
@@ -142,8 +152,12 @@ export async function takeFrom(session: RespSession, pop: Pop, attempt: Attempt)
     if (rest !== undefined) return rest
   }
   try {
-    await putBack(session, pop, popped)
+    const lacksExpiry = await repeating(session, () => putBack(session, pop, popped))
     waiters.wake(key)
+    if (lacksExpiry) {
+      const args = [key, Buffer.from(`${popped.expiryMs}`), Buffer.from('NX')]
+      await repeating(session, async () => PEXPIREAT.run(session, args))
+    }
   } catch (error) {
     const event = 'an element may be lost: its client has gone, and it could not be put back'
     repeatedLines.warn(event, { key: key.toString(), error })
@@ -151,8 +165,28 @@ export async function takeFrom(session: RespSession, pop: Pop, attempt: Attempt)
   return undefined
 }
 
-/** Undoes a pop. If the key is gone, as after its last element, its expiry time returns too. */
-function putBack(session: RespSession, pop: Pop, { key, taken, expiryMs }: Popped): Promise<void> {
+/** Repeats a change while it fails without an effect, and for a reason that may pass. */
+async function repeating<Result>(
+  { gateway }: RespSession,
+  change: () => Promise<Result>,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await change()
+    } catch (error) {
+      const mayRepeat = isTransient(error) && (error as CassioError).applied === 'none'
+      if (!mayRepeat || gateway.node.isStopping || attempt === PUT_BACK_ATTEMPTS_MAX) throw error
+    }
+    await sleep(gateway.timers, backoffMs(attempt, PUT_BACK_WAIT_MS.min, PUT_BACK_WAIT_MS.max))
+  }
+}
+
+/**
+ * Undoes a pop. If the key is gone, as after its last element, its expiry time must return too.
+ * @returns whether the caller has to set that time, because another node has created the key.
+ */
+function putBack(session: RespSession, pop: Pop, popped: Popped): Promise<boolean> {
+  const { key, taken, expiryMs } = popped
   const restore = pop.putBack(taken)
   const restoreWithExpiry: KeyOperation<Reply> = (found) => {
     const effect = restore(found)
@@ -160,17 +194,16 @@ function putBack(session: RespSession, pop: Pop, { key, taken, expiryMs }: Poppe
     return { ...effect, next: { ...effect.next, expiryMs } }
   }
   const { gateway, level } = session
-  // This also runs if the other node refuses the command because of the keyspace's quota.
   const runHere = async () => {
     await gateway.keyService.update(key, despiteQuota(restoreWithExpiry), { level })
+    return false
   }
   const commandsOf = () => [[EXISTS, key], pop.putBackWords(key, taken)]
-  const pass = attemptForwarder(session, { isGone: () => false }, commandsOf)
-  const elsewhere: Elsewhere<void> = (deadlineMs, keys) =>
-    pass(deadlineMs, keys)?.then(async ([existed]) => {
-      if (expiryMs === 0 || String(existed) !== '0') return
-      await PEXPIREAT.run(session, [key, Buffer.from(`${expiryMs}`), Buffer.from('NX')])
-    })
+  const pass = attemptForwarder(session, { isGone: () => false }, commandsOf, {
+    ignoresQuota: true,
+  })
+  const elsewhere: Elsewhere<boolean> = (deadlineMs, keys) =>
+    pass(deadlineMs, keys)?.then(([existed]) => expiryMs !== 0 && String(existed) === '0')
   return changeKey(session, key, elsewhere, runHere)
 }
 
