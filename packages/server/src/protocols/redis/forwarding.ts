@@ -38,11 +38,6 @@ export interface ForwardedCommands {
    * may take effect. Nodes of earlier releases neither send nor read this field.
    */
   readonly isTransaction?: boolean | undefined
-  /**
-   * Whether values may grow above the keyspace's quota: see `despiteQuota`. Nodes of earlier
-   * releases ignore this field, and so answer with the quota's error.
-   */
-  readonly ignoresQuota?: boolean | undefined
   readonly version: 2 | 3
   /**
    * The client's login. The sender has checked the commands' permissions, but the receiver must
@@ -83,8 +78,7 @@ const CHANNELS_MAX = 256
 const PUBLISHES = /publish/i
 const ERROR_MARK = 45
 
-export interface CommandsToForward
-  extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction' | 'ignoresQuota'>> {
+interface CommandsToForward extends Partial<Pick<ForwardedCommands, 'watched' | 'isTransaction'>> {
   /** An entry is undefined if that command cannot be forwarded. */
   readonly commands: readonly (Words | undefined)[]
   /** Defaults to the caller's level. */
@@ -98,12 +92,11 @@ export interface CommandsToForward
  */
 export function forward(
   caller: Caller,
-  given: CommandsToForward,
+  { commands, watched = [], isTransaction = false, level = caller.level }: CommandsToForward,
   deadlineMs: number,
   keys: readonly Buffer[],
 ): Promise<readonly Reply[] | undefined> | undefined {
   const { gateway, version, login, keyspace } = caller
-  const { commands, watched = [], isTransaction = false, level = caller.level } = given
   if (!commands.every((words) => words !== undefined)) return undefined
   const channels = commands.some(mayPublish) ? gateway.channels.counts(CHANNELS_MAX) : undefined
   const named = [...watched, ...(channels ?? [])].map(([name]) => name)
@@ -121,7 +114,6 @@ export function forward(
     commands,
     watched,
     isTransaction,
-    ...(given.ignoresQuota === true && { ignoresQuota: true }),
     version,
     origin,
     ...forwarded,
@@ -130,8 +122,8 @@ export function forward(
   const homeRequest = { keys, keyspaceId: keyspace?.id, level, deadlineMs }
   return gateway.forwarder
     .runOnce({ method: 'resp', params, homeRequest, bytes })
-    ?.then((answer) => {
-      const { replies, messages, changed } = parseAnswer(answer, commands.length)
+    ?.then((given) => {
+      const { replies, messages, changed } = parseAnswer(given, commands.length)
       for (const key of changed) gateway.waiters.wake(key)
       for (const [channel, message] of messages) void gateway.publish(channel, message)
       return replies?.map((reply) =>

@@ -61,8 +61,6 @@ export class TransactionKeys implements AtomicKeys {
   /** The changed keys, for clients that wait for a change. */
   readonly changed = new KeyMap<Buffer>()
   readonly newKeys: Buffer[] = []
-  /** If set, all updates are treated as those of `despiteQuota`. */
-  ignoresQuota = false
   private messagesBytes = 0
 
   constructor(
@@ -122,7 +120,7 @@ export class TransactionKeys implements AtomicKeys {
     const name = nameOf(key)
     const elements = this.view.elements!
     const found = foundWith(elements, key, this.view.find(key, name))
-    const { next, reply, ignoresQuota = this.ignoresQuota } = operation(found)
+    const { next, reply, ignoresQuota } = operation(found)
     if (next !== undefined) {
       this.change(key, next && this.values.toStored(key, next, found, elements, ignoresQuota), name)
     }

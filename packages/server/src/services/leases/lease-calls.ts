@@ -1,5 +1,6 @@
 import { type ConcurrencyLimit, forEachLimited, sleep, type Timers } from '@cassiopeia/env'
 import {
+  asUnknown,
   CassioError,
   ConsistencyLevel,
   decodeLeaseRecord,
@@ -158,7 +159,9 @@ export class LeaseCalls {
       const fence = FenceRules.next(stamp, random, before.at(-1)?.fence)
       return withNewSession(before, { id, fence, ttlMs, user: user.name })
     })
-    await this.store.notify(deadlineMs)
+    await this.store.notify(deadlineMs).catch((error: unknown) => {
+      throw asUnknown(error)
+    })
     this.shared.counts.taken += 1
     return { fence: record.find((session) => session.id === id)!.fence }
   }

@@ -1,5 +1,7 @@
 import type { CassioClient, LeaseRetaken } from '@cassiopeia/client'
+import { CassioError } from '@cassiopeia/protocol'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
+import { LeaseStore } from '../../../src/services/leases/lease-store'
 import { failure, withCluster } from '../../node/support'
 import { connect, keysIn, kill } from './support'
 
@@ -172,3 +174,12 @@ describe('a lease with retake', () => {
       await expect(client.lease('x', { onRetaken: () => {} })).rejects.toThrow('needs the option')
     }))
 })
+
+test('leases: a takeover fails after it has changed the record: the outcome is unknown', () =>
+  withHolder(async ({ cluster, other }) => {
+    const error = new CassioError('CASSIO_UNAVAILABLE', 'too few replicas are live')
+    const notify = jest.spyOn(LeaseStore.prototype, 'notify').mockRejectedValue(error)
+    const failed = await cluster.run(other.lease('web').catch((thrown) => thrown))
+    notify.mockRestore()
+    expect(failed).toMatchObject({ code: 'CASSIO_UNAVAILABLE', applied: 'unknown' })
+  }))

@@ -85,7 +85,6 @@ async function execute(
     reserve(0)
     if (watched.some(([key, before]) => !keys.hasVersion(key, before))) return WATCHED_KEY_CHANGED
     const turn = new TurnLimit(gateway.node.transport)
-    keys.ignoresQuota = passed.ignoresQuota === true
     const runner = new CommandRunner(keys)
     let replyBytes = 0
     const replies = parts.map(({ operation }) => {
