@@ -256,7 +256,8 @@ async function drain(parts: DrainParts): Promise<void> {
     redis.endSessions(mayLeave ? SILENCE_MS : 0)
     cql.gateway?.endSessions(mayLeave ? SILENCE_MS : 0, elapsedMs >= GOODBYES_MS_MAX / 2)
     const leaving = [...clients].filter(({ knowsLeaving }) => knowsLeaving).length
-    const changes = serial.inFlight + transactions.size + (parts.sql?.writesInFlight ?? 0)
+    const sqlWrites = parts.sql?.writesInFlight ?? 0
+    const changes = serial.inFlight + transactions.size + sqlWrites + redis.popsInFlight
     const statements = cql.gateway?.statements ?? 0
     const forwarded = parts.nodeCalls.servedAtHome
     const requests = coordinator.unanswered + changes + forwarded + http.exchanges + statements

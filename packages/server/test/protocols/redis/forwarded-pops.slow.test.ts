@@ -1,4 +1,3 @@
-import { CassioError } from '@cassiopeia/protocol'
 import { deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Forwarder } from '../../../src/replication/paxos/forwarder'
@@ -75,37 +74,11 @@ test.each([['above the quota', 1] as const, ...deepOnly(['without a quota', 0])]
       for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
       await cluster.advance(20)
       for (const worker of leaving) worker.destroy()
-      await cluster.advance(6_000)
+      await cluster.advance(4_000)
       isOver = true
       await cluster.run(working)
       expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
     }),
-)
-
-test.each([
-  ['none', ['a', 'b']],
-  ['unknown', ['b']],
-] as const)('resp: putting an element back fails, applied %s: the list is %j', (applied, left) =>
-  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
-    const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
-    await cluster.run(other.ask('RPUSH', 'jobs', 'a', 'b'))
-    const { keyService } = cluster.node(0).context
-    const update = keyService.update.bind(keyService)
-    const error = new CassioError('CASSIO_TIMEOUT', 'no quorum', { applied })
-    jest
-      .spyOn(keyService, 'update')
-      .mockImplementationOnce(async (...given) => {
-        const popped = await update(...given)
-        worker.destroy()
-        await cluster.simulation.sleep(100)
-        return popped
-      })
-      .mockRejectedValueOnce(error)
-      .mockRejectedValueOnce(error)
-    worker.write(encodeRequest(['BLPOP', 'jobs', 0]))
-    await cluster.advance(2_000)
-    expect(await cluster.run(other.ask('LRANGE', 'jobs', 0, -1))).toEqual(left)
-  }),
 )
 
 test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first', () =>

@@ -14,6 +14,7 @@ import { encodeReply, ReplyError, type RespVersion } from '../protocol/reply'
 import type { RespGateway } from '../resp-gateway'
 import { TurnLimit } from '../turn-limit'
 import { COMMANDS } from './.'
+import { PUT_BACK, puttingBack } from './blocking/put-back-command'
 
 /**
  * Limits the total size of the answers whose transactions have not committed yet. They must all fit
@@ -140,8 +141,14 @@ function sizeOf({ replies, messages, changed }: ForwardedAnswer): number {
 
 /** @throws CassioError if this node would refuse a command that the sender has accepted. */
 function parseCommand(caller: Caller, [name, ...args]: readonly Buffer[]) {
-  const { spec } = COMMANDS.get(name!.toString('latin1'))!
+  const text = name!.toString('latin1')
   try {
+    if (text === PUT_BACK) {
+      const [key, change] = [args[0]!, puttingBack(args)]
+      const operation: MultiKeyOperation = (at) => at.update(key, change)
+      return { operation, keys: [key] }
+    }
+    const { spec } = COMMANDS.get(text)!
     return { operation: operationOf({ spec }, caller, args)!, keys: keysOf(spec, args) }
   } catch (error) {
     throw declined((error as Error).message)
@@ -173,6 +180,7 @@ function parseParams(params: unknown): ForwardedCommands {
 }
 
 function isKnown(name: Buffer): boolean {
-  const spec = COMMANDS.get(name.toString('latin1'))?.spec
-  return spec?.plan !== undefined || spec?.multiKey !== undefined
+  const text = name.toString('latin1')
+  const spec = COMMANDS.get(text)?.spec
+  return text === PUT_BACK || spec?.plan !== undefined || spec?.multiKey !== undefined
 }

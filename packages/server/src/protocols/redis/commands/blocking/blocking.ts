@@ -9,6 +9,7 @@ import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
 import { MOVE_ARGUMENTS, moving as moveBetween, parseSide, TWO_KEYS } from '../lists/list-moves'
+import { attemptForwarder } from './attempt-forwarder'
 import { multiPopArguments } from './multi-pops'
 import {
   FIRST_ELEMENT,
@@ -20,7 +21,7 @@ import {
   parsePopRequest,
   popFirst,
 } from './pop-operations'
-import { type Attempt, attemptForwarder, takeFrom } from './take-from'
+import { type Attempt, takeFrom } from './take-from'
 import { seemsToHold, waitUntil } from './wait-until'
 
 /** The type name that the TYPE command reports, by command group. */
@@ -39,9 +40,10 @@ const TIMEOUT_MS_MAX = 2 ** 47
  * As in Redis, a client that closes its connection, or only its sending side, has stopped waiting,
  * and its command must take nothing more. The connection is checked for the last time when the pop
  * is applied to the value. If the client disconnects while the replicas commit that pop, the
- * element is put back. That also holds while another node pops for this one (`forwarding.ts`). So an
- * element is lost only if the client disconnects while the answer is on its way, if the node stops
- * before it has put the element back, or if the pop fails with an unknown outcome.
+ * element is put back. That also holds while another node pops for this one (`forwarding.ts`).
+ * Redis would lose such an element, since its answer would already be on its way. Here it is lost
+ * only if the node dies or the put-back fails. It is also lost if the client disconnects after the
+ * answer was sent, or if the pop itself fails with an unknown outcome.
  *
  * There is one exception. A command's first attempt to pop is made even if the sending side is
  * closed, because a client may send its requests, close that side and then read the answers. To

@@ -1,5 +1,5 @@
 import type { ScoredMember, Side } from '@cassiopeia/collections'
-import { sortedSetRanges as ranges, smallSortedSet as sorted } from '@cassiopeia/collections'
+import { sortedSetRanges as ranges } from '@cassiopeia/collections'
 import {
   formatScore,
   type ParsedReply,
@@ -11,8 +11,9 @@ import type { KeyOperation } from '../../../../services/keys/key-operation'
 import { parseIndex, parseScore } from '../../arguments/data-arguments'
 import type { MultiKeyOperation } from '../../command'
 import { Double, NO_ARRAY, type Reply } from '../../protocol/reply'
-import { popping, pushing } from '../lists/list-operations'
+import { popping } from '../lists/list-operations'
 import { changingSorted } from '../sorted-sets/sorted-set-operations'
+import type { Taken } from './put-back-command'
 
 /** How a command pops from a key, and how to put the items back if the client has gone. */
 export interface PopOperation {
@@ -21,9 +22,7 @@ export interface PopOperation {
    * the key, or null if the value was empty.
    */
   readonly take: () => KeyOperation<Reply>
-  readonly putBack: (taken: readonly Reply[]) => KeyOperation<Reply>
-  /** The words of a command that does the same as `putBack`. */
-  readonly putBackWords: (key: Buffer, taken: readonly Reply[]) => readonly Buffer[]
+  readonly toPutBack: (taken: readonly Reply[]) => Taken
   /** Converts the items in another node's reply to those that `take` would have given. */
   readonly fromParsed: (taken: readonly ParsedReply[]) => readonly Reply[]
 }
@@ -38,15 +37,13 @@ export const FIRST_ELEMENT: PopOperation = elementsAt('left')
 export const LAST_ELEMENT: PopOperation = elementsAt('right')
 export const LOWEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmin(present), scored),
-  putBackWords: (key, pair) => zaddWords(key, [pair]),
   fromParsed: parsePair,
-  putBack: ([member, score]) => addScored([[member, score]]),
+  toPutBack: (pair) => takenMembers([pair]),
 }
 export const HIGHEST_SCORE: PopOperation = {
   take: () => changingSorted((present) => ranges.zpopmax(present), scored),
-  putBackWords: (key, pair) => zaddWords(key, [pair]),
   fromParsed: parsePair,
-  putBack: ([member, score]) => addScored([[member, score]]),
+  toPutBack: (pair) => takenMembers([pair]),
 }
 
 /** The pop operations of LMPOP and ZMPOP, by type and side. Each takes up to `count` items. */
@@ -60,15 +57,13 @@ const SIDES: Readonly<
   'sorted-set': {
     MIN: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmin(present, count), allScored),
-      putBackWords: (key, [pairs]) => zaddWords(key, pairs as Reply[][]),
       fromParsed: parsePairs,
-      putBack: ([pairs]) => addScored(pairs as Reply[][]),
+      toPutBack: ([pairs]) => takenMembers(pairs as Reply[][]),
     }),
     MAX: (count) => ({
       take: () => changingSorted((present) => ranges.zpopmax(present, count), allScored),
-      putBackWords: (key, [pairs]) => zaddWords(key, pairs as Reply[][]),
       fromParsed: parsePairs,
-      putBack: ([pairs]) => addScored(pairs as Reply[][]),
+      toPutBack: ([pairs]) => takenMembers(pairs as Reply[][]),
     }),
   },
 }
@@ -115,12 +110,10 @@ export function parsePositive(text: Buffer, message: string): number {
 function elementsAt(side: Side, count?: number): PopOperation {
   const elementsOf = ([taken]: readonly Reply[]) =>
     count === undefined ? [taken as Buffer] : (taken as Buffer[]).toReversed()
-  const push = Buffer.from(side === 'left' ? 'lpush' : 'rpush')
   return {
     take: () => popping(side, count, elementReply),
     fromParsed: (taken) => taken,
-    putBack: (taken) => pushing(side, elementsOf(taken)),
-    putBackWords: (key, taken) => [push, key, ...elementsOf(taken)],
+    toPutBack: (taken) => ({ place: side, items: elementsOf(taken).map((element) => [element]) }),
   }
 }
 
@@ -148,22 +141,10 @@ function parsePairs([pairs]: readonly ParsedReply[]): Reply[] {
   return [(pairs as readonly ParsedReply[][]).map(parsePair)]
 }
 
-/** Puts members back into a sorted set, unless another client has added them meanwhile. */
-function addScored(pairs: readonly (readonly Reply[])[]): KeyOperation<Reply> {
-  const entries = pairs.map(([member, score]) => {
-    return { member: member as Buffer, score: (score as Double).value }
-  })
-  return changingSorted((present) => sorted.zadd(present, entries, { nx: true }), nothing)
-}
-
-function zaddWords(key: Buffer, pairs: readonly (readonly Reply[])[]): Buffer[] {
-  const entries = pairs.flatMap(([member, score]) => [
+function takenMembers(pairs: readonly (readonly Reply[])[]): Taken {
+  const items = pairs.map(([member, score]) => [
     Buffer.from(formatScore((score as Double).value)),
     member as Buffer,
   ])
-  return [Buffer.from('zadd'), key, Buffer.from('NX'), ...entries]
-}
-
-function nothing(): Reply {
-  return null
+  return { place: 'sorted', items }
 }

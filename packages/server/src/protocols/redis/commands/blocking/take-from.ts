@@ -1,35 +1,18 @@
 /** The pop of a blocking command, which is undone if the client has gone: see `blocking.ts`. */
-import { backoffMs, sleep } from '@cassiopeia/env'
-import {
-  type CassioError,
-  isTransient,
-  type ParsedReply,
-  parseReply,
-  withoutKeyspace,
-} from '@cassiopeia/protocol'
-import { NotForwarded } from '../../../../replication/paxos/forwarder'
+import { sleep } from '@cassiopeia/env'
+import { type ParsedReply, withoutKeyspace } from '@cassiopeia/protocol'
 import type { Elsewhere } from '../../../../replication/transactions/transaction-job'
-import {
-  despiteQuota,
-  type FoundValue,
-  type KeyOperation,
-} from '../../../../services/keys/key-operation'
+import type { FoundValue, KeyOperation } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
-import { type CommandsToForward, changeKey, forward, type Words } from '../../forwarding'
-import { Encoded, encodeReply, type Reply, ReplyError } from '../../protocol/reply'
+import { changeKey, type Words } from '../../forwarding'
+import { Encoded, encodeReply, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
-import { EXPIRY_COMMANDS } from '../keys/expiry'
+import { attemptForwarder } from './attempt-forwarder'
 import type { PopOperation } from './pop-operations'
+import { putBack } from './put-back'
 
 /** Long enough for a TCP reset to come back from a client that has closed its connection. */
 const RESET_WAIT_MS = 50
-/** Putting an element back is tried for about a minute, which outlasts the restart of a node. */
-const PUT_BACK_ATTEMPTS_MAX = 20
-const PUT_BACK_WAIT_MS = Object.freeze({ min: 50, max: 4_000 })
-/** The depth of the arrays in the reply of BZMPOP, which has the most. */
-const REPLY_DEPTH = 3
-const EXISTS = Buffer.from('exists')
-const PEXPIREAT = EXPIRY_COMMANDS.find(({ name }) => name === 'pexpireat')!
 const PEXPIRETIME = Buffer.from('pexpiretime')
 
 /** An attempt to take something, after a key has seemed to hold it. */
@@ -52,34 +35,6 @@ interface Popped {
 export interface Pop extends PopOperation {
   /** Returns the command's words, with these keys in place of its own. */
   readonly wordsFor: (keys: readonly Buffer[]) => Words
-}
-
-/**
- * Returns a function that forwards commands for an attempt, and gives their replies in RESP 2. The
- * other node does not wait. This node runs the attempt itself if the client has gone, or if a
- * command fails, since only this node knows what an error means for the attempt.
- */
-export function attemptForwarder(
-  { gateway, login, keyspace, level }: RespSession,
-  { isGone }: Pick<Attempt, 'isGone'>,
-  commandsOf: () => readonly Words[],
-  options?: Pick<CommandsToForward, 'ignoresQuota'>,
-): Elsewhere<readonly ParsedReply[]> {
-  const caller = { gateway, login, keyspace, level, version: 2 } as const
-  const parse = (reply: Reply) => {
-    if (reply instanceof ReplyError) throw new NotForwarded()
-    return parseReply((reply as Encoded).bytes, REPLY_DEPTH)
-  }
-  return (deadlineMs, keys) => {
-    if (isGone()) return undefined
-    const forwarded = forward(caller, { ...options, commands: commandsOf() }, deadlineMs, keys)
-    // Only the last command changes something, so the others' errors must not repeat it.
-    return forwarded?.then((replies) =>
-      replies!.map((reply, i) =>
-        reply instanceof ReplyError && i < replies!.length - 1 ? undefined : parse(reply),
-      ),
-    )
-  }
 }
 
 /** Forwards a pop, behind reads of the keys' expiry times, which are needed to undo it. */
@@ -141,70 +96,23 @@ function popAtomically(
 
 /** @returns the key and the items taken; undefined if there were none or the client is gone. */
 export async function takeFrom(session: RespSession, pop: Pop, attempt: Attempt): Promise<Reply> {
-  const { waiters, repeatedLines } = session.gateway
-  const popped = await popAtomically(session, pop, attempt)
-  if (popped === undefined) return undefined
-  const { key, taken } = popped
-  if (!attempt.isGone()) {
-    const answer = [withoutKeyspace(key), ...taken]
-    if (!session.isInputEnded || session.executing) return answer
-    const rest = await beginAnswer(session, answer)
-    if (rest !== undefined) return rest
-  }
+  const { gateway } = session
+  gateway.popsInFlight += 1
   try {
-    const lacksExpiry = await repeating(session, () => putBack(session, pop, popped))
-    waiters.wake(key)
-    if (lacksExpiry) {
-      const args = [key, Buffer.from(`${popped.expiryMs}`), Buffer.from('NX')]
-      await repeating(session, async () => PEXPIREAT.run(session, args))
+    const popped = await popAtomically(session, pop, attempt)
+    if (popped === undefined) return undefined
+    const { key, taken, expiryMs } = popped
+    if (!attempt.isGone()) {
+      const answer = [withoutKeyspace(key), ...taken]
+      if (!session.isInputEnded || session.executing) return answer
+      const rest = await beginAnswer(session, answer)
+      if (rest !== undefined) return rest
     }
-  } catch (error) {
-    const event = 'an element may be lost: its client has gone, and it could not be put back'
-    repeatedLines.warn(event, { key: key.toString(), error })
+    await putBack(session, key, expiryMs, pop.toPutBack(taken))
+    return undefined
+  } finally {
+    gateway.popsInFlight -= 1
   }
-  return undefined
-}
-
-/** Repeats a change while it fails without an effect, and for a reason that may pass. */
-async function repeating<Result>(
-  { gateway }: RespSession,
-  change: () => Promise<Result>,
-): Promise<Result> {
-  for (let attempt = 1; ; attempt += 1) {
-    try {
-      return await change()
-    } catch (error) {
-      const mayRepeat = isTransient(error) && (error as CassioError).applied === 'none'
-      if (!mayRepeat || gateway.node.isStopping || attempt === PUT_BACK_ATTEMPTS_MAX) throw error
-    }
-    await sleep(gateway.timers, backoffMs(attempt, PUT_BACK_WAIT_MS.min, PUT_BACK_WAIT_MS.max))
-  }
-}
-
-/**
- * Undoes a pop. If the key is gone, as after its last element, its expiry time must return too.
- * @returns whether the caller has to set that time, because another node has created the key.
- */
-function putBack(session: RespSession, pop: Pop, popped: Popped): Promise<boolean> {
-  const { key, taken, expiryMs } = popped
-  const restore = pop.putBack(taken)
-  const restoreWithExpiry: KeyOperation<Reply> = (found) => {
-    const effect = restore(found)
-    if (found !== undefined || !effect.next) return effect
-    return { ...effect, next: { ...effect.next, expiryMs } }
-  }
-  const { gateway, level } = session
-  const runHere = async () => {
-    await gateway.keyService.update(key, despiteQuota(restoreWithExpiry), { level })
-    return false
-  }
-  const commandsOf = () => [[EXISTS, key], pop.putBackWords(key, taken)]
-  const pass = attemptForwarder(session, { isGone: () => false }, commandsOf, {
-    ignoresQuota: true,
-  })
-  const elsewhere: Elsewhere<boolean> = (deadlineMs, keys) =>
-    pass(deadlineMs, keys)?.then(([existed]) => expiryMs !== 0 && String(existed) === '0')
-  return changeKey(session, key, elsewhere, runHere)
 }
 
 /**

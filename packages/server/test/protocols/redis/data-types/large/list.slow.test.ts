@@ -16,6 +16,10 @@ import { ROOT_PARTS_MAX } from '../../../../../../collections/src/large/list-tre
 import type { Caller } from '../../../../../src/protocols/redis/command'
 import { COMMANDS } from '../../../../../src/protocols/redis/commands'
 import { parsePopRequest } from '../../../../../src/protocols/redis/commands/blocking/pop-operations'
+import {
+  putBackArguments,
+  puttingBack,
+} from '../../../../../src/protocols/redis/commands/blocking/put-back-command'
 import { largeOf, nextOf } from '../../../../../src/protocols/redis/key-command'
 import { operationOf } from '../../../../../src/protocols/redis/multi-key-command'
 import {
@@ -331,7 +335,8 @@ describe('large lists', () => {
     async (side) => {
       const lists = await listOf(10)
       const { pop } = parsePopRequest('list', [1, 'a', side, 'COUNT', 3].map(bytesOf))
-      await lists.update('a', pop.putBack((await lists.update('a', pop.take())) as Reply[]))
+      const taken = pop.toPutBack((await lists.update('a', pop.take())) as Reply[])
+      await lists.update('a', puttingBack(putBackArguments(bytesOf('a'), 0, taken)))
       expect(textsIn((await lists.page('a', undefined)).value)).toEqual(numbered(10).map(String))
     },
   )
