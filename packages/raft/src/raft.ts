@@ -113,6 +113,11 @@ export class Raft<Command, Data> {
     return this.log.configuration
   }
 
+  /** Whether the owner has been given all entries of the log. They are then committed. */
+  get isAtRest(): boolean {
+    return !this.outdated && this.delivered === this.log.lastIndex
+  }
+
   /** How many entries a member lacks, as far as we know. Undefined unless this node leads. */
   behind(id: NodeId): number | undefined {
     return this.leadership && this.log.lastIndex - this.leadership.matched(id)

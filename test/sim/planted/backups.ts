@@ -1,4 +1,4 @@
-import { cellSize, withoutRecord } from '@cassiopeia/protocol'
+import { cellSize, ReplicaQuorum, withoutRecord } from '@cassiopeia/protocol'
 import { LockResolver } from '../../../packages/backup/src/cells/lock-resolver'
 import { PinnedNodes } from '../../../packages/backup/src/cut/pinned-nodes'
 import { ReaderMark } from '../../../packages/backup/src/repository/reader-mark'
@@ -77,6 +77,12 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
             return { ...cut, provenMs: cut.takenAtMs }
           },
       ),
+  },
+  {
+    rig: 'tests',
+    name: 'half of the replicas count although the voters have not confirmed the map',
+    suites: ['packages/backup/test/cut/even-factor'],
+    plant: () => replace(ReplicaQuorum, 'overlapsWitnesses', () => () => true),
   },
   {
     name: 'stores purge the tombstones that an increment needs',

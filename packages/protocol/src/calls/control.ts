@@ -88,6 +88,7 @@ export type ControlMethod =
   | 'datacenters'
   | 'states'
   | 'epoch'
+  | 'resting-epoch'
   | 'move-report'
   | 'move-damage'
   | 'move-fences'

@@ -63,6 +63,17 @@ export class ReplicaQuorum {
     return (asked & this.replicas) !== 0 && !this.isMet(~asked)
   }
 
+  /**
+   * Whether the `asked` replicas overlap every set that witnesses a group. Such a set is enough to
+   * end a move. Two of them need not overlap: they may be the halves of a group of four.
+   */
+  overlapsWitnesses(asked: number): boolean {
+    return this.groups.every(
+      ({ replicas, required }) =>
+        bitCount(asked & replicas) >= required || (replicas & ~asked) === 0,
+    )
+  }
+
   /** The replicas that have not agreed yet, and are in groups that still need answers. */
   lacking(agreed: number): number {
     const { groups } = this

@@ -362,6 +362,7 @@ export class NodeCalls {
     if (ofContendedLocks !== undefined) return ofContendedLocks
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'epoch') return node.epoch
+    if (method === 'resting-epoch') return this.parts.membership.changes.authority.restingEpoch
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()

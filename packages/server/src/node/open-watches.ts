@@ -1,3 +1,4 @@
+import { MapConfirmations } from '../cluster/topology/confirm-map'
 import type { Membership } from '../cluster/topology/membership'
 import type { ReadCoordinator } from '../replication/coordinator/read-coordinator'
 import { ExpiryWatch } from '../replication/watch/expiry-watch'
@@ -16,12 +17,15 @@ export function openWatches(
   const { memory } = settings
   const { timers, clock } = ports
   journal.expiries = new ExpiryWatch({ store, timers, clock, view }, memory.limits.watchExpiries)
+  const { authority } = membership.changes
+  const confirmations = new MapConfirmations({ authority, calls }, () => time.refresh())
   return new Watches(journal, calls, memory, {
     timers,
     random: ports.random,
     tuning: ports.tuning,
     view,
     rowsBetween: (fromEpoch, toEpoch) => membership.changes.history.rowsBetween(fromEpoch, toEpoch),
+    confirmedMs: (given) => confirmations.confirmedMs(given),
     nowMs: () => time.refresh(),
     wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,

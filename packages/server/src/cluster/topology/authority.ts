@@ -23,7 +23,7 @@ import {
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 import { asDiskFailure } from '../../base/common/disk-failure'
 import { applyChange } from './map-change'
-import { foundingVoters } from './voters'
+import { foundingVoters, votersOf } from './voters'
 
 /**
  * Raft's timeouts. A tick is one gossip interval, 200 ms by default. So a leader sends heartbeats
@@ -179,6 +179,15 @@ export class Authority {
 
   get voters(): readonly string[] {
     return this.raft?.configuration.voters ?? []
+  }
+
+  /** The epoch that this voter confirms, or null: see `confirm-map.ts`. */
+  get restingEpoch(): number | null {
+    const { map, voters } = this
+    if (map === undefined || this.raft?.isAtRest !== true) return null
+    const listed = votersOf(map)
+    const areListed = listed.length === voters.length && listed.every((id) => voters.includes(id))
+    return areListed && !this.isChangingVoters && !this.isRecovering ? map.epoch : null
   }
 
   /** Whether a change of voters is under way. Another one must wait. */

@@ -35,9 +35,10 @@ import { partitionsOfFilter, WatchedReplicas, type WatchLevel } from './watched-
  *    Until then the feed's cursor lists them, and a newcomer's journal does not prove that the feed
  *    has seen all earlier versions.
  * 3. *An answer from a member with a newer map waits for that map*, because the key may have
- *    replicas that the feed does not know. No move ends before a majority of the holders has the
- *    map with that move. But these may miss its end, so in the joint stage the feed counts as
- *    current only if one member of each quorum of the next replicas answers too.
+ *    replicas that the feed does not know. No move ends before half of the holders have the map
+ *    with that move, and these may miss its end. So the feed counts as current only if a majority
+ *    of the holders answers, and in the joint stage a majority of the next replicas too. Otherwise
+ *    it is current only up to the time when the voters last confirmed its map.
  * 4. *A node that joins a key's replicas begins a new journal of the key* (`hasJoined`). A journal
  *    from its earlier time as a replica would silently lack the writes in between.
  * 5. *The holders in maps that the feed has not seen count as former holders.* The feed's node may
@@ -290,7 +291,7 @@ export class FeedScope {
     return this.replicas?.coversWrites(isKnown) ?? false
   }
 
-  private get view(): ClusterView | undefined {
+  get view(): ClusterView | undefined {
     return this.replicas?.view
   }
 

@@ -17,6 +17,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { RowHistory } from '../../cluster/topology/map-updates'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
+import { reachesVoters } from '../../cluster/topology/confirm-map'
 import { decodeChanges, hasCopies } from './decode-changes'
 import { FeedScope, rowOfKey } from './feed-scope'
 import type { KeyFilter } from './filter'
@@ -33,6 +34,8 @@ export interface FeedPorts extends ReporterPorts {
   view(): ClusterView | undefined
   /** The placement in cluster maps that the feed has skipped. If absent, these are unknown. */
   readonly rowsBetween?: RowHistory
+  /** See `MapConfirmations`. If absent, no map is ever confirmed. */
+  confirmedMs?(view: ClusterView): number
   /** The monotonic time. The clock is read at each call. */
   nowMs(): number
   /** The time that a stamp would have now. */
@@ -111,10 +114,13 @@ export class Feed {
    * @throws CassioError CASSIO_UNAVAILABLE.
    */
   readonly started: Promise<void>
-  readonly freshness = new Freshness(
-    (isKnown, hasAnswered) =>
-      this.scope.coversWrites(isKnown) && this.scope.noticesEndOfMoves(hasAnswered),
-  )
+  readonly freshness = new Freshness({
+    coversWrites: (isKnown) => this.scope.coversWrites(isKnown),
+    knownUntilMs: (hasAnswered) =>
+      this.scope.noticesEndOfMoves(hasAnswered)
+        ? Number.POSITIVE_INFINITY
+        : (this.ports.confirmedMs?.(this.scope.view!) ?? NEVER),
+  })
   private readonly scope: FeedScope
   private readonly votes: ChangeVotes
   private readonly reporter: Reporter
@@ -521,7 +527,10 @@ export class Feed {
 
   /** Whether enough members answer for the feed to see all writes from now on. */
   private get isSeeing(): boolean {
-    return this.scope.coversNewWrites((id) => this.members.get(id)?.isAnswering === true)
+    const { scope } = this
+    const isAnswering = (id: string) => this.members.get(id)?.isAnswering === true
+    if (!scope.coversNewWrites(isAnswering)) return false
+    return scope.noticesEndOfMoves(isAnswering) || reachesVoters(scope.view!)
   }
 
   /** Stops following a key's former replicas once they have sent all their changes. */

@@ -1,13 +1,16 @@
 import { heldAtLeastMs } from '@cassiopeia/protocol'
 
-/**
- * Whether every acknowledged write has reached at least one member that passes `isKnown`.
- * @param hasAnswered Also passes members that have lost changes, since they still report their map.
- */
-export type CoversWrites = (
-  isKnown: (id: string) => boolean,
-  hasAnswered: (id: string) => boolean,
-) => boolean
+/** The rules of a feed's scope. */
+export interface FreshnessRules {
+  /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
+  coversWrites(isKnown: (id: string) => boolean): boolean
+  /**
+   * Returns the time up to which no replicas that the feed does not know have acknowledged writes.
+   * @param hasAnswered Also passes members that have lost changes: they still report their map.
+   * @returns Infinity if the answers themselves prove that.
+   */
+  knownUntilMs(hasAnswered: (id: string) => boolean): number
+}
 
 /** What a *feed*, which polls the members' journals of changes, knows about one member. */
 interface Witness {
@@ -55,7 +58,7 @@ export class Freshness {
   seenMs = NEVER
   private readonly witnesses = new Map<string, Witness>()
 
-  constructor(private readonly coversWrites: CoversWrites) {}
+  constructor(private readonly rules: FreshnessRules) {}
 
   onAnswer(id: string, answer: JournalAnswer, nowMs: number): void {
     const witness = this.witness(id)
@@ -111,13 +114,12 @@ export class Freshness {
     const times = [...this.witnesses.values()]
       .map(({ coveredMs }) => coveredMs)
       .sort((a, b) => b - a)
-    const isSeen = (ms: number) =>
-      ms > this.seenMs &&
-      this.coversWrites(
-        (id) => this.coveredBy(id) >= ms,
-        (id) => (this.witnesses.get(id)?.coveredMs ?? NEVER) >= ms,
-      )
-    this.seenMs = times.find(isSeen) ?? this.seenMs
+    for (const ms of times) {
+      if (ms <= this.seenMs) return
+      if (!this.rules.coversWrites((id) => this.coveredBy(id) >= ms)) continue
+      const hasAnswered = (id: string) => (this.witnesses.get(id)?.coveredMs ?? NEVER) >= ms
+      this.seenMs = Math.max(this.seenMs, Math.min(ms, this.rules.knownUntilMs(hasAnswered)))
+    }
   }
 
   /**

@@ -5,6 +5,7 @@ import {
   isLocalLevel,
   quorum,
   type ReplicaRow,
+  type RowQuorum,
   replicaBits,
   type Scheme,
 } from '@cassiopeia/protocol'
@@ -81,21 +82,19 @@ export interface HolderSet {
 /** Caches `WatchedReplicas` by view, because many *feeds* (pollers of journals) need the same. */
 const SHARED = new WeakMap<ClusterView, Map<string, WatchedReplicas>>()
 
-/** `isWitnessed` remembers its result for this many sets of members. */
-const VERDICTS_MAX = 64
+/** `holdsForAllRows` remembers this many results. */
+const VERDICTS_MAX = 128
 
 /** The replicas of some partitions at one level, by one cluster map. */
 export class WatchedReplicas {
   private known: Groups | undefined
   private leastFactor: number | undefined
-  /** Caches `isWitnessed`: each feed calls it several times a second, for thousands of rows. */
+  /** Caches `holdsForAllRows`: each feed calls it several times a second, for thousands of rows. */
   private verdicts: Map<string, boolean> | undefined
   /** The last result of `hasMovedSince`, which each feed needs. */
   private moves: { readonly epoch: number; readonly hasMoved: boolean } | undefined
   /** The last result of `holdersSince`. */
   private past: { readonly epoch: number; readonly sets: HolderSet[] | undefined } | undefined
-  /** The rows that are in the joint stage of a move. */
-  private joint: readonly Row[] | undefined
   private latestVersion: number | undefined
 
   private constructor(
@@ -147,18 +146,9 @@ export class WatchedReplicas {
 
   /** Whether every acknowledged write has reached at least one member that passes `isKnown`. */
   isWitnessed(isKnown: (id: string) => boolean): boolean {
-    const { view, level } = this
-    const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
-    const hasWitness = (row: Row) =>
-      quorumOf(row, level).present.isWitnessed(replicaBits(row.targets, isKnownAt))
-    if (this.isSingle) return hasWitness(this.row)
-    this.verdicts ??= new Map()
-    const { verdicts } = this
-    const name = view.map.seats.map((_, seat) => Number(isKnownAt(seat))).join('')
-    const verdict = verdicts.get(name) ?? this.rows.every(hasWitness)
-    if (verdicts.size === VERDICTS_MAX) verdicts.clear()
-    verdicts.set(name, verdict)
-    return verdict
+    return this.holdsForAllRows('witness', isKnown, ({ present }, known) =>
+      present.isWitnessed(known),
+    )
   }
 
   /** Like `isWitnessed`, but all members together suffice even if rows have lost replicas. */
@@ -169,16 +159,16 @@ export class WatchedReplicas {
   }
 
   /**
-   * Whether one of the members that pass `isKnown` would know if a move had ended and its next
-   * replicas had acknowledged a write. The present replicas need not: see `confirm-next.ts`.
+   * Whether one of the members that pass `isKnown` would know if a move had ended and other
+   * replicas had acknowledged a write. A witness of the present replicas need not: see
+   * `confirm-next.ts` and `confirm-map.ts`.
    */
   noticesEndOfMoves(isKnown: (id: string) => boolean): boolean {
-    const { view, level } = this
-    const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
-    this.joint ??= this.rows.filter(({ move }) => move?.stage === 'joining')
-    const hasWitness = (row: Row) =>
-      quorumOf(row, level).next.isWitnessed(replicaBits(row.targets, isKnownAt))
-    return this.joint.every(hasWitness) || view.everyone.every(isKnownAt)
+    const { view } = this
+    if (view.everyone.every((seat) => isKnown(view.memberAt(seat)!.id))) return true
+    return this.holdsForAllRows('move', isKnown, ({ joint }, known) =>
+      joint.overlapsWitnesses(known),
+    )
   }
 
   /** Whether the watch has a LOCAL level, and `datacenter` is not this node's. */
@@ -243,6 +233,25 @@ export class WatchedReplicas {
     if (!this.view.hasDatacenters && !before.view.hasDatacenters) return false
     const names = new Set([...before.groups.present, ...this.groups.present])
     return names.size > 1
+  }
+
+  /** @param rule Gets a row's quorums, and its replicas that pass `isKnown`, as bits. */
+  private holdsForAllRows(
+    ruleName: string,
+    isKnown: (id: string) => boolean,
+    rule: (quorums: RowQuorum, known: number) => boolean,
+  ): boolean {
+    const { view, level } = this
+    const isKnownAt = (seat: number) => isKnown(view.memberAt(seat)?.id ?? '')
+    const holds = (row: Row) => rule(quorumOf(row, level), replicaBits(row.targets, isKnownAt))
+    if (this.isSingle) return holds(this.row)
+    this.verdicts ??= new Map()
+    const { verdicts } = this
+    const name = ruleName + view.map.seats.map((_, seat) => Number(isKnownAt(seat))).join('')
+    const verdict = verdicts.get(name) ?? this.rows.every(holds)
+    if (verdicts.size === VERDICTS_MAX) verdicts.clear()
+    verdicts.set(name, verdict)
+    return verdict
   }
 
   /** The sorted ids of the holders that count for the level. */

@@ -33,6 +33,8 @@ export interface CutAttemptParts {
   readonly membership: Membership
   readonly timers: Timers
   readonly peerAt: (seat: number) => CutPeer
+  /** See `confirmMap`. */
+  readonly confirmMap: (view: ClusterView) => Promise<boolean>
   /** @throws CassioError CASSIO_UNAVAILABLE if the clock may be wrong. */
   readonly wallMs: () => number
 }
@@ -91,6 +93,8 @@ export class CutAttempt {
   private readonly causes = new Map<number, NodeCause>()
   /** The ids of the keyspaces that are left out. */
   private lacking: ReadonlySet<number> = new Set()
+  /** Whether half of an even number of replicas may suffice. It does until the voters disagree. */
+  private trustsHalves = true
 
   /** @param needsOnly If given, only these keyspaces and keyspace 0 must be in the cut. */
   constructor(
@@ -131,10 +135,13 @@ export class CutAttempt {
     if (!isSameSchema(view.map, before.map)) {
       throw this.failure('a table was changed meanwhile', 'Try again.')
     }
-    const groups = this.judge(0, [view, before], nodes)
-    const keyspaces = this.neededKeyspaces.map((keyspace) => ({
+    const { neededKeyspaces } = this
+    const isNewest = await this.confirmHalves(nodes)
+    const maps = { view, before, isNewest }
+    const groups = this.judge(0, maps, nodes)
+    const keyspaces = neededKeyspaces.map((keyspace) => ({
       keyspace,
-      groups: this.judge(keyspace.id, [view, before], nodes),
+      groups: this.judge(keyspace.id, maps, nodes),
       provenMs: oldestProofIn(keyspace.id, before, prepared),
     }))
     const provenMs = oldestProof(prepared, groups.length)
@@ -164,7 +171,7 @@ export class CutAttempt {
     if (needsOnly === undefined) return
     const lacks = ({ id, name, isDropped }: Keyspace) =>
       (isDropped || !needsOnly.includes(name)) &&
-      view.rowsOfBlock(keyspaceNumber(id)).some((row) => !readGroupsOf(row, counts))
+      view.rowsOfBlock(keyspaceNumber(id)).some((row) => !this.isEnoughFor(row, counts))
     this.lacking = new Set(view.map.keyspaces?.filter(lacks).map(({ id }) => id))
   }
 
@@ -184,8 +191,22 @@ export class CutAttempt {
       throw this.failure('this node has an old cluster map', 'See cassio status.')
     }
     this.settleFor((seat) => prepared.has(seat))
+    await this.confirmHalves(prepared)
+    this.settleFor((seat) => prepared.has(seat))
     if (!this.isEnough(prepared)) throw this.tooFew('are ready', prepared)
     return prepared
+  }
+
+  /**
+   * Asks the voters if these nodes are only half of some partition's replicas.
+   * @returns whether they were asked, and have confirmed the present map.
+   */
+  private async confirmHalves(seats: ReadonlyMap<number, unknown>): Promise<boolean> {
+    const counts = (seat: number) => seats.has(seat)
+    const hasHalves = this.neededRows.some((row) => !readGroupsOf(row, counts, false))
+    if (!hasHalves || !this.isEnough(seats)) return false
+    this.trustsHalves = await this.parts.confirmMap(this.view)
+    return this.trustsHalves
   }
 
   private async release(
@@ -207,16 +228,19 @@ export class CutAttempt {
   /** Returns the read groups of each partition. Partitions with the same rows share the result. */
   private judge(
     keyspaceId: number,
-    views: readonly [now: ClusterView, before: ClusterView],
+    maps: { readonly view: ClusterView; readonly before: ClusterView; readonly isNewest: boolean },
     nodes: ReadonlyMap<number, HeldNode>,
   ): ReadGroup[][] {
     const judged = new Map<Row, { readonly before: Row; readonly groups: ReadGroup[] }>()
-    return partitionsOf(this.view, keyspaceId).map((partition) => {
-      const now = views[0].rowOf(partition)
-      const before = views[1].rowOf(partition)
+    return partitionsOf(maps.view, keyspaceId).map((partition) => {
+      const now = maps.view.rowOf(partition)
+      const before = maps.before.rowOf(partition)
       const known = judged.get(now)
       if (known?.before === before) return known.groups
-      const rows = views.map((view) => ({ row: view.rowOf(partition), epoch: view.map.epoch }))
+      const rows = [
+        { row: now, epoch: maps.view.map.epoch, isNewest: maps.isNewest },
+        { row: before, epoch: maps.before.map.epoch },
+      ]
       const groups = heldGroupsOf(rows, nodes)
       if (groups === undefined) {
         const what = this.isEnough(nodes) ? 'had the same cluster map' : 'were held together'
@@ -240,7 +264,11 @@ export class CutAttempt {
   }
 
   private readonly isEnough = (seats: ReadonlyMap<number, unknown>): boolean =>
-    this.neededRows.every((row) => readGroupsOf(row, (seat) => seats.has(seat)) !== undefined)
+    this.neededRows.every((row) => this.isEnoughFor(row, (seat) => seats.has(seat)))
+
+  private isEnoughFor(row: Row, counts: (seat: number) => boolean): boolean {
+    return readGroupsOf(row, counts, this.trustsHalves) !== undefined
+  }
 
   private readonly onError = (seat: number, error: Error): void => {
     if (this.causes.has(seat)) return
@@ -250,7 +278,7 @@ export class CutAttempt {
 
   private tooFew(what: string, seats: ReadonlyMap<number, unknown>): CassioError {
     const { view } = this
-    const lacks = (at: number) => !readGroupsOf(view.rowOf(at), (seat) => seats.has(seat))
+    const lacks = (at: number) => !this.isEnoughFor(view.rowOf(at), (seat) => seats.has(seat))
     const names = this.neededKeyspaces
       .filter(({ id }) => partitionsOf(view, id).some(lacks))
       .map(({ name, isDropped }) => (isDropped ? `${name} (dropped, but not purged)` : name))

@@ -1,4 +1,4 @@
-import { ConsistencyLevel, type ReadGroup } from '@cassiopeia/protocol'
+import { ConsistencyLevel, type ReadGroup, replicaBits } from '@cassiopeia/protocol'
 import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
 
 /**
@@ -17,7 +17,9 @@ import { quorumOf, type Row } from '../../cluster/topology/cluster-view'
  *   them there before a move ends.
  * - No write under a later version was acknowledged before *t*. The next version also needs a
  *   majority of one of V's groups of replicas, and each such majority has a replica that still had
- *   V. Further versions come only after such a majority has taken part in a repair comparison.
+ *   V. Further versions come only after half of such a group has taken part in a repair comparison.
+ *   So either the held replicas are more than half of each group, or the voters have confirmed
+ *   after *t* that V is the newest version (`confirm-map.ts`).
  *
  * A node's map can change while the node is held. So a node counts for a version of a row only if
  * it had that version before its hold and still had it at its release.
@@ -33,11 +35,22 @@ export interface HeldEpochs {
 export interface KnownRow {
   readonly row: Row
   readonly epoch: number
+  /** Whether the voters have confirmed that map. */
+  readonly isNewest?: boolean
 }
 
-/** Returns the replicas to read from. Undefined if those that pass `counts` miss some majority. */
-export function readGroupsOf(row: Row, counts: (seat: number) => boolean): ReadGroup[] | undefined {
-  const groups = quorumOf(row, ConsistencyLevel.QUORUM).joint.groups.map((group) => {
+/**
+ * Returns the replicas to read from. Undefined if too few pass `counts`.
+ * @param isNewest Whether the voters have confirmed the row's map.
+ */
+export function readGroupsOf(
+  row: Row,
+  counts: (seat: number) => boolean,
+  isNewest: boolean,
+): ReadGroup[] | undefined {
+  const { joint } = quorumOf(row, ConsistencyLevel.QUORUM)
+  if (!isNewest && !joint.overlapsWitnesses(replicaBits(row.targets, counts))) return undefined
+  const groups = joint.groups.map((group) => {
     const seats = row.targets.filter((_, bit) => (group.replicas & (1 << bit)) !== 0)
     return { nodes: seats.filter(counts), needed: Math.max(1, seats.length - group.required + 1) }
   })
@@ -62,11 +75,12 @@ export function heldGroupsOf(
   rows: readonly KnownRow[],
   held: ReadonlyMap<number, HeldEpochs>,
 ): ReadGroup[] | undefined {
-  for (const { row, epoch } of rows) {
-    const groups = readGroupsOf(row, (seat) => {
+  for (const { row, epoch, isNewest = false } of rows) {
+    const counts = (seat: number) => {
       const epochs = held.get(seat)
       return epochs !== undefined && row.version <= epochs.first && epochs.last <= epoch
-    })
+    }
+    const groups = readGroupsOf(row, counts, isNewest)
     if (groups !== undefined) return groups
   }
   return undefined

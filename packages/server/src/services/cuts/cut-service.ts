@@ -29,9 +29,10 @@ import {
 } from '../../cluster/members/backups/tombstone-holds'
 import type { MembersService } from '../../cluster/members/members-service'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { confirmMap } from '../../cluster/topology/confirm-map'
 import { type Fields, fieldsOf } from '../../cluster/topology/peer-interface'
 import { votersOf } from '../../cluster/topology/voters'
-import { CutAttempt, type HeldBlock, type ValidCut } from './cut-attempt'
+import { CutAttempt, type CutAttemptParts, type HeldBlock, type ValidCut } from './cut-attempt'
 import { CUT_PEERS, type CutPeer, hasId, QUICK_STEP_MS } from './cut-peer'
 import { countingSeats } from './cut-quorum'
 import { CutReplica, type CutReplicaParts } from './cut-replica'
@@ -164,7 +165,14 @@ export class CutService {
     }
     const id = Buffer.from(ports.random.bytes(ID_BYTES)).toString('hex')
     const { peerAt } = this
-    const parts = { membership, timers: ports.timers, peerAt, wallMs: this.confirmedWallMs }
+    const { authority } = membership.changes
+    const parts: CutAttemptParts = {
+      membership,
+      timers: ports.timers,
+      peerAt,
+      confirmMap: (view) => confirmMap(view, { authority, calls: this.parts.calls }),
+      wallMs: this.confirmedWallMs,
+    }
     const mayLack = featureLevelOf(this.view.map) >= FeatureLevel.backupHealth
     const attempt = new CutAttempt(parts, id, mayLack ? needsOnly : undefined)
     const cut = await attempt.run(to).catch((error) => {

@@ -22,11 +22,13 @@ describe('the quorum of a cut', () => {
   test.each<[keyof typeof ROWS, number[], boolean]>([
     ['one', [0], true],
     ['one', [1], false],
-    ['two', [1], true],
+    ['two', [1], false],
+    ['two', [0, 1], true],
     ['three', [0], false],
     ['three', [0, 2], true],
     ['four', [3], false],
-    ['four', [0, 3], true],
+    ['four', [0, 3], false],
+    ['four', [0, 1, 3], true],
     ['too few holders', [0], true],
     ['copying', [0, 1], true],
     ['copying', [1, 3], false],
@@ -37,7 +39,18 @@ describe('the quorum of a cut', () => {
     ['joining', [1, 2], true],
     ['joining', [0, 1, 3], true],
   ])('%s, with %j held: %s', (name, held, isValid) => {
-    expect(readGroupsOf(ROWS[name], (seat) => held.includes(seat)) !== undefined).toBe(isValid)
+    const groups = readGroupsOf(ROWS[name], (seat) => held.includes(seat), false)
+    expect(groups !== undefined).toBe(isValid)
+  })
+
+  test.each<[keyof typeof ROWS, number[], boolean]>([
+    ['two', [1], true],
+    ['three', [0], false],
+    ['four', [3], false],
+    ['four', [0, 3], true],
+  ])('%s, with %j held and a confirmed map: %s', (name, held, isValid) => {
+    const groups = readGroupsOf(ROWS[name], (seat) => held.includes(seat), true)
+    expect(groups !== undefined).toBe(isValid)
   })
 
   const rows = [

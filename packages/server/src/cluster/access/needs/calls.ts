@@ -108,6 +108,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'at-home': 'peer',
   'sweep-keys': 'peer',
   'lease-at-home': 'peer',
+  'resting-epoch': 'peer',
   'table-condition': 'peer',
   'cut-lead': 'peer',
   'cut-prepare': 'peer',
