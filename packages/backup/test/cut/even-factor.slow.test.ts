@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
-import { deepOnly } from '../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../test/tiers'
+import { Authority } from '../../../server/src/cluster/topology/authority'
 import { takeCut } from '../../src'
 import { startCutCluster } from './cut-cluster'
 
@@ -26,7 +27,7 @@ async function twoNodes(): Promise<Halves> {
 }
 
 async function twoDatacenters(): Promise<Halves> {
-  const layout = { datacenters: { east: 3, west: 3 }, latencyMs: 5 }
+  const layout = { datacenters: { east: 3, west: 3 }, latencyMs: 30 }
   const options = { ...layout, node: { ...node, home: 'east,west' } }
   const cluster = await startCluster({ simulated: true, seed: 1, ...options })
   await cluster.advance(1_500)
@@ -39,6 +40,8 @@ async function connect(cluster: SimulatedCluster, name: string, index: number) {
   await cluster.run(client.connect())
   return { client, ports }
 }
+
+afterEach(() => jest.restoreAllMocks())
 
 test.each([
   ['one of two nodes is removed', twoNodes] as const,
@@ -81,6 +84,16 @@ test('even factor: one of two replicas is down: cuts succeed, and watches stay c
   cluster.kill(2)
   await cluster.advance(30_000)
   expect(watch.staleMs).toBeLessThan(IDLE_STALE_MS_MAX)
+  const { watches } = cluster.node(0).context
+  const watcher = await cluster.run(watches.open({ prefix: Buffer.from('k/') }))
+  for (let i = 0; i < 8; i += 1) {
+    const hurriedMs = cluster.node(0).nowMs()
+    watches.hurry(watcher)
+    await cluster.advance(150)
+    watcher.take()
+    expect(watcher.currentMs).toBeGreaterThanOrEqual(hurriedMs)
+  }
+  watcher.close()
   const taken = await cut()
   expect(Object.keys(await read(taken))).toHaveLength(20)
   await cluster.run(taken.close())
@@ -101,6 +114,30 @@ test('even factor: a voter has a change that it has not applied: it confirms no 
   await cluster.simulation.runUntil(() => voters.some(({ map }) => map!.epoch > epoch))
   expect(epochs().filter((each) => each === epoch).length).toBeLessThan(2)
   await cluster.run(created)
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
+test('even factor: all replicas are up, half of them far away: a cut needs no voters', async () => {
+  const { cluster } = await twoDatacenters()
+  await cluster.advance(3_000)
+  const { client, ports } = await connect(cluster, 'near', 0)
+  const asked = jest.spyOn(Authority.prototype, 'restingEpoch', 'get').mockReturnValue(null)
+  await cluster.run((await cluster.run(takeCut(client, ports))).close())
+  expect(asked).not.toHaveBeenCalled()
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
+deepTest('even factor: a dead voter of the first map is replaced: cuts go on', async () => {
+  const { cluster, client, cut } = await startCutCluster(4, { replicationFactor: 2 })
+  await cluster.advance(5_000)
+  const authorityOf = (index: number) => cluster.node(index).membership.changes.authority
+  const dead = [0, 1, 2, 3].find((index) => authorityOf(index).restingEpoch === 1)!
+  cluster.kill(dead)
+  await cluster.advance(330_000)
+  await cluster.run((await cut()).close())
+  expect(cluster.node((dead + 1) % 4).context.view.map.voters).toHaveLength(3)
   await cluster.run(client.disconnect())
   await cluster.close()
 })

@@ -18,18 +18,22 @@ export function openWatches(
   const { timers, clock } = ports
   journal.expiries = new ExpiryWatch({ store, timers, clock, view }, memory.limits.watchExpiries)
   const { authority } = membership.changes
-  const confirmations = new MapConfirmations({ authority, calls }, () => time.refresh())
-  return new Watches(journal, calls, memory, {
+  const nowMs = () => time.refresh()
+  const confirmations = new MapConfirmations({ authority, calls }, nowMs, () =>
+    watches.onMapConfirmed(),
+  )
+  const watches: Watches = new Watches(journal, calls, memory, {
     timers,
     random: ports.random,
     tuning: ports.tuning,
     view,
     rowsBetween: (fromEpoch, toEpoch) => membership.changes.history.rowsBetween(fromEpoch, toEpoch),
-    confirmedMs: (given) => confirmations.confirmedMs(given),
-    nowMs: () => time.refresh(),
+    confirmedMs: (given, neededMs) => confirmations.confirmedMs(given, neededMs),
+    nowMs,
     wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,
     isTooLarge: (header) => collections.isTooLarge(header),
     readsAt: (level) => feedReads(level, { serial, reads, collections, time, view: () => view()! }),
   })
+  return watches
 }

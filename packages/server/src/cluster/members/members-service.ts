@@ -604,7 +604,8 @@ export class MembersService {
     const isLive = (id: string) => view.isLive(view.seatOf(id))
     const wanted = chooseVoters(map.members, voters, isFit, isLive, map.scheme)
     authority.tendVoters(wanted)
-    if (authority.isChangingVoters || map.epoch === 1) return
+    // Nodes of 0.1.0 cannot follow a change of the first map. At feature level 0 some may be left.
+    if (authority.isChangingVoters || (map.epoch === 1 && !map.featureLevel)) return
     const known = votersOf(map)
     if (voters.length === known.length && voters.every((id) => known.includes(id))) return
     authority.propose({ epoch: map.epoch, voters }).catch(() => {})

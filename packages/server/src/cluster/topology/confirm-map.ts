@@ -8,7 +8,8 @@
  * Proof: a voter confirms an epoch only if it has applied its whole log, and the result is a map
  * with that epoch whose voters are those of the log. The next entry needs a majority of these
  * voters. If a majority confirms, one of them would have that entry. So no later map was decided
- * before the voters were asked.
+ * before the voters were asked. `--recover` and `--lost` make a map without the voters, so the
+ * operator must stop the nodes that these commands give up.
  *
  * Rejected: requiring a majority of the replicas. That would stop backups and mirrors whenever one
  * of two replicas is down.
@@ -19,8 +20,9 @@ import type { ClusterView } from './cluster-view'
 import { votersOf } from './voters'
 
 const TIMEOUT_MS = 1_000
-/** `MapConfirmations` asks at most this often, however many watches need it. */
-const ASK_EVERY_MS = 200
+/** `MapConfirmations` waits this long after a failure, however many watches need it. */
+const RETRY_MS = 200
+const NEVER = Number.NEGATIVE_INFINITY
 
 export interface ConfirmParts {
   readonly authority: Pick<Authority, 'restingEpoch'>
@@ -58,26 +60,36 @@ export function reachesVoters(view: ClusterView): boolean {
   return 2 * voters.filter((id) => view.isLive(view.seatOf(id))).length > voters.length
 }
 
-/** Confirms the map again and again, for as long as some caller needs that. */
+/** Confirms the map whenever a caller needs that. One confirmation is in flight at a time. */
 export class MapConfirmations {
-  private latest = { epoch: 0, atMs: Number.NEGATIVE_INFINITY }
-  private askedMs = Number.NEGATIVE_INFINITY
+  private latest = { epoch: 0, atMs: NEVER }
+  /** When the voters may be asked again. */
+  private nextMs = NEVER
 
+  /** @param onConfirmed Called after each success, so that callers can ask again. */
   constructor(
     private readonly parts: ConfirmParts,
     private readonly nowMs: () => number,
+    private readonly onConfirmed: () => void,
   ) {}
 
-  /** Returns the latest time at which the view's map is known to have been the newest. */
-  confirmedMs(view: ClusterView): number {
-    const { epoch } = view.map
+  /**
+   * Returns the latest time at which the view's map is known to have been the newest. If that is
+   * before `neededMs`, the voters are asked.
+   */
+  confirmedMs(view: ClusterView, neededMs: number): number {
+    const knownMs = this.latest.epoch === view.map.epoch ? this.latest.atMs : NEVER
+    if (knownMs < neededMs && this.nowMs() >= this.nextMs) void this.ask(view)
+    return knownMs
+  }
+
+  private async ask(view: ClusterView): Promise<void> {
     const atMs = this.nowMs()
-    if (atMs >= this.askedMs + ASK_EVERY_MS) {
-      this.askedMs = atMs
-      void confirmMap(view, this.parts).then((isNewest) => {
-        if (isNewest && atMs > this.latest.atMs) this.latest = { epoch, atMs }
-      })
-    }
-    return this.latest.epoch === epoch ? this.latest.atMs : Number.NEGATIVE_INFINITY
+    this.nextMs = Number.POSITIVE_INFINITY
+    const isNewest = await confirmMap(view, this.parts)
+    this.nextMs = isNewest ? NEVER : this.nowMs() + RETRY_MS
+    if (!isNewest) return
+    this.latest = { epoch: view.map.epoch, atMs }
+    this.onConfirmed()
   }
 }

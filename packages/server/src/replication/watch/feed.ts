@@ -14,10 +14,10 @@ import {
   stampText,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { reachesVoters } from '../../cluster/topology/confirm-map'
 import type { RowHistory } from '../../cluster/topology/map-updates'
 import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
-import { reachesVoters } from '../../cluster/topology/confirm-map'
 import { decodeChanges, hasCopies } from './decode-changes'
 import { FeedScope, rowOfKey } from './feed-scope'
 import type { KeyFilter } from './filter'
@@ -35,7 +35,7 @@ export interface FeedPorts extends ReporterPorts {
   /** The placement in cluster maps that the feed has skipped. If absent, these are unknown. */
   readonly rowsBetween?: RowHistory
   /** See `MapConfirmations`. If absent, no map is ever confirmed. */
-  confirmedMs?(view: ClusterView): number
+  confirmedMs?(view: ClusterView, neededMs: number): number
   /** The monotonic time. The clock is read at each call. */
   nowMs(): number
   /** The time that a stamp would have now. */
@@ -116,10 +116,10 @@ export class Feed {
   readonly started: Promise<void>
   readonly freshness = new Freshness({
     coversWrites: (isKnown) => this.scope.coversWrites(isKnown),
-    knownUntilMs: (hasAnswered) =>
+    knownUntilMs: (hasAnswered, neededMs) =>
       this.scope.noticesEndOfMoves(hasAnswered)
         ? Number.POSITIVE_INFINITY
-        : (this.ports.confirmedMs?.(this.scope.view!) ?? NEVER),
+        : (this.ports.confirmedMs?.(this.scope.view!, neededMs) ?? NEVER),
   })
   private readonly scope: FeedScope
   private readonly votes: ChangeVotes
@@ -236,6 +236,10 @@ export class Feed {
 
   private get isInDoubt(): boolean {
     return this.doubts > 0 || this.copies.isDue || this.scope.isGapDue
+  }
+
+  onMapConfirmed(): void {
+    if (!this.isClosed && this.freshness.seenMs < this.wantedMs) this.advance()
   }
 
   setView(view: ClusterView): void {

@@ -7,9 +7,10 @@ export interface FreshnessRules {
   /**
    * Returns the time up to which no replicas that the feed does not know have acknowledged writes.
    * @param hasAnswered Also passes members that have lost changes: they still report their map.
+   * @param neededMs The time up to which they have answered.
    * @returns Infinity if the answers themselves prove that.
    */
-  knownUntilMs(hasAnswered: (id: string) => boolean): number
+  knownUntilMs(hasAnswered: (id: string) => boolean, neededMs: number): number
 }
 
 /** What a *feed*, which polls the members' journals of changes, knows about one member. */
@@ -118,7 +119,8 @@ export class Freshness {
       if (ms <= this.seenMs) return
       if (!this.rules.coversWrites((id) => this.coveredBy(id) >= ms)) continue
       const hasAnswered = (id: string) => (this.witnesses.get(id)?.coveredMs ?? NEVER) >= ms
-      this.seenMs = Math.max(this.seenMs, Math.min(ms, this.rules.knownUntilMs(hasAnswered)))
+      const knownMs = Math.min(ms, this.rules.knownUntilMs(hasAnswered, ms))
+      this.seenMs = Math.max(this.seenMs, knownMs)
     }
   }
 

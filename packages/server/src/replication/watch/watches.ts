@@ -126,6 +126,11 @@ export class Watches {
     this.answerBytesMax = tuningOf(ports).threshold('watch.answer-bytes', ANSWER_BYTES_MAX, 1024)
   }
 
+  /** Call it when `confirmedMs` has risen. */
+  onMapConfirmed(): void {
+    for (const feed of this.feeds) feed.onMapConfirmed()
+  }
+
   /** The number of watchers of all kinds. */
   get size(): number {
     let size = 0

@@ -93,8 +93,10 @@ export class CutAttempt {
   private readonly causes = new Map<number, NodeCause>()
   /** The ids of the keyspaces that are left out. */
   private lacking: ReadonlySet<number> = new Set()
-  /** Whether half of an even number of replicas may suffice. It does until the voters disagree. */
+  /** Whether half of an even number of replicas suffices in the present step. */
   private trustsHalves = true
+  /** Whether the voters were asked to confirm the map, and did not. */
+  private isUnconfirmed = false
 
   /** @param needsOnly If given, only these keyspaces and keyspace 0 must be in the cut. */
   constructor(
@@ -121,6 +123,8 @@ export class CutAttempt {
     const seats = [...prepared.keys()].filter((seat) => counting.has(seat))
     const longerMs = roundTripMs(before, seats)
     const hold = (peer: CutPeer) => peer.hold({ id, to, longerMs })
+    // If a majority is ready, wait for it, so that the cut does not depend on the voters.
+    this.trustsHalves = this.lacksMajority(prepared)
     const held = await this.step(seats, hold, HOLD_GRACE_MS, HOLD_PATIENCE_MS + longerMs)
     const takenAtMs = Math.floor(wallMs())
     const nodes = await this.release(seats, held)
@@ -202,11 +206,15 @@ export class CutAttempt {
    * @returns whether they were asked, and have confirmed the present map.
    */
   private async confirmHalves(seats: ReadonlyMap<number, unknown>): Promise<boolean> {
-    const counts = (seat: number) => seats.has(seat)
-    const hasHalves = this.neededRows.some((row) => !readGroupsOf(row, counts, false))
-    if (!hasHalves || !this.isEnough(seats)) return false
+    this.trustsHalves = true
+    if (!this.lacksMajority(seats) || !this.isEnough(seats)) return false
     this.trustsHalves = await this.parts.confirmMap(this.view)
+    this.isUnconfirmed = !this.trustsHalves
     return this.trustsHalves
+  }
+
+  private lacksMajority(seats: ReadonlyMap<number, unknown>): boolean {
+    return this.neededRows.some((row) => !readGroupsOf(row, (seat) => seats.has(seat), false))
   }
 
   private async release(
@@ -284,7 +292,8 @@ export class CutAttempt {
       .map(({ name, isDropped }) => (isDropped ? `${name} (dropped, but not purged)` : name))
     const where = names.length === 0 ? '' : `, in these keyspaces: ${names.join(', ')}`
     const whose = view.hasDatacenters ? "home's replicas" : 'replicas'
-    const advice = `See cassio status. A backup needs a majority of the ${whose} of each partition.`
+    const orHalf = this.isUnconfirmed ? ', or half of them and a majority of the voters' : ''
+    const advice = `See cassio status. A backup needs a majority of the ${whose} of each partition${orHalf}.`
     return this.failure(`too few replicas of some partitions ${what}${where}`, advice)
   }
 
