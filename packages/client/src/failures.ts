@@ -131,5 +131,5 @@ export function explainUnsupported(error: unknown, name: string): unknown {
     UNSUPPORTED_MESSAGES.some((start) => error.message.startsWith(start))
   if (!isUnknown) return error
   const message = `a node has an older version, which has no ${name}: upgrade it`
-  return new CassioError('CASSIO_INVALID', message, {}, { cause: error })
+  return new CassioError('CASSIO_INVALID', message, { applied: error.applied }, { cause: error })
 }

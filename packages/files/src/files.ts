@@ -1,4 +1,4 @@
-import { CassioError, sha256Hex } from '@cassiopeia/protocol'
+import { asUnknown, CassioError, sha256Hex } from '@cassiopeia/protocol'
 import { decodeCopy } from './bucket/copy-record'
 import { type Removal, removalOf } from './commit'
 import {
@@ -179,7 +179,8 @@ export class Files {
     } catch (error) {
       // Deleting must work on a full disk, as it frees space.
       if (!areReplicasFull(error) || file.record.references > 1) throw error
-      if (await this.removeOnFullDisk(file)) return 0
+      const removed = this.removeOnFullDisk(file).catch((next) => Promise.reject(asUnknown(next)))
+      if (await removed) return 0
       throw error
     }
   }

@@ -16,8 +16,9 @@ export function areReplicasFull(error: unknown): error is CassioError {
 }
 
 /** Replaces the replicas' separate errors by one that tells the caller the disks are full. */
-function diskFull({ causes }: CassioError): CassioError {
-  return new CassioError('CASSIO_DISK_FULL', 'the disks of the replicas are full', { causes })
+function diskFull({ causes, applied }: CassioError): CassioError {
+  const message = 'the disks of the replicas are full'
+  return new CassioError('CASSIO_DISK_FULL', message, { causes, applied })
 }
 
 /**

@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import { chunkKey, HAS_UPLOADS_KEY, listKey, tailKey, uploadKey } from './file-keys'
 import type { FileStore, RecordChange } from './file-store'
 import { DIRECT_MAX, hashesPerList } from './layout'
@@ -145,7 +145,9 @@ export class Uploads {
       if (areReplicasFull(error)) return this.dropOnFullDisk(id, only)
       throw error
     }
-    if (dropped !== undefined) await this.remove(id, dropped)
+    if (dropped !== undefined) {
+      await this.remove(id, dropped).catch((error) => Promise.reject(asUnknown(error)))
+    }
     return dropped !== undefined
   }
 

@@ -248,5 +248,6 @@ async function waitAtBarrier(member: LineMembership, parties: number): Promise<v
       })
     },
   )
-  await member.release()
+  // The caller has passed, and its entry is gone. After an error it would wait for the next round.
+  await member.release().catch(() => {})
 }

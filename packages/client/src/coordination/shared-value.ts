@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { asUnknown, CassioError } from '@cassiopeia/protocol'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
@@ -101,7 +101,9 @@ export class SharedValue<Value> {
    */
   private async lookUpOutcome(error: CassioError): Promise<Receipt> {
     if (error.operation === undefined) throw error
-    const { state, stamp = '' } = await this.client.outcome(error.operation)
+    const { state, stamp = '' } = await this.client
+      .outcome(error.operation)
+      .catch((failure) => Promise.reject(asUnknown(failure)))
     if (state === 'unknown') throw error
     if (state === 'done') return { stamp, applied: true }
     const current = await this.client.getEntry(this.key, { consistency: 'SERIAL' })

@@ -1,3 +1,4 @@
+import { asUnknown } from '@cassiopeia/protocol'
 import { checkNames } from '../call-options'
 import type { Key } from '../keys/keys'
 import type { CoordinationClient } from './coordination-client'
@@ -71,12 +72,14 @@ export class Workers {
     const observer = new LineMembership(this.client, this.key, this.ports, {})
     let endedCount = 0
     for (const { id, data } of entries) {
-      await line.change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
+      await line
+        .change((now) => now && updateLineEntry(now, id, { isLeaving: true }))
+        .catch((error) => Promise.reject(endedCount > 0 ? asUnknown(error) : error))
       await waitFor(this.ports, options, async () => {
         // Also removes a worker that died instead of leaving.
         await observer.refresh()
         return observer.entries.every((each) => each.id !== id) || undefined
-      })
+      }).catch((error) => Promise.reject(asUnknown(error)))
       endedCount += 1
       onLeft?.(data, entries.length - endedCount)
     }

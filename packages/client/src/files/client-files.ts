@@ -131,6 +131,7 @@ export class ClientFiles {
     const terms = { name, type }
     const writer = id === undefined ? files.writer(terms) : await files.resumeOrBegin(id, terms)
     if (!(writer instanceof FileWriter)) return this.verifyRepeatedUpload(files, writer, parts)
+    let isFinishing = false
     try {
       if (id !== undefined) await writer.open()
       for await (const part of parts) {
@@ -138,6 +139,7 @@ export class ClientFiles {
         await writer.write(part)
         onProgress?.(writer.position)
       }
+      isFinishing = true
       const { sha256, record } = await writer.finish(references)
       return infoOf({ sha256, record })
     } catch (error) {
@@ -148,7 +150,9 @@ export class ClientFiles {
         id !== undefined && !areReplicasFull(error),
         signal?.aborted === true,
       )
-      throw signal?.aborted ? new CassioError('CASSIO_ABORTED', 'the upload was aborted') : error
+      if (!signal?.aborted) throw error
+      const applied = isFinishing ? 'unknown' : 'none'
+      throw new CassioError('CASSIO_ABORTED', 'the upload was aborted', { applied })
     }
   }
 

@@ -1,4 +1,5 @@
 import {
+  asUnknown,
   type CassioError,
   FeatureLevel,
   featureLevelOf,
@@ -50,7 +51,7 @@ export class LeaseSessions {
     for (const share of TAKE_SHARES_MAX) {
       if (clock.monotonicMs() - takenMs <= settings.ttlMs * share) break
       takenMs = clock.monotonicMs()
-      fence = await this.sendTake(caller)
+      fence = await this.sendTake(caller).catch((error) => Promise.reject(asUnknown(error)))
     }
     this.firstFence ??= fence
     this.isTakePending = false

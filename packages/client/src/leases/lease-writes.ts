@@ -133,7 +133,10 @@ export class LeaseWrites {
       // After a timeout, fail the queued writes too. Else each batch would await its own timeout.
       const failsQueue = code === 'CASSIO_TIMEOUT'
       // Refusals and CASSIO_FENCED come before any key is written. Other errors may come midway.
-      const isPartial = batch.length > 1 && !isRefusedForOne(code) && code !== 'CASSIO_FENCED'
+      // So may those of earlier attempts, which are among the causes.
+      const isEarly = isRefusedForOne(code) || code === 'CASSIO_FENCED'
+      const wasRepeated = (error as CassioError).causes?.some((cause) => cause.code !== code)
+      const isPartial = batch.length > 1 && (!isEarly || wasRepeated)
       for (const { reject } of batch) reject(isPartial ? asUnknown(error) : error)
       if (failsQueue) for (const { reject } of this.queue.splice(0)) reject(notSent())
     }
@@ -155,7 +158,9 @@ export async function allWritten(writes: readonly Promise<void>[]): Promise<void
   const settled = await Promise.allSettled(writes)
   const failed = settled.find((each) => each.status === 'rejected')
   if (failed === undefined) return
-  const isPartial = settled.some(({ status }) => status === 'fulfilled')
+  const isPartial = settled.some(
+    (each) => each.status === 'fulfilled' || each.reason?.applied === 'unknown',
+  )
   throw isPartial ? asUnknown(failed.reason) : failed.reason
 }
 

@@ -262,7 +262,7 @@ export class Authority {
 
   close(): void {
     this.closed = true
-    this.rejectAll(new CassioError('CASSIO_CLOSED', 'the node is stopping'))
+    this.rejectAll(new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied: 'unknown' }))
   }
 
   private begin(state: RaftState): void {
@@ -320,7 +320,8 @@ export class Authority {
         return
       case 'refused':
         if (effect.reason === 'full') {
-          this.rejectAll(new CassioError('CASSIO_OVERLOADED', 'too many changes at once'))
+          const message = 'too many changes at once'
+          this.rejectAll(new CassioError('CASSIO_OVERLOADED', message, { applied: 'unknown' }))
         }
         return
       case 'outdated':

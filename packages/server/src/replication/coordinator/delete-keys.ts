@@ -44,6 +44,8 @@ export interface DeleteKeysOptions {
   readonly timeoutMs: number
   /** Called before each delete. If it returns false, the client has gone and the work ends. */
   readonly isWanted?: () => boolean
+  /** How many keys earlier steps of the same request have deleted. Results and errors count them. */
+  readonly deletedBefore?: number
 }
 
 /**
@@ -104,9 +106,9 @@ export async function deleteKeys(
 
 /** Deletes keys, a limited number at a time. */
 class Deletes implements Requester {
-  deleted = 0
+  deleted: number
   /** At least one delete was applied, or may have been. */
-  mayBeApplied = false
+  mayBeApplied: boolean
   private keys: readonly Buffer[] = []
   private next = 0
   private inFlight = 0
@@ -121,6 +123,8 @@ class Deletes implements Requester {
     private readonly options: DeleteKeysOptions,
   ) {
     this.epoch = owner.coordinator.shared.keyspaces.epoch
+    this.deleted = options.deletedBefore ?? 0
+    this.mayBeApplied = this.deleted > 0
   }
 
   /** @throws the first failure, once no delete is in flight. */

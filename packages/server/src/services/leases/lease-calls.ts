@@ -305,7 +305,9 @@ export class LeaseCalls {
     const isOver = () => node.isStopping || store.nowMs() >= deadlineMs
     // If this fails, a keeper still notices once the session has been silent for its time to live.
     store.notify(deadlineMs).catch(() => {})
-    await this.shared.sweeper.sweep(session, isOver)
+    await this.shared.sweeper.sweep(session, isOver).catch((error: unknown) => {
+      throw asUnknown(error)
+    })
     if (!isOver()) return keysOfSession(session).slice(0, RETURNED_KEYS_MAX)
     const message = 'the lease has ended, but not all of its keys are deleted yet'
     const code = node.isStopping ? 'CASSIO_CLOSED' : 'CASSIO_TIMEOUT'

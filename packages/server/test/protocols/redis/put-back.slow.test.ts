@@ -118,3 +118,44 @@ test('put-back: the other node does not know the command: this node runs the rou
     expect(forwarded).toHaveBeenCalledTimes(1)
     expect(await east('LRANGE', 'q', 0, -1)).toEqual(['a', 'b'])
   }))
+
+test('put-back: clients and scripts cannot invoke it', () =>
+  withCluster({ nodes: 1, seed: 1, node: NODE }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const ask = (...words: string[]) => cluster.run(redis.ask(...words).catch((error) => error))
+    await ask('put-back', 'q', '0', 'left', 'x')
+    await ask('EVAL', "return redis.call('put-back','q','0','left','x')", '0')
+    await ask('MULTI')
+    await ask('put-back', 'q', '0', 'left', 'x')
+    await ask('EXEC')
+    expect(await ask('EXISTS', 'q')).toBe(0)
+  }))
+
+test('put-back: the node stops while it repeats: nothing runs after the stop', () =>
+  withCluster({ nodes: 3, seed: 1, node: NODE }, async (cluster) => {
+    const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    await cluster.run(other.ask('RPUSH', 'q', 'a', 'b'))
+    const { keyService, transport } = cluster.node(0).context
+    const update = keyService.update.bind(keyService)
+    const spy = jest.spyOn(keyService, 'update').mockImplementationOnce(async (...given) => {
+      const popped = await update(...given)
+      worker.destroy()
+      cluster.partition([[0], [1, 2]])
+      await cluster.simulation.sleep(8_000)
+      return popped
+    })
+    const warn = jest.spyOn(transport.repeatedLines, 'warn')
+    const losses = () => warn.mock.calls.filter(([event]) => event.includes('element')).length
+    worker.write(encodeRequest(['BLPOP', 'q', 0]))
+    await cluster.advance(10_200)
+    await cluster.run(cluster.node(0).close())
+    const [calls, logged] = [spy.mock.calls.length, losses()]
+    await cluster.advance(70_000)
+    expect({ logged, later: losses() - logged, callsLater: spy.mock.calls.length - calls }).toEqual(
+      {
+        logged: 1,
+        later: 0,
+        callsLater: 0,
+      },
+    )
+  }))

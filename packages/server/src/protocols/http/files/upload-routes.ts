@@ -6,7 +6,7 @@ import {
   readUploadId,
   type UploadRecord,
 } from '@cassiopeia/files'
-import { BoundedMap, CassioError } from '@cassiopeia/protocol'
+import { asUnknown, BoundedMap, CassioError } from '@cassiopeia/protocol'
 import type { Exchange } from '../exchange/exchange'
 import { INVALID } from '../exchange/parameters'
 import { type Headers, HttpProblem } from '../exchange/problem'
@@ -170,7 +170,8 @@ export function uploadRoutes(services: FileServices): readonly Route[] {
       return completedHeaders(record.size, (await writer.finish()).sha256)
     } catch (error) {
       void (areReplicasFull(error) ? writer.cancel() : writer.leave()).catch(() => {})
-      throw error
+      // The bytes may all be stored. The sweep then completes the file.
+      throw areReplicasFull(error) ? error : asUnknown(error)
     }
   }
 

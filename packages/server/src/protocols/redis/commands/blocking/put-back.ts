@@ -7,10 +7,12 @@ import type { RespSession } from '../../resp-session'
 import { attemptForwarder } from './attempt-forwarder'
 import { PUT_BACK, putBackArguments, puttingBack, type Taken } from './put-back-command'
 
-/** A change is repeated for this long, which outlasts the restart of a node. */
+/** Each part is repeated for this long, which outlasts the restart of a node. */
 const REPEATS_MS_MAX = 60_000
 /** The wait between two attempts. It is short, since a stopping node waits only a few seconds. */
 const REPEAT_WAIT_MS = 500
+/** Once the node stops, the repeats must end before it ceases to wait for them. */
+const STOP_MS = 1_500
 /** A pop can take more than one change can add. Parts of this size can also be forwarded. */
 const PART_BYTES_MAX = FORWARDED_BYTES_MAX / 2
 
@@ -58,13 +60,14 @@ async function changeWithRepeats(session: RespSession, args: Words): Promise<voi
     [Buffer.from(PUT_BACK), ...args],
   ])
   const runHere = () => gateway.keyService.update(key, puttingBack(args), { level })
-  const untilMs = gateway.time.nowMs + REPEATS_MS_MAX
+  let untilMs = gateway.time.nowMs + REPEATS_MS_MAX
   for (;;) {
     try {
       await changeKey<unknown>(session, key, elsewhere, runHere)
       return
     } catch (error) {
       const mayRepeat = isTransient(error) && (error as CassioError).applied === 'none'
+      if (gateway.node.isStopping) untilMs = Math.min(untilMs, gateway.time.refresh() + STOP_MS)
       if (!mayRepeat || gateway.time.refresh() >= untilMs) throw error
     }
     await sleep(gateway.timers, REPEAT_WAIT_MS)

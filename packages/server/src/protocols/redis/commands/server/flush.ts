@@ -36,13 +36,15 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
   }
   if (name === 'flushdb') session.keyspace.check()
   login.note('write', name.toUpperCase())
+  let deletedBefore = 0
   for (const keyspace of name === 'flushdb' ? [session.keyspace] : node.keyspace.all()) {
     if (keyspace.isDropped || !mayFlush(login.permissions, keyspace)) continue
-    await deleteKeys(node, {
+    deletedBefore = await deleteKeys(node, {
       ...(keyspace.id !== 0 && { prefix: keyspace.prefix }),
       level: session.levelIn(keyspace),
       timeoutMs: node.settings.respTimeoutMs,
       isWanted: () => !session.closed,
+      deletedBefore,
     })
   }
   return OK
