@@ -131,6 +131,13 @@ export interface DatacenterLoss {
   readonly heir?: string | undefined
 }
 
+/** A Paxos round that has kept the version `changed` of a key, and given it the stamp `ballot`. */
+export interface Rewrite {
+  readonly key: string
+  readonly changed: string
+  readonly ballot: string
+}
+
 /** What happened in a run, as data: checkers are functions of it. */
 export interface History {
   readonly plan: Plan
@@ -143,6 +150,7 @@ export interface History {
   /** How often a node was killed or stopped by itself. */
   deaths: number
   loss?: DatacenterLoss
+  rewrites?: Rewrite[]
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */
   readonly incidents: { readonly rule: string; readonly message: string }[]
   /** What the wall clocks say at the world's beginning. */

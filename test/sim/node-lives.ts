@@ -5,6 +5,7 @@ import type { History } from './history'
 import { type DiskAction, LaidDiskFaults } from './laid-faults'
 import { NodeGauges } from './node-gauges'
 import { Proofs } from './proofs'
+import { watchRewrites } from './rewrites'
 import { watchClock } from './right-clocks'
 import { rot } from './rot'
 
@@ -200,6 +201,7 @@ export class NodeLives {
     this.gauges.adopt(node, running)
     this.proofs.adopt(node, running)
     watchClock(node, running, this.history)
+    watchRewrites(running, this.history)
   }
 
   private end(node: number, how: 'kill' | 'powerCut'): void {

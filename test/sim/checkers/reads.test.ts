@@ -15,6 +15,9 @@ function table(name: string, checker: Parameters<typeof rulesBroken>[0], rows: r
   })
 }
 
+const ONE = { level: 'ONE' } as const
+const ALL = { level: 'ALL' } as const
+
 table('order', checkOrder, [
   ['a read of what was written: passes', made().set('a', [0, 1], 1).get('a', [2, 3], 1), []],
   [
@@ -51,6 +54,21 @@ table('order', checkOrder, [
     'a write at ONE is not promised to be read at QUORUM: passes',
     made().set('a', [0, 1], 1).set('b', [2, 3], 2, { level: 'ONE' }).get('a', [4, 5], 1),
     [],
+  ],
+  [
+    'a write at ONE is missed at ALL after a round on the older version: passes',
+    made().set('a', [0, 1], 1).set('b', [2, 3], 2, ONE).rewrite(1, 3).get('a', [4, 5], 1, ALL),
+    [],
+  ],
+  [
+    'a write at ONE is missed at ALL after a round with a lower ballot: found',
+    made().set('a', [0, 1], 1).set('b', [2, 3], 3, ONE).rewrite(1, 2).get('a', [4, 5], 1, ALL),
+    ['acknowledged-write-lost'],
+  ],
+  [
+    'a write at QUORUM is missed after a round on the older version: found',
+    made().set('a', [0, 1], 1).set('b', [2, 3], 2).rewrite(1, 3).get('a', [4, 5], 1),
+    ['acknowledged-write-lost', 'time-travel'],
   ],
   [
     'a write at ONE is read at ONE where there is one replica: found',
