@@ -4,7 +4,7 @@ import type { SimulatedCluster } from '../../../src'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { withCluster } from '../../node/support'
 import { type Internal, meetingNodeIn, partsOf } from '../../replication/transactions/internals'
-import { errorText, RespClient } from './resp-client'
+import { encodeRequest, errorText, RespClient } from './resp-client'
 
 const COUNT = "redis.call('INCR', KEYS[1])"
 const PUBLISHING = `local n = ${COUNT} return {n, redis.call('PUBLISH', 'news', n)}`
@@ -110,7 +110,9 @@ describe('passing on: order', () => {
     await withPassing(async ({ cluster, origin, client }) => {
       const other = await RespClient.dial(cluster, origin)
       const sha1 = String(await cluster.run(client.ask('SCRIPT', 'LOAD', `return ${COUNT}`)))
-      const asked = Array.from({ length: 8 }, () => client.ask('EVALSHA', sha1, 1, 'n'))
+      // One write, so that all requests have arrived when the first is answered.
+      client.write(Buffer.concat(Array(8).fill(encodeRequest(['EVALSHA', sha1, 1, 'n']))))
+      const asked = Array.from({ length: 8 }, () => client.next())
       await cluster.run(asked[0]!.then(() => other.ask('SCRIPT', 'FLUSH')))
       expect(await cluster.run(Promise.all(asked))).toEqual([1, 2, 3, 4, 5, 6, 7, 8])
     })
