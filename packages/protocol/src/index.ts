@@ -126,6 +126,8 @@ export {
   decodeCall,
   decodeFault,
   decodeGoodbye,
+  decodeLeaving,
+  encodeLeaving,
   decodeResult,
   type ExplainParams,
   type Explanation,

@@ -306,6 +306,16 @@ export class ConnectionPool implements ConnectionOwner {
     this.onEvent?.('nodeConnected', this.eventOf(node, connection))
   }
 
+  /**
+   * Keeps the addresses until the next map, and dials them like contact points. An idle client does
+   * not poll the map, so it may know none of the nodes that remain.
+   */
+  onOtherMembers(addresses: readonly string[]): void {
+    for (const address of addresses) {
+      if (!this.nodes.has(address)) this.nodes.set(address, new PoolNode(address, false))
+    }
+  }
+
   /** Returns a time for a new stamp to exceed: an upper bound of all stamps assigned so far. */
   stampFloor(nowMs: number): number {
     const readings = [...this.nodes.values()].map(({ hybrid }) => hybrid)

@@ -12,6 +12,7 @@ import {
   CassioError,
   type DiallerHandshake,
   decodeGoodbye,
+  decodeLeaving,
   FeatureLevel,
   FRAME_OVERHEAD_BYTES,
   FrameReader,
@@ -69,6 +70,8 @@ export interface ConnectionOwner {
   onAnswer(attempt: OutgoingRequest, type: number, buffer: Buffer, from: number, to: number): void
   /** The node reports that it is still waiting for replicas. The attempt stays in flight. */
   onOverdue(attempt: OutgoingRequest, error: CassioError): void
+  /** The node is stopping, and has named other members. */
+  onOtherMembers(addresses: readonly string[]): void
   /** Called once. `lost` are the requests without an answer, sent or not. */
   onClosed(connection: NodeConnection, error: CassioError, lost: OutgoingRequest[]): void
 }
@@ -505,6 +508,7 @@ export class NodeConnection implements NodeHealth {
         if (to - from === 8) this.answerPing(buffer, from, to)
         return
       case MessageType.LEAVING:
+        this.owner.onOtherMembers(decodeLeaving(buffer.subarray(from, to)))
         this.leave(new CassioError('CASSIO_CLOSED', `${this.address}: the node is stopping`))
         return
       default:

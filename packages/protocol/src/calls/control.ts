@@ -597,6 +597,19 @@ export function decodeFault(body: Buffer): CassioError {
   return decodeGoodbye(body.subarray(Reply.rest))
 }
 
+/** A few addresses are enough for a client to fetch the cluster map. */
+const LEAVING_ADDRESSES_MAX = 8
+
+/** Returns the body of a LEAVING. @param addresses Those of other members. */
+export function encodeLeaving(addresses: readonly string[]): Buffer {
+  return Buffer.from(addresses.slice(0, LEAVING_ADDRESSES_MAX).join(' '))
+}
+
+/** Returns the addresses in the body of a LEAVING. Nodes of earlier releases send none. */
+export function decodeLeaving(body: Buffer): string[] {
+  return body.toString().split(' ', LEAVING_ADDRESSES_MAX).filter(Boolean)
+}
+
 /** @param body The body of a GOODBYE. */
 export function decodeGoodbye(body: Buffer): CassioError {
   try {

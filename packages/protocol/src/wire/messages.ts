@@ -26,8 +26,8 @@ export const MessageType = Object.freeze({
   /** u32 id, then a `WireError` as MessagePack: an answer to CALL, GET or PUT. */
   FAULT: 10,
   /**
-   * No body. The node is stopping, and new requests should go to another one. Sent only to clients
-   * whose HELLO has `knowsLeaving`.
+   * The node is stopping, and new requests should go to another one: see `encodeLeaving`. Sent only
+   * to clients whose HELLO has `knowsLeaving`.
    */
   LEAVING: 11,
   /**

@@ -1,5 +1,11 @@
 import { sleep, type Timer, type Timers } from '@cassiopeia/env'
-import { CassioError, type ClusterMap, type JoinParams, parseAddress } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ClusterMap,
+  encodeLeaving,
+  type JoinParams,
+  parseAddress,
+} from '@cassiopeia/protocol'
 import type { Counters } from '../base/common/counters'
 import { asDiskFailure } from '../base/common/disk-failure'
 import type { SharedTimer } from '../base/common/shared-timer'
@@ -9,6 +15,7 @@ import type { NodeTls } from '../base/transport/node-tls'
 import type { AccessControl } from '../cluster/access/access-control'
 import type { GossipService } from '../cluster/gossip/gossip-service'
 import type { MembersService } from '../cluster/members/members-service'
+import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Joining } from '../cluster/topology/joining'
 import { readKnownCluster, rememberCluster } from '../cluster/topology/known-cluster'
 import type { Membership } from '../cluster/topology/membership'
@@ -158,9 +165,9 @@ export class Lifecycle {
     services.generations.close()
     sql?.endStreams()
     const keptWatches = keepsWatches ? services.watches : undefined
-    if (!this.failed) {
-      await drain({ ...services, serial, transactions, sql, keptWatches, timers, time })
-    }
+    // A node that was drained and then removed counts as failed.
+    if (this.failed) announceStop(services)
+    else await drain({ ...services, serial, transactions, sql, keptWatches, timers, time })
     services.bucket.close()
     // A request may have loaded SQL meanwhile.
     const sqlClosed = services.sql.service?.close()
@@ -241,7 +248,7 @@ async function drain(parts: DrainParts): Promise<void> {
   parts.gossipService.leave()
   cql.gateway?.events.announceStop()
   await parts.acceptor.stopListening()
-  for (const client of clients) client.announceStop()
+  announceStop(parts)
   http.endStreams()
   const startedMs = time.refresh()
   let { keptWatches } = parts
@@ -268,6 +275,20 @@ async function drain(parts: DrainParts): Promise<void> {
       (mayLeave && leaving + http.size + redis.sessions.size + cql.connections > 0) ||
       (elapsedMs < ANSWERS_MS_MAX && requests > 0)
   }
+}
+
+function announceStop({ clients, coordinator }: Pick<DrainParts, 'clients' | 'coordinator'>): void {
+  const { view } = coordinator.shared
+  const leaving = encodeLeaving(view === undefined ? [] : stayingAddresses(view))
+  for (const client of clients) client.announceStop(leaving)
+}
+
+/** The addresses of the other members that are not being drained. Live ones come first. */
+function stayingAddresses(view: ClusterView): string[] {
+  return view.everyone
+    .filter((seat) => seat !== view.ownIndex && view.memberAt(seat)?.phase !== 'draining')
+    .sort((a, b) => Number(view.isLive(b)) - Number(view.isLive(a)))
+    .map((seat) => view.addressOf(seat))
 }
 
 interface RegularWorkParts {

@@ -42,3 +42,13 @@ testSeeds(TITLE, byTier(2, 10), async (seed) => {
     expect(done).toBeGreaterThan(20)
   })
 })
+
+test('stop: the only node that an idle client knows is drained: the client finds the new one', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[0]!] })
+    await cluster.run(client.set('key', 'value'))
+    await cluster.advance(25_000)
+    await cluster.run(cluster.add())
+    await cluster.run(cluster.drain(0))
+    expect(await cluster.run(client.get('key'))).toBe('value')
+  }))

@@ -90,8 +90,6 @@ const LEVEL_BITS = 4
 /** The methods, other than scans, whose answer may be as large as a page of a scan. */
 const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
 
-const NOTHING = Buffer.alloc(0)
-
 /**
  * A read-only node delays its refusal of writes until the client has been connected for this long.
  * By then the client has discovered other nodes, to which it can send the write.
@@ -180,9 +178,12 @@ export class ClientSession implements LinkOwner, Requester {
     return this.link.traces?.spanOf(token)
   }
 
-  /** Call it before the node stops. The client sends its requests to other nodes from now on. */
-  announceStop(): void {
-    if (this.knowsLeaving) this.link.send(MessageType.LEAVING, NOTHING)
+  /**
+   * Call it before the node stops. The client sends its requests to other nodes from now on.
+   * @param leaving From `encodeLeaving`.
+   */
+  announceStop(leaving: Buffer): void {
+    if (this.knowsLeaving) this.link.send(MessageType.LEAVING, leaving)
   }
 
   onLinkClosed(): void {
