@@ -298,7 +298,7 @@ export function advance(input: AdvanceInput): Advance {
         keyState = { ...keyState, fence: effect.fence, owner: undefined }
       }
       if ((next !== undefined || isKept) && (isAskedFor(task) || isAfterPlain)) {
-        done.push({ token: first!, at, result: resultToKeep(task, result, stamp) })
+        done.push({ token: first!, at, result: unpooled(resultToKeep(task, result, stamp)) })
         task.results?.set(at, result)
         isAfterPlain &&= task.isPlain === true
       }
@@ -454,6 +454,14 @@ function isAllPlain({ since, done }: SerialRecord): boolean {
   const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
     (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
   return done[0]?.at === since && done.every(isPlain)
+}
+
+/** A `History` keeps results for long, and a pooled one would keep its whole pool alive. */
+function unpooled(bytes: Buffer): Buffer {
+  if (bytes.length === 0) return bytes
+  const own = Buffer.alloc(bytes.length)
+  own.set(bytes)
+  return own
 }
 
 function resultToKeep({ isPlain, isNamed }: Task, result: unknown, stamp: StampText): Buffer {
