@@ -63,7 +63,11 @@ export class RowSweeper {
     this.dead = new DeadTables(parts)
     this.tables = new KnownTables({
       aboveStampsMs: () => stamper.hybridMs + settings.clockAheadMaxMs,
-      onDead: (keyspaceId, number) => this.dead.add(keyspaceId, number),
+      onDead: (keyspaceId, number) => {
+        this.dead.add(keyspaceId, number)
+        // The leaders of the other partitions may stop before they have finished.
+        this.schedules.get(keyspaceId)?.forgetPasses((partition) => !this.leads(partition))
+      },
       onChanged: (keyspaceId) => this.changed.add(keyspaceId),
     })
     this.passes = new PartitionPasses(parts, this.tables, this.pacer)

@@ -123,6 +123,13 @@ export class SweepSchedule {
     if (!pass.hasFailed) this.wantedMs[at] = Number.POSITIVE_INFINITY
   }
 
+  /** Gives the chosen partitions a pass as soon as this node leads them, even without a proof. */
+  forgetPasses(isChosen: (partition: number) => boolean): void {
+    this.sweptMs.forEach((sweptMs, at) => {
+      if (sweptMs !== NEVER_SWEPT && isChosen(this.first + at)) this.sweptMs[at] = NEVER_SWEPT
+    })
+  }
+
   /** Gives the partitions with tables a pass under their next proof, for a new schema. */
   reconsider(): void {
     this.hasTables.forEach((hasTables, at) => {
