@@ -66,8 +66,11 @@ export function parsePosition(text: string): Position {
 }
 
 export function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  const options = { ...REPORT, signal: target.request.signal }
-  return target.retried(() => target.control.call('restore-report', report, options))
+  return target.retried(() => sendReportOnce(target, report))
+}
+
+export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
+  return target.control.call('restore-report', report, { ...REPORT, signal: target.request.signal })
 }
 
 /**

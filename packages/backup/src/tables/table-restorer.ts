@@ -1,10 +1,15 @@
 import { CqlError, type StoredTable } from '@cassiopeia/cql'
-import { CassioError, type NumberedTable, sha256Hex } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type KeyspaceFillings,
+  type NumberedTable,
+  sha256Hex,
+} from '@cassiopeia/protocol'
 import { shareBelow } from '../cells/keyspace-cells'
 import { InFlightCalls } from '../copy/in-flight-calls'
 import type { SavedPoint } from '../repository/saved-point'
 import type { Changes, Mode } from '../restore/changes'
-import { sendReport } from '../restore/restore-record'
+import { sendReportOnce } from '../restore/restore-record'
 import type { RestoredKeyspaces } from '../restore/restored-keyspaces'
 import {
   callTables,
@@ -67,8 +72,6 @@ export class TableRestorer {
   private readonly chosen: readonly ChosenKeyspace[]
   private pairs: readonly Pair[] = []
   private epoch = 0
-  /** The highest number of the cluster's schema before this run has begun any filling. */
-  private lastNumber = 0
 
   constructor(private readonly parts: TableRestorerParts) {
     const { schemas, only } = parts.choice
@@ -100,8 +103,6 @@ export class TableRestorer {
         this.done = shareBelow(this.parts.point, nextPartition)
       }
     } else {
-      // The leader's epoch keeps a node with an old map from hiding another restore's fillings.
-      this.epoch = (await sendReport(this.parts.target, { action: 'read' })).epoch
       const ids = await this.findFillings('read')
       const isContinued = ids === earlier?.ids
       const mark = isContinued ? earlier : { ids: await this.findFillings('begin'), partition: 0 }
@@ -147,11 +148,11 @@ export class TableRestorer {
     const pairs: Pair[] = []
     for (const { savedId, tables, content: schema } of this.chosen) {
       const keyspaceId = keyspaces.all.get(savedId)!.id!
-      const { epoch, lastNumber: after } = this
-      const call =
-        action === 'read' ? { action, epoch, keyspaceId } : { action, keyspaceId, schema, after }
-      const found = await callTables(target, call)
-      if (action === 'read') this.lastNumber = found.lastNumber
+      const found = await target.retried(async () => {
+        const present = await this.readFillings(keyspaceId)
+        if (action === 'read') return present
+        return callTablesOnce(target, { action, keyspaceId, schema, after: present.lastNumber })
+      })
       this.epoch = Math.max(this.epoch, found.epoch)
       const byName = new Map(found.tables.map((table) => [table.name, table]))
       for (const saved of tables) {
@@ -165,6 +166,13 @@ export class TableRestorer {
     }
     this.pairs = pairs
     return sha256Hex(pairs.map(({ table }) => table.number).join()).slice(0, HASH_DIGITS)
+  }
+
+  private async readFillings(keyspaceId: number): Promise<KeyspaceFillings> {
+    const { target } = this.parts
+    // The leader's epoch keeps a node with an old map from hiding another restore's fillings.
+    const { epoch } = await sendReportOnce(target, { action: 'read' })
+    return callTablesOnce(target, { action: 'read', epoch, keyspaceId })
   }
 
   /** Pairs each saved table with itself, for a pass that has no fillings. */

@@ -452,7 +452,8 @@ deepTest('tables: a call to begin that arrives again later keeps the fillings', 
   const call = (params: object) =>
     controlOf(site.client).call<KeyspaceFillings>('restore-tables', { keyspaceId, ...params })
   const { lastNumber: after } = await site.run(call({ action: 'read' }))
-  const beginAgain = () => call({ action: 'begin', schema, after })
+  const beginAgain = () =>
+    expect(call({ action: 'begin', schema, after })).rejects.toThrow('changed while its restore')
 
   await site.run(async () => {
     let late: Promise<unknown> | undefined
@@ -462,7 +463,8 @@ deepTest('tables: a call to begin that arrives again later keeps the fillings', 
     await late
   })
 
-  expect((await site.run(beginAgain())).tables).toMatchObject([
+  await site.run(beginAgain())
+  expect((await site.run(call({ action: 'read' }))).tables).toMatchObject([
     { isFilling: false },
     { isFilling: false },
   ])

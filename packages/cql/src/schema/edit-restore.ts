@@ -11,10 +11,12 @@
 // biome-ignore lint/style/noRestrictedImports: a hash reaches nothing outside.
 import { createHash } from 'node:crypto'
 import { invalid } from '../common/errors'
+import type { CqlType } from '../types'
 import { checkTable } from './check-table'
 import { tableOfIndex } from './edit-indexes'
 import { refuseInPartitionKey } from './edit-types'
 import { KeyspaceDraft } from './keyspace-draft'
+import { containsType } from './keyspace-types'
 import { decodeSchema, type StoredSchema, type StoredTable, type StoredUserType } from './stored'
 
 export type RestoreEdit = { readonly keyspaceId: number } & (
@@ -27,8 +29,9 @@ export type RestoreEdit = { readonly keyspaceId: number } & (
       /** One keyspace, as `encodeSchema` returns it. */
       readonly source: Buffer
       /**
-       * The schema's `lastNumber` before the restore's first attempt. Tables with a later number or
-       * filling are skipped, so a late attempt cannot replace the filling that another has made.
+       * The schema's `lastNumber` before this attempt. If a table has a later number or filling, the
+       * edit is refused. So a late attempt cannot replace the filling that another has made, and no
+       * restore takes another's filling for its own.
        */
       readonly after?: number | undefined
     }
@@ -58,9 +61,12 @@ export function editForRestore(
     draft.keyspace = { ...draft.keyspace, isByDatacenter, isDurable }
   }
   adoptTypes(draft, source.types)
+  for (const table of source.tables) checkPartitionKey(draft, table, source.types)
   for (const table of source.tables) {
     const found = draft.table(table.name)
-    if (found && (found.filling ?? found).number > (edit.after ?? Infinity)) continue
+    if (found && (found.filling ?? found).number > (edit.after ?? Infinity)) {
+      throw invalid(`The table ${table.name} was changed while its restore began. Try again.`)
+    }
     if (draft.table(table.name) === undefined) {
       draft.setTable(withFreeIndexNames(draft, renumbered(draft, table, freeId(draft, table))))
     }
@@ -94,6 +100,24 @@ function adoptTypes(draft: KeyspaceDraft, source: readonly StoredUserType[]): vo
     isChanged = true
   }
   if (isChanged) draft.setUserTypes([...types.values()])
+}
+
+/** With later fields, a statement would give a saved key other bytes, and so another token. */
+function checkPartitionKey(
+  draft: KeyspaceDraft,
+  table: StoredTable,
+  source: readonly StoredUserType[],
+): void {
+  for (const { name, fields } of source) {
+    if (draft.userType(name)!.fields.length === fields.length) continue
+    const isType = (each: CqlType) => each.kind === 'user' && each.name === name
+    const keys = table.columns.filter(({ kind }) => kind === 'partition')
+    if (!keys.some(({ type }) => containsType(draft.types.resolve(type), isType))) continue
+    throw invalid(
+      `The type ${draft.name}.${name} has more fields than in the backup, and is in the ` +
+        `partition key of ${table.name}. Drop the type, or restore into another keyspace.`,
+    )
+  }
 }
 
 function endFill(draft: KeyspaceDraft, number: number, action: 'switch' | 'abandon'): void {
