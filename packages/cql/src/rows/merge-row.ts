@@ -1,3 +1,4 @@
+import { CassioError } from '@cassiopeia/protocol'
 import { Work } from '../common/work'
 import type { Column, Table } from '../schema'
 import { type CollectionType, joinCollection, joinParts, type Value } from '../types'
@@ -26,10 +27,11 @@ interface Elements {
 }
 
 /**
- * Merges live cells by the rule of `hides.ts`. Leaves out the columns that the table does not have.
+ * Merges live cells by the rule of `hides.ts`. Leaves out the columns that were dropped.
  * Apart from sorting elements, the time is linear in the number of entries.
  * @param deleted The highest timestamp that deletes of ranges or of the CQL partition hide.
  * @throws CqlError `invalid` if sorting long numbers that are nearly equal takes too long.
+ * @throws CassioError CASSIO_STALE_MAP: see `laterSchemaError`.
  */
 export function mergeRow(
   table: Table,
@@ -60,8 +62,8 @@ export function columnValue(column: Column, content: RowContent | undefined): Va
   if (type.kind === 'user') {
     const parts: Value[] = type.parts.map(() => null)
     for (const { path, value } of elements) {
-      // A node with a newer schema may have written a field that this node does not know yet.
-      if (path.readUInt16BE(0) < parts.length) parts[path.readUInt16BE(0)] = value
+      if (path.readUInt16BE(0) >= parts.length) throw laterSchemaError()
+      parts[path.readUInt16BE(0)] = value
     }
     return joinParts(parts)
   }
@@ -71,6 +73,14 @@ export function columnValue(column: Column, content: RowContent | undefined): Va
     if (type.kind !== 'set') items.push(value)
   }
   return joinCollection(type as CollectionType, items)
+}
+
+/**
+ * The error for a value of a column or field that this node does not know yet. Ignoring the value
+ * would hide a row that has no other, so that `IF NOT EXISTS` would apply.
+ */
+function laterSchemaError(): CassioError {
+  return new CassioError('CASSIO_STALE_MAP', 'the row was written under a later schema')
 }
 
 class RowMerge implements MergedRow {
@@ -95,7 +105,10 @@ class RowMerge implements MergedRow {
           continue
         }
         const column = table.columnsByNumber.get(reader.column)
-        if (column === undefined) continue
+        if (column === undefined) {
+          if (reader.column > table.lastNumber) throw laterSchemaError()
+          continue
+        }
         if (reader.code === ENTRY_CODES.value) {
           const held = content[column.index] as CellVersion | undefined
           content[column.index] = winnerOf(new CellVersion(reader), held)

@@ -7,8 +7,16 @@ import { optionOf } from './table-options'
 
 const KIND_ORDER: readonly Column['kind'][] = ['partition', 'clustering', 'static', 'regular']
 
-/** Resolves the types of a stored table, and orders its columns. */
-export function buildTable(stored: StoredTable, keyspaceId: number, types: KeyspaceTypes): Table {
+/**
+ * Resolves the types of a stored table, and orders its columns.
+ * @param lastNumber The highest number that the schema has given out.
+ */
+export function buildTable(
+  stored: StoredTable,
+  keyspaceId: number,
+  types: KeyspaceTypes,
+  lastNumber: number,
+): Table {
   const typed = stored.columns.map((column) => ({ ...column, type: types.resolve(column.type) }))
   const columns: Column[] = []
   for (const kind of KIND_ORDER) {
@@ -31,6 +39,7 @@ export function buildTable(stored: StoredTable, keyspaceId: number, types: Keysp
     clustering: columns.filter(({ kind }) => kind === 'clustering'),
     columnsByName,
     columnsByNumber: new Map(columns.map((column) => [column.number, column])),
+    lastNumber,
     hasStatics: columns.some(({ kind }) => kind === 'static'),
     hasCounters: hasCounters(stored),
     indexes: stored.indexes.map(({ name, column, part, className }) => ({

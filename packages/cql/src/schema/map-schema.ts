@@ -119,15 +119,16 @@ class MapSchema implements Schema {
   ): Map<string, Table> {
     const tables = new Map<string, Table>()
     const comparer = new TypeComparer()
+    const build = (table: StoredTable) => buildTable(table, id, types, this.lastNumber)
     for (const each of [...stored].sort(byName)) {
       const known = previous?.tableByNumber(each.number)
       const isSame = known?.keyspaceId === id && isUnchanged(known, each, types, comparer)
-      const table = isSame ? known : buildTable(each, id, types)
+      const table = isSame ? known : build(each)
       tables.set(table.name, table)
       this.tables.push(table)
       this.byNumber.set(table.number, table)
       const { filling } = each
-      if (filling !== undefined) this.fillings.set(filling.number, buildTable(filling, id, types))
+      if (filling !== undefined) this.fillings.set(filling.number, build(filling))
     }
     return tables
   }

@@ -36,6 +36,8 @@ export interface Table {
   readonly clustering: readonly Column[]
   readonly columnsByName: ReadonlyMap<string, Column>
   readonly columnsByNumber: ReadonlyMap<number, Column>
+  /** A column with a higher number was added after this version of the table. */
+  readonly lastNumber: number
   readonly hasStatics: boolean
   readonly hasCounters: boolean
   readonly indexes: readonly Index[]

@@ -90,7 +90,7 @@ export function systemKeyspaces(): SchemaKeyspace[] {
     }
     const tables = [...draft.keyspace.tables].sort(byName).map((table) => {
       const columns = table.columns.map((column) => ({ ...column, number: nextNumber() }))
-      return buildTable({ ...table, number: nextNumber(), columns }, 0, draft.types)
+      return buildTable({ ...table, number: nextNumber(), columns }, 0, draft.types, Infinity)
     })
     return {
       name,

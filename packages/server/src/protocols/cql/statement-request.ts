@@ -39,7 +39,14 @@ import {
   Work,
   type WriteType,
 } from '@cassiopeia/cql'
-import { CassioError, homeFactor, invariant, keyspaceById, type Scheme } from '@cassiopeia/protocol'
+import {
+  asUnknown,
+  CassioError,
+  homeFactor,
+  invariant,
+  keyspaceById,
+  type Scheme,
+} from '@cassiopeia/protocol'
 import { Outcome } from '../../base/telemetry/request-times'
 import type { Span } from '../../base/telemetry/tracing'
 import { refusalError } from '../../replication/coordinator/request-gate'
@@ -241,8 +248,8 @@ export class StatementRequest implements Execution, Waiter {
       else if (this.hasPassedGate || context.node.coordinator.gate.isOpen) this.execute(plan)
       else this.wait()
     } catch (error) {
-      const mayBeStale = !isPlanned && (error as CqlError).code === CqlErrorCode.invalid
-      if (!mayBeStale || this.hasCaughtUp) this.fail(error)
+      const isUnknownName = !isPlanned && (error as CqlError).code === CqlErrorCode.invalid
+      if (!(isUnknownName || needsNewerMap(error)) || this.hasCaughtUp) this.fail(error)
       else void this.attemptAfterCatchUp()
     }
   }
@@ -356,17 +363,29 @@ export class StatementRequest implements Execution, Waiter {
   private awaitResult(plan: Plan, running: Promise<RowsResult | undefined>): void {
     const { node } = this.context
     const startedMs = countStart(node, plan, this)
+    const { keyspaces } = node.coordinator.shared
+    const { epoch } = keyspaces
     running.then(
       (result) => {
         countEnd(node, plan, this.level, Outcome.ok, startedMs)
-        this.succeed(plan, result)
+        const refusal = keyspaces.epoch === epoch ? undefined : this.keyspaceRefusal(plan, epoch)
+        if (refusal === undefined) this.succeed(plan, result)
+        else if (plan.writeType === undefined) this.attempt()
+        else this.fail(asUnknown(refusal), plan)
       },
       (error: unknown) => {
         countEnd(node, plan, this.level, outcomeOfError(error), startedMs)
         if (this.mayBeginAgain(plan, error)) this.attempt()
+        else if (needsNewerMap(error) && !this.hasCaughtUp) void this.attemptAfterCatchUp()
         else this.fail(this.deadlineMs < this.lastDeadlineMs ? error : longReadError(error), plan)
       },
     )
+  }
+
+  /** Returns an error if a keyspace of the plan has lost its name since the map with this epoch. */
+  private keyspaceRefusal({ uses }: Plan, epoch: number): CassioError | undefined {
+    const { keyspaces } = this.context.node.coordinator.shared
+    return uses.map(({ table }) => keyspaces.refusalById(table.keyspaceId, epoch)).find(Boolean)
   }
 
   /**
@@ -486,4 +505,11 @@ export class StatementRequest implements Execution, Waiter {
 
 function sumOfFactors(scheme: Scheme): number {
   return scheme.reduce((sum, { factor }) => sum + factor, 0)
+}
+
+/** Whether a statement has changed nothing, and may succeed with a newer schema. */
+function needsNewerMap(error: unknown): boolean {
+  return (
+    error instanceof CassioError && error.code === 'CASSIO_STALE_MAP' && error.applied === 'none'
+  )
 }

@@ -11,12 +11,15 @@
  * `TRUNCATE` needs all members, before and after it is decided. A member that still had the former
  * number of the table would go on acknowledging writes that are lost. For the same reason all
  * members must know that a column was dropped before it is added again (`columns-added-again.ts`).
+ * `DROP` needs less, so that it works while a node is down: the members without the drop must not
+ * be a quorum. Else they would acknowledge writes that are meant for a new table of that name.
  */
 import {
   CqlError,
   CqlErrorCode,
   CqlLevel,
   type Execution,
+  keyspaceIdsOf,
   type RestoreEdit,
   type Schema,
   type SchemaChange,
@@ -27,15 +30,19 @@ import type { Ports } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
+  ConsistencyLevel,
   EDIT_ID_BYTES,
   FeatureLevel,
+  keyspaceNumber,
   type MapChange,
   mayHaveApplied,
+  replicaBits,
 } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { Login } from '../../../cluster/access/login'
 import type { SchemaEditCall } from '../../../cluster/members/leader-calls'
 import type { MembersService } from '../../../cluster/members/members-service'
+import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
 import type { Membership } from '../../../cluster/topology/membership'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
@@ -163,6 +170,8 @@ export class SchemaService {
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
+    const dropped = this.rowsDroppedBy(edit)
+    if (dropped.length > 0) await this.requireWitnesses(dropped)
     const send = (sent: StatementEdit) =>
       this.sending.run(() =>
         this.send(sent, Math.min(caller.deadlineMs, node.nowMs() + LEADER_WAIT_MS)),
@@ -179,6 +188,11 @@ export class SchemaService {
     if (needsAll && behind.length > 0) {
       const message = `The table was replaced, but ${behind.join(', ')} may still use its former rows.`
       throw new CqlError(CqlErrorCode.truncate, message)
+    }
+    if (event !== undefined && this.haveQuorum(behind, dropped)) {
+      const message = `The drop was made, but ${behind.join(', ')} may still accept writes at QUORUM.`
+      const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
+      throw new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
     }
     for (const warning of warnings) caller.warn(warning)
     if (event !== undefined && behind.length > 0) {
@@ -221,6 +235,37 @@ export class SchemaService {
       `Cannot achieve consistency level ALL: ${what} needs all nodes, and ` +
         `${missing.join(', ')} did not answer.`,
       { consistency: CqlLevel.ALL, required, received: required - missing.length },
+    )
+  }
+
+  /** The rows of the keyspace in which a statement drops tables. Empty if it drops none. */
+  private rowsDroppedBy({ statement, keyspace }: StatementEdit): readonly Row[] {
+    if (statement.kind !== 'dropTable' && statement.kind !== 'dropKeyspace') return []
+    const name =
+      'keyspace' in statement ? statement.keyspace : (statement.name.keyspace ?? keyspace)
+    const { view } = this.parts.node
+    const id = keyspaceIdsOf(view.map).get(name ?? '')
+    return id === undefined ? [] : view.rowsOfBlock(keyspaceNumber(id))
+  }
+
+  private async requireWitnesses(rows: readonly Row[]): Promise<void> {
+    const missing = await this.membersWithout(this.parts.membership.epoch, false)
+    if (!this.haveQuorum(missing, rows)) return
+    throw new CqlError(
+      CqlErrorCode.unavailable,
+      `Cannot achieve consistency level QUORUM: ${missing.join(', ')} did not answer, and could ` +
+        'go on accepting writes after the drop.',
+      { consistency: CqlLevel.QUORUM, required: 1, received: 0 },
+    )
+  }
+
+  /** Whether the members with these addresses could acknowledge a write to one of the rows. */
+  private haveQuorum(addresses: readonly string[], rows: readonly Row[]): boolean {
+    const { view } = this.parts.node
+    const isNamed = (seat: number) =>
+      view.memberAt(seat) !== undefined && addresses.includes(view.addressOf(seat))
+    return rows.some((row) =>
+      quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(replicaBits(row.targets, isNamed)),
     )
   }
 

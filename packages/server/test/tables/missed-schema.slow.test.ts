@@ -1,0 +1,112 @@
+/** A node serves statements although it has missed a change of the schema. */
+import { CqlLevel } from '@cassiopeia/cql'
+import type { SimulatedCluster } from '../../src'
+import { editKeyspace } from '../protocols/keyspace-support'
+import { codeNameOf, KEYSPACE, withTables } from './cluster'
+
+const tableNamed = (name: string) => `CREATE TABLE ${name} (k int PRIMARY KEY, v int)`
+const schema = [tableNamed('t'), tableNamed('u')]
+const QUORUM = { level: CqlLevel.QUORUM }
+const KEYS = Array.from({ length: 12 }, (_, k) => k)
+
+/** Pauses node 2 during `change`. It finds the statements of `send` waiting when it goes on. */
+async function afterPause<Result>(
+  cluster: SimulatedCluster,
+  change: () => Promise<unknown>,
+  send: () => Promise<Result>,
+): Promise<Result> {
+  cluster.pause(2)
+  await change()
+  const answers = send()
+  await cluster.advance(10)
+  cluster.resume(2)
+  return cluster.run(answers)
+}
+
+/** Keeps the maps of `change` from node 2, until the statements of `send` have reached replicas. */
+async function whileBehind<Result>(
+  cluster: SimulatedCluster,
+  change: () => Promise<unknown>,
+  send: () => Promise<Result>,
+): Promise<Result> {
+  // biome-ignore lint/complexity/useLiteralKeys: the field is private
+  const { membership } = cluster.node(2)['services'].tables.load().parts
+  const held = jest.spyOn(membership, 'onMap').mockReturnValue()
+  await change()
+  const answers = send()
+  await cluster.advance(200)
+  const [map] = held.mock.lastCall!
+  held.mockRestore()
+  membership.onMap(map)
+  return cluster.run(answers)
+}
+
+test('tables, schema: a paused node misses ADD of a column: its rows still exist', async () => {
+  await withTables({ schema }, async (world, cluster) => {
+    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const answers = await afterPause(
+      cluster,
+      async () => {
+        await cluster.run(admin.run('ALTER TABLE t ADD w int'))
+        for (const k of KEYS) {
+          await cluster.run(admin.run(`UPDATE t SET w = 1 WHERE k = ${k}`, [], QUORUM))
+        }
+      },
+      () =>
+        Promise.all([
+          late.query('SELECT k FROM t WHERE k = 0', [], QUORUM),
+          ...KEYS.map((k) =>
+            late.query(`INSERT INTO t (k, v) VALUES (${k}, 2) IF NOT EXISTS`, [], QUORUM),
+          ),
+        ]),
+    )
+    const inserted = await world.run('SELECT k FROM t WHERE v = 2 ALLOW FILTERING', [], QUORUM)
+    expect({ read: answers[0], inserted }).toMatchObject({
+      read: { rows: [expect.anything()] },
+      inserted: [],
+    })
+  })
+})
+
+test('tables, keyspaces: a node misses undrop --as: it uses the new keyspace', async () => {
+  await withTables({ schema }, async (world, cluster) => {
+    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const run = (text: string) => cluster.run(admin.run(text, [], QUORUM))
+    await run('INSERT INTO t (k, v) VALUES (1, 1)')
+    const [read, write] = await whileBehind(
+      cluster,
+      async () => {
+        await run(`DROP KEYSPACE ${KEYSPACE}`)
+        await editKeyspace(cluster, { action: 'undrop', name: KEYSPACE, as: 'back' })
+        await run(`CREATE KEYSPACE ${KEYSPACE} WITH replication = {'class': 'SimpleStrategy'}`)
+        await run(schema[0]!)
+      },
+      () =>
+        Promise.all([
+          late.query('SELECT v FROM t WHERE k = 1', [], QUORUM),
+          late.query('INSERT INTO t (k, v) VALUES (2, 2)', [], QUORUM).then(() => 'ok', codeNameOf),
+        ]),
+    )
+    const written = await run('SELECT v FROM t WHERE k = 2')
+    const isLost = write === 'ok' && written.length === 0
+    expect({ read, isLost }).toMatchObject({ read: { rows: [] }, isLost: false })
+  })
+})
+
+test('tables, schema: two of five nodes are cut off: DROP is refused, but not with one', async () => {
+  await withTables({ schema, nodes: 5 }, async (world, cluster) => {
+    const admin = world.newSession([0])
+    const run = (text: string) => cluster.run(admin.run(text).then(() => 'ok', codeNameOf))
+    cluster.partition([
+      [0, 1, 2],
+      [3, 4],
+    ])
+    await cluster.advance(10_000)
+    expect(await run('DROP TABLE t')).toBe('unavailable')
+    expect(await run(`DROP KEYSPACE ${KEYSPACE}`)).toBe('unavailable')
+    cluster.heal()
+    cluster.kill(4)
+    await cluster.advance(10_000)
+    expect([await run('DROP TABLE t'), await run(schema[0]!)]).toEqual(['ok', 'ok'])
+  })
+})
