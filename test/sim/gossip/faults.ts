@@ -3,8 +3,12 @@ import type { SeatCounters } from '../../../packages/server/src/cluster/gossip/s
 import { RedisClient } from '../protocols/redis-client'
 import { type GossipWorld, IDLE_MS, SECRET } from './world'
 
-/** The detector's threshold is 3.7 s after the last heartbeat, and verdicts follow every 200 ms. */
-const HUNG_MS = 4_200
+/**
+ * The detector's threshold is 18.4 mean gaps after the last heartbeat. A node that gets only relayed
+ * heartbeats may take their gaps for a tenth longer than 200 ms, and date the last one 200 ms late.
+ * Verdicts follow every 200 ms.
+ */
+const HUNG_MS = 4_500
 /** A fault that causes no suspicion is watched for this long. */
 const WATCHED_MS = 4_500
 const KEYS = 48
