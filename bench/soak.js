@@ -28,13 +28,15 @@ const MIB = 2 ** 20
 const HOSTS = ['127.0.0.1', '127.0.0.2', '127.0.0.3']
 /** The memory that docs/operating/sizing.md begins with. By default it depends on the machine. */
 const NODE_FLAGS = ['--total-memory-bytes', '1GiB']
-/** The nodes and signals of the restarts. BullMQ's producer and worker use these two nodes. */
+/** The nodes and signals of the restarts. BullMQ's producer and a worker use these two nodes. */
 const RESTARTS = [
   [0, 'SIGTERM'],
   [1, 'SIGKILL'],
   [0, 'SIGKILL'],
   [1, 'SIGTERM'],
 ]
+/** Calls may fail from a node's stop until this long after its start. */
+const RECOVERY_MS = 30_000
 /** The report names this many wrong answers of each program. */
 const WRONG_MAX = 10
 /** Usage is read this many times in each half of a period, because merges make it rise and fall. */
@@ -108,11 +110,12 @@ async function soak(nodes, directory) {
   }))
   const wrong = names.map(() => [])
   let half = periods[0].calm
+  let excusedUntilMs = 0
   const ended = new AbortController()
   const driven = names.map((name, i) => {
     const record = (outcome) => {
       if (outcome.error instanceof AssertionError) wrong[i].push(outcome.error.message)
-      else half[name].push(outcome)
+      else half[name].push({ ...outcome, isExcused: performance.now() < excusedUntilMs })
     }
     return drive(programs[i], record, ended.signal)
   })
@@ -121,8 +124,10 @@ async function soak(nodes, directory) {
     await sampleUsage(nodes, period.samples)
     half = period.restarted
     const [index, signal] = RESTARTS[i % RESTARTS.length]
+    excusedUntilMs = Number.POSITIVE_INFINITY
     await nodes[index].stop(signal)
     await nodes[index].start()
+    excusedUntilMs = performance.now() + RECOVERY_MS
     await sampleUsage(nodes, period.samples)
     console.error(`period ${i + 1}: ${JSON.stringify(Object.fromEntries(figuresOf(period)))}`)
   }
@@ -184,16 +189,16 @@ function rowsOf(periods) {
 
 /** Counts the failed calls of a period by their program and error. */
 function failuresOf({ calm, restarted }, index) {
-  return [calm, restarted].flatMap((half) => {
+  return [true, false].flatMap((isCalm) => {
     const counts = new Map()
-    for (const [name, outcomes] of Object.entries(half)) {
-      for (const { error } of outcomes.filter((outcome) => outcome.error)) {
+    for (const [name, outcomes] of [calm, restarted].flatMap(Object.entries)) {
+      for (const { error, isExcused } of outcomes) {
+        if (error === undefined || isExcused === isCalm) continue
         const said = error.stderr || (typeof error.code === 'string' ? error.code : error.message)
         const text = `${name}: ${said.split('\n')[0]}`
         counts.set(text, (counts.get(text) ?? 0) + 1)
       }
     }
-    const isCalm = half === calm
     return [...counts].map(([text, count]) => ({ period: index + 1, isCalm, text, count }))
   })
 }
@@ -220,7 +225,7 @@ function markdownOf(results) {
   const rates = Object.entries(perSecond).map(([name, rate]) => `${name} ${number(rate * 60)}`)
   const failed = failures.map(
     ({ period, isCalm, text, count }) =>
-      `- Period ${period}, ${isCalm ? 'before' : 'after'} the restart: ${count} times ${text}`,
+      `- Period ${period}, ${isCalm ? 'while all nodes ran' : 'at the restart'}: ${count} times ${text}`,
   )
   const isJudged = rows.some(({ isFlat }) => isFlat !== undefined)
   const verdict = isJudged ? 'every figure is within its limit' : 'a trend needs three periods'

@@ -33,10 +33,13 @@ async function bullmq({ nodes }) {
   const queue = new Queue('soak', { connection: connectionTo(nodes[0].address) })
   const waiting = new Set()
   const work = async ({ data }) => void waiting.delete(data.n)
-  const connection = connectionTo(nodes[1].address)
-  const worker = new Worker('soak', work, { connection, concurrency: 10 })
-  // Both connect again by themselves.
-  for (const each of [queue, worker]) each.on('error', () => {})
+  // One worker uses the node that never restarts, so that a leak of blocked commands shows.
+  const workers = [nodes[1], nodes[2]].map(
+    ({ address }) =>
+      new Worker('soak', work, { connection: connectionTo(address), concurrency: 5 }),
+  )
+  // All connect again by themselves.
+  for (const each of [queue, ...workers]) each.on('error', () => {})
   return {
     perSecond: 4,
     async call(n) {
@@ -48,7 +51,7 @@ async function bullmq({ nodes }) {
     },
     async finish() {
       const isDone = await settles(() => waiting.size === 0)
-      await Promise.all([worker.close(true), queue.close()])
+      await Promise.all([...workers.map((worker) => worker.close(true)), queue.close()])
       return isDone ? [] : [`${waiting.size} jobs were added and never done`]
     },
   }
