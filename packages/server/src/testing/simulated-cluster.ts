@@ -303,9 +303,10 @@ export class SimulatedCluster {
     return machine
   }
 
-  /** Stops all running nodes. */
+  /** Stops all running nodes, also paused ones. */
   async close(): Promise<void> {
     const running = this.nodes.splice(0)
+    for (const machine of this.machines) if (machine.alive) machine.resume()
     await this.run(Promise.all(running.map((node) => node?.close())))
     if (this.bridge !== undefined) await this.bridge.close()
   }

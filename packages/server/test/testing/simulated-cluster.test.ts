@@ -9,6 +9,14 @@ describe('simulated cluster', () => {
     await cluster.close()
   })
 
+  it('simulated cluster: a node is paused: close stops it too', async () => {
+    const cluster = await startCluster({ simulated: true, nodes: 1 })
+    const node = cluster.node(0)
+    cluster.pause(0)
+    await cluster.close()
+    expect(node.isStopping).toBe(true)
+  })
+
   it('simulated cluster: work outside of run: fails with an error that names it', async () => {
     const cluster = await startCluster({ simulated: true, nodes: 3 })
     const { contactPoints } = cluster
