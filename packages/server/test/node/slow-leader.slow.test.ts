@@ -1,8 +1,11 @@
 import { deepTest } from '../../../../test/tiers'
+import { SerialCoordinator } from '../../src/replication/paxos/proposer/serial-coordinator'
 import { connectClient, withCluster } from './support'
 
 const CALLS = 400
 const ONE_WAY_MS = 60
+
+afterEach(() => jest.restoreAllMocks())
 
 test('hundreds of concurrent increments on distant nodes: each counts once', async () => {
   await withCluster({ nodes: 3, seed: 7 }, async (cluster) => {
@@ -17,9 +20,12 @@ test('hundreds of concurrent increments on distant nodes: each counts once', asy
     }
     await cluster.advance(15_000)
     const client = await connectClient(cluster)
+    const rounds = jest.spyOn(SerialCoordinator.prototype, 'run')
     const calls = Array.from({ length: CALLS }, () => client.increment('visits'))
     const numbers = await cluster.run(Promise.all(calls))
     expect(numbers.sort((a, b) => a - b)).toEqual(Array.from({ length: CALLS }, (_, i) => i + 1))
+    // Rounds of another node would break the leader's history, by which it recognises repeats.
+    expect(new Set(rounds.mock.contexts).size).toBe(1)
     await cluster.run(client.disconnect())
   })
 })

@@ -58,6 +58,8 @@ export interface ForwarderParts {
 const GRACE_MS = 20
 /** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
+/** A leader counts as silent only after this time. A retry may have less than a round trip. */
+const SILENT_MS_MIN = 500
 /** Earlier releases send this error as "not applied", even though they have made the change. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
@@ -204,7 +206,8 @@ export class Forwarder {
         const beganMs = this.parts.time.refresh()
         const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
         if (outcome.is === 'done') return outcome
-        const isResponsive = leader.open && leader.link!.lastReceivedMs > beganMs
+        const sinceMs = Math.min(beganMs, this.parts.time.refresh() - SILENT_MS_MIN)
+        const isResponsive = leader.open && leader.link!.lastReceivedMs > sinceMs
         if (!isResponsive || !outcome.mayRunHere || !isUnanswered(outcome.error.code)) {
           const error = mayBeDone ? errorOfRepeat(outcome.error) : outcome.error
           return error.applied === 'unknown' ? { ...outcome, is: 'unknown', error } : outcome
