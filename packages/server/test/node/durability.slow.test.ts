@@ -253,8 +253,14 @@ describe('restamp', () => {
           ),
         )
         for (const wire of wires) await wire.handshake()
+        // Jumps must not add up: a node that is 5 s off rightly refuses for good.
+        const offsetsMs = wires.map(() => 0)
+        const jump = (node: number, offsetMs: number) => {
+          cluster.skewClock(node, offsetMs - offsetsMs[node]!)
+          offsetsMs[node] = offsetMs
+        }
         for (let i = 0; i < 80; i += 1) {
-          if (random.chance(0.2)) cluster.skewClock(random.below(5), random.below(3_000) - 1_500)
+          if (random.chance(0.2)) jump(random.below(5), random.below(4_000) - 2_000)
           if (random.chance(0.2)) await cluster.advance(random.below(300))
           const key = `k${random.below(3)}`
           const [writer, reader] = [wires[random.below(5)]!, wires[random.below(5)]!]

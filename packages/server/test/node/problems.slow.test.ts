@@ -49,7 +49,7 @@ describe('node', () => {
       await cluster.run(client.set('key', 'value'))
       await cluster.advance(10_000)
       const [, second, third] = cluster.contactPoints
-      expect(await problemsAt(cluster, 0)).toEqual([
+      expect((await problemsAt(cluster, 0)).sort()).toEqual([
         ['clock', second],
         ['disk-slow', third],
       ])
