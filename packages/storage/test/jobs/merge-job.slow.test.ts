@@ -1,4 +1,4 @@
-import type { DiskFault, KeyedRandom } from '@cassiopeia/env'
+import { type DiskFault, KeyedRandom } from '@cassiopeia/env'
 import { testSeeds } from '../../../../test/seed'
 import { byTier } from '../../../../test/tiers'
 import type { JobResult, MergeJob, MergeProgress, TableRef } from '../../src/jobs/job'
@@ -153,7 +153,8 @@ describe('merge job', () => {
   test('merge job: a rate limit: the merge takes the corresponding time', async () => {
     const world = new JobWorld(1)
     await world.sim.run(async () => {
-      const { job } = await randomSetting(world, world.sim.random('setting'), 3_000)
+      // The tables are the same in every world, since a small merge ends before its first pause.
+      const { job } = await randomSetting(world, new KeyedRandom(1, 'setting'), 3_000)
       const beganMs = world.sim.nowMs
       const result = await world.run<JobResult>({ ...job, bytesPerSecondMax: 20_000 })
       const seconds = (world.sim.nowMs - beganMs) / 1_000
