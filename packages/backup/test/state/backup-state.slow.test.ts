@@ -47,6 +47,7 @@ describe('the state of backups', () => {
       expect(metrics).toMatch(/^cassiopeia_backup_age_seconds\{repository="s3:\/\/acme\/db"\} 2\d/m)
       expect(metrics).toMatch(/^cassiopeia_problem_seconds\{problem="backup-late"/m)
 
+      await cluster.simulation.runUntil(() => [0, 1, 2].some((i) => cluster.node(i).leadsVoters))
       const unknown = await failure(cluster.run(stopBackups(runner, 's3://acme/bd')))
       expect([unknown.code, unknown.advice]).toEqual([
         'CASSIO_REFUSED',

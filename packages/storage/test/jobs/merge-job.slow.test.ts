@@ -154,7 +154,7 @@ describe('merge job', () => {
     const world = new JobWorld(1)
     await world.sim.run(async () => {
       // The tables are the same in every world, since a small merge ends before its first pause.
-      const { job } = await randomSetting(world, new KeyedRandom(1, 'setting'), 3_000)
+      const { job } = await randomSetting(world, new KeyedRandom(1, 'test:setting'), 3_000)
       const beganMs = world.sim.nowMs
       const result = await world.run<JobResult>({ ...job, bytesPerSecondMax: 20_000 })
       const seconds = (world.sim.nowMs - beganMs) / 1_000
