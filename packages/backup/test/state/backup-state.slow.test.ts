@@ -25,6 +25,10 @@ describe('the state of backups', () => {
       const late = async () =>
         (await status()).problems!.filter(({ kind }) => kind === 'backup-late')
       expect(await status()).not.toHaveProperty('backups')
+      // After a split vote, an election takes longer than a call waits.
+      const untilLeader = () =>
+        cluster.simulation.runUntil(() => [0, 1, 2].some((i) => cluster.node(i).leadsVoters))
+      await untilLeader()
       const grants = [{ kind: 'backup' }] as const
       await cluster.run(root.access.addUser('runner', { password: 'p', grants }))
       const runner = await logIn(cluster, 'runner')
@@ -47,7 +51,7 @@ describe('the state of backups', () => {
       expect(metrics).toMatch(/^cassiopeia_backup_age_seconds\{repository="s3:\/\/acme\/db"\} 2\d/m)
       expect(metrics).toMatch(/^cassiopeia_problem_seconds\{problem="backup-late"/m)
 
-      await cluster.simulation.runUntil(() => [0, 1, 2].some((i) => cluster.node(i).leadsVoters))
+      await untilLeader()
       const unknown = await failure(cluster.run(stopBackups(runner, 's3://acme/bd')))
       expect([unknown.code, unknown.advice]).toEqual([
         'CASSIO_REFUSED',
