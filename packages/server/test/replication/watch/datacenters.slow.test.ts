@@ -163,7 +163,10 @@ describe('watches in datacenters', () => {
   test('the home is lost: QUORUM has a gap, and its mirror goes back to what has survived', async () => {
     await withSites({ datacenters: { east: 1, west: 1 } }, async (sites) => {
       const { cluster, east, west, sleep } = sites
-      const outside = await connectClient(cluster, { ports: cluster.clientPorts('outside') })
+      // Through the node in west, its watches would miss the writes after the cut.
+      const contactPoints = [cluster.contactPoints[cluster.nodesIn('east')[0]!]!]
+      const ports = cluster.clientPorts('outside')
+      const outside = await connectClient(cluster, { contactPoints, ports })
       await cluster.run(async () => {
         const followers = [
           await Follower.of(outside),
