@@ -139,7 +139,7 @@ describe('durability', () => {
 
 describe('read repair', () => {
   it('read repair: a replica that missed a write: repaired before the answer, and holds it then', async () => {
-    const node = { hintBytesMax: 0, antiEntropy: false }
+    const node = { hintBytesMax: 0, antiEntropy: false, readRepairPercent: 0 }
     await withCluster({ nodes: 3, seed: 1, node }, async (cluster) => {
       const client = await connectClient(cluster)
       await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))

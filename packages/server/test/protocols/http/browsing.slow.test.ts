@@ -207,6 +207,8 @@ describe('http: browsing', () => {
     const node = { partitionBits: 10, slowRequestMs: 1, ...level }
     const size = datacenters === undefined ? { nodes: 2 } : { datacenters }
     const cluster = await startCluster({ ...size, node, simulated: true, seed: 'routes' })
+    // Every write must take long enough for the slow log.
+    cluster.machine(0).disk.faults.slowFactor = 20
     try {
       const send = async (line: string, body?: object, node = 1) => {
         const [method, path] = line.split(' ') as [string, string]
