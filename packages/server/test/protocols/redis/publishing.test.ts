@@ -54,6 +54,8 @@ describe('resp: publish and subscribe', () => {
       for (const [commands] of clients) {
         const client = await RespClient.dial(cluster)
         client.write(`${commands.replaceAll('|', '\r\n')}\r\n`)
+        // Clients are listed in the order in which their first bytes have arrived.
+        await cluster.advance(10)
       }
       const asker = await RespClient.dial(cluster)
       await cluster.advance(100)
