@@ -81,7 +81,7 @@ test('backups: a pack that is cut off: exit code 1, and its name; the next backu
 })
 
 test('backup: the address has lost its points: is refused until --start-over; --keep 6m warns', async () => {
-  await run('backup @volume --unencrypted')
+  expect(await run('backup @volume --unencrypted')).toMatchObject({ code: 0, err: '' })
   rmSync(join(directory, 'volume'), { recursive: true })
   expect(await run('backup @volume --unencrypted --keep 2w')).toMatchObject({
     code: 2,
