@@ -21,7 +21,7 @@ async function twoNodes(): Promise<Halves> {
   const options = { nodes: 2, node: { ...node, replicationFactor: 2 } }
   const cluster = await startCluster({ simulated: true, seed: 1, ...options })
   await cluster.advance(1_500)
-  const behind = cluster.node(0).membership.changes.authority.isLeader ? 1 : 0
+  const behind = cluster.node(0).leadsVoters ? 1 : 0
   const wish = { remove: [cluster.contactPoints[behind]], replicationFactor: 1 }
   return { cluster, ahead: [1 - behind], behind: [behind], wish }
 }
@@ -32,6 +32,10 @@ async function twoDatacenters(): Promise<Halves> {
   const cluster = await startCluster({ simulated: true, seed: 1, ...options })
   await cluster.advance(1_500)
   return { cluster, ahead: [0, 1, 2], behind: [3, 4, 5], wish: { home: ['east'] } }
+}
+
+function authorityOf(cluster: SimulatedCluster, index: number): Authority {
+  return Reflect.get(cluster.node(index), 'membership').changes.authority
 }
 
 async function connect(cluster: SimulatedCluster, name: string, index: number) {
@@ -106,7 +110,7 @@ test('even factor: one of two replicas is down: cuts succeed, and watches stay c
 test('even factor: a voter has a change that it has not applied: it confirms no epoch', async () => {
   const { cluster, client } = await startCutCluster(3)
   await cluster.advance(5_000)
-  const voters = [0, 1, 2].map((index) => cluster.node(index).membership.changes.authority)
+  const voters = [0, 1, 2].map((index) => authorityOf(cluster, index))
   const epochs = () => voters.map(({ restingEpoch }) => restingEpoch)
   const { epoch } = cluster.node(0).context.view.map
   expect(epochs()).toEqual([epoch, epoch, epoch])
@@ -132,8 +136,7 @@ test('even factor: all replicas are up, half of them far away: a cut needs no vo
 deepTest('even factor: a dead voter of the first map is replaced: cuts go on', async () => {
   const { cluster, client, cut } = await startCutCluster(4, { replicationFactor: 2 })
   await cluster.advance(5_000)
-  const authorityOf = (index: number) => cluster.node(index).membership.changes.authority
-  const dead = [0, 1, 2, 3].find((index) => authorityOf(index).restingEpoch === 1)!
+  const dead = [0, 1, 2, 3].find((index) => authorityOf(cluster, index).restingEpoch === 1)!
   cluster.kill(dead)
   await cluster.advance(330_000)
   await cluster.run((await cut()).close())

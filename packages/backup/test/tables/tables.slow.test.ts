@@ -293,6 +293,7 @@ deepTest(
     expect(await tables.contents()).toEqual(saved)
 
     const isFilling = () => {
+      // biome-ignore lint/complexity/useLiteralKeys: the field is private
       const { current } = site.cluster.node(0)['services'].tables.service!.schema
       return current.tables.some(({ stored }) => stored.filling !== undefined)
     }
@@ -303,6 +304,7 @@ deepTest(
 
     await tables.killRestore(50, { keyspace: 'shop', table: 't' })
     await site.cluster.advance(1_000)
+    // biome-ignore lint/complexity/useLiteralKeys: the field is private
     const { parts, schema } = site.cluster.node(0)['services'].tables.service!
     const expiry = new FillingExpiry({ ...parts, schema })
     for (const laterMs of [0, FILLING_KEPT_MS / 2, FILLING_KEPT_MS]) {
