@@ -76,10 +76,10 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
     plant: () => replace(ClockWatch, 'observe', dropAnswer),
   },
   {
+    // A cluster hides it: cutoffs follow the stamp time, which ignores a wall clock that is wrong.
+    rig: 'tests',
     name: 'a node whose clock is ahead closes partitions to writes by it',
-    needs: ['jump'],
-    seedsMax: 400,
-    rules: ['liveness', 'convergence'],
+    suites: ['packages/server/test/replication/repair/far-cutoff'],
     plant: () => replace(Stamper, 'mayClose', () => () => true),
   },
   {

@@ -20,7 +20,7 @@ import { DigestBuilder } from '../../../packages/storage/src/digest/digest-build
 import { Digester } from '../../../packages/storage/src/engine/digester'
 import { Scanner, type ScannerParts } from '../../../packages/storage/src/engine/scan/scanner'
 import type { LiveTable } from '../../../packages/storage/src/engine/versions/version'
-import { all, LOST, type PlantedBug, replace } from './planted-bug'
+import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
 
 /** What deleted data that comes back, or data that gets lost, is called. */
 const BACK = [...LOST, 'resurrection', 'convergence', 'session-reads']
@@ -33,17 +33,13 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     seedsMax: 40,
     rules: BACK,
     plant: () =>
-      replace(
+      replaceGetter(
         WriteCore,
-        'judge',
-        (judge) =>
+        'isReached',
+        () =>
           function (this: WriteCore) {
-            const { holding } = this
-            // Whoever has not been reached will get it later.
-            if (holding !== 0) this.holding = -1
-            const step = judge.call(this)
-            this.holding = holding
-            return step
+            // A replica that has failed will get the write later.
+            return this.holding !== 0 && this.quorum.joint.isMet(~this.pending)
           },
       ),
   },
