@@ -202,11 +202,14 @@ export class Forwarder {
     this.inFlight += 1
     try {
       let { isRepeat = false } = call.params as { readonly isRepeat?: boolean }
+      const firstMs = this.parts.time.refresh()
       for (let mayBeDone = false; ; mayBeDone = call.isRead !== true) {
         const beganMs = this.parts.time.refresh()
         const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
         if (outcome.is === 'done') return outcome
-        const sinceMs = Math.min(beganMs, this.parts.time.refresh() - SILENT_MS_MIN)
+        const recentMs = Math.min(beganMs, this.parts.time.refresh() - SILENT_MS_MIN)
+        // A leader that has sent nothing since the first attempt began is silent in any case.
+        const sinceMs = Math.max(firstMs, recentMs)
         const isResponsive = leader.open && leader.link!.lastReceivedMs > sinceMs
         if (!isResponsive || !outcome.mayRunHere || !isUnanswered(outcome.error.code)) {
           const error = mayBeDone ? errorOfRepeat(outcome.error) : outcome.error
