@@ -93,7 +93,9 @@ export function callTablesOnce<Params extends TableRestoreParams>(
   params: Params,
 ): Promise<TableRestoreAnswers[Params['action']]> {
   const timeoutMs = Math.max(TIMEOUT_MS, request.timeoutMs ?? 0)
-  return control.call('restore-tables', params, { timeoutMs, signal: request.signal })
+  const options = { timeoutMs, signal: request.signal }
+  // A repeated 'begin' would be refused. Its caller reads the schema again first.
+  return control[params.action === 'begin' ? 'callOnce' : 'call']('restore-tables', params, options)
 }
 
 function noTable(point: Moment, { saved }: Route, name: string): CassioError {

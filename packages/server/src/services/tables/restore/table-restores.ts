@@ -114,10 +114,13 @@ export class TableRestores {
     const keyspace = this.nameOf(keyspaceId)
     const edit = { action: 'fill', keyspaceId, source, after } as const
     let names: string[]
+    let lastOwn: number
     try {
       names = decodeSchema(source)[0]!.tables.map(({ name }) => name)
       // A definition that cannot be applied must fail here, and not at the leader.
-      editForRestore(storedSchemaOf(this.parts.node.view.map), edit, keyspace)
+      const before = storedSchemaOf(this.parts.node.view.map)
+      const needed = editForRestore(before, edit, keyspace).lastNumber - before.lastNumber
+      lastOwn = Math.max(before.lastNumber, call.after ?? 0) + needed
     } catch (error) {
       throw error instanceof CqlError ? error : malformed()
     }
@@ -129,7 +132,12 @@ export class TableRestores {
     const what = `begin to restore ${names.length} tables in ${keyspace}`
     const { epoch } = await audited(login, what, this.edit(edit, deadlineMs))
     await this.catchUp(epoch)
-    return this.read(keyspaceId, login)
+    const found = this.read(keyspaceId, login)
+    // Another restore may have replaced the fillings while this node waited for the members.
+    if (found.tables.some(({ name, number }) => number > lastOwn && names.includes(name))) {
+      throw fillingGone()
+    }
+    return found
   }
 
   private read(keyspaceId: number, login: Login): KeyspaceFillings {

@@ -1,0 +1,85 @@
+/** The call that begins the fillings of a restore, if its answer is lost or late. */
+import { CqlLevel } from '@cassiopeia/cql'
+import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
+import { TableWorld } from '../../../server/test/tables/cluster'
+import { SECRET, Site } from '../restore/world'
+
+const TABLE = { keyspace: 'shop', table: 't' }
+
+afterEach(() => jest.restoreAllMocks())
+
+type Run = (...statements: string[]) => Promise<Record<string, unknown>[]>
+
+async function withTable(nodes: number, body: (site: Site, run: Run) => Promise<void>) {
+  const node = { secret: SECRET, repairLagMs: 100, partitionBits: 10 }
+  const site = await Site.start(1, { nodes, node })
+  const cql = new TableWorld(site.cluster, { password: SECRET })
+  const run: Run = async (...statements) => {
+    let rows: Record<string, unknown>[] = []
+    for (const text of statements) rows = await cql.run(text, [], { level: CqlLevel.QUORUM })
+    return rows
+  }
+  try {
+    await site.run(site.client.keyspaces.create('shop'))
+    await run('CREATE TABLE shop.t (k int PRIMARY KEY)', 'INSERT INTO shop.t (k) VALUES (1)')
+    await body(site, run)
+  } finally {
+    cql.close()
+    await site.cluster.close()
+  }
+}
+
+/** Runs `step` after each edit that makes fillings, before the node answers. Counts from 1. */
+function afterFill(step: (count: number, service: SchemaService) => Promise<unknown>): void {
+  const { changeForRestore } = SchemaService.prototype
+  let count = 0
+  jest.spyOn(SchemaService.prototype, 'changeForRestore').mockImplementation(async function (
+    this: SchemaService,
+    ...all
+  ) {
+    const answer = await changeForRestore.apply(this, all)
+    if (all[0].action === 'fill') await step(++count, this)
+    return answer
+  })
+}
+
+test('restore, tables: the node dies before it answers begin: the restore goes on', () =>
+  withTable(3, async (site, run) => {
+    const { cluster } = site
+    await site.backUp()
+    await run('TRUNCATE shop.t')
+    // biome-ignore lint/complexity/useLiteralKeys: the field is private
+    const schemas = [0, 1, 2].map((i) => cluster.node(i)['services'].tables.load().schema)
+    afterFill(async (count, service) => {
+      if (count > 1) return
+      cluster.kill(schemas.indexOf(service))
+      await new Promise(() => {})
+    })
+    await site.restore(TABLE)
+    expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
+  }))
+
+test('restore, tables: another begins before begin is answered: the rows are of one point', () =>
+  withTable(1, async (site, run) => {
+    const first = await site.backUp()
+    await site.cluster.advance(5_000)
+    await run('TRUNCATE shop.t', 'INSERT INTO shop.t (k) VALUES (2)')
+    const second = await site.backUp()
+    await run('TRUNCATE shop.t')
+    // A node waits up to 3 s here for a member that hangs.
+    let onSecondFill = () => {}
+    const secondFill = new Promise<void>((resolve) => {
+      onSecondFill = resolve
+    })
+    let other: Promise<unknown> | undefined
+    afterFill(async (count) => {
+      if (count > 1) return onSecondFill()
+      other = site.begin({ ...TABLE, atMs: second.point.takenAtMs }).result.catch(() => {})
+      await Promise.race([secondFill, other])
+    })
+    await site.run(async () => {
+      await site.begin({ atMs: first.point.takenAtMs }).result.catch(() => {})
+      await other
+    })
+    expect(await run('SELECT k FROM shop.t')).toHaveLength(1)
+  }))
