@@ -1,3 +1,5 @@
+import { CassioError } from '@cassiopeia/protocol'
+
 /** The error codes of Cassandra's native protocol. */
 export const CqlErrorCode = Object.freeze({
   server: 0x0000,
@@ -66,4 +68,12 @@ export function invalid(message: string): CqlError {
  */
 export function unsupported(feature: string, advice?: string): CqlError {
   return invalid(`Cassiopeia does not support ${feature}.${advice ? ` ${advice}` : ''}`)
+}
+
+/**
+ * The error for a value of a column or field that this node does not know yet. Ignoring the value
+ * would hide a row that has no other, so that `IF NOT EXISTS` would apply.
+ */
+export function laterSchemaError(): CassioError {
+  return new CassioError('CASSIO_STALE_MAP', 'the value was written under a later schema')
 }

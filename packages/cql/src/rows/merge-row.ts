@@ -1,4 +1,4 @@
-import { CassioError } from '@cassiopeia/protocol'
+import { laterSchemaError } from '../common/errors'
 import { Work } from '../common/work'
 import type { Column, Table } from '../schema'
 import { type CollectionType, joinCollection, joinParts, type Value } from '../types'
@@ -73,14 +73,6 @@ export function columnValue(column: Column, content: RowContent | undefined): Va
     if (type.kind !== 'set') items.push(value)
   }
   return joinCollection(type as CollectionType, items)
-}
-
-/**
- * The error for a value of a column or field that this node does not know yet. Ignoring the value
- * would hide a row that has no other, so that `IF NOT EXISTS` would apply.
- */
-function laterSchemaError(): CassioError {
-  return new CassioError('CASSIO_STALE_MAP', 'the row was written under a later schema')
 }
 
 class RowMerge implements MergedRow {

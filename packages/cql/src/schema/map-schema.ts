@@ -124,6 +124,8 @@ class MapSchema implements Schema {
       const known = previous?.tableByNumber(each.number)
       const isSame = known?.keyspaceId === id && isUnchanged(known, each, types, comparer)
       const table = isSame ? known : build(each)
+      // Lost voters may have added columns, whose numbers the map has skipped since.
+      table.lastNumber = this.lastNumber
       tables.set(table.name, table)
       this.tables.push(table)
       this.byNumber.set(table.number, table)

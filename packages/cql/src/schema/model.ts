@@ -23,7 +23,7 @@ export interface Index {
   readonly className: string | undefined
 }
 
-/** A table in one version of the schema. Immutable. */
+/** A table in one version of the schema. Immutable, except that `lastNumber` may rise. */
 export interface Table {
   readonly keyspace: string
   readonly keyspaceId: number
@@ -37,7 +37,7 @@ export interface Table {
   readonly columnsByName: ReadonlyMap<string, Column>
   readonly columnsByNumber: ReadonlyMap<number, Column>
   /** A column with a higher number was added after this version of the table. */
-  readonly lastNumber: number
+  lastNumber: number
   readonly hasStatics: boolean
   readonly hasCounters: boolean
   readonly indexes: readonly Index[]

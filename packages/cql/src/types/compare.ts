@@ -1,5 +1,5 @@
 /** Cassandra's order of values. `sort-keys.ts` has the same order as bytes. */
-import { invalid } from '../common/errors'
+import { invalid, laterSchemaError } from '../common/errors'
 import type { Work } from '../common/work'
 import { splitParts } from './composites'
 import { exactComparisonCost, paddingCost } from './costs'
@@ -119,7 +119,8 @@ function itemAt(collection: Buffer, at: number): Buffer {
 function compareParts(types: readonly CqlType[], a: Buffer, b: Buffer, work?: Work): number {
   const left = splitParts(a)
   const right = splitParts(b)
-  const count = Math.min(types.length, Math.max(left.length, right.length))
+  const count = Math.max(left.length, right.length)
+  if (count > types.length) throw laterSchemaError()
   for (let i = 0; i < count; i++) {
     const x = left[i]
     const y = right[i]

@@ -245,7 +245,10 @@ export class SchemaService {
       'keyspace' in statement ? statement.keyspace : (statement.name.keyspace ?? keyspace)
     const { view } = this.parts.node
     const id = keyspaceIdsOf(view.map).get(name ?? '')
-    return id === undefined ? [] : view.rowsOfBlock(keyspaceNumber(id))
+    if (id === undefined) return []
+    const { tables } = this.current.keyspaces.get(name!)!
+    const dropsAny = 'keyspace' in statement ? tables.size > 0 : tables.has(statement.name.name)
+    return dropsAny ? view.rowsOfBlock(keyspaceNumber(id)) : []
   }
 
   private async requireWitnesses(rows: readonly Row[]): Promise<void> {
