@@ -89,7 +89,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
         (lock) =>
           async function (this: KeyLocks, ...given: unknown[]) {
             await lock.apply(this, given)
-            return true
+            return 'locked'
           },
       ),
   },
