@@ -1,4 +1,6 @@
 import { CELL_STAMP_AT, ReplicaOutcome, stampMs, WriteMode } from '../../../packages/protocol/src'
+import type { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
+import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
 import { WriteCore } from '../../../packages/server/src/replication/coordinator/write-core'
 import { HintTransport } from '../../../packages/server/src/replication/hints/hint-transport'
@@ -229,11 +231,11 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
         HintTransport,
         'sendHint',
         (sendHint) =>
-          function (this: HintTransport, ...args: [string, number, Buffer, number]) {
-            const [memberId, token, cell, at] = args
+          function (this: HintTransport, ...args: [string, number, Buffer, number, number]) {
+            const [memberId, token, cell, at, partition] = args
             const later = Buffer.from(cell.subarray(at))
             later.writeUIntBE(stampMs(later, CELL_STAMP_AT) + 2_000, CELL_STAMP_AT, 6)
-            return sendHint.call(this, memberId, token, later, 0)
+            return sendHint.call(this, memberId, token, later, 0, partition)
           },
       ),
   },
@@ -241,15 +243,15 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     name: 'a write that is refused without effect leaves a hint all the same',
     rig: 'tests',
     suites: ['packages/server/test/node/convergence'],
+    tests: 'all replicas refuse',
     plant: () =>
       replace(
         WriteCoordinator,
         'giveUp',
         (giveUp) =>
-          function (this: WriteCoordinator, ...args: unknown[]) {
-            const keepHints = (this as unknown as { keepHints: (write: unknown) => void }).keepHints
-            keepHints.call(this, args[0])
-            return giveUp.apply(this, args)
+          function (this: { shared: Coordination }, write: WriteOperation, reason: unknown) {
+            this.shared.keepHints(write, write.cell, write.cellAt)
+            return giveUp.call(this, write, reason)
           },
       ),
   },

@@ -8,11 +8,11 @@ import { type PlantedBug, replace } from './planted-bug'
 /** Bugs where plain writes and atomic operations meet on one key. */
 export const SERIAL_BUGS: readonly PlantedBug[] = [
   {
+    // Thirty seeds of the workload `outages` did not show it.
+    rig: 'tests',
     name: 'every key up to the repair cutoff counts as purged',
-    workload: 'outages',
-    needs: [],
-    seedsMax: 30,
-    rules: ['repeat-refused'],
+    suites: ['packages/server/test/replication/paxos/repeat-after-outage'],
+    tests: 'other keys are purged',
     plant: () =>
       replace(
         LocalReplica,

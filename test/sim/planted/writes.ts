@@ -66,9 +66,9 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
               if (!isRepeated || outcome !== ReplicaOutcome.applied) {
                 return onOutcome.call(this, replica, outcome, ...rest)
               }
-              // As if another one had sent it.
-              this.holding |= this.holding + 1
-              return this.judge()
+              // As if a replica that has not answered had sent it.
+              const other = 31 - Math.clz32(this.pending)
+              return onOutcome.call(this, other < 0 ? replica : other, outcome, ...rest)
             },
         ),
       ),
@@ -102,7 +102,23 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     needs: [],
     seedsMax: 40,
     rules: ['failed-write-appeared', 'acknowledged-write-lost'],
-    plant: () => replace(WriteCore, 'mayBeApplied', () => () => false),
+    plant: () =>
+      all(
+        replace(WriteCore, 'mayBeApplied', () => () => false),
+        // An assertion would notice it before the checkers do.
+        replace(
+          WriteCoordinator,
+          'errorOf',
+          (errorOf) =>
+            function (this: WriteCoordinator, write: WriteOperation, reason: unknown) {
+              const { holding, pending } = write.core
+              Object.assign(write.core, { holding: 0, pending: 0 })
+              const error = errorOf.call(this, write, reason)
+              Object.assign(write.core, { holding, pending })
+              return error
+            },
+        ),
+      ),
   },
   {
     name: 'the deadline of a write is forgotten',
