@@ -243,7 +243,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
     name: 'a write that is refused without effect leaves a hint all the same',
     rig: 'tests',
     suites: ['packages/server/test/node/convergence'],
-    tests: 'all replicas refuse',
+    tests: 'all replicas are too busy',
     plant: () =>
       replace(
         WriteCoordinator,

@@ -1,7 +1,7 @@
 import { keyspaceId } from '@cassiopeia/protocol'
-import { encodeSchema, type StoredKeyspace } from '../../src/schema/stored'
-import { type SchemaSource, schemaOf } from '../../src/schema/map-schema'
 import { schemaFromStatements } from '../../src/schema/from-statements'
+import { type SchemaSource, schemaOf } from '../../src/schema/map-schema'
+import { encodeSchema, type StoredKeyspace } from '../../src/schema/stored'
 
 test('schema: --lost skips numbers: an unchanged table takes them for dropped columns', () => {
   const { stored } = schemaFromStatements(['CREATE TABLE ks.t (k int PRIMARY KEY)']).tables[0]!

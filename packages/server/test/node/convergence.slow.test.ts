@@ -1,4 +1,5 @@
 import type { CellStore } from '@cassiopeia/storage'
+import { ReplicaOutcome } from '@cassiopeia/protocol'
 import type { NodeOptions, SimulatedCluster } from '../../src'
 import { connectClient, failure, withCluster } from './support'
 
@@ -183,5 +184,22 @@ test('hints: a write that all replicas refuse is never applied, also not by a hi
     for (const consistency of ['QUORUM', 'ALL'] as const) {
       expect(await cluster.run(client.get('key', { consistency }))).toBe('before')
     }
+  })
+})
+
+test('hints: all replicas are too busy for a write: it leaves no hint', async () => {
+  await withCluster({ nodes: 3, seed: 5, node: OPTIONS }, async (cluster) => {
+    const client = await connectClient(cluster)
+    await cluster.run(client.set('key', 'before', { consistency: 'ALL' }))
+    const writes = [0, 1, 2].map((node) =>
+      jest
+        .spyOn(cluster.node(node).coordinator.shared.local, 'write')
+        .mockReturnValue(ReplicaOutcome.overloaded),
+    )
+    const error = await cluster.run(failure(client.set('key', 'refused', { timeoutMs: 1_000 })))
+    expect(error.applied).toBe('none')
+    for (const write of writes) write.mockRestore()
+    await cluster.advance(15_000)
+    expect(await cluster.run(client.get('key', { consistency: 'ALL' }))).toBe('before')
   })
 })
