@@ -1,4 +1,10 @@
-import { CELL_STAMP_AT, ReplicaOutcome, stampMs, WriteMode } from '../../../packages/protocol/src'
+import {
+  CELL_STAMP_AT,
+  ReplicaOutcome,
+  type RowQuorum,
+  stampMs,
+  WriteMode,
+} from '../../../packages/protocol/src'
 import type { Coordination } from '../../../packages/server/src/replication/coordinator/coordination'
 import type { WriteOperation } from '../../../packages/server/src/replication/coordinator/operation'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
@@ -39,7 +45,7 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
         WriteCore,
         'isReached',
         () =>
-          function (this: WriteCore) {
+          function (this: { holding: number; pending: number; quorum: RowQuorum }) {
             // A replica that has failed will get the write later.
             return this.holding !== 0 && this.quorum.joint.isMet(~this.pending)
           },

@@ -1,5 +1,5 @@
-import type { CellStore } from '@cassiopeia/storage'
 import { ReplicaOutcome } from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
 import type { NodeOptions, SimulatedCluster } from '../../src'
 import { connectClient, failure, withCluster } from './support'
 
