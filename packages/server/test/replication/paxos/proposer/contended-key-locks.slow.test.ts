@@ -117,11 +117,19 @@ test.each([0, 1])(
     await withScene(async (_, cluster) => {
       noteContended(cluster)
       const take = jest.spyOn(ContendedLockQueue.prototype, 'take')
+      const { serial } = partsOf(cluster, 1)
+      const read = serial.read.bind(serial)
+      let readsWithoutLock = 0
+      jest.spyOn(serial, 'read').mockImplementation((key, ...rest) => {
+        if (serial.lacksContendedLock(key)) readsWithoutLock += 1
+        return read(key, ...rest)
+      })
       const first = growBoth(partsOf(cluster, 1), 7_000, KEYS.slice(0, count))
       await cluster.advance(10)
       await cluster.run(Promise.all([first, growBoth(partsOf(cluster, 2), 7_000)]))
       const sizes = take.mock.calls.map(([{ hashes }]) => hashes.length)
       expect(sizes.slice(count)).toEqual([2, 2])
+      expect(readsWithoutLock).toBe(0)
     }, WIDE)
   },
 )
