@@ -96,10 +96,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     plant: () => replace(Memtable, 'apply', arrivalWins),
   },
   {
+    // Clusters hide it: reads ask no filter in a table that has a locator.
+    rig: 'engine',
     name: 'a filter that was read from its file forgets keys',
-    needs: ['kill'],
-    seedsMax: 100,
-    rules: [...LOST, 'stamps-rise', 'convergence'],
+    suites: storageTests('table/table'),
     plant: () =>
       replaceStatic(
         KeyFilter,
