@@ -104,10 +104,12 @@ export const GOSSIP_WORLD_BUGS: readonly GossipBug[] = [
 ]
 
 /** The same for `npm run simulate:sensitivity`. */
-export const GOSSIP_BUGS: readonly PlantedBug[] = GOSSIP_WORLD_BUGS.map(({ name, plant }) => ({
-  name: `gossip: ${name}`,
-  plant,
+export const GOSSIP_BUGS: readonly PlantedBug[] = GOSSIP_WORLD_BUGS.map((bug) => ({
+  name: `gossip: ${bug.name}`,
+  plant: bug.plant,
   rig: 'tests',
   suites: ['test/sim/gossip/gossip'],
   tests: 'seeds',
+  // The level rises only with even seeds, and the gate runs just the first.
+  ...(bug.fault === 'rise' && { seedsFactor: 2 }),
 }))
