@@ -66,7 +66,7 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
               if (!isRepeated || outcome !== ReplicaOutcome.applied) {
                 return onOutcome.call(this, replica, outcome, ...rest)
               }
-              // As if a replica that has not answered had sent it.
+              // The repeated answer is counted for a replica that has not answered yet.
               const other = 31 - Math.clz32(this.pending)
               return onOutcome.call(this, other < 0 ? replica : other, outcome, ...rest)
             },

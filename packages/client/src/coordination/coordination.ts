@@ -248,6 +248,6 @@ async function waitAtBarrier(member: LineMembership, parties: number): Promise<v
       })
     },
   )
-  // The caller has passed, and its entry is gone. After an error it would wait for the next round.
+  // The barrier is passed, so a failed release is ignored: a retry would wait for the next round.
   await member.release().catch(() => {})
 }

@@ -133,7 +133,7 @@ export class LeaseWrites {
       // After a timeout, fail the queued writes too. Else each batch would await its own timeout.
       const failsQueue = code === 'CASSIO_TIMEOUT'
       // Refusals and CASSIO_FENCED come before any key is written. Other errors may come midway.
-      // So may those of earlier attempts, which are among the causes.
+      // An earlier attempt may also have written some keys. Its error is among the causes.
       const isEarly = isRefusedForOne(code) || code === 'CASSIO_FENCED'
       const wasRepeated = (error as CassioError).causes?.some((cause) => cause.code !== code)
       const isPartial = batch.length > 1 && (!isEarly || wasRepeated)

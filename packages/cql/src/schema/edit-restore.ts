@@ -102,7 +102,7 @@ function adoptTypes(draft: KeyspaceDraft, source: readonly StoredUserType[]): vo
   if (isChanged) draft.setUserTypes([...types.values()])
 }
 
-/** With later fields, a statement would give a saved key other bytes, and so another token. */
+/** Refuses a partition key whose type has gained fields: lookups would compute another token. */
 function checkPartitionKey(
   draft: KeyspaceDraft,
   table: StoredTable,

@@ -11,14 +11,15 @@
  * before the voters were asked. `--recover` and `--lost` make a map without the voters, so the
  * operator must stop the nodes that these commands give up.
  *
- * Rejected: requiring a majority of the replicas. That would stop backups and mirrors whenever one
- * of two replicas is down.
+ * Rejected: requiring a majority of the replicas. At RF 2, backups and mirrors would then stop
+ * whenever a node is down.
  */
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Authority } from './authority'
 import type { ClusterView } from './cluster-view'
 import { votersOf } from './voters'
 
+/** A voter that has not answered within this time counts as not confirming. */
 const TIMEOUT_MS = 1_000
 /** `MapConfirmations` waits this long after a failure, however many watches need it. */
 const RETRY_MS = 200

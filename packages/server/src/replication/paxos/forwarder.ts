@@ -58,7 +58,7 @@ export interface ForwarderParts {
 const GRACE_MS = 20
 /** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
-/** A leader counts as silent only after this time. A retry may have less than a round trip. */
+/** A leader that was heard during a call counts as silent only after this much silence. */
 const SILENT_MS_MIN = 500
 /** Earlier releases send this error as "not applied", even though they have made the change. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
