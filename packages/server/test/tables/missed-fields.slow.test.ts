@@ -3,6 +3,8 @@ import { CqlLevel } from '@cassiopeia/cql'
 import { codeNameOf, withTables } from './cluster'
 
 const QUORUM = { level: CqlLevel.QUORUM }
+const CREATE_OTHER =
+  "CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}"
 const KEYS = Array.from({ length: 12 }, (_, k) => k)
 
 test('tables, schema: a paused node misses a field of a frozen type: values still differ', () => {
@@ -39,3 +41,66 @@ test('tables, schema: the only replica is down: DROP IF EXISTS of no table succe
     expect(await cluster.run(dropping.then(() => 'ok', codeNameOf))).toBe('ok')
   })
 })
+
+test('tables, schema: a paused node misses a field: filters and subtraction still see it', () => {
+  const schema = [
+    'CREATE TYPE p (a int)',
+    'CREATE TABLE t (k int, c int, u frozen<p>, l list<frozen<p>>, m map<frozen<p>, int>, PRIMARY KEY (k, c))',
+  ]
+  return withTables({ schema }, async (world, cluster) => {
+    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const run = (text: string) => cluster.run(admin.run(text, [], QUORUM))
+    cluster.pause(2)
+    await run('ALTER TYPE p ADD b int')
+    for (const c of [1, 2])
+      await run(
+        `INSERT INTO t (k, c, u, l, m) VALUES (0, ${c}, {a: 1, b: ${c}}, [{a: 1, b: 2}], {{a: 1, b: 2}: 1})`,
+      )
+    const all = Promise.all(
+      [
+        'SELECT c FROM t WHERE k = 0 AND u = {a: 1} ALLOW FILTERING',
+        'SELECT c FROM t WHERE u = {a: 1} ALLOW FILTERING',
+        'SELECT c FROM t WHERE l CONTAINS {a: 1} ALLOW FILTERING',
+        'SELECT c FROM t WHERE m CONTAINS KEY {a: 1} ALLOW FILTERING',
+        'UPDATE t SET l = l - [{a: 1}] WHERE k = 0 AND c = 1',
+      ].map((text) =>
+        late.query(text, [], QUORUM).then(
+          (result) => (result as { rows?: unknown[] }).rows?.length ?? 'ok',
+          (e) => e.message,
+        ),
+      ),
+    )
+    await cluster.advance(10)
+    cluster.resume(2)
+    const answers = await cluster.run(all)
+    const [row] = await run('SELECT l FROM t WHERE k = 0 AND c = 1')
+    expect({ answers, l: row!.l }).toEqual({ answers: [0, 0, 0, 0, 0], l: [expect.anything()] })
+  })
+})
+
+test.each([
+  ['a table', ['CREATE TABLE t (k int PRIMARY KEY)'], 'DROP TABLE t'],
+  ['a keyspace', [CREATE_OTHER, 'CREATE TABLE other.t (k int PRIMARY KEY)'], 'DROP TABLE other.t'],
+  ['a keyspace', [CREATE_OTHER, 'CREATE TABLE other.t (k int PRIMARY KEY)'], 'DROP KEYSPACE other'],
+])(
+  'tables, schema: a node misses %s, and a quorum is cut off: its DROP fails (%#)',
+  (_, made, drop) =>
+    withTables({ nodes: 5 }, async (world, cluster) => {
+      const [admin, late] = [world.newSession([0]), world.newSession([2])]
+      await cluster.run(late.run('SELECT * FROM system.local'))
+      // biome-ignore lint/complexity/useLiteralKeys: the field is private
+      const { membership } = cluster.node(2)['services'].tables.load().parts
+      const held = jest.spyOn(membership, 'onMap').mockReturnValue()
+      for (const text of made) await cluster.run(admin.run(text))
+      cluster.partition([
+        [0, 1, 2],
+        [3, 4],
+      ])
+      const dropping = late.run(drop).then(() => 'ok', codeNameOf)
+      await cluster.advance(50)
+      const [map] = held.mock.lastCall!
+      held.mockRestore()
+      membership.onMap(map)
+      expect(await cluster.run(dropping)).toBe('writeTimeout')
+    }),
+)

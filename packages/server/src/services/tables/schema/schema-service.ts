@@ -134,13 +134,14 @@ export class SchemaService {
   async changeForRestore(
     restore: RestoreEdit,
     deadlineMs: number,
-  ): Promise<{ readonly epoch: number; readonly behind: string[] }> {
+  ): Promise<Decided & { readonly behind: string[] }> {
     const { node, membership } = this.parts
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
-    const { epoch, refusal } = await this.sending.run(() => this.send({ restore }, deadlineMs))
+    const decided = await this.sending.run(() => this.send({ restore }, deadlineMs))
+    const { epoch, refusal } = decided
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
-    return { epoch, behind: await this.membersWithout(epoch, false) }
+    return { ...decided, behind: await this.membersWithout(epoch, false) }
   }
 
   /** Decides on a change as the leader. `propose` calls its argument again after a conflict. */
@@ -171,7 +172,7 @@ export class SchemaService {
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
     const dropped = this.rowsDroppedBy(edit)
-    if (dropped.length > 0) await this.requireWitnesses(dropped)
+    if (dropped?.length && !this.dropsUnknownTable(edit)) await this.requireWitnesses(dropped)
     const send = (sent: StatementEdit) =>
       this.sending.run(() =>
         this.send(sent, Math.min(caller.deadlineMs, node.nowMs() + LEADER_WAIT_MS)),
@@ -189,7 +190,8 @@ export class SchemaService {
       const message = `The table was replaced, but ${behind.join(', ')} may still use its former rows.`
       throw new CqlError(CqlErrorCode.truncate, message)
     }
-    if (event !== undefined && this.haveQuorum(behind, dropped)) {
+    const mayAccept = dropped === undefined ? behind.length > 0 : this.haveQuorum(behind, dropped)
+    if (event !== undefined && mayAccept) {
       const message = `The drop was made, but ${behind.join(', ')} may still accept writes at QUORUM.`
       const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
       throw new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
@@ -238,17 +240,27 @@ export class SchemaService {
     )
   }
 
-  /** The rows of the keyspace in which a statement drops tables. Empty if it drops none. */
-  private rowsDroppedBy({ statement, keyspace }: StatementEdit): readonly Row[] {
+  /**
+   * The rows of the keyspace in which a statement drops tables. Empty for other statements, and
+   * undefined if this node does not know the keyspace.
+   */
+  private rowsDroppedBy({ statement, keyspace }: StatementEdit): readonly Row[] | undefined {
     if (statement.kind !== 'dropTable' && statement.kind !== 'dropKeyspace') return []
     const name =
       'keyspace' in statement ? statement.keyspace : (statement.name.keyspace ?? keyspace)
     const { view } = this.parts.node
     const id = keyspaceIdsOf(view.map).get(name ?? '')
-    if (id === undefined) return []
-    const { tables } = this.current.keyspaces.get(name!)!
-    const dropsAny = 'keyspace' in statement ? tables.size > 0 : tables.has(statement.name.name)
-    return dropsAny ? view.rowsOfBlock(keyspaceNumber(id)) : []
+    return id === undefined ? undefined : view.rowsOfBlock(keyspaceNumber(id))
+  }
+
+  /**
+   * Such a drop usually changes nothing, and so needs no replicas. This node may also have missed
+   * the table's creation, so the check after the drop still applies.
+   */
+  private dropsUnknownTable({ statement, keyspace }: StatementEdit): boolean {
+    if (statement.kind !== 'dropTable') return false
+    const found = this.current.keyspaces.get(statement.name.keyspace ?? keyspace ?? '')
+    return found?.tables.has(statement.name.name) !== true
   }
 
   private async requireWitnesses(rows: readonly Row[]): Promise<void> {
