@@ -58,7 +58,10 @@ export interface ForwarderParts {
 const GRACE_MS = 20
 /** A call with less time left than this is not retried at the node that it was forwarded to. */
 const ASKED_MS_MIN = 100
-/** A leader that was heard during a call counts as silent only after this much silence. */
+/**
+ * A leader that was heard during a call counts as silent only after this much silence, or after
+ * half of the call's time if that is less.
+ */
 const SILENT_MS_MIN = 500
 /** Earlier releases send this error as "not applied", even though they have made the change. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
@@ -203,11 +206,12 @@ export class Forwarder {
     try {
       let { isRepeat = false } = call.params as { readonly isRepeat?: boolean }
       const firstMs = this.parts.time.refresh()
+      const silentMs = Math.min(SILENT_MS_MIN, (call.homeRequest.deadlineMs - firstMs) / 2)
       for (let mayBeDone = false; ; mayBeDone = call.isRead !== true) {
         const beganMs = this.parts.time.refresh()
         const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
         if (outcome.is === 'done') return outcome
-        const recentMs = Math.min(beganMs, this.parts.time.refresh() - SILENT_MS_MIN)
+        const recentMs = Math.min(beganMs, this.parts.time.refresh() - silentMs)
         // A leader that has sent nothing since the first attempt began is silent in any case.
         const sinceMs = Math.max(firstMs, recentMs)
         const isResponsive = leader.open && leader.link!.lastReceivedMs > sinceMs
