@@ -130,11 +130,11 @@ export class TableRestores {
     }
     if (call.action === 'check') return null
     const what = `begin to restore ${names.length} tables in ${keyspace}`
-    const { epoch } = await audited(login, what, this.edit(edit, deadlineMs))
+    const { epoch, lastNumber = lastOwn } = await audited(login, what, this.edit(edit, deadlineMs))
     await this.catchUp(epoch)
     const found = this.read(keyspaceId, login)
     // Another restore may have replaced the fillings while this node waited for the members.
-    if (found.tables.some(({ name, number }) => number > lastOwn && names.includes(name))) {
+    if (found.tables.some(({ name, number }) => number > lastNumber && names.includes(name))) {
       throw fillingGone()
     }
     return found

@@ -46,6 +46,8 @@ export interface EditAttempt {
 export interface EditAnswer {
   readonly event?: SchemaChange
   readonly warnings?: readonly string[]
+  /** The schema's `lastNumber` right after an edit of a restore. A repeated answer lacks it. */
+  readonly lastNumber?: number
   readonly refusal?: {
     readonly code: CqlErrorCode
     readonly message: string
@@ -87,9 +89,10 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
     else if (edited !== undefined) {
       const change = changeTo(draft.schema.lastNumber, edited.content, 'changed')
       const { warnings } = draft
+      const { lastNumber } = draft.schema
       return {
         change: { ...edited.steps, ...change },
-        answer: { ...(event && { event }), warnings },
+        answer: { ...(event && { event }), ...('restore' in edit && { lastNumber }), warnings },
       }
     }
   } catch (error) {
