@@ -193,8 +193,10 @@ export class SerialService {
       turnClock: parts.turnClock,
       wallMs: () => ports.clock.wallMs(),
       soleReplica: (partition) => this.soleReplica(partition),
-      isPromised: (key, hash, ballot) =>
-        local.promises.of(hash, key)?.ballot.equals(ballot) === true,
+      isPromised: (key, hash, ballot) => {
+        const promise = local.promises.of(hash, key)
+        return promise?.ballot.equals(ballot) === true && promise.isSuperseded !== true
+      },
       contendedLocks: () => this.home?.contendedLocks,
       onRefused: (key) => this.noteContended(key),
       onLocked: (key, lock) => this.onLocked(key, lock),

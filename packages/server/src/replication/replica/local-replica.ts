@@ -359,6 +359,7 @@ export class LocalReplica {
 
   /** Returns a sink that lifts the promise once the cell, which supersedes it, is written. */
   private lifting(promise: OpenPromise, sink: WriteSink): WriteSink {
+    promise.isSuperseded = true
     return {
       onWritten: (token, newest, newestAt) => {
         this.promises.lift(promise)

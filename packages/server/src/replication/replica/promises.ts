@@ -23,6 +23,8 @@ export interface OpenPromise {
   readonly madeMs: number
   /** A transaction has locked the key here. Plain writes are refused, however new they are. */
   readonly isLocked?: boolean
+  /** The store has taken a cell that will lift the promise once it is written. */
+  isSuperseded?: boolean
 }
 
 /**

@@ -134,6 +134,7 @@ export class SerialReplica {
       ballot: copyOfStamp(ballot!, 0),
       madeMs: monotonicMs(),
       isLocked: isKeyLocked,
+      isSuperseded: false,
     }
     local.promises.add(promise)
     return log.keep(promise)
