@@ -119,6 +119,8 @@ test('tables: three nodes: sizes, ranges, spans of replicas, and a stop under lo
     ])
     expect(atReplicas).toEqual([['replica write'], ['replica read']])
 
+    // A packet that is 20 ms late would make the connection seem silent, and the stop close it.
+    cluster.simulation.setLink({ tailProbability: 0 })
     // Like the driver for Node.js, these callers go on until one of their statements fails.
     const write = async (k: number): Promise<void> => {
       for (;;) await driver.query(`INSERT INTO t (k) VALUES (${k})`, [], { level: CqlLevel.ONE })

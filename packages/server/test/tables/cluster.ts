@@ -100,6 +100,12 @@ export async function withTables(
   })
 }
 
+/** Returns node 2, or node 1 if node 2 leads the voters: its pause would hold up changes. */
+export function followerOf(cluster: SimulatedCluster): number {
+  // biome-ignore lint/complexity/useLiteralKeys: the field is private
+  return cluster.node(2)['services'].membership.changes.authority.isLeader ? 1 : 2
+}
+
 /** Returns the CqlError with which `work` fails. */
 export async function failureOf(work: Promise<unknown>): Promise<CqlError> {
   try {

@@ -1,6 +1,6 @@
 /** Changes of the schema that a node has missed, and that `missed-schema` does not cover. */
 import { CqlLevel } from '@cassiopeia/cql'
-import { codeNameOf, withTables } from './cluster'
+import { codeNameOf, followerOf, withTables } from './cluster'
 
 const QUORUM = { level: CqlLevel.QUORUM }
 const CREATE_OTHER =
@@ -13,9 +13,10 @@ test('tables, schema: a paused node misses a field of a frozen type: values stil
     'CREATE TABLE t (k int PRIMARY KEY, u frozen<p>, s set<frozen<p>>, v int)',
   ]
   return withTables({ schema }, async (world, cluster) => {
-    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const node = followerOf(cluster)
+    const [admin, late] = [world.newSession([0]), await world.connect(node)]
     const run = (text: string) => cluster.run(admin.run(text, [], QUORUM))
-    cluster.pause(2)
+    cluster.pause(node)
     await run('ALTER TYPE p ADD b int')
     for (const k of KEYS) await run(`UPDATE t SET u = {a: 1, b: 2} WHERE k = ${k}`)
     for (const b of [1, 2]) await run(`UPDATE t SET s = s + {{a: 1, b: ${b}}} WHERE k = 0`)
@@ -24,7 +25,7 @@ test('tables, schema: a paused node misses a field of a frozen type: values stil
       ...KEYS.map((k) => late.query(`UPDATE t SET v = 1 WHERE k = ${k} IF u = {a: 1}`, [], QUORUM)),
     ])
     await cluster.advance(10)
-    cluster.resume(2)
+    cluster.resume(node)
     const [read] = (await cluster.run(answers)) as unknown as { rows: Buffer[][] }[]
     const elements = read!.rows[0]![0]!.readInt32BE(0)
     const applied = await run('SELECT k FROM t WHERE v = 1 ALLOW FILTERING')
@@ -48,9 +49,10 @@ test('tables, schema: a paused node misses a field: filters and subtraction stil
     'CREATE TABLE t (k int, c int, u frozen<p>, l list<frozen<p>>, m map<frozen<p>, int>, PRIMARY KEY (k, c))',
   ]
   return withTables({ schema }, async (world, cluster) => {
-    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const node = followerOf(cluster)
+    const [admin, late] = [world.newSession([0]), await world.connect(node)]
     const run = (text: string) => cluster.run(admin.run(text, [], QUORUM))
-    cluster.pause(2)
+    cluster.pause(node)
     await run('ALTER TYPE p ADD b int')
     for (const c of [1, 2])
       await run(
@@ -71,7 +73,7 @@ test('tables, schema: a paused node misses a field: filters and subtraction stil
       ),
     )
     await cluster.advance(10)
-    cluster.resume(2)
+    cluster.resume(node)
     const answers = await cluster.run(all)
     const [row] = await run('SELECT l FROM t WHERE k = 0 AND c = 1')
     expect({ answers, l: row!.l }).toEqual({ answers: [0, 0, 0, 0, 0], l: [expect.anything()] })

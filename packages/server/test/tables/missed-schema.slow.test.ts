@@ -2,24 +2,25 @@
 import { CqlLevel } from '@cassiopeia/cql'
 import type { SimulatedCluster } from '../../src'
 import { editKeyspace } from '../protocols/keyspace-support'
-import { codeNameOf, KEYSPACE, withTables } from './cluster'
+import { codeNameOf, followerOf, KEYSPACE, withTables } from './cluster'
 
 const tableNamed = (name: string) => `CREATE TABLE ${name} (k int PRIMARY KEY, v int)`
 const schema = [tableNamed('t'), tableNamed('u')]
 const QUORUM = { level: CqlLevel.QUORUM }
 const KEYS = Array.from({ length: 12 }, (_, k) => k)
 
-/** Pauses node 2 during `change`. It finds the statements of `send` waiting when it goes on. */
+/** Pauses a node during `change`. It finds the statements of `send` waiting when it goes on. */
 async function afterPause<Result>(
   cluster: SimulatedCluster,
+  node: number,
   change: () => Promise<unknown>,
   send: () => Promise<Result>,
 ): Promise<Result> {
-  cluster.pause(2)
+  cluster.pause(node)
   await change()
   const answers = send()
   await cluster.advance(10)
-  cluster.resume(2)
+  cluster.resume(node)
   return cluster.run(answers)
 }
 
@@ -43,9 +44,11 @@ async function whileBehind<Result>(
 
 test('tables, schema: a paused node misses ADD of a column: its rows still exist', async () => {
   await withTables({ schema }, async (world, cluster) => {
-    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const node = followerOf(cluster)
+    const [admin, late] = [world.newSession([0]), await world.connect(node)]
     const answers = await afterPause(
       cluster,
+      node,
       async () => {
         await cluster.run(admin.run('ALTER TABLE t ADD w int'))
         for (const k of KEYS) {

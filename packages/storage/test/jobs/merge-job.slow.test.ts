@@ -201,7 +201,10 @@ describe('merge job', () => {
       for (let call = 1; ; call += 1) {
         const world = new JobWorld(11)
         const { sim, node } = world
-        const setting = await sim.run(randomSetting(world, sim.random('setting'), 150))
+        // The tables are the same in every world, since their number decides that of the calls.
+        const setting = await sim.run(
+          randomSetting(world, new KeyedRandom(11, 'test:setting'), 150),
+        )
         const before = world.tableFiles()
         const tables: TableInfo[] = []
         node.disk.faults.failCall(node.disk.ioCalls + call, fault)

@@ -174,7 +174,8 @@ describe('http: metrics', () => {
           expect(buckets.at(-1)).toBe(value)
         }
         const sum = ofRequests('sum').reduce((all, each) => all + each.value, 0)
-        expect(sum).toBeGreaterThan(0)
+        // A read at ONE from the node's own memory takes no simulated time.
+        expect(sum > 0).toBe(ofRequests('count').some(({ labels }) => labels.verb !== 'read'))
         expect(sum).toBeLessThan(2)
       }
       expect(counts).toEqual({

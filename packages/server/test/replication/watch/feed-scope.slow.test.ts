@@ -27,6 +27,9 @@ afterEach(() => jest.restoreAllMocks())
 /** A factor at which one lost journal is no gap. Each further replica moves all rows once more. */
 const SAFE_FACTOR = byTier(2, 3)
 
+/** The weights of `Scene.move` leave 3 % of the partitions on other nodes. */
+class KeyNotMoved extends Error {}
+
 /** A watch of one key through one node, which is not one of the key's replicas. */
 class Scene {
   readonly events: string[] = []
@@ -80,7 +83,7 @@ class Scene {
       weight: i === to ? 64 : 1,
     }))
     await this.cluster.run(this.cluster.members.change({ weights }))
-    expect(this.replicas).toEqual([to])
+    if (this.replicas[0] !== to) throw new KeyNotMoved()
   }
 
   async setFactor(replicationFactor: number): Promise<void> {
@@ -122,24 +125,30 @@ class Scene {
 async function play(
   replicationFactor: number,
   body: (scene: Scene) => Promise<void>,
-  { isPrefix = false, featureLevelMax = FEATURE_LEVEL_MAX } = {},
+  { isPrefix = false, featureLevelMax = FEATURE_LEVEL_MAX, skippedKeys = 0 } = {},
 ): Promise<string[]> {
   const node = { replicationFactor, partitionBits: 10, featureLevelMax }
   const options = { nodes: replicationFactor + 2, node }
-  let events: string[] = []
+  let events: string[] | undefined
   await withCluster({ ...options, seed: 'feed scope' }, async (cluster) => {
     const client = await connectClient(cluster)
     const scenes = Array.from(
       { length: 100 },
       (_, i) => new Scene(cluster, client, `key ${i}`, isPrefix),
     )
-    const scene = scenes.find(({ replicas }) => !replicas.includes(0))!
+    const scene = scenes.filter(({ replicas }) => !replicas.includes(0))[skippedKeys]!
     await scene.watch(0)
-    await body(scene)
+    try {
+      await body(scene)
+    } catch (error) {
+      if (error instanceof KeyNotMoved && skippedKeys < 3) return
+      throw error
+    }
     await cluster.advance(17_000)
     events = scene.events
   })
-  return events
+  const again = { isPrefix, featureLevelMax, skippedKeys: skippedKeys + 1 }
+  return events ?? play(replicationFactor, body, again)
 }
 
 /** The scenes, what the watch must report in each, and a bug that changes that. */
