@@ -47,6 +47,8 @@ export class NodeLives {
   private readonly troubled = new Set<number>()
   /** Damaged so that they cannot start, or left dead: they do not come back. */
   private readonly gone = new Set<number>()
+  /** Nodes that began with an empty disk during the run, and have not served yet. */
+  private readonly empty = new Set<number>()
   private damagedNode: number | undefined
   /** Whether anything but hints was damaged. */
   private damagedData = false
@@ -87,6 +89,7 @@ export class NodeLives {
     this.nodes = node + 1
     this.downUntilMs.push(0)
     this.disks.push(new LaidDiskFaults(this.cluster.machine(node)))
+    this.empty.add(node)
     this.start(node)
   }
 
@@ -98,6 +101,7 @@ export class NodeLives {
       return
     }
     this.cluster.machine(node).disk.wipe()
+    this.empty.add(node)
     this.start(node)
   }
 
@@ -227,6 +231,7 @@ export class NodeLives {
       () => {
         if (!isCurrent()) return
         this.starts.delete(node)
+        this.empty.delete(node)
         // It may have stopped in the same moment.
         if (!this.cluster.isRunning(node)) return
         this.adopt(node)
@@ -248,8 +253,9 @@ export class NodeLives {
       this.note(`${nodeName(node)} refuses to start on damaged files: ${error.message}`)
       return
     }
-    // The disk may have been full for a moment only.
-    if (!isExcused && !error.message.includes('ENOSPC')) {
+    // A new node must create its files. Any other node starts on a full disk.
+    const lacksSpace = this.empty.has(node) && error.message.includes('ENOSPC')
+    if (!isExcused && !lacksSpace) {
       this.incident('restart', `${nodeName(node)} did not start again: ${error.message}`)
     }
     this.startLater(node)

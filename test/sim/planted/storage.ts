@@ -40,10 +40,11 @@ function storageTests(...names: string[]): string[] {
 /** Bugs in what a node keeps. */
 export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
+    // Few seeds restart a node during the seconds in which its own disk is full.
+    rig: 'tests',
     name: 'a node does not start on a full disk, as its log cannot be written anew',
-    needs: ['diskFull', 'kill'],
-    seedsMax: 400,
-    rules: ['restart'],
+    suites: storageTests('recovery'),
+    tests: 'disk full: opens with all there is',
     plant: () =>
       replace(
         LogReplay,
