@@ -67,7 +67,7 @@ test('tables, schema: a paused node misses a field: filters and subtraction stil
         'UPDATE t SET l = l - [{a: 1}] WHERE k = 0 AND c = 1',
       ].map((text) =>
         late.query(text, [], QUORUM).then(
-          (result) => (result as { rows?: unknown[] }).rows?.length ?? 'ok',
+          (result) => (result as { rows?: readonly unknown[] }).rows?.length ?? 'ok',
           (e) => e.message,
         ),
       ),
