@@ -201,7 +201,8 @@ describe('watch', () => {
         await cluster.run(cluster.node(node).close())
         await cluster.run(client.set('k', node))
         await cluster.run(cluster.restart(node))
-        await cluster.advance(3_000)
+        // Two polls of 2 s cover the lost journal, and the cursor follows with the third.
+        await cluster.advance(7_000)
       }
       expect(await ready.until(3)).toEqual([
         ['k', 0],
