@@ -1,5 +1,11 @@
 import { type Stats, statSync } from 'node:fs'
-import { type LogFields, type Logger, nodePortsWithHttp, onStopRequest } from '@cassiopeia/env'
+import {
+  collectIdleWorkers,
+  type LogFields,
+  type Logger,
+  nodePortsWithHttp,
+  onStopRequest,
+} from '@cassiopeia/env'
 import { CassioError, errorToWire } from '@cassiopeia/protocol'
 import {
   NODE_OPTION_TABLE,
@@ -74,6 +80,8 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     return restartNode(MMAP_THRESHOLD, stopping)
   }
   warnOfWriters(options.dataDirectory, logger)
+  // The start may already need a worker thread.
+  collectIdleWorkers()
   let node: Node | undefined
   process.on('SIGHUP', () => void node?.reloadTls())
   const close = (running: Node) =>

@@ -11,6 +11,7 @@ import { loadBuiltIn } from '../assets/built-in'
 import { NodeDisk } from '../disk/node-disk'
 import { NodeClock } from '../node-clock'
 import { NodeTimers } from '../node-timers'
+import { idleCollector } from '../v8/collect-idle-workers'
 import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './thread-messages'
 
 if (parentPort === null) throw new Error('worker-thread is only for threads of ThreadWorkers')
@@ -63,6 +64,7 @@ function post(reply: ThreadReply): void {
 
 /** The running job, by its id. */
 const running = new Map<number, ThreadContext>()
+const onJobEnded = idleCollector(() => running.size > 0)
 
 async function perform({ id, job, locks }: ThreadRequest): Promise<void> {
   try {
@@ -75,6 +77,7 @@ async function perform({ id, job, locks }: ThreadRequest): Promise<void> {
     fail(id, error)
   } finally {
     running.delete(id)
+    onJobEnded()
   }
 }
 

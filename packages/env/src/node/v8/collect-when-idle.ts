@@ -37,14 +37,20 @@ const FULL_COLLECTION = { type: 'major', execution: 'sync', flavor: 'last-resort
 
 export type Collect = (options?: { readonly type: string }) => void
 
+/** All threads share V8's flags, so another thread may reset the flag too early. */
+const ATTEMPTS_MAX = 5
+
 /** Returns V8's function that collects garbage. Each call creates a context, so keep the result. */
 export function collectorOfV8(): Collect {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as Collect
-  // Reset the flag: Node.js loads some of its modules later, and V8 would reject their cached
-  // bytecode under changed flags.
-  setFlagsFromString('--no-expose-gc')
-  return collect
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    setFlagsFromString('--expose-gc')
+    const collect = runInNewContext('globalThis.gc') as Collect | undefined
+    // Reset the flag: Node.js loads some of its modules later, and V8 would reject their cached
+    // bytecode under changed flags.
+    setFlagsFromString('--no-expose-gc')
+    if (collect !== undefined) return collect
+  }
+  return () => {}
 }
 
 function collectGarbage(): void {
