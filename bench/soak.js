@@ -103,13 +103,12 @@ async function soak(nodes, directory) {
     names.map((name) => PROGRAMS[name]({ client, nodes, directory })),
   )
   const newHalf = () => Object.fromEntries(names.map((name) => [name, []]))
-  const periods = Array.from({ length: periodCount }, () => ({
-    samples: [],
-    calm: newHalf(),
-    restarted: newHalf(),
-  }))
+  const newPeriod = () => ({ samples: [], calm: newHalf(), restarted: newHalf() })
+  // Only the figures of a period are kept. Its calls would count as growth of the programs.
+  const [columns, failures] = [[], []]
   const wrong = names.map(() => [])
-  let half = periods[0].calm
+  let period = newPeriod()
+  let half = period.calm
   let excusedUntilMs = 0
   const ended = new AbortController()
   const driven = names.map((name, i) => {
@@ -119,8 +118,7 @@ async function soak(nodes, directory) {
     }
     return drive(programs[i], record, ended.signal)
   })
-  for (const [i, period] of periods.entries()) {
-    half = period.calm
+  for (let i = 0; i < periodCount; i += 1) {
     await sampleUsage(nodes, period.samples)
     half = period.restarted
     const [index, signal] = RESTARTS[i % RESTARTS.length]
@@ -129,18 +127,24 @@ async function soak(nodes, directory) {
     await nodes[index].start()
     excusedUntilMs = performance.now() + RECOVERY_MS
     await sampleUsage(nodes, period.samples)
-    console.error(`period ${i + 1}: ${JSON.stringify(Object.fromEntries(figuresOf(period)))}`)
+    if (i === periodCount - 1) {
+      ended.abort()
+      await Promise.all(driven)
+    }
+    columns.push(figuresOf(period))
+    failures.push(...failuresOf(period, i))
+    console.error(`period ${i + 1}: ${JSON.stringify(Object.fromEntries(columns[i]))}`)
+    period = newPeriod()
+    half = period.calm
   }
-  ended.abort()
-  await Promise.all(driven)
   for (const [i, program] of programs.entries()) wrong[i].push(...(await program.finish()))
   await client.disconnect()
   return {
     machine,
     periodMs,
     perSecond: Object.fromEntries(names.map((name, i) => [name, programs[i].perSecond])),
-    rows: rowsOf(periods),
-    failures: periods.flatMap(failuresOf),
+    rows: rowsOf(columns),
+    failures,
     wrong: names.flatMap((name, i) => wrong[i].slice(0, WRONG_MAX).map((it) => `${name}: ${it}`)),
   }
 }
@@ -179,8 +183,7 @@ function figuresOf({ samples, calm, restarted }) {
   ]
 }
 
-function rowsOf(periods) {
-  const columns = periods.map(figuresOf)
+function rowsOf(columns) {
   return columns[0].map(([name, , limit], row) => {
     const figures = columns.map((column) => column[row][1])
     return { name, figures, ...(limit && trendOf(figures, limit)) }
