@@ -3,7 +3,7 @@
  *
  * A merge leaves megabytes of buffers, but so few objects that V8 collects them only after many
  * merges. Until then the thread's arena of `malloc` grows, and it never shrinks again. A collection
- * after each job would cost too much under load, because it also discards optimized code.
+ * takes about 15 ms, so a busy thread does not make one after each job.
  */
 import { getHeapStatistics } from 'node:v8'
 import { getEnvironmentData, setEnvironmentData } from 'node:worker_threads'
