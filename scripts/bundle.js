@@ -10,12 +10,13 @@
  * With CASSIO_BUILD_TO_INSTALL it makes no source maps and no bytecode, which are not installed.
  */
 const { spawnSync } = require('node:child_process')
-const { copyFileSync, mkdirSync, rmSync, writeFileSync } = require('node:fs')
+const { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { buildSync } = require('esbuild')
 const { AWS_CHAIN, AWS_CHAIN_FILE, awsChainDefine, bundleAwsChain } = require('./aws-chain')
 const { commitDefine } = require('./commit')
 const { buildConsole, CONSOLE } = require('./console')
+const { inlineConstants } = require('./inline-constants')
 const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
 const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
@@ -99,6 +100,8 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
       'worker-entry': source('storage', 'worker-entry'),
     },
   })
+  const nodeFile = join(outdir, 'node.js')
+  writeFileSync(nodeFile, inlineConstants(readFileSync(nodeFile, 'utf8')))
   // An import needs SQLite, but not the engine.
   options.external.pop()
   options.alias['@cassiopeia/sql'] = join(__dirname, 'packages', 'local-sql.js')
