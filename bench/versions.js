@@ -1,9 +1,11 @@
 /**
  * The processor time that nodes need for a request, beside those of another version. Both clusters
  * run from the start and take many short turns, so this shows smaller differences than `compare`.
+ * Two processes of one version can differ by a few percent in all their turns. `--starts` therefore
+ * repeats the turns with new processes.
  *
- *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--nodes 1,3]
- *     [--only set,increment] [--out bench/results/versions] [--json]
+ *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--starts 1]
+ *     [--nodes 1,3] [--only set,increment] [--out bench/results/versions] [--json]
  *
  * The other version must be built in that directory. Without one, this version meets itself, which
  * shows the noise. One node gets Redis' pipelines from `redis-benchmark`, and syncs once a second.
@@ -24,6 +26,7 @@ const ROOT = resolve(__dirname, '..')
 const values = readFlags({
   small: { type: 'boolean', default: false },
   turns: { type: 'string', default: '15' },
+  starts: { type: 'string', default: '1' },
   nodes: { type: 'string', default: '1,3' },
   only: { type: 'string', default: '' },
 })
@@ -76,6 +79,18 @@ function measure(count) {
   return withCluster(ROOT, (ours) => withCluster(repositories[1], (other) => compare(ours, other)))
 }
 
+/** Measures with new processes several times, and joins the turns of each work. */
+async function measureStarts(count) {
+  const rows = await measure(count)
+  for (let start = 1; start < Number(values.starts); start += 1) {
+    for (const [i, { turns, rates }] of (await measure(count)).entries()) {
+      rows[i].turns.push(...turns)
+      rows[i].rates.push(...rates)
+    }
+  }
+  return rows
+}
+
 function quartiles(numbers) {
   const sorted = numbers.toSorted((a, b) => a - b)
   const at = (share) => number(sorted[Math.round((sorted.length - 1) * share)])
@@ -86,7 +101,7 @@ async function main() {
   const machine = describeMachine(ROOT)
   const versions = repositories.map((each) => require(resolve(each, 'package.json')).version)
   const rows = []
-  for (const count of values.nodes.split(',')) rows.push(...(await measure(Number(count))))
+  for (const count of values.nodes.split(',')) rows.push(...(await measureStarts(Number(count))))
   const figures = [([ours]) => ours, ([, other]) => other, ([ours, other]) => ours / other]
   const cells = ({ nodes, work }, pairs) => [
     ...[work, `${nodes}`],
@@ -100,7 +115,7 @@ async function main() {
   const parts = [
     '# Beside another version',
     `\`npm run bench -- versions --repository DIRECTORY\`. ${machineLine(machine)}.`,
-    `Processor time of all nodes for a request, in µs: medians and quartiles of ${values.turns} turns.`,
+    `Processor time of all nodes for a request, in µs: medians and quartiles of ${values.starts} × ${values.turns} turns (starts × turns).`,
     table(
       head,
       rows.map((row) => cells(row, row.turns)),

@@ -260,9 +260,9 @@ deepTest(
 )
 
 deepTest('benchmarks: versions, small: each turn has a figure for both clusters', () => {
-  const flags = ['--small', '--nodes', '3', '--turns', '1', '--json']
+  const flags = ['--small', '--nodes', '3', '--turns', '1', '--starts', '2', '--json']
   const { rows } = JSON.parse(run('bench/versions.js', ...flags))
-  const turns = [[expect.any(Number), expect.any(Number)]]
+  const turns = Array(2).fill([expect.any(Number), expect.any(Number)])
   const atomic = ['increment', 'transaction'].flatMap((name) => [name, `${name}, one at a time`])
   const works = [
     ...['set', 'get', ...atomic].map((name) => `sdk: ${name}`),
