@@ -100,8 +100,6 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
       'worker-entry': source('storage', 'worker-entry'),
     },
   })
-  const nodeFile = join(outdir, 'node.js')
-  writeFileSync(nodeFile, inlineConstants(readFileSync(nodeFile, 'utf8')))
   // An import needs SQLite, but not the engine.
   options.external.pop()
   options.alias['@cassiopeia/sql'] = join(__dirname, 'packages', 'local-sql.js')
@@ -120,6 +118,8 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     entryPoints: { agent: source('cli') },
     alias: { ...options.alias, '@cassiopeia/agent': source('agent') },
   })
+  rewrite(join(outdir, 'node.js'), inlineConstants)
+  for (const name of COMMANDS) rewrite(join(outdir, name), toAscii)
   const consoleInputs = buildConsole()
   copyFileSync(CONSOLE, join(outdir, 'console.html'))
   const inputs = [
@@ -131,6 +131,19 @@ function bundle(outdir, { sourcemap = 'linked', sharesServer = true } = {}) {
     ...consoleInputs,
   ]
   writeFileSync(join(outdir, 'licenses.txt'), licensesOf(inputs))
+}
+
+function rewrite(path, change) {
+  writeFileSync(path, change(readFileSync(path, 'utf8')))
+}
+
+/**
+ * Escapes the characters outside ASCII, because `load-bundle.js` reads a bundle as latin1. esbuild
+ * escapes them everywhere but in regular expressions.
+ */
+function toAscii(text) {
+  const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+  return text.replace(/\\\\|\\?([\x80-\uffff])/g, (all, unit) => (unit ? escaped(unit) : all))
 }
 
 /** @returns whether it has worked. */

@@ -11,7 +11,8 @@
  * 3. Every other occurrence only reads it. So no inner scope declares the name again.
  * 4. Its value is arithmetic on numbers and constants, or a frozen object literal of such values.
  *
- * A value is padded to the length of the name that it replaces, so the source map stays right.
+ * A value is padded to the length of the name that it replaces, so the source map stays right. A
+ * constant that is read before its module is initialised has its value too, and is not undefined.
  */
 const { parse } = require('acorn')
 
@@ -119,7 +120,11 @@ function isConstantName(node) {
 }
 
 function isField(node) {
-  return node.type === 'MemberExpression' && !node.computed && isConstantName(node.object)
+  const { type, computed, object, start } = node
+  // In `return(Mode).a` a value would be glued to the keyword.
+  return (
+    type === 'MemberExpression' && !computed && isConstantName(object) && object.start === start
+  )
 }
 
 function isPropertyName(parent, key) {

@@ -42,6 +42,7 @@ test.each([
   ['an object that is not frozen', 'var Mode={a:1};Object.assign(Mode,{a:2});[Mode.a]'],
   ['a frozen object with a spread', 'var Mode=Object.freeze({a:1,...{a:2}});[Mode.a]'],
   ['a frozen getter', 'var n=0,Mode=Object.freeze({get a(){return n++}});[Mode.a,Mode.a]'],
+  ['a name in brackets', 'var Mode=Object.freeze({a:1});(()=>{return(Mode).a})()'],
   ['a method of the number', 'var SIZE=1;SIZE.toFixed(1)'],
   ['a value that is longer than its name', 'var A=1e6;[A]'],
   ['minus zero', 'var ZERO=-0;1/ZERO<0'],

@@ -54,6 +54,11 @@ describe('bundles and bytecode of the cassio command', () => {
     expect(found).toEqual(['CassioError=class'])
   })
 
+  test.each(['node.js', 'cassio.js', 'agent.js'])('%s: is ASCII, as the loader assumes', (name) => {
+    const bundle = readFileSync(join(bin, '..', 'bundle', name), 'utf8')
+    expect(bundle.match(/\P{ASCII}+/gu)).toBeNull()
+  })
+
   test('a module without bytecode is compiled', () => {
     expect(load(path)).toEqual({ exports: ['answer'] })
   })
