@@ -174,6 +174,8 @@ async function files({ client }: Site): Promise<Load> {
   return {
     name: 'files',
     pauseMs: 2 * SLOW_MS,
+    // An upload ends with a transaction, which the release's SDK does not repeat after a stop.
+    mayFail: 'slow',
     write: (n) => client.files.put(contentOf(n), { name: `load-${n}` }),
     async read(site) {
       const listed = await all(site.client.files.list())
