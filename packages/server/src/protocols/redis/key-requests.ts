@@ -154,10 +154,11 @@ export class KeyRequests {
   }
 
   /**
-   * Called when a request has ended. If it was a SET, returns its bytes to the budget for writes.
+   * Call this when a request has ended, before it is answered and loses its slot. If it was a SET,
+   * its bytes return to the budget for writes.
    */
   end(number: number): void {
-    const at = number % IN_FLIGHT_MAX
+    const at = this.order.slotOf(number)
     const bytes = this.budgetedBytes[at]!
     if (bytes === 0) return
     this.budgetedBytes[at] = 0
@@ -181,7 +182,7 @@ export class KeyRequests {
   /** Registers a write that has taken `bytes` from the budget. Returns its request number. */
   private beginWrite(hash: number, bytes: number): number {
     const number = this.order.begin(hash, bytes)
-    const slot = number % IN_FLIGHT_MAX
+    const slot = this.order.slotOf(number)
     invariant(
       this.budgetedBytes[slot] === 0,
       'each SET gives its bytes back before its slot is used',

@@ -24,7 +24,7 @@ export class ReplyPages extends MemoryPages {
 export class ReplyBuffer {
   /** The page into which the last call of `reserve` points. Valid until the next call. */
   buffer: Buffer = EMPTY
-  private runs: Buffer[] = []
+  private runs: Buffer[] | undefined
   private runsBytes = 0
   private from = 0
   /** The pages that this buffer has used since the last `release`, including taken runs. */
@@ -63,8 +63,7 @@ export class ReplyBuffer {
   /** Like `write`, but without a copy: `bytes` must not change until `release`. */
   writeInPlace(bytes: Buffer): void {
     if (this.pages.writer === this) this.endRun()
-    this.runs.push(bytes)
-    this.runsBytes += bytes.length
+    this.addRun(bytes)
   }
 
   /** Writes `source[from..to)` as a bulk string. */
@@ -94,10 +93,10 @@ export class ReplyBuffer {
    */
   take(): Buffer[] {
     if (this.pages.writer === this) this.endRun()
-    const taken = this.runs
+    const taken = this.runs ?? []
     // An idle connection must not keep a page from being freed.
     this.buffer = EMPTY
-    this.runs = []
+    this.runs = undefined
     this.runsBytes = 0
     return taken
   }
@@ -121,8 +120,8 @@ export class ReplyBuffer {
    */
   release(): void {
     const { used } = this
-    for (const page of used) page.release()
-    used.length = 0
+    // Setting the length would call into V8's runtime, and the next `push` would allocate.
+    while (used.length > 0) used.pop()!.release()
   }
 
   /**
@@ -151,7 +150,13 @@ export class ReplyBuffer {
     if (pages.at === this.from) return
     pages.page.retain()
     this.used.push(pages.page)
-    this.runs.push(pages.page.buffer.subarray(this.from, pages.at))
-    this.runsBytes += pages.at - this.from
+    this.addRun(pages.page.buffer.subarray(this.from, pages.at))
+  }
+
+  private addRun(run: Buffer): void {
+    // Most flushes have one run, and a push to an empty array would allocate space for 17.
+    if (this.runs === undefined) this.runs = [run]
+    else this.runs.push(run)
+    this.runsBytes += run.length
   }
 }

@@ -26,6 +26,11 @@ export class ReplyOrder {
   tail = 0
   /** The size of all requests in progress, and of answers that wait for an earlier one. */
   bytes = 0
+  /**
+   * The request that has slot 0. It changes only while no request is in progress. A client without
+   * pipelines thus always uses the same slot, which stays in the processor's cache.
+   */
+  private origin = 0
   private readonly hashes = new Float64Array(IN_FLIGHT_MAX)
   private readonly sizes = new Float64Array(IN_FLIGHT_MAX)
   private readonly answers: (Buffer | undefined)[] = new Array(IN_FLIGHT_MAX).fill(undefined)
@@ -33,6 +38,11 @@ export class ReplyOrder {
   /** Whether no further request may begin, whatever its key is. */
   get isFull(): boolean {
     return this.tail - this.head >= IN_FLIGHT_MAX
+  }
+
+  /** Returns an index below `IN_FLIGHT_MAX` that belongs to this request until it is removed. */
+  slotOf(number: number): number {
+    return (number - this.origin) & MASK
   }
 
   /**
@@ -45,26 +55,29 @@ export class ReplyOrder {
     if (head === tail) return true
     if (tail - head + ahead >= IN_FLIGHT_MAX || hash === EVERY_KEY) return false
     for (let i = head; i < tail; i += 1) {
-      const other = hashes[i & MASK]!
+      const other = hashes[this.slotOf(i)]!
       // EVERY_KEY and IN_ORDER are negative, hashes are not.
       const mustWait = hash === IN_ORDER ? other !== hash : other === hash || other < 0
-      if (mustWait && answers[i & MASK] === undefined) return false
+      if (mustWait && answers[this.slotOf(i)] === undefined) return false
     }
     return true
   }
 
   /** Returns the number of the newest single-key request still in the queue, or else -1. */
   lastWithKey(): number {
-    for (let i = this.tail - 1; i >= this.head; i -= 1) if (this.hashes[i & MASK]! >= 0) return i
+    for (let i = this.tail - 1; i >= this.head; i -= 1) {
+      if (this.hashes[this.slotOf(i)]! >= 0) return i
+    }
     return -1
   }
 
   /** Adds a request that `admits` has allowed. Returns its number. */
   begin(hash: number, bytes: number): number {
     const number = this.tail
+    if (this.head === number) this.origin = number
     this.tail = number + 1
-    this.hashes[number & MASK] = hash
-    this.sizes[number & MASK] = bytes
+    this.hashes[this.slotOf(number)] = hash
+    this.sizes[this.slotOf(number)] = bytes
     this.bytes += bytes
     return number
   }
@@ -75,15 +88,15 @@ export class ReplyOrder {
    */
   pass(): boolean {
     invariant(this.head < this.tail, 'only a request that has begun is answered')
-    const at = this.head & MASK
+    const at = this.slotOf(this.head)
     this.bytes -= this.sizes[at]!
     this.head += 1
-    return this.answers[this.head & MASK] !== undefined
+    return this.answers[this.slotOf(this.head)] !== undefined
   }
 
   /** Stores the answer to a request until all earlier requests are answered. */
   park(number: number, answer: Buffer): void {
-    const at = number & MASK
+    const at = this.slotOf(number)
     invariant(number > this.head && number < this.tail, 'a parked answer waits for an earlier one')
     invariant(this.answers[at] === undefined, 'a request is answered once')
     this.answers[at] = answer
@@ -93,7 +106,7 @@ export class ReplyOrder {
 
   /** Removes and returns the parked answer of the oldest request. */
   takeParked(): Buffer {
-    const at = this.head & MASK
+    const at = this.slotOf(this.head)
     const answer = this.answers[at]
     invariant(answer !== undefined, 'an answer is taken only after it was parked')
     this.answers[at] = undefined

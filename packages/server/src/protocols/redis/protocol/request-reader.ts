@@ -94,7 +94,8 @@ export class RequestReader {
   private restAt = 0
   /** How many bytes the current argument still lacks; 0 if unknown. */
   private missingBytes = 0
-  private readonly number = { value: 0 }
+  /** The number that `readLength` has read last. */
+  private length = 0
   /** The pages that hold copied requests. The last one holds `buffer` if `isOwn`. */
   private readonly used: MemoryPage[] = []
 
@@ -165,13 +166,14 @@ export class RequestReader {
     this.missingBytes = 0
     if (this.expected === 0 && !this.begin()) return false
     if (this.expected === 0) return true
-    const { buffer, end, starts, ends, number, expected } = this
+    const { buffer, end, starts, ends, expected } = this
     let { at, index } = this
     while (index < expected) {
       const from = this.readLength(buffer, at, end, DOLLAR)
       if (from < 0) return this.pause(at, index, from, 'invalid bulk length')
-      const to = from + number.value
-      if (number.value < 0 || number.value > this.limits.argumentBytesMax) {
+      const { length } = this
+      const to = from + length
+      if (length < 0 || length > this.limits.argumentBytesMax) {
         return this.fail('invalid bulk length')
       }
       if (to + 2 - this.requestAt > this.limits.requestBytesMax) return this.fail('too big request')
@@ -291,14 +293,14 @@ export class RequestReader {
       }
       const at = this.readLength(buffer, requestAt, end, STAR)
       if (at < 0) return this.pause(requestAt, 0, at, 'invalid multibulk length')
-      const { value } = this.number
-      if (value > this.limits.argumentsMax) return this.fail('invalid multibulk length')
-      this.requestAt = value > 0 ? requestAt : at
+      const { length } = this
+      if (length > this.limits.argumentsMax) return this.fail('invalid multibulk length')
+      this.requestAt = length > 0 ? requestAt : at
       this.at = at
       this.index = 0
-      this.expected = Math.max(value, 0)
+      this.expected = Math.max(length, 0)
       // A request without arguments gets no answer.
-      if (value > 0) return true
+      if (length > 0) return true
     }
   }
 
@@ -343,7 +345,7 @@ export class RequestReader {
   }
 
   /**
-   * Reads `type`, a decimal number and CRLF. Leaves the number in `this.number`.
+   * Reads `type`, a decimal number and CRLF. Leaves the number in `this.length`.
    * @returns the offset after the line, INCOMPLETE or MALFORMED.
    */
   private readLength(buffer: Buffer, from: number, end: number, type: number): number {
@@ -364,7 +366,7 @@ export class RequestReader {
     if (digits > DIGITS_MAX) return MALFORMED
     if (at + 1 >= end) return at < end && buffer[at] !== CR ? MALFORMED : INCOMPLETE
     if (digits === 0 || buffer[at] !== CR || buffer[at + 1] !== LF) return MALFORMED
-    this.number.value = isNegative ? -value : value
+    this.length = isNegative ? -value : value
     return at + 2
   }
 

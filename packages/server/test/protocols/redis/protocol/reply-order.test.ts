@@ -14,6 +14,7 @@ describe('reply order', () => {
       const asked: number[] = []
       const underWay = new Set<number>()
       const sent: number[] = []
+      const slots: number[] = []
       const keys = random.chance(0.5) ? 4 : 1_000
       const busyness = 0.1 + random.unit() * 0.8
       for (let step = 0; step < 1_500 || underWay.size > 0; step += 1) {
@@ -27,12 +28,16 @@ describe('reply order', () => {
           const expected = waiting === 0 || (isFree && key !== EVERY_KEY && waiting < IN_FLIGHT_MAX)
           if (order.admits(key) !== expected) throw new Error(`seed ${seed}, step ${step}: ${key}`)
           if (!expected) continue
-          order.begin(key, 10)
+          const slot = order.slotOf(order.begin(key, 10))
+          expect(slots.includes(slot, sent.length)).toBe(false)
+          if (waiting === 0) expect(slot).toBe(0)
+          slots.push(slot)
           underWay.add(asked.length)
           asked.push(key)
         } else {
           const number = open[random.below(open.length)]!
           underWay.delete(number)
+          expect(order.slotOf(number)).toBe(slots[number])
           if (number !== order.head) order.park(number, Buffer.from(String(number)))
           else {
             sent.push(number)
