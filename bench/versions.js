@@ -2,16 +2,19 @@
  * The processor time that nodes need for a request, beside those of another version. Both clusters
  * run from the start and take many short turns, so this shows smaller differences than `compare`.
  * Two processes of one version can differ by a few percent in all their turns. `--starts` therefore
- * repeats the turns with new processes.
+ * repeats the turns with new processes. With `--together`, both clusters share the first core and
+ * get their load at the same time, from the second. A change of the machine's speed then affects
+ * both alike, but rates say nothing. It needs `taskset`.
  *
  *   npm run bench -- versions --repository DIRECTORY [--small] [--turns 15] [--starts 1]
- *     [--nodes 1,3] [--only set,increment] [--out bench/results/versions] [--json]
+ *     [--nodes 1,3] [--only set,increment] [--together] [--out bench/results/versions] [--json]
  *
  * The other version must be built in that directory. Without one, this version meets itself, which
- * shows the noise. One node gets Redis' pipelines from `redis-benchmark`, and syncs once a second.
+ * shows the noise. One node gets Redis' commands from `redis-benchmark`, and syncs once a second.
  * Three nodes get calls from their own version's SDK, and sync each write. Each work is
  * measured once its rate has stopped rising.
  */
+const { execFileSync } = require('node:child_process')
 const { resolve } = require('node:path')
 const { threadMicros } = require('./common/cpu-time')
 const { describeMachine } = require('./common/machine')
@@ -28,6 +31,7 @@ const values = readFlags({
   turns: { type: 'string', default: '15' },
   starts: { type: 'string', default: '1' },
   nodes: { type: 'string', default: '1,3' },
+  together: { type: 'boolean', default: false },
   only: { type: 'string', default: '' },
 })
 const size = values.small ? { keys: 1_000, turnMs: 50 } : { keys: 100_000, turnMs: 1_000 }
@@ -50,8 +54,10 @@ async function takeTurns(work, clusters) {
   const pairs = []
   for (let turn = 0; turn < Number(values.turns); turn += 1) {
     const pair = []
-    for (const i of [turn % 2, 1 - (turn % 2)]) pair[i] = await turnOf(i)
-    pairs.push(pair)
+    for (const i of [turn % 2, 1 - (turn % 2)]) {
+      pair[i] = values.together ? turnOf(i) : await turnOf(i)
+    }
+    pairs.push(await Promise.all(pair))
   }
   await Promise.all(loads.map((each) => each.close()))
   const figures = (name) => pairs.map((pair) => pair.map((each) => each[name]))
@@ -61,9 +67,10 @@ async function takeTurns(work, clusters) {
 
 function measure(count) {
   const flags = ['--sync', count === 1 ? 'periodic' : 'group']
+  const through = values.together ? ['taskset', '-c', '0'] : []
   const withCluster = (repository, use) =>
     NodeProcess.use(count, { repository, flags }, async (nodes) => {
-      await Promise.all(nodes.map((node) => node.start()))
+      await Promise.all(nodes.map((node) => node.start({ through })))
       return use(nodes)
     })
   const isChosen = ({ nodes, name }) =>
@@ -99,6 +106,7 @@ function quartiles(numbers) {
 
 async function main() {
   const machine = describeMachine(ROOT)
+  if (values.together) execFileSync('taskset', ['-apc', '1', `${process.pid}`])
   const versions = repositories.map((each) => require(resolve(each, 'package.json')).version)
   const rows = []
   for (const count of values.nodes.split(',')) rows.push(...(await measureStarts(Number(count))))
@@ -114,15 +122,18 @@ async function main() {
   ]
   const parts = [
     '# Beside another version',
-    `\`npm run bench -- versions --repository DIRECTORY\`. ${machineLine(machine)}.`,
+    `\`npm run bench -- versions --repository DIRECTORY${values.together ? ' --together' : ''}\`. ${machineLine(machine)}.`,
     `Processor time of all nodes for a request, in µs: medians and quartiles of ${values.starts} × ${values.turns} turns (starts × turns).`,
     table(
       head,
       rows.map((row) => cells(row, row.turns)),
     ),
+  ]
+  const rateParts = [
     'Requests a second, and the seconds of load until each version had that rate. A work finds the nodes as the one before has left them.',
     table([...head, 'warm after'], rows.map(rateCells)),
   ]
+  if (!values.together) parts.push(...rateParts)
   printReport(values, `${parts.join('\n\n')}\n`, { machine, versions, rows })
 }
 

@@ -10,22 +10,27 @@ const { connectionTo } = require('../queues/bullmq')
 const VALUE = Buffer.alloc(100, 'v')
 const IMPORT_ROWS = 1_000
 
-/** @param before A command that each turn begins with. */
-function pipelines(command, share, before) {
+/**
+ * A command from `redis-benchmark`, with 50 connections.
+ * @param share The requests of a turn, as a multiple of the keys.
+ * @param options `depth` of the pipelines, and a command to run `before` each turn.
+ */
+function redis(command, share, { depth = 16, before } = {}) {
   const open = async ([{ address }], _, { keys }) => {
     const at = `-h 127.0.0.1 -p ${address.split(':')[1]}`
     const run = (program, words) => promisify(execFile)(program, `${at} ${words}`.split(' '))
-    const load = (name, count) =>
-      run('redis-benchmark', `-c 50 -P 16 -d ${VALUE.length} -q -r ${keys} -n ${count} -t ${name}`)
-    if (command === 'get') await load('set', 5 * keys)
+    const load = (words) =>
+      run('redis-benchmark', `-c 50 -d ${VALUE.length} -q -r ${keys} ${words}`)
+    if (command === 'get') await load(`-t set -P 16 -n ${5 * keys}`)
     const turn = async () => {
       if (before !== undefined) await run('redis-cli', before)
-      await load(command, share * keys)
+      await load(`-t ${command} -P ${depth} -n ${share * keys}`)
       return share * keys
     }
     return { turn, close() {} }
   }
-  return { name: `pipelines: ${command}`, nodes: 1, open }
+  const kind = depth === 1 ? 'no pipelines' : `pipelines of ${depth}`
+  return { name: `${kind}: ${command}`, nodes: 1, open }
 }
 
 /** Calls until the turn's time is up. @returns the number of calls. */
@@ -104,10 +109,13 @@ async function sqlImport([{ address }], repository, { turnMs }) {
 }
 
 const WORKS = [
-  pipelines('set', 2),
-  pipelines('get', 2),
-  pipelines('incr', 0.5),
-  pipelines('lpush', 0.1, 'del mylist'),
+  redis('set', 0.3, { depth: 1 }),
+  redis('get', 0.3, { depth: 1 }),
+  redis('set', 2),
+  redis('get', 2),
+  redis('get', 3, { depth: 64 }),
+  redis('incr', 0.5),
+  redis('lpush', 0.1, { before: 'del mylist' }),
   sdk('set', 256),
   sdk('get', 256),
   sdk('increment', 64),
