@@ -84,23 +84,37 @@ test('restore, tables: another begins before begin is answered: the rows are of 
     expect(await run('SELECT k FROM shop.t')).toHaveLength(1)
   }))
 
-test('restore, tables: another table is created just before begin: the restore goes on', () =>
-  withTable(3, async (site, run) => {
-    await site.backUp()
-    await run('TRUNCATE shop.t')
-    const cql = new TableWorld(site.cluster, { password: SECRET })
-    const session = cql.newSession([0])
-    const { changeForRestore } = SchemaService.prototype
-    let count = 0
-    jest.spyOn(SchemaService.prototype, 'changeForRestore').mockImplementation(async function (
-      this: SchemaService,
-      ...all
-    ) {
-      if (all[0].action === 'fill' && ++count === 1) {
-        await session.run('CREATE TABLE shop.other (k int PRIMARY KEY, v int)')
-      }
-      return changeForRestore.apply(this, all)
-    })
-    await site.restore(TABLE).finally(() => cql.close())
-    expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
-  }))
+test.each(['arrives', 'is lost'])(
+  'restore, tables: a table is created just before begin, whose answer %s: it goes on',
+  (answer) =>
+    withTable(3, async (site, run) => {
+      await site.backUp()
+      await run('TRUNCATE shop.t')
+      const cql = new TableWorld(site.cluster, { password: SECRET })
+      const session = cql.newSession([0])
+      const { changeForRestore } = SchemaService.prototype
+      let count = 0
+      jest.spyOn(SchemaService.prototype, 'changeForRestore').mockImplementation(async function (
+        this: SchemaService,
+        ...all
+      ) {
+        if (all[0].action === 'fill' && ++count === 1) {
+          await session.run('CREATE TABLE shop.other (k int PRIMARY KEY, v int)')
+        }
+        return changeForRestore.apply(this, all)
+      })
+      const { decide } = SchemaService.prototype
+      jest.spyOn(SchemaService.prototype, 'decide').mockImplementation(async function (
+        this: SchemaService,
+        call,
+        propose,
+      ) {
+        const first = await decide.call(this, call, propose)
+        return answer === 'arrives'
+          ? first
+          : decide.call(this, { ...call, isRepeat: true }, propose)
+      })
+      await site.restore(TABLE).finally(() => cql.close())
+      expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
+    }),
+)

@@ -130,14 +130,17 @@ export class TableRestores {
     }
     if (call.action === 'check') return null
     const what = `begin to restore ${names.length} tables in ${keyspace}`
-    const { epoch, lastNumber = lastOwn } = await audited(login, what, this.edit(edit, deadlineMs))
+    const { epoch, lastNumber } = await audited(login, what, this.edit(edit, deadlineMs))
     await this.catchUp(epoch)
     const found = this.read(keyspaceId, login)
     // Another restore may have replaced the fillings while this node waited for the members.
-    if (found.tables.some(({ name, number }) => number > lastNumber && names.includes(name))) {
-      throw fillingGone()
-    }
-    return found
+    const last = lastNumber ?? lastOwn
+    if (!found.tables.some(({ name, number }) => number > last && names.includes(name)))
+      return found
+    if (lastNumber !== undefined) throw fillingGone()
+    // `lastOwn` is too low if any other edit came first. This error makes the client begin again.
+    const message = "the leader's answer was lost while the schema changed"
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
 
   private read(keyspaceId: number, login: Login): KeyspaceFillings {
@@ -265,6 +268,7 @@ function addTo<Key, Item>(lists: Map<Key, Item[]>, key: Key, item: Item): void {
 }
 
 function cassioErrorOf({ code, message }: CqlError): CassioError {
+  if (code === CqlErrorCode.unavailable) return new CassioError('CASSIO_UNAVAILABLE', message)
   if (code !== CqlErrorCode.writeTimeout) return new CassioError('CASSIO_REFUSED', message)
   return new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
 }
