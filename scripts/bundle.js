@@ -139,7 +139,8 @@ function rewrite(path, change) {
 
 /**
  * Escapes the characters outside ASCII, because `load-bundle.js` reads a bundle as latin1. esbuild
- * escapes them everywhere but in regular expressions.
+ * escapes them everywhere but in regular expressions and tagged templates. An escape would change
+ * the text of `String.raw`, so a test checks that no such template has one.
  */
 function toAscii(text) {
   const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`

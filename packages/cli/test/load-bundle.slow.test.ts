@@ -57,6 +57,7 @@ describe('bundles and bytecode of the cassio command', () => {
   test.each(['node.js', 'cassio.js', 'agent.js'])('%s: is ASCII, as the loader assumes', (name) => {
     const bundle = readFileSync(join(bin, '..', 'bundle', name), 'utf8')
     expect(bundle.match(/\P{ASCII}+/gu)).toBeNull()
+    expect(bundle.match(/String\.\s*raw`[^`]*\\u[0-9a-f]{4}/g)).toBeNull()
   })
 
   test('a module without bytecode is compiled', () => {
