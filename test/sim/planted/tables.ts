@@ -267,6 +267,14 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     plant: () => replace(SchemaService, 'membersWithout', () => async () => []),
   },
   {
+    // It needs a cut between the check of a drop and its decision.
+    name: 'tables: a table is created although a quorum may lack the drop of its name',
+    rig: 'tests',
+    suites: ['packages/server/test/tables/drop-witnesses'],
+    tests: 'a quorum misses DROP TABLE',
+    plant: () => replace(SchemaService, 'missingWitnesses', () => async () => []),
+  },
+  {
     // In a seed, the write to a truncated table would begin again without end, in no virtual time.
     name: 'tables: a prepared statement keeps its plan when the schema changes',
     rig: 'tests',

@@ -11,7 +11,7 @@ const CHANGE_SHARE = 0.3
 interface Removal {
   readonly call: Call
   readonly isOfColumn: boolean
-  /** The `ADD` that has followed the drop of the column. */
+  /** The `ADD` or `CREATE` that has followed a drop. */
   added?: Call
 }
 
@@ -41,15 +41,19 @@ export function schemas(stage: Stage): TableWorkload {
     removals.push(removal)
     if (call.outcome === 'ok') stage.count('cql removals')
     const following = await client.run(next ?? CREATE, { mayBeInvalid })
-    if (removal.isOfColumn) removal.added = following
+    if (next !== undefined) removal.added = following
   }
 
   /** A change is answered with a warning if some member does not have it yet. */
   const isEverywhere = ({ outcome, warnings }: Call) => outcome === 'ok' && warnings.length === 0
 
-  /** Whether a removal cannot have affected a write. All members have a drop before its `ADD`. */
-  function precedes({ call, added }: Removal, insert: Call): boolean {
+  /**
+   * Whether a removal cannot have affected a write. All members have a drop before its `ADD`, and
+   * one member of each quorum before its `CREATE`.
+   */
+  function precedes({ call, added, isOfColumn }: Removal, insert: Call): boolean {
     if (isEverywhere(call) && call.completeMs < insert.invokeMs) return true
+    if (!isOfColumn && insert.level !== 'QUORUM' && insert.level !== 'ALL') return false
     return call.outcome === 'ok' && added?.outcome === 'ok' && added.completeMs < insert.invokeMs
   }
 

@@ -103,6 +103,6 @@ test.each([
       const [map] = held.mock.lastCall!
       held.mockRestore()
       membership.onMap(map)
-      expect(await cluster.run(dropping)).toBe('writeTimeout')
+      expect(await cluster.run(dropping)).toBe('unavailable')
     }),
 )

@@ -141,11 +141,10 @@ test('schema service: one node: a drop can be undone, until a new keyspace needs
       wallMs: 0,
       tableId: editId.toString('hex').repeat(2),
     }
-    const { change, answer } = decideEdit(current, edit, {
-      editId,
-      sinceEpoch: current.epoch,
-      ...attempt,
-    })
+    const call = { editId, sinceEpoch: current.epoch, ...attempt }
+    const { request } = decideEdit(current, edit, call)
+    const witnesses = request && { ...request, missing: [] }
+    const { change, answer } = decideEdit(current, edit, { ...call, witnesses })
     if (change) current = applyChange(current, decodeMapChange(encodeMapChange(change), current))
     return answer
   }

@@ -1,8 +1,9 @@
 /** What the leader of the voters decides on a change of the schema. Pure. */
 import {
   CqlError,
-  type CqlErrorCode,
+  CqlErrorCode,
   type CqlErrorDetails,
+  CqlLevel,
   editForRestore,
   editSchema,
   encodeSchema,
@@ -17,6 +18,12 @@ import {
 } from '@cassiopeia/cql'
 import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
 import { dropsToConfirm } from './columns-added-again'
+import {
+  isReportFor,
+  keyspacesToWitness,
+  type WitnessReport,
+  type WitnessRequest,
+} from './drop-witnesses'
 import { type EditOutcome, earlierOutcome, withOutcome } from './edit-log'
 import { applyKeyspaceStatement } from './keyspace-statements'
 import { MapDraft } from './map-draft'
@@ -40,6 +47,8 @@ export interface EditAttempt {
   /** The epoch of the sender's map before the first attempt. */
   readonly sinceEpoch: number
   readonly isRepeat?: boolean | undefined
+  /** The result of an earlier decision's `request`. */
+  readonly witnesses?: WitnessReport | undefined
 }
 
 /** The leader's answer. It crosses the network, so absent fields are left out. */
@@ -61,6 +70,8 @@ export interface EditDecision {
   /** What to propose before answering. */
   readonly change: MapChange | undefined
   readonly answer: EditAnswer
+  /** If this is set, nothing is decided yet. The leader asks the members, and decides again. */
+  readonly request?: WitnessRequest
 }
 
 const NO_EDITS = Buffer.alloc(0)
@@ -68,7 +79,7 @@ const NO_EDITS = Buffer.alloc(0)
 /** @throws CassioError if this map cannot tell whether the change has been made already. */
 export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttempt): EditDecision {
   const { epoch } = map
-  const { editId, sinceEpoch } = attempt
+  const { editId, sinceEpoch, witnesses } = attempt
   if (epoch < sinceEpoch) {
     throw new CassioError('CASSIO_UNAVAILABLE', 'this node no longer leads the voters')
   }
@@ -87,6 +98,12 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
     const early = 'statement' in edit ? refusalIfEarly(map, edit) : undefined
     if (early !== undefined) answer = early
     else if (edited !== undefined) {
+      const request = { keyspaceIds: keyspacesToWitness(draft), edits }
+      if (request.keyspaceIds.length > 0) {
+        const isKnown = witnesses !== undefined && isReportFor(witnesses, request)
+        if (!isKnown) return { change: undefined, answer, request }
+        if (witnesses.missing.length > 0) throw tooFewWitnesses(witnesses)
+      }
       const change = changeTo(draft.schema.lastNumber, edited.content, 'changed')
       const { warnings } = draft
       const { lastNumber } = draft.schema
@@ -129,6 +146,15 @@ function refusalIfEarly(map: ClusterMap, edit: StatementEdit): EditAnswer | unde
   if (drops === undefined || drops === edit.confirmedDrops) return undefined
   const refusal = invalid('Some node may still use the dropped column.')
   return { ...refusalOf(refusal), unconfirmedDrops: drops }
+}
+
+function tooFewWitnesses({ missing }: WitnessReport): CqlError {
+  return new CqlError(
+    CqlErrorCode.unavailable,
+    `Cannot achieve consistency level QUORUM: ${missing.join(', ')} did not answer, and could go ` +
+      'on accepting writes for a dropped table. Try again when they are back, or removed.',
+    { consistency: CqlLevel.QUORUM, required: 1, received: 0 },
+  )
 }
 
 /** A removal may add a few bytes, but must be possible when the schema is full. */

@@ -19,9 +19,9 @@ export class MapDraft {
   readonly warnings: string[] = []
   readonly warn = (message: string): void => void this.warnings.push(message)
   private steps: Omit<MapChange, 'epoch'> = {}
-  private readonly originalSchema: StoredSchema
+  readonly originalSchema: StoredSchema
 
-  constructor(private readonly original: ClusterMap) {
+  constructor(readonly original: ClusterMap) {
     this.map = original
     this.originalSchema = storedSchemaOf(original)
     this.schema = this.originalSchema

@@ -11,8 +11,8 @@
  * `TRUNCATE` needs all members, before and after it is decided. A member that still had the former
  * number of the table would go on acknowledging writes that are lost. For the same reason all
  * members must know that a column was dropped before it is added again (`columns-added-again.ts`).
- * `DROP` needs less, so that it works while a node is down: the members without the drop must not
- * be a quorum. Else they would acknowledge writes that are meant for a new table of that name.
+ * Creating and dropping a table need less, so that they work while a node is down: see
+ * `drop-witnesses.ts`.
  */
 import {
   CqlError,
@@ -30,24 +30,28 @@ import type { Ports } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
-  ConsistencyLevel,
   EDIT_ID_BYTES,
   FeatureLevel,
-  keyspaceNumber,
   type MapChange,
   mayHaveApplied,
-  replicaBits,
 } from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { Login } from '../../../cluster/access/login'
 import type { SchemaEditCall } from '../../../cluster/members/leader-calls'
 import type { MembersService } from '../../../cluster/members/members-service'
-import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
 import type { Membership } from '../../../cluster/topology/membership'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 import type { KeyspaceLoader } from '../../keyspaces/keyspace-loader'
-import { decideEdit, type EditAnswer, type SchemaEdit, type StatementEdit } from './decide-edit'
+import {
+  decideEdit,
+  type EditAnswer,
+  type EditDecision,
+  type SchemaEdit,
+  type StatementEdit,
+} from './decide-edit'
+import { haveQuorum, rowsOfKeyspaces, type WitnessReport } from './drop-witnesses'
 import { EditQueue } from './edit-queue'
 import { describeStatement } from './statement-grants'
 
@@ -152,13 +156,18 @@ export class SchemaService {
     const edit = decodeEdit(call)
     const attempt = { ...call, editId: Buffer.from(call.editId) }
     return this.deciding.run(async () => {
-      let answer: EditAnswer = {}
-      const { epoch } = await propose((map) => {
-        const decision = decideEdit(map, edit, attempt)
-        answer = decision.answer
-        return decision.change
-      })
-      return { ...answer, epoch }
+      let witnesses: WitnessReport | undefined
+      // A report is outdated only if the leader has changed, or an operator has edited a keyspace.
+      for (;;) {
+        let decision!: EditDecision
+        const { epoch } = await propose((map) => {
+          decision = decideEdit(map, edit, { ...attempt, witnesses })
+          return decision.change
+        })
+        const { answer, request } = decision
+        if (request === undefined) return { ...answer, epoch }
+        witnesses = { ...request, missing: await this.missingWitnesses(epoch, request.keyspaceIds) }
+      }
     })
   }
 
@@ -172,7 +181,6 @@ export class SchemaService {
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
     const dropped = this.rowsDroppedBy(edit)
-    if (dropped?.length && !this.dropsUnknownTable(edit)) await this.requireWitnesses(dropped)
     const send = (sent: StatementEdit) =>
       this.sending.run(() =>
         this.send(sent, Math.min(caller.deadlineMs, node.nowMs() + LEADER_WAIT_MS)),
@@ -190,7 +198,8 @@ export class SchemaService {
       const message = `The table was replaced, but ${behind.join(', ')} may still use its former rows.`
       throw new CqlError(CqlErrorCode.truncate, message)
     }
-    const mayAccept = dropped === undefined ? behind.length > 0 : this.haveQuorum(behind, dropped)
+    const mayAccept =
+      dropped === undefined ? behind.length > 0 : haveQuorum(node.view, behind, dropped)
     if (event !== undefined && mayAccept) {
       const message = `The drop was made, but ${behind.join(', ')} may still accept writes at QUORUM.`
       const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
@@ -250,45 +259,47 @@ export class SchemaService {
       'keyspace' in statement ? statement.keyspace : (statement.name.keyspace ?? keyspace)
     const { view } = this.parts.node
     const id = keyspaceIdsOf(view.map).get(name ?? '')
-    return id === undefined ? undefined : view.rowsOfBlock(keyspaceNumber(id))
+    return id === undefined ? undefined : rowsOfKeyspaces(view, [id])
   }
 
   /**
-   * Such a drop usually changes nothing, and so needs no replicas. This node may also have missed
-   * the table's creation, so the check after the drop still applies.
+   * Returns `WitnessReport.missing`. It does not wait for a hung member if the others suffice,
+   * because all other changes of the schema wait meanwhile.
    */
-  private dropsUnknownTable({ statement, keyspace }: StatementEdit): boolean {
-    if (statement.kind !== 'dropTable') return false
-    const found = this.current.keyspaces.get(statement.name.keyspace ?? keyspace ?? '')
-    return found?.tables.has(statement.name.name) !== true
-  }
-
-  private async requireWitnesses(rows: readonly Row[]): Promise<void> {
-    const missing = await this.membersWithout(this.parts.membership.epoch, false)
-    if (!this.haveQuorum(missing, rows)) return
-    throw new CqlError(
-      CqlErrorCode.unavailable,
-      `Cannot achieve consistency level QUORUM: ${missing.join(', ')} did not answer, and could ` +
-        'go on accepting writes after the drop.',
-      { consistency: CqlLevel.QUORUM, required: 1, received: 0 },
-    )
-  }
-
-  /** Whether the members with these addresses could acknowledge a write to one of the rows. */
-  private haveQuorum(addresses: readonly string[], rows: readonly Row[]): boolean {
-    const { view } = this.parts.node
-    const isNamed = (seat: number) =>
-      view.memberAt(seat) !== undefined && addresses.includes(view.addressOf(seat))
-    return rows.some((row) =>
-      quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(replicaBits(row.targets, isNamed)),
-    )
+  private async missingWitnesses(epoch: number, keyspaceIds: readonly number[]): Promise<string[]> {
+    const { node, membership } = this.parts
+    await membership.reach(epoch, CONFIRM_MS)
+    const { view } = node
+    if (view.map.epoch < epoch) return [view.addressOf(view.ownIndex)]
+    const rows = rowsOfKeyspaces(view, keyspaceIds)
+    const missing = new Set(view.everyone.map((seat) => view.addressOf(seat)))
+    return new Promise((resolve, reject) => {
+      const asking = view.everyone.map(async (seat) => {
+        if (!(await this.hasMap(view, seat, epoch, false))) return
+        missing.delete(view.addressOf(seat))
+        if (!haveQuorum(view, [...missing], rows)) resolve([])
+      })
+      Promise.all(asking).then(() => resolve([...missing]), reject)
+    })
   }
 
   /** Waits for the live members to have the map. Returns the addresses of all that lack it. */
   private async membersWithout(epoch: number, withKeyspaces: boolean): Promise<string[]> {
-    const { node, membership, calls, keyspaces } = this.parts
-    const { view } = node
-    const confirms = async (seat: number): Promise<unknown> => {
+    const { view } = this.parts.node
+    const answers = await Promise.all(
+      view.everyone.map((seat) => this.hasMap(view, seat, epoch, withKeyspaces)),
+    )
+    return view.everyone.filter((_, at) => !answers[at]).map((seat) => view.addressOf(seat))
+  }
+
+  private async hasMap(
+    view: ClusterView,
+    seat: number,
+    epoch: number,
+    withKeyspaces: boolean,
+  ): Promise<boolean> {
+    const { membership, calls, keyspaces } = this.parts
+    const ask = async (): Promise<unknown> => {
       if (seat !== view.ownIndex) {
         const method = withKeyspaces ? 'has-keyspaces' : 'has-map'
         return view.isLive(seat) && calls.call(view.peers[seat], method, { epoch }, CONFIRM_MS)
@@ -297,10 +308,7 @@ export class SchemaService {
       await membership.reach(epoch, CONFIRM_MS)
       return membership.epoch >= epoch
     }
-    const answers = await Promise.all(
-      view.everyone.map((seat) => confirms(seat).catch(() => false)),
-    )
-    return view.everyone.filter((_, at) => answers[at] !== true).map((seat) => view.addressOf(seat))
+    return (await ask().catch(() => false)) === true
   }
 
   /** A random UUID. */

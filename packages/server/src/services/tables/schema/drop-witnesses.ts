@@ -1,0 +1,83 @@
+/**
+ * The rule for reusing a table's name: the members that may lack its drop must not be a quorum.
+ * They would acknowledge writes at QUORUM that are meant for the new table, and store them in the
+ * dropped one. Pure.
+ *
+ * Before the leader creates a table, it asks the members whether they have its map. Those that do
+ * are the *witnesses*. That map has every earlier drop, and a replica that has a drop refuses the
+ * table's number. So if each quorum includes a witness, no write at QUORUM reaches a former table.
+ * The map does not record the names of dropped tables, so the rule applies to every new table.
+ *
+ * A drop needs the same witnesses, so that it does not remove a table that cannot be created again.
+ *
+ * Rejected: checking only the drop. The network can be cut between that check and the decision,
+ * and nothing keeps a client from creating the table after its `DROP` has timed out.
+ */
+import { keyspaceIdsOf, type StoredSchema } from '@cassiopeia/cql'
+import { ConsistencyLevel, keyspaceById, keyspaceNumber, replicaBits } from '@cassiopeia/protocol'
+import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import type { MapDraft } from './map-draft'
+
+/** What the leader must find out before it makes an edit. */
+export interface WitnessRequest {
+  /** The keyspaces whose quorums each need a witness. */
+  readonly keyspaceIds: readonly number[]
+  /** The log of edits. While it stays the same, no table has been dropped. */
+  readonly edits: Buffer
+}
+
+/** The result of asking the members. */
+export interface WitnessReport extends WitnessRequest {
+  /** Empty if there are enough witnesses. Otherwise the addresses of the other members. */
+  readonly missing: readonly string[]
+}
+
+/** Returns the ids of the keyspaces that need witnesses before the draft may be proposed. */
+export function keyspacesToWitness({ original, originalSchema, map, schema }: MapDraft): number[] {
+  const { keyspaces = [] } = original
+  const remaining = keyspaceIdsOf(map)
+  const changed = [...keyspaceIdsOf(original)].flatMap(([name, id]) => {
+    if (!remaining.has(name)) return [id]
+    // No edit both adds and removes tables.
+    const count = tableCount(originalSchema, id)
+    if (count === tableCount(schema, id)) return []
+    // Dropped keyspaces of this name may have other replicas. They matter only for the first
+    // table, whose witnesses have those drops.
+    const namesakes = count > 0 ? [] : keyspaces.filter((it) => it.isDropped && it.name === name)
+    return [id, ...namesakes.map((each) => each.id)]
+  })
+  // After a purge, the map no longer shows which replicas a keyspace had.
+  const purged = keyspaces.filter(({ id }) => keyspaceById(map, id) === undefined)
+  return [...changed, ...purged.map(({ id }) => id)]
+}
+
+/** Whether a report still holds, although the map may have changed in other ways. */
+export function isReportFor(
+  report: WitnessReport,
+  { keyspaceIds, edits }: WitnessRequest,
+): boolean {
+  return report.edits.equals(edits) && keyspaceIds.every((id) => report.keyspaceIds.includes(id))
+}
+
+/** Returns the rows of those of the keyspaces that have not been purged. */
+export function rowsOfKeyspaces(view: ClusterView, ids: readonly number[]): Row[] {
+  const exists = (id: number) => id === 0 || keyspaceById(view.map, id) !== undefined
+  return ids.filter(exists).flatMap((id) => view.rowsOfBlock(keyspaceNumber(id)))
+}
+
+/** Whether the members with these addresses could acknowledge a write to one of the rows. */
+export function haveQuorum(
+  view: ClusterView,
+  addresses: readonly string[],
+  rows: readonly Row[],
+): boolean {
+  const isNamed = (seat: number) =>
+    view.memberAt(seat) !== undefined && addresses.includes(view.addressOf(seat))
+  return rows.some((row) =>
+    quorumOf(row, ConsistencyLevel.QUORUM).present.isMet(replicaBits(row.targets, isNamed)),
+  )
+}
+
+function tableCount({ keyspaces }: StoredSchema, keyspaceId: number): number {
+  return keyspaces.find(({ id }) => id === keyspaceId)?.tables.length ?? 0
+}

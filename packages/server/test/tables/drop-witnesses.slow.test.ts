@@ -1,0 +1,102 @@
+/** Nodes that lack a drop must not acknowledge writes for a new table of the same name. */
+import { CqlLevel } from '@cassiopeia/cql'
+import type { SimulatedCluster } from '../../src'
+import { editKeyspace } from '../protocols/keyspace-support'
+import { codeNameOf, type TableWorld, withTables } from './cluster'
+
+const keyspaceOf = (factor: number) =>
+  `CREATE KEYSPACE other WITH replication = {'class': 'SimpleStrategy', 'replication_factor': ${factor}}`
+const CREATE = 'CREATE TABLE IF NOT EXISTS other.t (k int PRIMARY KEY)'
+const DROP = 'DROP TABLE IF EXISTS other.t'
+
+afterEach(() => jest.restoreAllMocks())
+
+function partsOf(cluster: SimulatedCluster, node: number) {
+  // biome-ignore lint/complexity/useLiteralKeys: the field is private
+  return cluster.node(node)['services'].tables.load().parts
+}
+
+/** Divides five nodes into three with the leader, and two that `cut` separates from them. */
+function stage(world: TableWorld, cluster: SimulatedCluster) {
+  const nodes = [0, 1, 2, 3, 4]
+  const leader = nodes.find((at) => partsOf(cluster, at).membership.changes.authority.isLeader)!
+  const others = nodes.filter((at) => at !== leader)
+  const session = world.newSession([leader])
+  const run = (text: string) => cluster.run(session.run(text).then(() => 'ok', codeNameOf))
+  const cut = () => cluster.partition([[leader, ...others.slice(0, 2)], others.slice(2)])
+  /** Cuts after all checks of the next change, just before the leader proposes it. */
+  const cutAtProposal = () => {
+    const { authority } = partsOf(cluster, leader).membership.changes
+    const propose = authority.propose.bind(authority)
+    jest.spyOn(authority, 'propose').mockImplementationOnce((...all) => {
+      cut()
+      return propose(...all)
+    })
+  }
+  return { run, cut, cutAtProposal, follower: others[0]! }
+}
+
+test.each([
+  ['DROP TABLE, which is repeated', [DROP, DROP]],
+  [
+    'the drop of a keyspace that returns with more replicas',
+    ['DROP KEYSPACE other', keyspaceOf(5)],
+  ],
+])(
+  'drop witnesses: a quorum misses %s: CREATE is refused until it is back',
+  (_, [drop, ...statements]) =>
+    withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
+      const { run, cutAtProposal } = stage(world, cluster)
+      cutAtProposal()
+      expect(await run(drop!)).toBe('writeTimeout')
+      for (const text of statements) expect(await run(text)).toBe('ok')
+      expect(await run(CREATE)).toBe('unavailable')
+      expect(await run('SELECT k FROM other.t')).toBe('invalid')
+      cluster.heal()
+      await cluster.advance(15_000)
+      expect(await run(CREATE)).toBe('ok')
+      expect(await world.run('SELECT k FROM other.t', [], { level: CqlLevel.ALL })).toEqual([])
+    }),
+)
+
+test('drop witnesses: a quorum misses a drop by the SDK: CREATE is refused', () =>
+  withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
+    const { run, cut } = stage(world, cluster)
+    cut()
+    await editKeyspace(cluster, { action: 'drop', name: 'other' })
+    expect([await run(keyspaceOf(5)), await run(CREATE)]).toEqual(['ok', 'unavailable'])
+  }))
+
+test('drop witnesses: the sender knows a former keyspace: DROP counts the present replicas', () =>
+  withTables({ nodes: 5, schema: [keyspaceOf(5), CREATE] }, async (world, cluster) => {
+    const { run, cut, follower } = stage(world, cluster)
+    const late = await world.connect(follower)
+    const { membership } = partsOf(cluster, follower)
+    const held = jest.spyOn(membership, 'onMap').mockReturnValue()
+    for (const text of ['DROP KEYSPACE other', keyspaceOf(3), CREATE]) await run(text)
+    cut()
+    const dropping = late.query(DROP).then(() => 'ok', codeNameOf)
+    await cluster.advance(50)
+    const [map] = held.mock.lastCall!
+    held.mockRestore()
+    membership.onMap(map)
+    expect(await cluster.run(dropping)).toBe('unavailable')
+  }))
+
+test('drop witnesses: a quorum is cut off: statements that replace no table succeed', () => {
+  const schema = [keyspaceOf(1), 'DROP KEYSPACE other', keyspaceOf(5), CREATE]
+  const existing = 'CREATE TABLE IF NOT EXISTS t (k int PRIMARY KEY)'
+  return withTables({ nodes: 5, schema: [...schema, existing] }, async (world, cluster) => {
+    const { run, cut } = stage(world, cluster)
+    cut()
+    for (const text of [
+      existing,
+      'ALTER TABLE t ADD v int',
+      'DROP TABLE IF EXISTS absent',
+      'DROP KEYSPACE IF EXISTS absent',
+      'CREATE TABLE other.second (k int PRIMARY KEY)',
+    ]) {
+      expect([text, await run(text)]).toEqual([text, 'ok'])
+    }
+  })
+})
