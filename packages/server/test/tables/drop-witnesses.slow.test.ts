@@ -16,14 +16,23 @@ function partsOf(cluster: SimulatedCluster, node: number) {
   return cluster.node(node)['services'].tables.load().parts
 }
 
-/** Divides five nodes into three with the leader, and two that `cut` separates from them. */
-function stage(world: TableWorld, cluster: SimulatedCluster) {
-  const nodes = [0, 1, 2, 3, 4]
+const NODES = [0, 1, 2, 3, 4]
+
+/**
+ * Divides five nodes into three with the leader, and two `far` ones that `cut` separates from them.
+ * @param deposed A former leader, which becomes a far node.
+ */
+function stage(world: TableWorld, cluster: SimulatedCluster, deposed: number[] = []) {
+  const nodes = NODES.filter((at) => !deposed.includes(at))
   const leader = nodes.find((at) => partsOf(cluster, at).membership.changes.authority.isLeader)!
-  const others = nodes.filter((at) => at !== leader)
+  const others = [...nodes.filter((at) => at !== leader), ...deposed]
+  const far = others.slice(2)
   const session = world.newSession([leader])
   const run = (text: string) => cluster.run(session.run(text).then(() => 'ok', codeNameOf))
-  const cut = () => cluster.partition([[leader, ...others.slice(0, 2)], others.slice(2)])
+  const cut = (off = far) => {
+    cluster.heal()
+    cluster.partition([NODES.filter((at) => !off.includes(at)), off])
+  }
   /** Cuts after all checks of the next change, just before the leader proposes it. */
   const cutAtProposal = () => {
     const { authority } = partsOf(cluster, leader).membership.changes
@@ -33,7 +42,7 @@ function stage(world: TableWorld, cluster: SimulatedCluster) {
       return propose(...all)
     })
   }
-  return { run, cut, cutAtProposal, follower: others[0]! }
+  return { run, cut, cutAtProposal, leader, follower: others[0]!, far }
 }
 
 test.each([
@@ -100,3 +109,41 @@ test('drop witnesses: a quorum is cut off: statements that replace no table succ
     }
   })
 })
+
+test('drop witnesses: a removed node still runs: it is no witness', () =>
+  withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
+    const { run, cut, cutAtProposal, far } = stage(world, cluster)
+    const removed = far[1]!
+    cut([removed])
+    await cluster.advance(20_000)
+    cutAtProposal()
+    await cluster.run(cluster.members.ask('change', { remove: [cluster.contactPoints[removed]!] }))
+    expect(await run(DROP)).toBe('unavailable')
+  }))
+
+test('drop witnesses: the leader is cut off for a moment: CREATE waits and succeeds', () =>
+  withTables({ nodes: 5, schema: [keyspaceOf(3)] }, async (world, cluster) => {
+    const { cut, leader } = stage(world, cluster)
+    const client = await world.connect(leader)
+    cut([leader])
+    const creating = client.query(CREATE).then(() => 'ok', codeNameOf)
+    await cluster.advance(3_500)
+    cluster.heal()
+    expect(await cluster.run(creating)).toBe('ok')
+  }))
+
+test('drop witnesses: a deposed leader has missed the drop: it does not say that the table exists', () =>
+  withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
+    const { cut, leader: deposed } = stage(world, cluster)
+    const client = await world.connect(deposed)
+    cut([deposed])
+    cluster.pause(deposed)
+    await cluster.advance(15_000)
+    const { run, cutAtProposal } = stage(world, cluster, [deposed])
+    cutAtProposal()
+    expect(await run(DROP)).toBe('writeTimeout')
+    const creating = client.query(CREATE).then(() => 'ok', codeNameOf)
+    await cluster.advance(10)
+    cluster.resume(deposed)
+    expect(await cluster.run(creating)).toMatch(/^(unavailable|writeTimeout)$/)
+  }))

@@ -152,7 +152,7 @@ function tooFewWitnesses({ missing }: WitnessReport): CqlError {
   return new CqlError(
     CqlErrorCode.unavailable,
     `Cannot achieve consistency level QUORUM: ${missing.join(', ')} did not answer, and could go ` +
-      'on accepting writes for a dropped table. Try again when they are back, or removed.',
+      'on accepting writes for a dropped table. Try again when they are back.',
     { consistency: CqlLevel.QUORUM, required: 1, received: 0 },
   )
 }

@@ -40,18 +40,21 @@ import type { Login } from '../../../cluster/access/login'
 import type { SchemaEditCall } from '../../../cluster/members/leader-calls'
 import type { MembersService } from '../../../cluster/members/members-service'
 import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
+import { confirmMap } from '../../../cluster/topology/confirm-map'
 import type { Membership } from '../../../cluster/topology/membership'
+import { votersOf } from '../../../cluster/topology/voters'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 import type { KeyspaceLoader } from '../../keyspaces/keyspace-loader'
 import {
   decideEdit,
   type EditAnswer,
+  type EditAttempt,
   type EditDecision,
   type SchemaEdit,
   type StatementEdit,
 } from './decide-edit'
-import { haveQuorum, rowsOfKeyspaces, type WitnessReport } from './drop-witnesses'
+import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
 import { EditQueue } from './edit-queue'
 import { describeStatement } from './statement-grants'
 
@@ -63,6 +66,8 @@ const CONFIRM_MS = 3_000
  * answer, and then cannot tell whether the schema has changed.
  */
 const LEADER_WAIT_MS = 8_000
+/** Limits the decisions on one edit. Three suffice unless the leader or a keyspace changes. */
+const DECISIONS_MAX = 5
 
 export interface SchemaServiceParts {
   readonly node: NodeContext
@@ -154,21 +159,40 @@ export class SchemaService {
     propose: (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>,
   ): Promise<Decided> {
     const edit = decodeEdit(call)
-    const attempt = { ...call, editId: Buffer.from(call.editId) }
+    let attempt: EditAttempt = { ...call, editId: Buffer.from(call.editId) }
     return this.deciding.run(async () => {
-      let witnesses: WitnessReport | undefined
-      // A report is outdated only if the leader has changed, or an operator has edited a keyspace.
-      for (;;) {
+      for (let round = 0; round < DECISIONS_MAX; round += 1) {
         let decision!: EditDecision
         const { epoch } = await propose((map) => {
-          decision = decideEdit(map, edit, { ...attempt, witnesses })
+          decision = decideEdit(map, edit, attempt)
           return decision.change
         })
-        const { answer, request } = decision
-        if (request === undefined) return { ...answer, epoch }
-        witnesses = { ...request, missing: await this.missingWitnesses(epoch, request.keyspaceIds) }
+        const { change, answer, request } = decision
+        if (request !== undefined) {
+          const missing = await this.missingWitnesses(epoch, request.keyspaceIds)
+          if (missing === undefined) break
+          attempt = { ...attempt, witnesses: { ...request, missing } }
+        } else if (change !== undefined || attempt.isRepeat || (await this.isNewest(epoch))) {
+          return { ...answer, epoch }
+        } else {
+          // A repeat's outcome goes through Raft even if it changes nothing.
+          attempt = { ...attempt, isRepeat: true }
+        }
       }
+      // The sender tries again, perhaps at another leader.
+      const applied = call.isRepeat ? 'unknown' : 'none'
+      throw new CassioError('CASSIO_UNAVAILABLE', 'the leader is out of touch with the voters', {
+        applied,
+      })
     })
+  }
+
+  /** A deposed leader must not answer from its old map, for example that a table exists. */
+  private async isNewest(epoch: number): Promise<boolean> {
+    const { node, membership, calls } = this.parts
+    await membership.reach(epoch, CONFIRM_MS)
+    const { authority } = membership.changes
+    return node.view.map.epoch === epoch && confirmMap(node.view, { authority, calls })
   }
 
   private async edit(
@@ -265,22 +289,30 @@ export class SchemaService {
   /**
    * Returns `WitnessReport.missing`. It does not wait for a hung member if the others suffice,
    * because all other changes of the schema wait meanwhile.
+   * @returns undefined if this node itself seems to be stalled or cut off.
    */
-  private async missingWitnesses(epoch: number, keyspaceIds: readonly number[]): Promise<string[]> {
+  private async missingWitnesses(
+    epoch: number,
+    keyspaceIds: readonly number[],
+  ): Promise<string[] | undefined> {
     const { node, membership } = this.parts
     await membership.reach(epoch, CONFIRM_MS)
     const { view } = node
-    if (view.map.epoch < epoch) return [view.addressOf(view.ownIndex)]
+    if (view.map.epoch < epoch) return undefined
     const rows = rowsOfKeyspaces(view, keyspaceIds)
     const missing = new Set(view.everyone.map((seat) => view.addressOf(seat)))
-    return new Promise((resolve, reject) => {
+    const areEnough = await new Promise<boolean>((resolve, reject) => {
       const asking = view.everyone.map(async (seat) => {
         if (!(await this.hasMap(view, seat, epoch, false))) return
         missing.delete(view.addressOf(seat))
-        if (!haveQuorum(view, [...missing], rows)) resolve([])
+        if (!haveQuorum(view, [...missing], rows)) resolve(true)
       })
-      Promise.all(asking).then(() => resolve([...missing]), reject)
+      Promise.all(asking).then(() => resolve(false), reject)
     })
+    if (areEnough) return []
+    const voters = votersOf(view.map).map((id) => view.seatOf(id))
+    const answering = voters.filter((seat) => seat >= 0 && !missing.has(view.addressOf(seat)))
+    return 2 * answering.length > voters.length ? [...missing] : undefined
   }
 
   /** Waits for the live members to have the map. Returns the addresses of all that lack it. */
