@@ -396,6 +396,7 @@ export {
   isFeatureLevel,
   type LevelBlocker,
 } from './cluster/feature-level'
+export type { FreedName } from './cluster/freed-name'
 export * from './cluster/keyspace'
 export type { ReplicaGroup } from './cluster/level-groups'
 export type {

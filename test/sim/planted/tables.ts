@@ -11,6 +11,7 @@ import {
 import { CassioError, CELL_STAMP_AT, cellKey, expireCell, STAMP_BYTES } from '@cassiopeia/protocol'
 import { RowTranslator } from '../../../packages/backup/src/tables/point-rows'
 import { writeShape } from '../../../packages/cql/src/rows/shape'
+import { MapExchange } from '../../../packages/server/src/cluster/topology/map-exchange'
 import { ClientStatement } from '../../../packages/server/src/protocols/cql/prepared-statements'
 import { MutationCoordinator } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
 import { ConditionRules } from '../../../packages/server/src/services/tables/conditions/condition-rules'
@@ -18,6 +19,7 @@ import { ConditionService } from '../../../packages/server/src/services/tables/c
 import { HeaderStore } from '../../../packages/server/src/services/tables/conditions/header-store'
 import { BatchLog } from '../../../packages/server/src/services/tables/rows/batch-log'
 import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
+import { SchemaLeader } from '../../../packages/server/src/services/tables/schema/schema-leader'
 import { SchemaService } from '../../../packages/server/src/services/tables/schema/schema-service'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
@@ -272,7 +274,14 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     suites: ['packages/server/test/tables/drop-witnesses'],
     tests: 'a quorum misses DROP TABLE',
-    plant: () => replace(SchemaService, 'missingWitnesses', () => async () => []),
+    plant: () => replace(SchemaLeader, 'missingWitnesses', () => async () => []),
+  },
+  {
+    name: 'tables: a keyspace is created although a quorum may lack the drop of its name',
+    rig: 'tests',
+    suites: ['packages/server/test/tables/drop-witnesses'],
+    tests: 'a quorum misses DROP KEYSPACE',
+    plant: () => replace(MapExchange, 'reportedEpochOf', () => () => Number.POSITIVE_INFINITY),
   },
   {
     // In a seed, the write to a truncated table would begin again without end, in no virtual time.

@@ -5,6 +5,7 @@ import { type ClusterBackups, isClusterBackups } from './cluster-backups'
 import { type FilesSetting, isFilesSetting } from './cluster-files'
 import { type CqlSchemaField, parseCqlSchemaField } from './cql-schema-field'
 import { isFeatureLevel } from './feature-level'
+import { type FreedName, isFreedName } from './freed-name'
 import { isKeyspaceList, type Keyspace, partitionCountOf } from './keyspace'
 import { MOVE_STAGES, packRows, type ReplicaRow, SCHEME_CODE_MIN, SchemeList } from './replica-rows'
 import { homeFactor, isScheme, type Scheme } from './scheme'
@@ -101,6 +102,8 @@ export interface ClusterMap {
   readonly tables?: readonly DatacenterTable[]
   /** The keyspaces besides keyspace 0, sorted by number. */
   readonly keyspaces?: readonly Keyspace[]
+  /** The names of dropped keyspaces that are not in use again. Absent in the maps of clients. */
+  readonly freedNames?: readonly FreedName[]
   /** How many keyspaces have ever been created. */
   readonly keyspacesCreated?: number
   /**
@@ -261,6 +264,7 @@ export function decodeClusterMap(bytes: Buffer): ClusterMap {
     rows: new Map(parseRows(map, partitionCountOf(founding), map.seats.length)),
     versions: parseVersions(map, 2 ** partitionBits, partitionCountOf(founding)),
     ...parseCreated(map),
+    ...parseFreedNames(map),
     ...parseFactorEpoch(map),
     ...(map.before === undefined
       ? {}
@@ -417,6 +421,12 @@ function parseCreated({
   if (keyspacesCreated === undefined) return {}
   if (!isIntegerIn(keyspacesCreated, 0, EPOCH_MAX)) throw invalidField('keyspacesCreated')
   return { keyspacesCreated: keyspacesCreated as number }
+}
+
+function parseFreedNames({ freedNames }: Fields<ClusterMap>): Pick<ClusterMap, 'freedNames'> {
+  if (freedNames === undefined) return {}
+  if (!Array.isArray(freedNames) || !freedNames.every(isFreedName)) throw invalidField('freedNames')
+  return { freedNames }
 }
 
 function parseFactorEpoch({ factorEpoch }: Fields<ClusterMap>): Pick<ClusterMap, 'factorEpoch'> {

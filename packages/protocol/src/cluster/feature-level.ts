@@ -69,6 +69,8 @@ export const FeatureLevel = Object.freeze({
   backupHealth: 6,
   /** The map may hold a CQL schema and grants for tables, and stores may hold the cells of rows. */
   cqlTables: 7,
+  /** The map records the names of dropped keyspaces, so that none is used again too early. */
+  freedNames: 7,
 })
 
 /** The highest level that this release supports. */

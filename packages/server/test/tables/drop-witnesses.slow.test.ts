@@ -46,34 +46,28 @@ function stage(world: TableWorld, cluster: SimulatedCluster, deposed: number[] =
 }
 
 test.each([
-  ['DROP TABLE, which is repeated', [DROP, DROP]],
-  [
-    'the drop of a keyspace that returns with more replicas',
-    ['DROP KEYSPACE other', keyspaceOf(5)],
-  ],
-])(
-  'drop witnesses: a quorum misses %s: CREATE is refused until it is back',
-  (_, [drop, ...statements]) =>
-    withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
-      const { run, cutAtProposal } = stage(world, cluster)
-      cutAtProposal()
-      expect(await run(drop!)).toBe('writeTimeout')
-      for (const text of statements) expect(await run(text)).toBe('ok')
-      expect(await run(CREATE)).toBe('unavailable')
-      expect(await run('SELECT k FROM other.t')).toBe('invalid')
-      cluster.heal()
-      await cluster.advance(15_000)
-      expect(await run(CREATE)).toBe('ok')
-      expect(await world.run('SELECT k FROM other.t', [], { level: CqlLevel.ALL })).toEqual([])
-    }),
+  ['DROP TABLE', DROP, CREATE],
+  ['DROP KEYSPACE', 'DROP KEYSPACE IF EXISTS other', keyspaceOf(5)],
+])('drop witnesses: a quorum misses %s: CREATE is refused until it is back', (_, drop, create) =>
+  withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
+    const { run, cutAtProposal } = stage(world, cluster)
+    cutAtProposal()
+    expect([await run(drop), await run(drop)]).toEqual(['writeTimeout', 'ok'])
+    expect(await run(create)).toBe('unavailable')
+    expect(await run('SELECT k FROM other.t')).toBe('invalid')
+    cluster.heal()
+    await cluster.advance(15_000)
+    expect([await run(create), await run(CREATE)]).toEqual(['ok', 'ok'])
+    expect(await world.run('SELECT k FROM other.t', [], { level: CqlLevel.ALL })).toEqual([])
+  }),
 )
 
-test('drop witnesses: a quorum misses a drop by the SDK: CREATE is refused', () =>
+test('drop witnesses: a quorum misses a purge by the SDK: CREATE is refused', () =>
   withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
     const { run, cut } = stage(world, cluster)
     cut()
-    await editKeyspace(cluster, { action: 'drop', name: 'other' })
-    expect([await run(keyspaceOf(5)), await run(CREATE)]).toEqual(['ok', 'unavailable'])
+    await editKeyspace(cluster, { action: 'drop', name: 'other', purge: true })
+    expect(await run(keyspaceOf(5))).toBe('unavailable')
   }))
 
 test('drop witnesses: the sender knows a former keyspace: DROP counts the present replicas', () =>

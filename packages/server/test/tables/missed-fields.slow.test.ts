@@ -103,6 +103,7 @@ test.each([
       const [map] = held.mock.lastCall!
       held.mockRestore()
       membership.onMap(map)
-      expect(await cluster.run(dropping)).toBe('unavailable')
+      // The outcome is unknown if the leader is one of the two.
+      expect(await cluster.run(dropping)).toMatch(/^(unavailable|writeTimeout)$/)
     }),
 )

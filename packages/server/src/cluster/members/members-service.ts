@@ -8,6 +8,7 @@ import {
   type EditId,
   encodeClusterMap,
   FeatureLevel,
+  type FreedName,
   type JoinParams,
   type MapChange,
   type MembersAnswer,
@@ -27,6 +28,7 @@ import type { HashedPassword } from '../access/edit-access'
 import { editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
+import { reusedNames } from '../topology/freed-names'
 import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
@@ -46,6 +48,7 @@ import {
   type SchemaEditCall,
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
+import { requireReusable } from './name-reuse'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
 import { DamagedReplicas } from './rebalance/damaged-replicas'
@@ -385,11 +388,22 @@ export class MembersService {
     const { editKeyspacesOnce } = require('./edit-keyspaces') as typeof import('./edit-keyspaces')
     const edit = forms.parseKeyspaceEdit(call?.edit)
     let id: number | undefined
-    const map = await this.change((current) => {
-      const edited = editKeyspacesOnce(current, { ...call, edit })
-      id = edited.id
-      return edited.change
-    }, deadlineMs)
+    let map: ClusterMap
+    let unchecked: FreedName[] = []
+    const checked = new Set<number>()
+    do {
+      await requireReusable(unchecked, this.parts)
+      for (const { epoch } of unchecked) checked.add(epoch)
+      map = await this.change((current) => {
+        const edited = editKeyspacesOnce(current, { ...call, edit })
+        id = edited.id
+        const reused = reusedNames(current, edited.change?.keyspaces)
+        unchecked = reused.filter(({ epoch }) => !checked.has(epoch))
+        if (unchecked.length === 0) return edited.change
+        this.checkDeadline(deadlineMs)
+        return undefined
+      }, deadlineMs)
+    } while (unchecked.length > 0)
     logger.info('keyspace change', { epoch: map.epoch, action: edit.action, name: edit.name })
     void this.rebalance()
     const keyspace = forms.describeKeyspaces(map).find((each) => each.id === id) ?? null

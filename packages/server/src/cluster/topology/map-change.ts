@@ -10,6 +10,7 @@ import {
   type RemovedMember,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
+import { freedNamesAfter } from './freed-names'
 import { type Goal, GoalRows, hasSameTables, isSameBlockGoal } from './goal-rows'
 
 /**
@@ -47,6 +48,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   const backups = change.backups ?? map.backups
   const cqlSchema = change.cqlSchema ?? map.cqlSchema
   const keyspacesCreated = change.keyspacesCreated ?? map.keyspacesCreated
+  const freedNames = freedNamesAfter(map, change.keyspaces)
   const featureLevel = Math.max(featureLevelOf(map), featureLevelOf(change))
   const isRecorded = featureLevel >= FeatureLevel.factorEpoch
   const factorEpoch = isRecorded && changesFactor(map, change) ? epoch : map.factorEpoch
@@ -59,6 +61,7 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
     placement,
     ...laterFields,
     ...(keyspacesCreated ? { keyspacesCreated } : {}),
+    ...(freedNames.length > 0 ? { freedNames } : {}),
     seats,
     voters: change.voters ?? map.voters,
     removed,

@@ -41,6 +41,7 @@ export class MapExchange implements AuthorityOwner {
   private readonly lastSent = new Map<PeerLink, { readonly epoch: number; readonly atMs: number }>()
   /** The epoch that each peer in another datacenter reports, and since when. */
   private readonly lastReported = new Map<PeerLink, { epoch: number; atMs: number }>()
+  private readonly epochs = new WeakMap<PeerLink, number>()
 
   constructor(
     private readonly nodeId: string,
@@ -58,7 +59,14 @@ export class MapExchange implements AuthorityOwner {
    */
   onEpoch(address: string, epoch: number): void {
     const peer = this.owner.peerAt(address)
-    if (peer !== undefined && epoch > 0 && !this.isFollowing(peer, epoch)) this.inform(peer, epoch)
+    if (peer === undefined) return
+    this.epochs.set(peer, epoch)
+    if (epoch > 0 && !this.isFollowing(peer, epoch)) this.inform(peer, epoch)
+  }
+
+  /** The last epoch that a peer has reported, or 0 if it has reported none to this process. */
+  reportedEpochOf(peer: PeerLink): number {
+    return this.epochs.get(peer) ?? 0
   }
 
   /**

@@ -17,6 +17,7 @@ import {
   storedSchemaOf,
 } from '@cassiopeia/cql'
 import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
+import { reusedNames } from '../../../cluster/topology/freed-names'
 import { dropsToConfirm } from './columns-added-again'
 import {
   isReportFor,
@@ -85,7 +86,8 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
   }
   const edits = map.cqlSchema?.edits ?? NO_EDITS
   const earlier = earlierOutcome(edits, editId, sinceEpoch)
-  if (earlier !== undefined) return { change: undefined, answer: repeatedAnswer(edit, earlier) }
+  if (earlier !== undefined)
+    return { change: undefined, answer: repeatedAnswer(map, edit, earlier) }
   const changeTo = (lastNumber: number, content: Buffer, outcome: EditOutcome): MapChange => ({
     epoch,
     cqlSchema: { lastNumber, content, edits: withOutcome(edits, editId, epoch + 1, outcome) },
@@ -98,8 +100,9 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
     const early = 'statement' in edit ? refusalIfEarly(map, edit) : undefined
     if (early !== undefined) answer = early
     else if (edited !== undefined) {
-      const request = { keyspaceIds: keyspacesToWitness(draft), edits }
-      if (request.keyspaceIds.length > 0) {
+      const reused = reusedNames(map, draft.map.keyspaces)
+      const request = { keyspaceIds: keyspacesToWitness(draft), reused, edits }
+      if (request.keyspaceIds.length + reused.length > 0) {
         const isKnown = witnesses !== undefined && isReportFor(witnesses, request)
         if (!isKnown) return { change: undefined, answer, request }
         if (witnesses.missing.length > 0) throw tooFewWitnesses(witnesses)
@@ -152,7 +155,7 @@ function tooFewWitnesses({ missing }: WitnessReport): CqlError {
   return new CqlError(
     CqlErrorCode.unavailable,
     `Cannot achieve consistency level QUORUM: ${missing.join(', ')} did not answer, and could go ` +
-      'on accepting writes for a dropped table. Try again when they are back.',
+      'on accepting writes for a dropped table or keyspace. Try again when they are back.',
     { consistency: CqlLevel.QUORUM, required: 1, received: 0 },
   )
 }
@@ -167,12 +170,23 @@ function bytesMaxAfter(edit: SchemaEdit): number {
   return dropsColumns ? 2 * SCHEMA_BYTES_MAX : SCHEMA_BYTES_MAX
 }
 
-function repeatedAnswer(edit: SchemaEdit, outcome: EditOutcome | 'forgotten'): EditAnswer {
+function repeatedAnswer(
+  map: ClusterMap,
+  edit: SchemaEdit,
+  outcome: EditOutcome | 'forgotten',
+): EditAnswer {
   if (outcome === 'forgotten') {
     const message = 'too many other changes of the schema have overtaken this one'
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
   if (outcome === 'refused') {
+    try {
+      // The log has no reasons, but the present map usually gives the same one.
+      applyEdit(new MapDraft(map), edit)
+    } catch (error) {
+      if (!(error instanceof CqlError)) throw error
+      return refusalOf(error)
+    }
     return refusalOf(invalid('The statement was refused, and the reason was lost. Run it again.'))
   }
   const event =

@@ -9,12 +9,19 @@
  * The map does not record the names of dropped tables, so the rule applies to every new table.
  *
  * A drop needs the same witnesses, so that it does not remove a table that cannot be created again.
+ * The tables of a former keyspace of the same name are covered by `topology/freed-names.ts`.
  *
  * Rejected: checking only the drop. The network can be cut between that check and the decision,
  * and nothing keeps a client from creating the table after its `DROP` has timed out.
  */
 import { keyspaceIdsOf, type StoredSchema } from '@cassiopeia/cql'
-import { ConsistencyLevel, keyspaceById, keyspaceNumber, replicaBits } from '@cassiopeia/protocol'
+import {
+  ConsistencyLevel,
+  type FreedName,
+  keyspaceById,
+  keyspaceNumber,
+  replicaBits,
+} from '@cassiopeia/protocol'
 import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
 import type { MapDraft } from './map-draft'
 
@@ -22,6 +29,8 @@ import type { MapDraft } from './map-draft'
 export interface WitnessRequest {
   /** The keyspaces whose quorums each need a witness. */
   readonly keyspaceIds: readonly number[]
+  /** The names of dropped keyspaces that the edit uses again. */
+  readonly reused: readonly FreedName[]
   /** The log of edits. While it stays the same, no table has been dropped. */
   readonly edits: Buffer
 }
@@ -34,29 +43,24 @@ export interface WitnessReport extends WitnessRequest {
 
 /** Returns the ids of the keyspaces that need witnesses before the draft may be proposed. */
 export function keyspacesToWitness({ original, originalSchema, map, schema }: MapDraft): number[] {
-  const { keyspaces = [] } = original
   const remaining = keyspaceIdsOf(map)
-  const changed = [...keyspaceIdsOf(original)].flatMap(([name, id]) => {
-    if (!remaining.has(name)) return [id]
-    // No edit both adds and removes tables.
-    const count = tableCount(originalSchema, id)
-    if (count === tableCount(schema, id)) return []
-    // Dropped keyspaces of this name may have other replicas. They matter only for the first
-    // table, whose witnesses have those drops.
-    const namesakes = count > 0 ? [] : keyspaces.filter((it) => it.isDropped && it.name === name)
-    return [id, ...namesakes.map((each) => each.id)]
-  })
-  // After a purge, the map no longer shows which replicas a keyspace had.
-  const purged = keyspaces.filter(({ id }) => keyspaceById(map, id) === undefined)
-  return [...changed, ...purged.map(({ id }) => id)]
+  // No edit both adds and removes tables.
+  const hasOtherTables = (id: number) => tableCount(originalSchema, id) !== tableCount(schema, id)
+  return [...keyspaceIdsOf(original)]
+    .filter(([name, id]) => !remaining.has(name) || hasOtherTables(id))
+    .map(([, id]) => id)
 }
 
 /** Whether a report still holds, although the map may have changed in other ways. */
 export function isReportFor(
   report: WitnessReport,
-  { keyspaceIds, edits }: WitnessRequest,
+  { keyspaceIds, reused, edits }: WitnessRequest,
 ): boolean {
-  return report.edits.equals(edits) && keyspaceIds.every((id) => report.keyspaceIds.includes(id))
+  return (
+    report.edits.equals(edits) &&
+    keyspaceIds.every((id) => report.keyspaceIds.includes(id)) &&
+    reused.every(({ epoch }) => report.reused.some((each) => each.epoch === epoch))
+  )
 }
 
 /** Returns the rows of those of the keyspaces that have not been purged. */

@@ -3,7 +3,7 @@
  *
  * 1. The node sends the statement to the leader of the voters, and resends it if the leader
  *    changes. `edit-log.ts` says why no statement is applied twice.
- * 2. The leader checks the statement against its own map (`decide-edit.ts`), and proposes the
+ * 2. The leader checks the statement against its own map (`schema-leader.ts`), and proposes the
  *    next map. So two nodes cannot create the same table, or give out the same number.
  * 3. The node answers when all live members have that map. It waits for them after a refusal too:
  *    a client that learns that a table exists will use the table next.
@@ -32,65 +32,48 @@ import {
   type ClusterMap,
   EDIT_ID_BYTES,
   FeatureLevel,
-  type MapChange,
   mayHaveApplied,
 } from '@cassiopeia/protocol'
-import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { Login } from '../../../cluster/access/login'
 import type { SchemaEditCall } from '../../../cluster/members/leader-calls'
 import type { MembersService } from '../../../cluster/members/members-service'
-import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
-import { confirmMap } from '../../../cluster/topology/confirm-map'
-import type { Membership } from '../../../cluster/topology/membership'
-import { votersOf } from '../../../cluster/topology/voters'
+import type { Row } from '../../../cluster/topology/cluster-view'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
-import type { KeyspaceLoader } from '../../keyspaces/keyspace-loader'
-import {
-  decideEdit,
-  type EditAnswer,
-  type EditAttempt,
-  type EditDecision,
-  type SchemaEdit,
-  type StatementEdit,
-} from './decide-edit'
+import type { SchemaEdit, StatementEdit } from './decide-edit'
 import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
 import { EditQueue } from './edit-queue'
+import { hasMap, type MapParts } from './has-map'
+import { type Decided, type Propose, SchemaLeader } from './schema-leader'
 import { describeStatement } from './statement-grants'
 
-/** How long a member may take to get a map, and to open the partitions of a new keyspace. */
-const CONFIRM_MS = 3_000
 /**
  * How long a statement waits for a leader of the voters. An election takes 10 to 20 gossip
  * intervals, also the first one of a new cluster. Drivers give up after 10 to 12 s without an
  * answer, and then cannot tell whether the schema has changed.
  */
 const LEADER_WAIT_MS = 8_000
-/** Limits the decisions on one edit. Three suffice unless the leader or a keyspace changes. */
-const DECISIONS_MAX = 5
 
-export interface SchemaServiceParts {
+export interface SchemaServiceParts extends MapParts {
   readonly node: NodeContext
   readonly ports: Pick<Ports, 'random'>
-  readonly calls: PeerCalls
-  readonly membership: Membership
   readonly members: Pick<MembersService, 'answer'>
-  readonly keyspaces: KeyspaceLoader
 }
 
-type Decided = EditAnswer & { readonly epoch: number }
 type Caller = Pick<Execution, 'deadlineMs' | 'warn'>
 
 export class SchemaService {
   private map: ClusterMap | undefined
   private schema: Schema | undefined
-  /** The changes of this node's clients, and those that this node decides as the leader. */
+  /** The changes of this node's clients. */
   private readonly sending = new EditQueue()
-  private readonly deciding = new EditQueue()
+  private readonly leader: SchemaLeader
   /** The epoch of the leader's latest answer, which this node's map may not have reached yet. */
   private answeredEpoch = 0
 
-  constructor(private readonly parts: SchemaServiceParts) {}
+  constructor(private readonly parts: SchemaServiceParts) {
+    this.leader = new SchemaLeader(parts)
+  }
 
   /** @throws CassioError CASSIO_UNAVAILABLE before the cluster has formed. */
   get current(): Schema {
@@ -153,46 +136,10 @@ export class SchemaService {
     return { ...decided, behind: await this.membersWithout(epoch, false) }
   }
 
-  /** Decides on a change as the leader. `propose` calls its argument again after a conflict. */
-  decide(
-    call: SchemaEditCall,
-    propose: (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>,
-  ): Promise<Decided> {
-    const edit = decodeEdit(call)
-    let attempt: EditAttempt = { ...call, editId: Buffer.from(call.editId) }
-    return this.deciding.run(async () => {
-      for (let round = 0; round < DECISIONS_MAX; round += 1) {
-        let decision!: EditDecision
-        const { epoch } = await propose((map) => {
-          decision = decideEdit(map, edit, attempt)
-          return decision.change
-        })
-        const { change, answer, request } = decision
-        if (request !== undefined) {
-          const missing = await this.missingWitnesses(epoch, request.keyspaceIds)
-          if (missing === undefined) break
-          attempt = { ...attempt, witnesses: { ...request, missing } }
-        } else if (change !== undefined || attempt.isRepeat || (await this.isNewest(epoch))) {
-          return { ...answer, epoch }
-        } else {
-          // A repeat's outcome goes through Raft even if it changes nothing.
-          attempt = { ...attempt, isRepeat: true }
-        }
-      }
-      // The sender tries again, perhaps at another leader.
-      const applied = call.isRepeat ? 'unknown' : 'none'
-      throw new CassioError('CASSIO_UNAVAILABLE', 'the leader is out of touch with the voters', {
-        applied,
-      })
-    })
-  }
-
-  /** A deposed leader must not answer from its old map, for example that a table exists. */
-  private async isNewest(epoch: number): Promise<boolean> {
-    const { node, membership, calls } = this.parts
-    await membership.reach(epoch, CONFIRM_MS)
-    const { authority } = membership.changes
-    return node.view.map.epoch === epoch && confirmMap(node.view, { authority, calls })
+  /** Decides on a change as the leader. */
+  decide(call: SchemaEditCall, propose: Propose): Promise<Decided> {
+    const attempt = { ...call, editId: Buffer.from(call.editId) }
+    return this.leader.decide(decodeEdit(call), attempt, propose)
   }
 
   private async edit(
@@ -286,61 +233,13 @@ export class SchemaService {
     return id === undefined ? undefined : rowsOfKeyspaces(view, [id])
   }
 
-  /**
-   * Returns `WitnessReport.missing`. It does not wait for a hung member if the others suffice,
-   * because all other changes of the schema wait meanwhile.
-   * @returns undefined if this node itself seems to be stalled or cut off.
-   */
-  private async missingWitnesses(
-    epoch: number,
-    keyspaceIds: readonly number[],
-  ): Promise<string[] | undefined> {
-    const { node, membership } = this.parts
-    await membership.reach(epoch, CONFIRM_MS)
-    const { view } = node
-    if (view.map.epoch < epoch) return undefined
-    const rows = rowsOfKeyspaces(view, keyspaceIds)
-    const missing = new Set(view.everyone.map((seat) => view.addressOf(seat)))
-    const areEnough = await new Promise<boolean>((resolve, reject) => {
-      const asking = view.everyone.map(async (seat) => {
-        if (!(await this.hasMap(view, seat, epoch, false))) return
-        missing.delete(view.addressOf(seat))
-        if (!haveQuorum(view, [...missing], rows)) resolve(true)
-      })
-      Promise.all(asking).then(() => resolve(false), reject)
-    })
-    if (areEnough) return []
-    const voters = votersOf(view.map).map((id) => view.seatOf(id))
-    const answering = voters.filter((seat) => seat >= 0 && !missing.has(view.addressOf(seat)))
-    return 2 * answering.length > voters.length ? [...missing] : undefined
-  }
-
   /** Waits for the live members to have the map. Returns the addresses of all that lack it. */
   private async membersWithout(epoch: number, withKeyspaces: boolean): Promise<string[]> {
     const { view } = this.parts.node
     const answers = await Promise.all(
-      view.everyone.map((seat) => this.hasMap(view, seat, epoch, withKeyspaces)),
+      view.everyone.map((seat) => hasMap(this.parts, view, seat, epoch, withKeyspaces)),
     )
     return view.everyone.filter((_, at) => !answers[at]).map((seat) => view.addressOf(seat))
-  }
-
-  private async hasMap(
-    view: ClusterView,
-    seat: number,
-    epoch: number,
-    withKeyspaces: boolean,
-  ): Promise<boolean> {
-    const { membership, calls, keyspaces } = this.parts
-    const ask = async (): Promise<unknown> => {
-      if (seat !== view.ownIndex) {
-        const method = withKeyspaces ? 'has-keyspaces' : 'has-map'
-        return view.isLive(seat) && calls.call(view.peers[seat], method, { epoch }, CONFIRM_MS)
-      }
-      if (withKeyspaces) return keyspaces.load().answerPeer('has-keyspaces', { epoch })
-      await membership.reach(epoch, CONFIRM_MS)
-      return membership.epoch >= epoch
-    }
-    return (await ask().catch(() => false)) === true
   }
 
   /** A random UUID. */

@@ -1,0 +1,56 @@
+/** The leader's check before a keyspace's name is used again: see `topology/freed-names.ts`. */
+import { CassioError, type FreedName } from '@cassiopeia/protocol'
+import type { PeerCalls } from '../../base/transport/peer-calls'
+import type { Membership } from '../topology/membership'
+
+/** How long a member may take to get the map with the drop. */
+const CONFIRM_MS = 3_000
+
+interface Parts {
+  readonly membership: Membership
+  readonly calls: Pick<PeerCalls, 'call'>
+}
+
+/** Returns the addresses of members that may still serve one of the names at QUORUM, or none. */
+export async function membersServing(names: readonly FreedName[], parts: Parts): Promise<string[]> {
+  const lists = await Promise.all(names.map((freed) => quorumWithout(freed, parts)))
+  return [...new Set(lists.flat())]
+}
+
+/** @throws CassioError CASSIO_REFUSED if one of the names may not be used again yet. */
+export async function requireReusable(names: readonly FreedName[], parts: Parts): Promise<void> {
+  const missing = await membersServing(names, parts)
+  if (missing.length === 0) return
+  throw new CassioError(
+    'CASSIO_REFUSED',
+    `${missing.join(', ')} did not answer, and may still accept writes for a dropped keyspace of this name`,
+    { advice: 'Try again when they are back, or choose another name.' },
+  )
+}
+
+function quorumWithout(
+  { seats, epoch, quorum }: FreedName,
+  { membership, calls }: Parts,
+): Promise<string[]> {
+  const view = membership.view!
+  const hasDrop = async (seat: number): Promise<unknown> => {
+    if (seat === view.ownIndex) {
+      await membership.reach(epoch, CONFIRM_MS)
+      return membership.epoch >= epoch
+    }
+    const peer = view.peers[seat]
+    if (peer !== undefined && membership.changes.reportedEpochOf(peer) >= epoch) return true
+    return view.isLive(seat) && calls.call(peer, 'has-map', { epoch }, CONFIRM_MS)
+  }
+  // A removed node may only be cut off, so it counts as lacking the drop. Removed nodes alone keep
+  // no name from being used: the operator has given up their data.
+  const lacking = new Set(seats.filter((seat) => view.memberAt(seat) !== undefined))
+  const removed = seats.length - lacking.size
+  return new Promise((resolve) => {
+    const asking = [...lacking].map(async (seat) => {
+      if ((await hasDrop(seat).catch(() => false)) === true) lacking.delete(seat)
+      if (lacking.size + removed < quorum) resolve([])
+    })
+    void Promise.all(asking).then(() => resolve([...lacking].map((seat) => view.addressOf(seat))))
+  })
+}

@@ -1,0 +1,120 @@
+/**
+ * Decides on changes of the schema while this node leads the voters:
+ *
+ * 1. `decideEdit` checks the edit against the leader's map, one edit at a time.
+ * 2. If the edit needs witnesses (`drop-witnesses.ts`), the members are asked, and step 1 repeats.
+ * 3. A change is proposed through Raft. Any other answer needs a map that the voters confirm.
+ *    Otherwise a deposed leader could answer that a dropped table exists.
+ */
+import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
+import { membersServing } from '../../../cluster/members/name-reuse'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import { confirmMap } from '../../../cluster/topology/confirm-map'
+import { votersOf } from '../../../cluster/topology/voters'
+import {
+  decideEdit,
+  type EditAnswer,
+  type EditAttempt,
+  type EditDecision,
+  type SchemaEdit,
+} from './decide-edit'
+import {
+  haveQuorum,
+  rowsOfKeyspaces,
+  type WitnessReport,
+  type WitnessRequest,
+} from './drop-witnesses'
+import { EditQueue } from './edit-queue'
+import { CONFIRM_MS, hasMap, type MapParts } from './has-map'
+
+/** Limits the decisions on one edit. Two suffice unless the leader or a keyspace changes. */
+const DECISIONS_MAX = 4
+
+export type Decided = EditAnswer & { readonly epoch: number }
+/** Proposes the result of `make`, which it calls again after a conflict. */
+export type Propose = (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>
+
+export class SchemaLeader {
+  private readonly queue = new EditQueue()
+
+  constructor(private readonly parts: MapParts) {}
+
+  /** @throws CassioError CASSIO_UNAVAILABLE if the sender should try again. */
+  async decide(edit: SchemaEdit, attempt: EditAttempt, propose: Propose): Promise<Decided> {
+    const inTurn = (isRecorded: boolean) =>
+      this.queue.run(() => this.decideNow(edit, attempt, propose, isRecorded))
+    const { decided, isCommitted } = await inTurn(attempt.isRepeat === true)
+    // The confirmation runs outside the queue, since many clients may be waiting for one.
+    if (isCommitted || (await this.isNewest(decided.epoch))) return decided
+    return (await inTurn(true)).decided
+  }
+
+  /** @param isRecorded Whether any outcome goes through Raft, as that of a repeat does. */
+  private async decideNow(
+    edit: SchemaEdit,
+    attempt: EditAttempt,
+    propose: Propose,
+    isRecorded: boolean,
+  ): Promise<{ decided: Decided; isCommitted: boolean }> {
+    let witnesses: WitnessReport | undefined
+    for (let round = 0; round < DECISIONS_MAX; round += 1) {
+      let decision!: EditDecision
+      const { epoch } = await propose((map) => {
+        decision = decideEdit(map, edit, { ...attempt, isRepeat: isRecorded, witnesses })
+        return decision.change
+      })
+      const { change, answer, request } = decision
+      if (request === undefined) {
+        return { decided: { ...answer, epoch }, isCommitted: isRecorded || change !== undefined }
+      }
+      witnesses = await this.askMembers(epoch, request)
+      if (witnesses === undefined) break
+    }
+    const applied = attempt.isRepeat ? 'unknown' : 'none'
+    throw new CassioError('CASSIO_UNAVAILABLE', 'too few voters answer their leader', { applied })
+  }
+
+  private async isNewest(epoch: number): Promise<boolean> {
+    const { membership, calls } = this.parts
+    await membership.reach(epoch, CONFIRM_MS)
+    const { view, changes } = membership
+    return view!.map.epoch === epoch && confirmMap(view!, { authority: changes.authority, calls })
+  }
+
+  /** @returns undefined if this node itself seems to be stalled or cut off. */
+  private async askMembers(
+    epoch: number,
+    request: WitnessRequest,
+  ): Promise<WitnessReport | undefined> {
+    const { membership } = this.parts
+    await membership.reach(epoch, CONFIRM_MS)
+    const view = membership.view!
+    if (view.map.epoch < epoch) return undefined
+    const missing = [
+      ...(await this.missingWitnesses(view, epoch, request.keyspaceIds)),
+      ...(await membersServing(request.reused, this.parts)),
+    ]
+    const voters = votersOf(view.map).map((id) => view.seatOf(id))
+    const silent = voters.filter((seat) => seat >= 0 && missing.includes(view.addressOf(seat)))
+    return 2 * silent.length < voters.length ? { ...request, missing } : undefined
+  }
+
+  /** Does not wait for a hung member if the others suffice, since all other edits wait too. */
+  private async missingWitnesses(
+    view: ClusterView,
+    epoch: number,
+    keyspaceIds: readonly number[],
+  ): Promise<string[]> {
+    if (keyspaceIds.length === 0) return []
+    const rows = rowsOfKeyspaces(view, keyspaceIds)
+    const missing = new Set(view.everyone.map((seat) => view.addressOf(seat)))
+    return new Promise((resolve, reject) => {
+      const asking = view.everyone.map(async (seat) => {
+        if (!(await hasMap(this.parts, view, seat, epoch, false))) return
+        missing.delete(view.addressOf(seat))
+        if (!haveQuorum(view, [...missing], rows)) resolve([])
+      })
+      Promise.all(asking).then(() => resolve([...missing]), reject)
+    })
+  }
+}

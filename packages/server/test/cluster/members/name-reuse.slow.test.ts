@@ -1,0 +1,86 @@
+import { decodeClusterMap, encodeClusterMap, type KeyspaceEdit } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
+import { FREED_NAMES_MAX, reusedNames } from '../../../src/cluster/topology/freed-names'
+import { applyChange } from '../../../src/cluster/topology/map-change'
+import { withCluster } from '../../node/support'
+import { editKeyspace } from '../../protocols/keyspace-support'
+
+const node = { partitionBits: 10 }
+const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
+const DROP: KeyspaceEdit = { action: 'drop', name: 's' }
+const PURGE: KeyspaceEdit = { action: 'drop', name: 's', purge: true }
+
+const outcomeOf = (cluster: SimulatedCluster, edit: KeyspaceEdit) =>
+  editKeyspace(cluster, edit).then(
+    () => 'ok',
+    ({ code }) => code,
+  )
+
+/** Runs `body` while two of five nodes are cut off. They know the keyspace `s`, and `before`. */
+function whileCut(before: KeyspaceEdit[], body: (cluster: SimulatedCluster) => Promise<void>) {
+  return withCluster({ nodes: 5, node }, async (cluster) => {
+    for (const edit of [CREATE, ...before]) await editKeyspace(cluster, edit)
+    await cluster.advance(2_000)
+    cluster.partition([
+      [0, 1, 2],
+      [3, 4],
+    ])
+    await cluster.advance(15_000)
+    await body(cluster)
+  })
+}
+
+test.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
+  ['a drop', [DROP], CREATE],
+  ['a purge', [PURGE], CREATE],
+  ['undrop --as', [DROP, { action: 'undrop', name: 's', as: 'old' }], CREATE],
+  [
+    'a drop, and another keyspace is to take the name',
+    [DROP, { action: 'create', name: 't' }, { action: 'drop', name: 't' }],
+    { action: 'undrop', name: 't', as: 's' },
+  ],
+])('name reuse: a quorum misses %s: refused until it is back', (_, missed, reuse) =>
+  whileCut([], async (cluster) => {
+    for (const edit of missed) await editKeyspace(cluster, edit)
+    expect(await outcomeOf(cluster, reuse)).toBe('CASSIO_REFUSED')
+    cluster.heal()
+    await cluster.advance(15_000)
+    expect(await outcomeOf(cluster, reuse)).toBe('ok')
+  }),
+)
+
+test('name reuse: the absent nodes have the drop, or the same keyspace returns: allowed', () =>
+  whileCut([PURGE], async (cluster) => {
+    for (const edit of [CREATE, DROP, { action: 'undrop', name: 's' } as const]) {
+      expect(await outcomeOf(cluster, edit)).toBe('ok')
+    }
+  }))
+
+test('name reuse: one of three nodes is down: allowed', () =>
+  withCluster({ nodes: 3, node }, async (cluster) => {
+    await editKeyspace(cluster, CREATE)
+    cluster.kill(2)
+    await cluster.advance(15_000)
+    for (const edit of [PURGE, CREATE]) expect(await outcomeOf(cluster, edit)).toBe('ok')
+  }))
+
+test('name reuse: more drops than the map lists: the oldest name is still checked', () =>
+  withCluster({ nodes: 1, node }, async (cluster) => {
+    await editKeyspace(cluster, CREATE)
+    // biome-ignore lint/complexity/useLiteralKeys: the field is private
+    let { map } = cluster.node(0)['services'].membership.view!
+    const apply = (edit: KeyspaceEdit) => {
+      map = applyChange(map, editKeyspaces(map, edit).change!)
+    }
+    apply(PURGE)
+    const { epoch } = map
+    for (let i = 0; i < FREED_NAMES_MAX; i += 1) {
+      for (const edit of [CREATE, PURGE]) apply({ ...edit, name: `other${i}` })
+    }
+    const stored = decodeClusterMap(encodeClusterMap(map))
+    expect(stored.freedNames).toHaveLength(FREED_NAMES_MAX)
+    expect(reusedNames(stored, editKeyspaces(stored, CREATE).change!.keyspaces)).toEqual([
+      { name: '', id: 0, epoch: epoch + 2, seats: [0], quorum: 1 },
+    ])
+  }))
