@@ -102,6 +102,20 @@ describe('formats: a cluster of 0.4.0 in two datacenters', () => {
     expect(map.keyspaces![0]).toMatchObject(ofKeyspace)
   })
 
+  test('formats: a map with freed names of keyspaces: has them', async () => {
+    const freedNames = [
+      { name: '', id: 0, epoch: 3, seats: [0], quorum: 1 },
+      { name: 'sessions', id: 0x201, epoch: 5, seats: [2, 0, 1], quorum: 2 },
+    ]
+    const hex = await frozen('map-fields-3', async () => {
+      const { simulation, machines } = restoreMachines()
+      const bytes = await simulation.run(readRecord(machines[0]!.ports.disk, '/data/cluster-map'))
+      const map = { ...decodeClusterMap(bytes!), featureLevel: 7, freedNames }
+      return encodeClusterMap(map).toString('hex')
+    })
+    expect(decodeClusterMap(Buffer.from(hex, 'hex')).freedNames).toEqual(freedNames)
+  })
+
   test('formats: a generation that began on a full disk: is not used again', async () => {
     const { simulation, machines } = restoreMachines()
     const { ports, disk } = machines[0]!
