@@ -118,10 +118,20 @@ class Tables {
   /** Restores in small steps, and calls `act` once more than `cells` have been written. */
   restoreUntil(cells: number, act: () => void, options: RunOptions = {}) {
     const { timers } = this.site.cluster.clientPorts()
+    // Without pauses, all rows can be written before one report of progress is decided.
+    const alter: typeof inSmallPages = (point) => ({
+      ...point,
+      async *cells(range) {
+        for await (const page of inSmallPages(point).cells(range)) {
+          await new Promise<void>((resolve) => timers.after(1, resolve))
+          yield page
+        }
+      },
+    })
     return this.site.begin({
-      ...{ ...options, alter: inSmallPages, reportEveryMs: 1 },
+      ...{ ...options, alter, reportEveryMs: 1 },
       onPass(kind, pass) {
-        const poll = () => (pass.changes.tables!.cells > cells ? act() : timers.after(0, poll))
+        const poll = () => (pass.changes.tables!.cells > cells ? act() : timers.after(1, poll))
         if (kind === 'write') poll()
       },
     })

@@ -550,6 +550,8 @@ deepTest('conditions, datacenters: only a header has left the lost home: it is w
     jest.restoreAllMocks()
     await cluster.advance(5_000)
     await cluster.run(cluster.members.change({ lost: ['east'], home: ['west'], acceptLoss: true }))
+    // The node uses the last map of the move only once that is on its disk.
+    await cluster.advance(1_000)
     const read = () => cluster.run(west!.run('SELECT v FROM t WHERE k = 1', [], SERIAL))
     const rows = await read()
     const v = rows[0]!.v as number

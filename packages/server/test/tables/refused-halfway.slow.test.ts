@@ -230,7 +230,8 @@ test('batches, disks: one of two is full: each error tells the truth', async () 
     await cluster.advance(12_000)
     const add = (k: number) => `UPDATE n SET x = x + 1 WHERE k = ${k}`
     const batches = []
-    for (const at of upTo(30)) {
+    // Whether a batch fails halfway depends on where its keys lie, so each type gets 30 chances.
+    for (const at of upTo(90)) {
       const type = ['', 'UNLOGGED', 'COUNTER'][at % 3]!
       const keys = upTo(3).map((i) => 3 * at + i)
       const statements = keys.map((k) => (type === 'COUNTER' ? add(k) : insert('t', k)))

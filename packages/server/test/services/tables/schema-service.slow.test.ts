@@ -154,6 +154,9 @@ test('schema service: one node: a drop can be undone, until a new keyspace needs
   expect(decide(`create keyspace k ${simple(1)}`, { ...refused, isRepeat: true })).toHaveProperty(
     'refusal',
   )
+  expect(decide(`create keyspace k ${simple(1)}`, refused).refusal!.code).toBe(
+    CqlErrorCode.alreadyExists,
+  )
   decide('create table t (a int primary key)')
   const second = schemaOf(current).table('k', 't').number
   decide('drop keyspace k')
