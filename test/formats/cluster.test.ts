@@ -104,7 +104,7 @@ describe('formats: a cluster of 0.4.0 in two datacenters', () => {
 
   test('formats: a map with freed names of keyspaces: has them', async () => {
     const freedNames = [
-      { name: '', id: 0, epoch: 3, seats: [0], quorum: 1 },
+      { name: '', id: 0x102, epoch: 3, seats: [0], quorum: 1 },
       { name: 'sessions', id: 0x201, epoch: 5, seats: [2, 0, 1], quorum: 2 },
     ]
     const hex = await frozen('map-fields-3', async () => {

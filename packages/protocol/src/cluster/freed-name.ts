@@ -1,8 +1,8 @@
 /** The name of a dropped keyspace, with the nodes that would go on serving it without the drop. */
 export interface FreedName {
-  /** Empty in the entry that stands for all older names. */
+  /** Empty if the keyspace was dropped under several names. */
   readonly name: string
-  /** The id of the dropped keyspace; 0 in that entry. */
+  /** The id of the dropped keyspace. */
   readonly id: number
   /** The epoch of the drop. */
   readonly epoch: number

@@ -23,8 +23,9 @@ export async function requireReusable(names: readonly FreedName[], parts: Parts)
   if (missing.length === 0) return
   throw new CassioError(
     'CASSIO_REFUSED',
-    `${missing.join(', ')} did not answer, and may still accept writes for a dropped keyspace of this name`,
-    { advice: 'Try again when they are back, or choose another name.' },
+    `${missing.join(', ')} did not answer, and may still accept writes for a dropped ` +
+      'keyspace with this name or number',
+    { advice: 'Try again when they are back. If they are gone for good, remove them.' },
   )
 }
 
@@ -43,7 +44,7 @@ function quorumWithout(
     return view.isLive(seat) && calls.call(peer, 'has-map', { epoch }, CONFIRM_MS)
   }
   // A removed node may only be cut off, so it counts as lacking the drop. Removed nodes alone keep
-  // no name from being used: the operator has given up their data.
+  // no name from being used: the operator has declared them dead.
   const lacking = new Set(seats.filter((seat) => view.memberAt(seat) !== undefined))
   const removed = seats.length - lacking.size
   return new Promise((resolve) => {

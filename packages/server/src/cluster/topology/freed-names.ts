@@ -1,13 +1,14 @@
 /**
  * The rule for reusing a keyspace's name: the replicas that may lack its drop must not be a quorum.
  * They would acknowledge writes at QUORUM that are meant for the new keyspace, and store them in
- * the dropped one. Pure.
+ * the dropped one. Its number counts as a name too, since Redis' clients select by it. Pure.
  *
  * 1. Each drop adds a `FreedName` to the map. The entry outlasts a purge, and `undrop --as`.
  * 2. The leader gives the name to another keyspace only if fewer than a quorum of the entry's seats
  *    may lack the drop (`members/name-reuse.ts`). So each former quorum has a replica that refuses
  *    the dropped keyspace.
- * 3. The entry ends when the name is in use again.
+ * 3. The entry ends once it has passed that check, or when the drop is undone. So the map has at
+ *    most one entry for each keyspace number.
  *
  * Rejected: refusing the drop or the purge. Both must work while nodes are down, and neither loses
  * a write that is meant for another keyspace.
@@ -24,8 +25,7 @@ import {
 } from '@cassiopeia/protocol'
 import { GoalRows } from './goal-rows'
 
-/** Keeps the map small. Older entries are merged into one, which applies to every name. */
-export const FREED_NAMES_MAX = 128
+/** A keyspace that was dropped under several names has one entry, which applies to all names. */
 const EVERY_NAME = ''
 
 /** Returns the entries of the map that follows `map`, and has these keyspaces. */
@@ -35,21 +35,27 @@ export function freedNamesAfter(
 ): readonly FreedName[] {
   const { freedNames = [], keyspaces = [] } = map
   if (next === undefined || featureLevelOf(map) < FeatureLevel.freedNames) return freedNames
-  const taken = servingOnlyIn(next, keyspaces).map(({ name }) => name)
-  const entries = [
-    ...freedNames.filter(({ name }) => !taken.includes(name)),
-    ...servingOnlyIn(keyspaces, next).map((keyspace) => entryOf(map, keyspace)),
-  ]
-  while (entries.length > FREED_NAMES_MAX) entries.splice(0, 2, merged(entries[0]!, entries[1]!))
-  return entries
+  const entries = new Map(freedNames.map((entry) => [entry.id, entry]))
+  for (const { id } of reusedNames(map, next)) entries.delete(id)
+  for (const { id, name } of servingOnlyIn(next, keyspaces)) {
+    if (entries.get(id)?.name === name) entries.delete(id)
+  }
+  for (const keyspace of servingOnlyIn(keyspaces, next)) {
+    const [older, entry] = [entries.get(keyspace.id), entryOf(map, keyspace)]
+    entries.set(keyspace.id, older === undefined ? entry : merged(older, entry))
+  }
+  return [...entries.values()]
 }
 
 /** Returns the entries whose names would pass to other keyspaces if `map` got the list `next`. */
 export function reusedNames(map: ClusterMap, next: readonly Keyspace[] = []): FreedName[] {
   const added = servingOnlyIn(next, map.keyspaces ?? [])
-  return (map.freedNames ?? []).filter(({ name, id }) =>
-    added.some((each) => each.id !== id && (name === each.name || name === EVERY_NAME)),
-  )
+  return (map.freedNames ?? []).filter((freed) => added.some((each) => succeeds(each, freed)))
+}
+
+function succeeds({ name, id }: Keyspace, freed: FreedName): boolean {
+  const hasName = freed.name === name || freed.name === EVERY_NAME
+  return id !== freed.id && (hasName || keyspaceNumber(id) === keyspaceNumber(freed.id))
 }
 
 function servingOnlyIn(keyspaces: readonly Keyspace[], others: readonly Keyspace[]): Keyspace[] {
@@ -81,7 +87,7 @@ function entryOf(map: ClusterMap, { name, id }: Keyspace): FreedName {
 function merged(older: FreedName, newer: FreedName): FreedName {
   return {
     name: EVERY_NAME,
-    id: 0,
+    id: newer.id,
     epoch: newer.epoch,
     seats: [...new Set([...older.seats, ...newer.seats])],
     quorum: Math.min(older.quorum, newer.quorum),

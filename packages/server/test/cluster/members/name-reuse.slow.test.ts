@@ -1,7 +1,7 @@
 import { decodeClusterMap, encodeClusterMap, type KeyspaceEdit } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
-import { FREED_NAMES_MAX, reusedNames } from '../../../src/cluster/topology/freed-names'
+import { reusedNames } from '../../../src/cluster/topology/freed-names'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { withCluster } from '../../node/support'
 import { editKeyspace } from '../../protocols/keyspace-support'
@@ -34,6 +34,7 @@ function whileCut(before: KeyspaceEdit[], body: (cluster: SimulatedCluster) => P
 test.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
   ['a drop', [DROP], CREATE],
   ['a purge', [PURGE], CREATE],
+  ['a purge, and its number is next', [PURGE], { action: 'create', name: 't' }],
   ['undrop --as', [DROP, { action: 'undrop', name: 's', as: 'old' }], CREATE],
   [
     'a drop, and another keyspace is to take the name',
@@ -65,7 +66,7 @@ test('name reuse: one of three nodes is down: allowed', () =>
     for (const edit of [PURGE, CREATE]) expect(await outcomeOf(cluster, edit)).toBe('ok')
   }))
 
-test('name reuse: more drops than the map lists: the oldest name is still checked', () =>
+test('name reuse: many drops and new names: one entry remains, and covers them all', () =>
   withCluster({ nodes: 1, node }, async (cluster) => {
     await editKeyspace(cluster, CREATE)
     // biome-ignore lint/complexity/useLiteralKeys: the field is private
@@ -73,14 +74,18 @@ test('name reuse: more drops than the map lists: the oldest name is still checke
     const apply = (edit: KeyspaceEdit) => {
       map = applyChange(map, editKeyspaces(map, edit).change!)
     }
-    apply(PURGE)
-    const { epoch } = map
-    for (let i = 0; i < FREED_NAMES_MAX; i += 1) {
-      for (const edit of [CREATE, PURGE]) apply({ ...edit, name: `other${i}` })
+    for (const name of ['a', 'b', 'c']) {
+      for (const edit of [CREATE, PURGE]) apply({ ...edit, name })
     }
+    expect(map.freedNames).toMatchObject([{ name: 'c' }])
+    apply({ ...CREATE, name: 'd' })
+    expect(map.freedNames).toBeUndefined()
+    apply(DROP)
+    apply({ action: 'undrop', name: 's', as: 't' })
+    apply({ ...DROP, name: 't' })
+    apply({ action: 'undrop', name: 't' })
     const stored = decodeClusterMap(encodeClusterMap(map))
-    expect(stored.freedNames).toHaveLength(FREED_NAMES_MAX)
-    expect(reusedNames(stored, editKeyspaces(stored, CREATE).change!.keyspaces)).toEqual([
-      { name: '', id: 0, epoch: epoch + 2, seats: [0], quorum: 1 },
+    expect(reusedNames(stored, editKeyspaces(stored, CREATE).change!.keyspaces)).toMatchObject([
+      { name: '', epoch: map.epoch - 1, seats: [0], quorum: 1 },
     ])
   }))
