@@ -31,6 +31,9 @@ export class KnownTables {
     this.schema = schema
     this.keyspaceIds = new Set(schema.tables.map(({ keyspaceId }) => keyspaceId))
     for (const old of before?.tables ?? []) {
+      // A restore can be cancelled before any pass has met the cells of its filling.
+      const { filling } = old.stored
+      if (filling !== undefined) undecided.set(filling.number, old.keyspaceId)
       const table = schema.tableByNumber(old.number)
       if (table === undefined) {
         completeMs.delete(old.number)
