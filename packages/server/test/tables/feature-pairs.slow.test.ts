@@ -17,7 +17,14 @@ import { PartitionPasses } from '../../src/services/tables/sweep/partition-passe
 import { RowSweeper } from '../../src/services/tables/sweep/row-sweeper'
 import type { TableServiceParts } from '../../src/services/tables/table-service'
 import { editKeyspace } from '../protocols/keyspace-support'
-import { codeNameOf, KEYSPACE, type TableOptions, type TableWorld, withTables } from './cluster'
+import {
+  codeNameOf,
+  followerOf,
+  KEYSPACE,
+  type TableOptions,
+  type TableWorld,
+  withTables,
+} from './cluster'
 
 const TABLE = `CREATE TABLE t (k int, c int, v int, b blob, s int static, PRIMARY KEY (k, c))
   WITH gc_grace_seconds = 0`
@@ -109,11 +116,11 @@ async function untilNoCells(cluster: SimulatedCluster, limitMs: number): Promise
 test('tables, schema: a node has missed that a table was replaced: it uses the new one', async () => {
   await withTables({ schema }, async (world, cluster) => {
     const admin = world.newSession([0])
-    const late = await world.connect(2)
+    const late = await world.connect(followerOf(cluster))
     await world.run(INSERT, [1, 1, 1], ALL)
     await world.run('UPDATE n SET x = x + 5 WHERE k = 1', [], ALL)
-    // Node 2 goes on serving, and gets no map until the statements have reached the replicas.
-    const release = holdMaps(cluster, 2)
+    // The follower goes on serving, and gets no map until the statements have reached the replicas.
+    const release = holdMaps(cluster, followerOf(cluster))
     for (const text of ['DROP TABLE t', TABLE, 'DROP TABLE n', schema[1]!]) {
       await cluster.run(admin.run(text))
     }
@@ -138,13 +145,13 @@ test('tables, schema: a node has missed that a table was replaced: it uses the n
 
 test('tables, schema: a node misses DROP and ADD of a column: no write is lost', async () => {
   await withTables({ schema }, async (world, cluster) => {
-    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
     const add = () =>
       cluster.run(admin.run('ALTER TABLE t ADD v int')).then(() => 'done', codeNameOf)
     const write = (v: number) =>
       cluster.run(late.query(`UPDATE t SET v = ${v} WHERE k = 1 AND c = 1`, [], QUORUM))
     const read = () => cluster.run(admin.run('SELECT v FROM t', [], QUORUM))
-    const release = holdMaps(cluster, 2)
+    const release = holdMaps(cluster, followerOf(cluster))
     await cluster.run(admin.run('ALTER TABLE t DROP v'))
     const outcome = await add()
     await write(1)

@@ -88,10 +88,10 @@ test.each([
   'tables, schema: a node misses %s, and a quorum is cut off: its DROP fails (%#)',
   (_, made, drop) =>
     withTables({ nodes: 5 }, async (world, cluster) => {
-      const [admin, late] = [world.newSession([0]), world.newSession([2])]
+      const [admin, late] = [world.newSession([0]), world.newSession([followerOf(cluster)])]
       await cluster.run(late.run('SELECT * FROM system.local'))
       // biome-ignore lint/complexity/useLiteralKeys: the field is private
-      const { membership } = cluster.node(2)['services'].tables.load().parts
+      const { membership } = cluster.node(followerOf(cluster))['services'].tables.load().parts
       const held = jest.spyOn(membership, 'onMap').mockReturnValue()
       for (const text of made) await cluster.run(admin.run(text))
       cluster.partition([

@@ -24,14 +24,14 @@ async function afterPause<Result>(
   return cluster.run(answers)
 }
 
-/** Keeps the maps of `change` from node 2, until the statements of `send` have reached replicas. */
+/** Keeps the maps of `change` from a follower, until the statements of `send` reach replicas. */
 async function whileBehind<Result>(
   cluster: SimulatedCluster,
   change: () => Promise<unknown>,
   send: () => Promise<Result>,
 ): Promise<Result> {
   // biome-ignore lint/complexity/useLiteralKeys: the field is private
-  const { membership } = cluster.node(2)['services'].tables.load().parts
+  const { membership } = cluster.node(followerOf(cluster))['services'].tables.load().parts
   const held = jest.spyOn(membership, 'onMap').mockReturnValue()
   await change()
   const answers = send()
@@ -73,7 +73,7 @@ test('tables, schema: a paused node misses ADD of a column: its rows still exist
 
 test('tables, keyspaces: a node misses undrop --as: it uses the new keyspace', async () => {
   await withTables({ schema }, async (world, cluster) => {
-    const [admin, late] = [world.newSession([0]), await world.connect(2)]
+    const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
     const run = (text: string) => cluster.run(admin.run(text, [], QUORUM))
     await run('INSERT INTO t (k, v) VALUES (1, 1)')
     const [read, write] = await whileBehind(
