@@ -81,6 +81,7 @@ export {
   type FilesProgress,
   type FilesSetting,
   type FilesStatus,
+  type FreedName,
   type Grant,
   type GrantKind,
   type HintStatus,
