@@ -126,10 +126,11 @@ export class TableRestorer {
 
   /** Step 3. @returns the addresses of the members that may still use the former tables. */
   async replace(): Promise<string[]> {
-    const { fillings, epoch } = this
+    // An earlier run may have replaced a table without learning that enough nodes know it.
+    const { pairs, epoch } = this
     const behind = new Set<string>()
-    for (const keyspaceId of new Set(fillings.map((pair) => pair.keyspaceId))) {
-      const own = fillings.filter((pair) => pair.keyspaceId === keyspaceId)
+    for (const keyspaceId of new Set(pairs.map((pair) => pair.keyspaceId))) {
+      const own = pairs.filter((pair) => pair.keyspaceId === keyspaceId)
       const numbers = own.map(({ table }) => table.number)
       const call = { action: 'switch', epoch, keyspaceId, numbers } as const
       for (const address of await callTables(this.parts.target, call)) behind.add(address)

@@ -1,4 +1,4 @@
-/** The call that begins the fillings of a restore, if its answer is lost or late. */
+/** The calls that begin and end the fillings of a restore, if answers are lost or late. */
 import { CqlLevel } from '@cassiopeia/cql'
 import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
 import { TableWorld } from '../../../server/test/tables/cluster'
@@ -118,3 +118,35 @@ test.each(['arrives', 'is lost'])(
       expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
     }),
 )
+
+test('restore, tables: a quorum misses the switch: the restore ends only when it is back', () =>
+  withTable(5, async (site, run) => {
+    const { cluster } = site
+    await site.backUp()
+    await run('TRUNCATE shop.t')
+    // biome-ignore lint/complexity/useLiteralKeys: the field is private
+    const services = [0, 1, 2, 3, 4].map((i) => cluster.node(i)['services'].tables.load())
+    const { changeForRestore } = SchemaService.prototype
+    let state = 'filling'
+    jest.spyOn(SchemaService.prototype, 'changeForRestore').mockImplementation(function (
+      this: SchemaService,
+      ...all
+    ) {
+      if (all[0].action === 'switch' && state === 'filling') {
+        const isNeeded = (at: number) =>
+          services[at]!.schema === this || services[at]!.parts.membership.changes.authority.isLeader
+        const far = [...services.keys()].filter((at) => !isNeeded(at)).slice(-2)
+        cluster.partition([[...services.keys()].filter((at) => !far.includes(at)), far])
+        state = 'cut'
+        cluster.clientPorts().timers.after(20_000, () => {
+          cluster.heal()
+          state = 'healed'
+        })
+      }
+      return changeForRestore.apply(this, all)
+    })
+    await site.restore(TABLE)
+    expect(state).toBe('healed')
+    await cluster.advance(15_000)
+    expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
+  }))

@@ -31,6 +31,7 @@ import { fieldsOf } from '../../../cluster/topology/peer-interface'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 import type { RowStore } from '../rows/row-store'
+import { haveQuorum, rowsOfKeyspaces } from '../schema/drop-witnesses'
 import type { SchemaService } from '../schema/schema-service'
 import { fillingsOf, numbersByKeyspace } from './fillings'
 
@@ -201,7 +202,13 @@ export class TableRestores {
     })
     const what = `restore the tables ${names.join(', ')} in ${this.nameOf(keyspaceId)}`
     const edit = this.edit({ action: 'switch', keyspaceId, numbers }, deadlineMs)
-    return (await audited(login, what, edit)).behind
+    const { behind } = await audited(login, what, edit)
+    const { view } = this.parts.node
+    if (!haveQuorum(view, behind, rowsOfKeyspaces(view, [keyspaceId]))) return behind
+    // Writes after the restore's end must not be lost, so the client has to repeat this call.
+    const message = `the tables were replaced, but ${behind.join(', ')} may still write to the former ones`
+    const advice = 'Repeat the command when these nodes are back.'
+    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', advice })
   }
 
   private async cancel(deadlineMs: number, login: Login): Promise<number> {
