@@ -32,7 +32,7 @@ const COUNTS = {
     socketWrites: 3.4,
     syncs: 1.4,
     timers: 1,
-    promises: 89,
+    promises: 85,
     heapKib: 157,
   },
 }
