@@ -94,8 +94,10 @@ export function callTablesOnce<Params extends TableRestoreParams>(
 ): Promise<TableRestoreAnswers[Params['action']]> {
   const timeoutMs = Math.max(TIMEOUT_MS, request.timeoutMs ?? 0)
   const options = { timeoutMs, signal: request.signal }
-  // A repeated 'begin' would be refused. Its caller reads the schema again first.
-  return control[params.action === 'begin' ? 'callOnce' : 'call']('restore-tables', params, options)
+  // A repeated 'begin' would be refused. Its caller reads the schema again first. A 'switch' may
+  // wait for absent nodes, and needs the caller's longer pauses.
+  const isOnce = params.action === 'begin' || params.action === 'switch'
+  return control[isOnce ? 'callOnce' : 'call']('restore-tables', params, options)
 }
 
 function noTable(point: Moment, { saved }: Route, name: string): CassioError {

@@ -147,6 +147,7 @@ test('restore, tables: a quorum misses the switch: the restore ends only when it
     })
     await site.restore(TABLE)
     expect(state).toBe('healed')
+    expect(jest.mocked(SchemaService.prototype.changeForRestore).mock.calls.length).toBeLessThan(20)
     await cluster.advance(15_000)
     expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
   }))

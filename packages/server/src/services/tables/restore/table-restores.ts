@@ -206,7 +206,9 @@ export class TableRestores {
     const { view } = this.parts.node
     if (!haveQuorum(view, behind, rowsOfKeyspaces(view, [keyspaceId]))) return behind
     // Writes after the restore's end must not be lost, so the client has to repeat this call.
-    const message = `the tables were replaced, but ${behind.join(', ')} may still write to the former ones`
+    const message =
+      `the tables of ${this.nameOf(keyspaceId)} were replaced, but ${behind.join(', ')} ` +
+      'may still write to the former ones'
     const advice = 'Repeat the command when these nodes are back.'
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', advice })
   }
