@@ -44,9 +44,13 @@ type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
  * this check, a resent purge could hit a new keyspace that has since been given the same name.
  * @throws as `editKeyspaces`.
  */
-export function editKeyspacesOnce(map: ClusterMap, call: KeyspaceEditCall): EditedKeyspaces {
+export function editKeyspacesOnce(
+  map: ClusterMap,
+  call: KeyspaceEditCall,
+  avoided: readonly number[] = [],
+): EditedKeyspaces {
   if (hasEdit(map.access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
-  const { change, id } = editKeyspaces(map, call.edit)
+  const { change, id } = editKeyspaces(map, call.edit, avoided)
   // Record an edit without effect only if it was resent, as its first attempt may still arrive.
   if (change === undefined && call.isRepeat !== true) return { change, id }
   return { change: { epoch: map.epoch, ...change, access: withEdit(map.access, call) }, id }
@@ -61,8 +65,15 @@ function editedBefore({ keyspaces = [] }: ClusterMap, edit: KeyspaceEdit): Keysp
   return latest(named.filter(({ isDropped = false }) => isDropped === isDrop)) ?? latest(named)
 }
 
-/** @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_REFUSED. */
-export function editKeyspaces(map: ClusterMap, edit: KeyspaceEdit): EditedKeyspaces {
+/**
+ * @param avoided Numbers that a new keyspace gets only if no other is free.
+ * @throws CassioError CASSIO_NO_KEYSPACE, CASSIO_REFUSED.
+ */
+export function editKeyspaces(
+  map: ClusterMap,
+  edit: KeyspaceEdit,
+  avoided: readonly number[] = [],
+): EditedKeyspaces {
   const { name } = edit
   if (name === DEFAULT_KEYSPACE) {
     const message = `the keyspace ${name} always exists, and has no settings of its own`
@@ -72,7 +83,7 @@ export function editKeyspaces(map: ClusterMap, edit: KeyspaceEdit): EditedKeyspa
   const dropped = keyspaces.filter((each) => each.name === name && each.isDropped)
   switch (edit.action) {
     case 'create':
-      return create(map, edit)
+      return create(map, edit, avoided)
     case 'change':
       return change(map, keyspaceByName(map, name)!, edit)
     case 'drop': {
@@ -94,14 +105,18 @@ export function editKeyspaces(map: ClusterMap, edit: KeyspaceEdit): EditedKeyspa
   }
 }
 
-function create(map: ClusterMap, edit: KeyspaceEdit & { action: 'create' }): EditedKeyspaces {
+function create(
+  map: ClusterMap,
+  edit: KeyspaceEdit & { action: 'create' },
+  avoided: readonly number[],
+): EditedKeyspaces {
   const { name, hashTags } = edit
   checkFree(map, name, `To change its settings, leave out --create: cassio keyspace ${name}`)
   const count = (map.keyspacesCreated ?? 0) + 1
   if (count > KEYSPACE_COUNT_MAX) {
     throw refusal(`a cluster can create ${KEYSPACE_COUNT_MAX} keyspaces in its life`)
   }
-  const id = keyspaceId({ count, number: freeNumber(map), hasHashTags: hashTags })
+  const id = keyspaceId({ count, number: freeNumber(map, avoided), hasHashTags: hashTags })
   const keyspace = withDefaults({ name, id, ...newReplicas(map, edit) }, edit)
   const keyspaces = [...(map.keyspaces ?? []), keyspace].sort(
     (a, b) => keyspaceNumber(a.id) - keyspaceNumber(b.id),
@@ -189,11 +204,12 @@ function isSame(a: Keyspace, b: Keyspace): boolean {
   )
 }
 
-function freeNumber(map: ClusterMap): number {
+function freeNumber(map: ClusterMap, avoided: readonly number[]): number {
   const max = keyspacesMaxOf(map.partitionBits)
   for (let number = 1; number < max; number += 1) {
-    if (keyspaceAt(map, number) === undefined) return number
+    if (keyspaceAt(map, number) === undefined && !avoided.includes(number)) return number
   }
+  if (avoided.length > 0) return freeNumber(map, [])
   if (max === 1)
     throw refusal(`a cluster with ${map.partitionBits} partition bits has no keyspaces`)
   const dropped = map.keyspaces!.find(({ isDropped }) => isDropped)?.name

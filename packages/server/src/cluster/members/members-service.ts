@@ -48,7 +48,7 @@ import {
   type SchemaEditCall,
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
-import { requireReusable } from './name-reuse'
+import { ReuseCheck } from './name-reuse'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
 import { DamagedReplicas } from './rebalance/damaged-replicas'
@@ -390,15 +390,14 @@ export class MembersService {
     let id: number | undefined
     let map: ClusterMap
     let unchecked: FreedName[] = []
-    const checked = new Set<number>()
+    const reuse = new ReuseCheck(edit, this.parts)
     do {
-      await requireReusable(unchecked, this.parts)
-      for (const { epoch } of unchecked) checked.add(epoch)
+      for (const freed of unchecked) await reuse.check(freed)
       map = await this.change((current) => {
-        const edited = editKeyspacesOnce(current, { ...call, edit })
+        const edited = editKeyspacesOnce(current, { ...call, edit }, reuse.avoided)
         id = edited.id
         const reused = reusedNames(current, edited.change?.keyspaces)
-        unchecked = reused.filter(({ epoch }) => !checked.has(epoch))
+        unchecked = reused.filter((freed) => !reuse.hasPassed(freed))
         if (unchecked.length === 0) return edited.change
         this.checkDeadline(deadlineMs)
         return undefined

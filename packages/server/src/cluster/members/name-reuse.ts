@@ -1,5 +1,10 @@
 /** The leader's check before a keyspace's name is used again: see `topology/freed-names.ts`. */
-import { CassioError, type FreedName } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type FreedName,
+  type KeyspaceEdit,
+  keyspaceNumber,
+} from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Membership } from '../topology/membership'
 
@@ -17,16 +22,37 @@ export async function membersServing(names: readonly FreedName[], parts: Parts):
   return [...new Set(lists.flat())]
 }
 
-/** @throws CassioError CASSIO_REFUSED if one of the names may not be used again yet. */
-export async function requireReusable(names: readonly FreedName[], parts: Parts): Promise<void> {
-  const missing = await membersServing(names, parts)
-  if (missing.length === 0) return
-  throw new CassioError(
-    'CASSIO_REFUSED',
-    `${missing.join(', ')} did not answer, and may still accept writes for a dropped ` +
-      'keyspace with this name or number',
-    { advice: 'Try again when they are back. If they are gone for good, remove them.' },
-  )
+/** The checks for one edit by an operator. */
+export class ReuseCheck {
+  /** The numbers that have failed the check. A new keyspace can take another one. */
+  readonly avoided: number[] = []
+  private readonly passedEpochs = new Set<number>()
+
+  constructor(
+    private readonly edit: KeyspaceEdit,
+    private readonly parts: Parts,
+  ) {}
+
+  hasPassed({ epoch }: FreedName): boolean {
+    return this.passedEpochs.has(epoch)
+  }
+
+  /** @throws CassioError CASSIO_REFUSED if the check fails, and another number cannot help. */
+  async check(freed: FreedName): Promise<void> {
+    const missing = await quorumWithout(freed, this.parts)
+    const number = keyspaceNumber(freed.id)
+    const hasOtherName = this.edit.action === 'create' && this.edit.name !== freed.name
+    if (missing.length === 0) this.passedEpochs.add(freed.epoch)
+    else if (hasOtherName && !this.avoided.includes(number)) this.avoided.push(number)
+    else {
+      throw new CassioError(
+        'CASSIO_REFUSED',
+        `${missing.join(', ')} did not answer, and may still accept writes for a dropped ` +
+          'keyspace with this name or number',
+        { advice: 'Try again when they are back. If they are gone for good, remove them.' },
+      )
+    }
+  }
 }
 
 function quorumWithout(

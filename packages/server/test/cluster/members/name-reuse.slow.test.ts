@@ -1,4 +1,9 @@
-import { decodeClusterMap, encodeClusterMap, type KeyspaceEdit } from '@cassiopeia/protocol'
+import {
+  decodeClusterMap,
+  encodeClusterMap,
+  type KeyspaceEdit,
+  keyspaceNumber,
+} from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '../../../src'
 import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
 import { reusedNames } from '../../../src/cluster/topology/freed-names'
@@ -34,7 +39,6 @@ function whileCut(before: KeyspaceEdit[], body: (cluster: SimulatedCluster) => P
 test.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
   ['a drop', [DROP], CREATE],
   ['a purge', [PURGE], CREATE],
-  ['a purge, and its number is next', [PURGE], { action: 'create', name: 't' }],
   ['undrop --as', [DROP, { action: 'undrop', name: 's', as: 'old' }], CREATE],
   [
     'a drop, and another keyspace is to take the name',
@@ -50,6 +54,19 @@ test.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
     expect(await outcomeOf(cluster, reuse)).toBe('ok')
   }),
 )
+
+test('name reuse: a quorum misses a purge: its number is skipped until the quorum is back', () =>
+  whileCut([], async (cluster) => {
+    for (const edit of [PURGE, { ...CREATE, name: 't' }]) await editKeyspace(cluster, edit)
+    cluster.heal()
+    await cluster.advance(15_000)
+    await editKeyspace(cluster, { ...CREATE, name: 'u' })
+    const { keyspaces } = cluster.node(3).coordinator.shared.view!.map
+    expect(keyspaces!.map(({ name, id }) => `${name} ${keyspaceNumber(id)}`)).toEqual([
+      'u 1',
+      't 2',
+    ])
+  }))
 
 test('name reuse: the absent nodes have the drop, or the same keyspace returns: allowed', () =>
   whileCut([PURGE], async (cluster) => {
