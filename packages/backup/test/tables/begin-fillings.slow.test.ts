@@ -128,10 +128,8 @@ test('restore, tables: a quorum misses the switch: the restore ends only when it
     const services = [0, 1, 2, 3, 4].map((i) => cluster.node(i)['services'].tables.load())
     const { changeForRestore } = SchemaService.prototype
     let state = 'filling'
-    jest.spyOn(SchemaService.prototype, 'changeForRestore').mockImplementation(function (
-      this: SchemaService,
-      ...all
-    ) {
+    const edits = jest.spyOn(SchemaService.prototype, 'changeForRestore')
+    edits.mockImplementation(function (this: SchemaService, ...all) {
       if (all[0].action === 'switch' && state === 'filling') {
         const isNeeded = (at: number) =>
           services[at]!.schema === this || services[at]!.parts.membership.changes.authority.isLeader
@@ -147,7 +145,7 @@ test('restore, tables: a quorum misses the switch: the restore ends only when it
     })
     await site.restore(TABLE)
     expect(state).toBe('healed')
-    expect(jest.mocked(SchemaService.prototype.changeForRestore).mock.calls.length).toBeLessThan(20)
+    expect(edits.mock.calls.length).toBeLessThan(20)
     await cluster.advance(15_000)
     expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
   }))
