@@ -112,6 +112,8 @@ test('drop witnesses: a removed node still runs: it is no witness', () =>
     await cluster.advance(20_000)
     cutAtProposal()
     await cluster.run(cluster.members.ask('change', { remove: [cluster.contactPoints[removed]!] }))
+    // A removal may change the voters, and with them the leader.
+    await cluster.advance(15_000)
     expect(await run(DROP)).toBe('unavailable')
   }))
 
