@@ -1,4 +1,5 @@
 import { Permissions } from '../../../packages/protocol/src'
+import { MembersService } from '../../../packages/server/src/cluster/members/members-service'
 import { KeyspaceRules } from '../../../packages/server/src/replication/coordinator/keyspace-rules'
 import { BlockKeeper } from '../../../packages/server/src/services/keyspaces/block-keeper'
 import { type PlantedBug, replace } from './planted-bug'
@@ -13,6 +14,22 @@ export const KEYSPACE_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: ['stray-cells'],
     plant: () => replace(BlockKeeper, 'empty', () => async () => {}),
+  },
+  {
+    // The first attempt must arrive after the resent one, and after its caller's next edit.
+    rig: 'tests',
+    name: 'the refusal of a resent edit of keyspaces is not recorded',
+    suites: ['packages/server/test/cluster/members/refused-edits'],
+    tests: 'late first attempt',
+    plant: () =>
+      replace(
+        MembersService,
+        'editKeyspaces',
+        (original) =>
+          function (this: MembersService, call: object, deadlineMs: number) {
+            return original.call(this, { ...call, isRepeat: false }, deadlineMs)
+          },
+      ),
   },
   {
     // The hint must outlast the purge and the next creation.

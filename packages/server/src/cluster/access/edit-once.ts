@@ -1,4 +1,10 @@
-import { type AccessEdit, type ClusterAccess, type EditId, NO_USERS } from '@cassiopeia/protocol'
+import {
+  type AccessEdit,
+  CassioError,
+  type ClusterAccess,
+  type EditId,
+  NO_USERS,
+} from '@cassiopeia/protocol'
 import { type EditContext, type EditResult, editAccess, type HashedPassword } from './edit-access'
 
 /**
@@ -13,8 +19,12 @@ import { type EditContext, type EditResult, editAccess, type HashedPassword } fr
  * edit once its deadline has passed. So the leader does not propose an edit after that deadline.
  *
  * An edit that changes nothing is recorded too, since another attempt of it could change something
- * later. There is one exception: if the map has no `access` field yet, such an edit does not add
- * the field, so that earlier releases can still read the map.
+ * later. So is a refusal: a purge that has found no keyspace must not hit the one that its caller
+ * creates next. A refusal is recorded as the id with all bits inverted, which a leader of an
+ * earlier release cannot mistake for a success.
+ *
+ * There is one exception: at feature level 0, an edit without effect does not add the field
+ * `access` to the map, so that earlier releases can still read the map.
  */
 
 /** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */
@@ -22,18 +32,50 @@ export const EDITS_KEPT = 256
 
 /**
  * Applies an edit unless that was done before. Pure.
- * @returns undefined if there is nothing to propose.
- * @throws as `editAccess`.
+ * @param before Undefined if only a change may add the field `access` to the map.
+ * @returns undefined if there is nothing to propose. A `refusal` is thrown after the proposal.
+ * @throws as `editAccess`, if the refusal cannot be recorded.
  */
 export function editOnce(
   before: ClusterAccess | undefined,
   edit: AccessEdit<HashedPassword> & EditId,
   context: EditContext,
-): EditResult | undefined {
+): (EditResult & { readonly refusal?: CassioError }) | undefined {
   if (hasEdit(before, edit)) return undefined
-  const { access, changed } = editAccess(before ?? NO_USERS, edit, context)
+  const edited = resultOrRefusal(before, edit, () => editAccess(before ?? NO_USERS, edit, context))
+  if (edited instanceof CassioError) {
+    if (before === undefined) throw edited
+    return { access: withRefusal(before, edit), changed: 0, refusal: edited }
+  }
+  const { access, changed } = edited
   if (before === undefined && changed === 0) return undefined
   return { access: { ...access, edits: withEdit(before, edit).edits }, changed }
+}
+
+/** Returns the result of `apply`, unless it refuses the edit or another attempt was refused. */
+export function resultOrRefusal<Result>(
+  access: ClusterAccess | undefined,
+  id: EditId,
+  apply: () => Result,
+): Result | CassioError {
+  try {
+    // The map records no reasons, but applying the edit again usually gives the same one.
+    const result = apply()
+    if (!hasEdit(access, inverted(id))) return result
+  } catch (error) {
+    if (error instanceof CassioError) return error
+    throw error
+  }
+  const message = 'the change was refused, and the answer with the reason was lost'
+  return new CassioError('CASSIO_REFUSED', message, { advice: 'Try it again.' })
+}
+
+export function withRefusal(access: ClusterAccess | undefined, id: EditId): ClusterAccess {
+  return withEdit(access, inverted(id))
+}
+
+function inverted({ editId }: EditId): EditId {
+  return { editId: Buffer.from(editId.map((byte) => ~byte)) }
 }
 
 export function hasEdit(access: ClusterAccess | undefined, { editId }: EditId): boolean {

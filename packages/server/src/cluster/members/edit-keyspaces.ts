@@ -14,10 +14,11 @@ import {
   keyspaceNumber,
   type MapChange,
 } from '@cassiopeia/protocol'
-import { hasEdit, withEdit } from '../access/edit-once'
+import { hasEdit, resultOrRefusal, withEdit, withRefusal } from '../access/edit-once'
 import { isSameBlockGoal } from '../topology/goal-rows'
 import { keyspacesMaxOf } from '../topology/keyspace-blocks'
 import type { KeyspaceEditCall } from './leader-calls'
+import type { ReuseCheck } from './name-reuse'
 import { withoutRecordsOf } from './plan/lost-replicas'
 import { changedScheme } from './plan/plan-schemes'
 import { targetChange, targetOf } from './plan/plan-target'
@@ -35,6 +36,8 @@ export interface EditedKeyspaces {
   readonly change: MapChange | undefined
   /** The id of the keyspace; undefined after a purge. */
   readonly id: number | undefined
+  /** The error to answer with, once `change` has recorded it. */
+  readonly refusal?: CassioError
 }
 
 type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
@@ -42,18 +45,25 @@ type Replicas = Pick<Keyspace, 'replicationFactor' | 'scheme' | 'lostReplicas'>
 /**
  * Applies an edit unless the map has recorded the edit's id (see `access/edit-once.ts`). Without
  * this check, a resent purge could hit a new keyspace that has since been given the same name.
- * @throws as `editKeyspaces`.
+ * An outcome without effect is recorded only if the edit was resent, as its first attempt may still
+ * arrive.
  */
 export function editKeyspacesOnce(
   map: ClusterMap,
   call: KeyspaceEditCall,
-  avoided: readonly number[] = [],
+  reuse?: Pick<ReuseCheck, 'avoided' | 'refusal'>,
 ): EditedKeyspaces {
-  if (hasEdit(map.access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
-  const { change, id } = editKeyspaces(map, call.edit, avoided)
-  // Record an edit without effect only if it was resent, as its first attempt may still arrive.
-  if (change === undefined && call.isRepeat !== true) return { change, id }
-  return { change: { epoch: map.epoch, ...change, access: withEdit(map.access, call) }, id }
+  const { epoch, access } = map
+  if (hasEdit(access, call)) return { change: undefined, id: editedBefore(map, call.edit)?.id }
+  const edited =
+    reuse?.refusal ??
+    resultOrRefusal(access, call, () => editKeyspaces(map, call.edit, reuse?.avoided))
+  if (edited instanceof CassioError) {
+    const change = call.isRepeat === true ? { epoch, access: withRefusal(access, call) } : undefined
+    return { change, id: undefined, refusal: edited }
+  }
+  if (edited.change === undefined && call.isRepeat !== true) return edited
+  return { change: { epoch, ...edited.change, access: withEdit(access, call) }, id: edited.id }
 }
 
 /** Guesses which keyspace an already applied edit was about, for the answer. */

@@ -1,15 +1,18 @@
-import type {
-  AccessEdit,
-  BackupReport,
-  EditId,
-  JoinParams,
-  KeyspaceAnswer,
-  KeyspaceEdit,
-  MembersAnswer,
-  MembersParams,
-  MoveReport,
-  RestoreAnswer,
-  RestoreReport,
+import {
+  type AccessEdit,
+  type BackupReport,
+  CassioError,
+  type ClusterMap,
+  type EditId,
+  type JoinParams,
+  type KeyspaceAnswer,
+  type KeyspaceEdit,
+  type MapChange,
+  type MembersAnswer,
+  type MembersParams,
+  type MoveReport,
+  type RestoreAnswer,
+  type RestoreReport,
 } from '@cassiopeia/protocol'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
@@ -51,9 +54,18 @@ export interface SchemaEditCall extends EditId {
   readonly isRepeat?: boolean
 }
 
+/** Proposes the result of `make`, which it calls again after a conflict. */
+export type Propose = (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>
+
 export type LeaderMethod = keyof Leader
 
 export const BAD_REPORT = 'the report is malformed, or its sender is not a member'
+
+/** The leader's error when it cannot decide on an edit now. The sender tries again. */
+export function tooFewVoters(isRepeat = false): CassioError {
+  const applied = isRepeat ? 'unknown' : 'none'
+  return new CassioError('CASSIO_UNAVAILABLE', 'too few voters answer their leader', { applied })
+}
 
 const TIMEOUT_MS = 10_000
 

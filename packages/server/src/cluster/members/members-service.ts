@@ -8,7 +8,7 @@ import {
   type EditId,
   encodeClusterMap,
   FeatureLevel,
-  type FreedName,
+  featureLevelOf,
   type JoinParams,
   type MapChange,
   type MembersAnswer,
@@ -16,6 +16,7 @@ import {
   type MoveReport,
   mayHaveApplied,
   mayPass,
+  NO_USERS,
   type RestoreAnswer,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -28,7 +29,6 @@ import type { HashedPassword } from '../access/edit-access'
 import { editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
-import { reusedNames } from '../topology/freed-names'
 import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
@@ -36,6 +36,7 @@ import { chooseVoters, votersOf } from '../topology/voters'
 import { NO_BACKUPS, withBackupReport, withRestoreReport } from './backups/edit-backups'
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
+import { EditQueue } from './edit-queue'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
 import { type FactSources, gatherFacts } from './gather-facts'
 import { joinedMap } from './join'
@@ -45,10 +46,10 @@ import {
   LEADER,
   type Leader,
   type LeaderMethod,
+  type Propose,
   type SchemaEditCall,
 } from './leader-calls'
 import { isMoving, MoveWatch } from './move-watch'
-import { ReuseCheck } from './name-reuse'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
 import { DamagedReplicas } from './rebalance/damaged-replicas'
@@ -106,6 +107,8 @@ export interface MembersServiceParts {
   readonly tuning?: Tuning | undefined
 }
 
+type MakeChange = (map: ClusterMap, view: ClusterView) => MapChange | undefined
+
 /** How a call reached this node: the id of the node that asked, and how often it was forwarded. */
 interface Passed {
   readonly from: string
@@ -129,6 +132,7 @@ interface Passed {
 export class MembersService {
   private readonly rebalancer: Rebalancer
   private readonly damaged: DamagedReplicas
+  private readonly queue = new EditQueue()
   private isRebalancing = false
   private term = 0
   /** By seat: when the node last answered. */
@@ -144,10 +148,7 @@ export class MembersService {
   private readonly takeover: Takeover
 
   /** Decides on a change of the CQL schema. The node sets it, since tables lie above this layer. */
-  decideSchema!: (
-    call: SchemaEditCall,
-    propose: (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>,
-  ) => ReturnType<Leader['schema-edit']>
+  decideSchema!: (call: SchemaEditCall, propose: Propose) => ReturnType<Leader['schema-edit']>
 
   readonly watch: MoveWatch
   readonly level: LevelRaiser
@@ -202,7 +203,9 @@ export class MembersService {
           throw unknownOutcome(message)
         passed.isUnclear ||= applied === 'unknown'
         const isTimeUp = this.parts.time.refresh() + RETRY_MS >= deadlineMs
-        if (code !== 'CASSIO_UNAVAILABLE' || hops > 0 || isTimeUp) throw error
+        if (code !== 'CASSIO_UNAVAILABLE' || hops > 0 || isTimeUp) {
+          throw passed.isUnclear && mayPass(code) ? asUnknown(error) : error
+        }
       }
       // The voters elect a new leader within seconds.
       await sleep(this.parts.timers, RETRY_MS)
@@ -366,16 +369,18 @@ export class MembersService {
     edit: AccessEdit<HashedPassword> & EditId,
     deadlineMs?: number,
   ): Promise<EditDecision> {
-    let changed = 0
+    let edited: ReturnType<typeof editOnce>
     const { epoch } = await this.change((map, view) => {
       const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
-      const edited = editOnce(map.access, edit, { ...context, keyspaces: map.keyspaces })
-      changed = edited?.changed ?? 0
+      const mayRecord = featureLevelOf(map) >= FeatureLevel.baseline
+      const before = map.access ?? (mayRecord ? NO_USERS : undefined)
+      edited = editOnce(before, edit, { ...context, keyspaces: map.keyspaces })
       if (edited === undefined) return undefined
       if (map.access === undefined) checkAllReadAccess(map, view)
       return { epoch: map.epoch, access: edited.access }
     }, deadlineMs)
-    return { epoch, changed }
+    if (edited?.refusal !== undefined) throw edited.refusal
+    return { epoch, changed: edited?.changed ?? 0 }
   }
 
   private async editKeyspaces(
@@ -384,29 +389,16 @@ export class MembersService {
   ): ReturnType<Leader['keyspace-edit']> {
     const { membership, logger } = this.parts
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
-    const forms = require('./keyspace-forms') as typeof import('./keyspace-forms')
-    const { editKeyspacesOnce } = require('./edit-keyspaces') as typeof import('./edit-keyspaces')
-    const edit = forms.parseKeyspaceEdit(call?.edit)
-    let id: number | undefined
-    let map: ClusterMap
-    let unchecked: FreedName[] = []
-    const reuse = new ReuseCheck(edit, this.parts)
-    do {
-      for (const freed of unchecked) await reuse.check(freed)
-      map = await this.change((current) => {
-        const edited = editKeyspacesOnce(current, { ...call, edit }, reuse.avoided)
-        id = edited.id
-        const reused = reusedNames(current, edited.change?.keyspaces)
-        unchecked = reused.filter((freed) => !reuse.hasPassed(freed))
-        if (unchecked.length === 0) return edited.change
-        this.checkDeadline(deadlineMs)
-        return undefined
-      }, deadlineMs)
-    } while (unchecked.length > 0)
-    logger.info('keyspace change', { epoch: map.epoch, action: edit.action, name: edit.name })
+    const leader = require('./keyspace-leader') as typeof import('./keyspace-leader')
+    const answer = await leader.decideKeyspaceEdit(call, {
+      ...this.parts,
+      propose: (make) => this.change(make, deadlineMs),
+      checkDeadline: () => this.checkDeadline(deadlineMs),
+    })
+    const { action, name } = call.edit
+    logger.info('keyspace change', { epoch: answer.epoch, action, name })
     void this.rebalance()
-    const keyspace = forms.describeKeyspaces(map).find((each) => each.id === id) ?? null
-    return { epoch: map.epoch, keyspace }
+    return answer
   }
 
   private async editSchema(
@@ -484,13 +476,13 @@ export class MembersService {
     }
     const isDone = (current: ClusterMap) =>
       isRepeat && action === 'change' && isFulfilled(current, parseRequest(requested), epoch ?? 0)
-    if (epoch !== undefined && epoch < this.goalEpoch && !isDone(map)) {
-      const message = `the plan was made at epoch ${epoch}, and members have changed at ${this.goalEpoch}: check the plan again`
-      throw new CassioError('CASSIO_STALE_MAP', message)
-    }
     let plan: MembersAnswer['plan']
     const changed = await this.change((current) => {
       if (isDone(current)) return undefined
+      if (epoch !== undefined && epoch < this.goalEpoch) {
+        const message = `the plan was made at epoch ${epoch}, and members have changed at ${this.goalEpoch}: check the plan again`
+        throw new CassioError('CASSIO_STALE_MAP', message)
+      }
       if (action === 'cancel') return cancelChange(current, isRepeat)
       const planned = planChange(current, requested, gathered!.facts)
       plan = planned.plan
@@ -530,14 +522,19 @@ export class MembersService {
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
   }
 
-  /** Proposes a change to the voters. Calls `make` again if another change is committed first. */
-  private async change(
-    make: (map: ClusterMap, view: ClusterView) => MapChange | undefined,
-    deadlineMs?: number,
-  ): Promise<ClusterMap> {
+  /** Proposes a change to the voters, after those that are waiting. */
+  private change(make: MakeChange, deadlineMs?: number): Promise<ClusterMap> {
+    return this.queue.run(() => this.changeNow(make, deadlineMs))
+  }
+
+  /** Calls `make` again if another change, such as the step of a move, is committed first. */
+  private async changeNow(make: MakeChange, deadlineMs?: number): Promise<ClusterMap> {
     const { membership } = this.parts
     const { authority } = membership.changes
     for (let attempt = 1; ; attempt += 1) {
+      if (!authority.isLeader) {
+        throw new CassioError('CASSIO_UNAVAILABLE', 'this node no longer leads the voters')
+      }
       const map = authority.map!
       const change = make(map, membership.view!)
       if (change === undefined) return map

@@ -115,7 +115,7 @@ export class KeyspaceService {
   }
 
   /** Waits for live members to apply the map. Returns the addresses of all that have not. */
-  private async membersWithout(epoch: number): Promise<string[]> {
+  async membersWithout(epoch: number): Promise<string[]> {
     const { membership, calls } = this.parts
     const view = membership.view!
     const confirms = async (seat: number) => {

@@ -10,6 +10,7 @@ import { reusedNames } from '../../../src/cluster/topology/freed-names'
 import { applyChange } from '../../../src/cluster/topology/map-change'
 import { withCluster } from '../../node/support'
 import { editKeyspace } from '../../protocols/keyspace-support'
+import type { Internal } from '../../replication/transactions/internals'
 
 const node = { partitionBits: 10 }
 const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
@@ -81,6 +82,21 @@ test('name reuse: one of three nodes is down: allowed', () =>
     cluster.kill(2)
     await cluster.advance(15_000)
     for (const edit of [PURGE, CREATE]) expect(await outcomeOf(cluster, edit)).toBe('ok')
+  }))
+
+test('name reuse: the leader gets no answers for a moment: it asks again', () =>
+  withCluster({ nodes: 3, node }, async (cluster) => {
+    for (const edit of [CREATE, PURGE]) await editKeyspace(cluster, edit)
+    let lost = 0
+    for (const index of [0, 1, 2]) {
+      const { membership, calls } = (cluster.node(index) as Internal).services.members.parts
+      const call = calls.call.bind(calls)
+      membership.changes.reportedEpochOf = () => 0
+      calls.call = (peer, method, ...rest) =>
+        method === 'has-map' && lost++ < 2 ? Promise.resolve(false) : call(peer, method, ...rest)
+    }
+    expect(await outcomeOf(cluster, CREATE)).toBe('ok')
+    expect(lost).toBe(4)
   }))
 
 test('name reuse: many drops and new names: one entry remains, and covers them all', () =>

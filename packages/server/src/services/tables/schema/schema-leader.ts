@@ -6,11 +6,17 @@
  * 3. A change is proposed through Raft. Any other answer needs a map that the voters confirm.
  *    Otherwise a deposed leader could answer that a dropped table exists.
  */
-import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
+import { EditQueue } from '../../../cluster/members/edit-queue'
+import { type Propose, tooFewVoters } from '../../../cluster/members/leader-calls'
 import { membersServing } from '../../../cluster/members/name-reuse'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
-import { confirmMap } from '../../../cluster/topology/confirm-map'
-import { votersOf } from '../../../cluster/topology/voters'
+import {
+  areVotersSilent,
+  CONFIRM_MS,
+  hasMap,
+  isNewestMap,
+  type MapParts,
+} from '../../../cluster/topology/has-map'
 import {
   decideEdit,
   type EditAnswer,
@@ -24,15 +30,11 @@ import {
   type WitnessReport,
   type WitnessRequest,
 } from './drop-witnesses'
-import { EditQueue } from './edit-queue'
-import { CONFIRM_MS, hasMap, type MapParts } from './has-map'
 
 /** Limits the decisions on one edit. Two suffice unless the leader or a keyspace changes. */
 const DECISIONS_MAX = 4
 
 export type Decided = EditAnswer & { readonly epoch: number }
-/** Proposes the result of `make`, which it calls again after a conflict. */
-export type Propose = (make: (map: ClusterMap) => MapChange | undefined) => Promise<ClusterMap>
 
 export class SchemaLeader {
   private readonly queue = new EditQueue()
@@ -45,7 +47,7 @@ export class SchemaLeader {
       this.queue.run(() => this.decideNow(edit, attempt, propose, isRecorded))
     const { decided, isCommitted } = await inTurn(attempt.isRepeat === true)
     // The confirmation runs outside the queue, since many clients may be waiting for one.
-    if (isCommitted || (await this.isNewest(decided.epoch))) return decided
+    if (isCommitted || (await isNewestMap(this.parts, decided.epoch))) return decided
     return (await inTurn(true)).decided
   }
 
@@ -70,15 +72,7 @@ export class SchemaLeader {
       witnesses = await this.askMembers(epoch, request)
       if (witnesses === undefined) break
     }
-    const applied = attempt.isRepeat ? 'unknown' : 'none'
-    throw new CassioError('CASSIO_UNAVAILABLE', 'too few voters answer their leader', { applied })
-  }
-
-  private async isNewest(epoch: number): Promise<boolean> {
-    const { membership, calls } = this.parts
-    await membership.reach(epoch, CONFIRM_MS)
-    const { view, changes } = membership
-    return view!.map.epoch === epoch && confirmMap(view!, { authority: changes.authority, calls })
+    throw tooFewVoters(attempt.isRepeat)
   }
 
   /** @returns undefined if this node itself seems to be stalled or cut off. */
@@ -94,9 +88,7 @@ export class SchemaLeader {
       ...(await this.missingWitnesses(view, epoch, request.keyspaceIds)),
       ...(await membersServing(request.reused, this.parts)),
     ]
-    const voters = votersOf(view.map).map((id) => view.seatOf(id))
-    const silent = voters.filter((seat) => seat >= 0 && missing.includes(view.addressOf(seat)))
-    return 2 * silent.length < voters.length ? { ...request, missing } : undefined
+    return areVotersSilent(view, missing) ? undefined : { ...request, missing }
   }
 
   /** Does not wait for a hung member if the others suffice, since all other edits wait too. */
@@ -110,7 +102,7 @@ export class SchemaLeader {
     const missing = new Set(view.everyone.map((seat) => view.addressOf(seat)))
     return new Promise((resolve, reject) => {
       const asking = view.everyone.map(async (seat) => {
-        if (!(await hasMap(this.parts, view, seat, epoch, false))) return
+        if (!(await hasMap(this.parts, view, seat, epoch))) return
         missing.delete(view.addressOf(seat))
         if (!haveQuorum(view, [...missing], rows)) resolve([])
       })

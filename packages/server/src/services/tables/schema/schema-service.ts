@@ -35,16 +35,17 @@ import {
   mayHaveApplied,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
-import type { SchemaEditCall } from '../../../cluster/members/leader-calls'
+import { EditQueue } from '../../../cluster/members/edit-queue'
+import type { Propose, SchemaEditCall } from '../../../cluster/members/leader-calls'
 import type { MembersService } from '../../../cluster/members/members-service'
 import type { Row } from '../../../cluster/topology/cluster-view'
+import { hasMap, type MapParts } from '../../../cluster/topology/has-map'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
+import type { KeyspaceLoader } from '../../keyspaces/keyspace-loader'
 import type { SchemaEdit, StatementEdit } from './decide-edit'
 import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
-import { EditQueue } from './edit-queue'
-import { hasMap, type MapParts } from './has-map'
-import { type Decided, type Propose, SchemaLeader } from './schema-leader'
+import { type Decided, SchemaLeader } from './schema-leader'
 import { describeStatement } from './statement-grants'
 
 /**
@@ -56,6 +57,7 @@ const LEADER_WAIT_MS = 8_000
 
 export interface SchemaServiceParts extends MapParts {
   readonly node: NodeContext
+  readonly keyspaces: KeyspaceLoader
   readonly ports: Pick<Ports, 'random'>
   readonly members: Pick<MembersService, 'answer'>
 }
@@ -120,7 +122,7 @@ export class SchemaService {
 
   /**
    * Makes an edit of a restore. Unlike `TRUNCATE` it does not need all members: a restore must work
-   * while a node is down, and it discards the writes to the former table anyway.
+   * while a node is down, so its caller checks only that the members behind are no quorum.
    * @returns the map's epoch, and the addresses of the members that lack it. @throws as `change`.
    */
   async changeForRestore(
@@ -133,7 +135,7 @@ export class SchemaService {
     const decided = await this.sending.run(() => this.send({ restore }, deadlineMs))
     const { epoch, refusal } = decided
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
-    return { ...decided, behind: await this.membersWithout(epoch, false) }
+    return { ...decided, behind: await this.membersWithout(epoch) }
   }
 
   /** Decides on a change as the leader. */
@@ -163,7 +165,10 @@ export class SchemaService {
       decided = await send({ ...edit, confirmedDrops: decided.unconfirmedDrops })
     }
     const { epoch, event, refusal, warnings = [] } = decided
-    const behind = await this.membersWithout(epoch, 'keyspace' in edit.statement)
+    const behind =
+      'keyspace' in edit.statement
+        ? await this.parts.keyspaces.load().membersWithout(epoch)
+        : await this.membersWithout(epoch)
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
     if (needsAll && behind.length > 0) {
       const message = `The table was replaced, but ${behind.join(', ')} may still use its former rows.`
@@ -209,7 +214,7 @@ export class SchemaService {
   /** Asks the members, since one that was just cut off still counts as live. */
   private async requireAllMembers(epoch: number, what: string): Promise<void> {
     const { map } = this.parts.node.view
-    const missing = await this.membersWithout(epoch, false)
+    const missing = await this.membersWithout(epoch)
     if (missing.length === 0) return
     const required = map.members.length
     throw new CqlError(
@@ -234,10 +239,10 @@ export class SchemaService {
   }
 
   /** Waits for the live members to have the map. Returns the addresses of all that lack it. */
-  private async membersWithout(epoch: number, withKeyspaces: boolean): Promise<string[]> {
+  private async membersWithout(epoch: number): Promise<string[]> {
     const { view } = this.parts.node
     const answers = await Promise.all(
-      view.everyone.map((seat) => hasMap(this.parts, view, seat, epoch, withKeyspaces)),
+      view.everyone.map((seat) => hasMap(this.parts, view, seat, epoch)),
     )
     return view.everyone.filter((_, at) => !answers[at]).map((seat) => view.addressOf(seat))
   }

@@ -11,7 +11,10 @@ export class EditQueue {
   /** @throws CassioError CASSIO_OVERLOADED if the queue is full. */
   run<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.waiting >= WAITING_MAX) {
-      throw new CassioError('CASSIO_OVERLOADED', `${WAITING_MAX} changes of the schema are waiting`)
+      throw new CassioError(
+        'CASSIO_OVERLOADED',
+        `${WAITING_MAX} changes of the cluster are waiting`,
+      )
     }
     this.waiting += 1
     const result = this.last.then(work).finally(() => {

@@ -1,0 +1,89 @@
+import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
+import type { SimulatedCluster } from '../../../src'
+import { failure } from '../../node/support'
+import type { Internal } from '../../replication/transactions/internals'
+import { grant, withAccess } from '../access/support'
+
+const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
+const DROP: KeyspaceEdit = { action: 'drop', name: 's' }
+const PURGE: KeyspaceEdit = { ...DROP, purge: true }
+const editId = Buffer.alloc(8, 7)
+
+const leaderOf = (cluster: SimulatedCluster) =>
+  [0, 1, 2].findIndex((i) => (cluster.node(i) as Internal).membership.changes.authority.isLeader)
+
+/** Sends one attempt of an edit, as a node that forwards it does. */
+function attempt(cluster: SimulatedCluster, edit: KeyspaceEdit, isRepeat: boolean) {
+  const node = cluster.node(0) as Internal
+  const call = { edit, editId, isRepeat }
+  return cluster.run(node.services.members.answer('keyspace-edit', call, '', node.nowMs() + 8_000))
+}
+
+test.each<[string, KeyspaceEdit[], KeyspaceEdit, KeyspaceEdit]>([
+  ['drop of a missing keyspace', [], PURGE, CREATE],
+  ['purge of a serving keyspace', [CREATE], { action: 'purge', name: 's' }, DROP],
+  ['creation of a present keyspace', [CREATE], CREATE, PURGE],
+])('keyspaces: the resent %s is refused: so is its late first attempt', (_, before, edit, next) =>
+  withAccess(async (world, cluster) => {
+    const list = async () =>
+      (await world.call<KeyspaceList>('keyspaces', { action: 'list' })).keyspaces
+    for (const each of [{ ...CREATE, name: 'other' }, ...before])
+      await world.call('keyspaces', each)
+    const { code, message } = await failure(attempt(cluster, edit, true))
+    expect(await failure(attempt(cluster, edit, true))).toMatchObject({ code, message })
+    await world.call('keyspaces', next)
+    const expected = await list()
+    expect(await failure(attempt(cluster, edit, false))).toMatchObject({ code: 'CASSIO_REFUSED' })
+    await cluster.advance(1_000)
+    expect(await list()).toEqual(expected)
+  }),
+)
+
+test.each([
+  ['a grant', { do: 'change-user', name: 'ann', rules: [grant('write')], editId }],
+  ['a removal', { do: 'remove-users', names: ['ann'], editId }],
+])('access: %s finds no user: its late copy spares the user that is added next', (_, edit) =>
+  withAccess(async (world, cluster) => {
+    await cluster.advance(5_000)
+    await world.call('access', edit).catch(() => {})
+    await world.add('ann')
+    await world.call('access', edit).catch(() => {})
+    const { users } = await world.call<UsersAnswer>('users', null)
+    expect(users).toMatchObject([{ name: 'ann', grants: [] }])
+  }),
+)
+
+test.each<[string, KeyspaceEdit]>([
+  ['that the keyspace exists', CREATE],
+  ['that it has the setting', { action: 'change', name: 's', ttlMs: 5_000 }],
+])('keyspaces: a deposed leader has missed a purge: it does not answer %s', (_, edit) =>
+  withAccess(async (world, cluster) => {
+    await world.call('keyspaces', { ...CREATE, ttlMs: 5_000 })
+    const leader = leaderOf(cluster)
+    const others = [0, 1, 2].filter((index) => index !== leader)
+    cluster.pause(leader)
+    cluster.partition([[leader], others])
+    await cluster.advance(15_000)
+    await world.call('keyspaces', PURGE, undefined, others[0])
+    cluster.resume(leader)
+    const error = await failure(world.call('keyspaces', edit, undefined, leader))
+    expect(error).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
+  }),
+)
+
+test.each([
+  ['keyspaces', () => CREATE],
+  ['access', (i: number) => ({ do: 'add-user', name: 'ann', rules: [grant('read', `${i}`)] })],
+])('%s: sixty programs create the same thing: one succeeds, the rest are refused', (method, edit) =>
+  withAccess(async (world, cluster) => {
+    await cluster.advance(5_000)
+    const calls = Array.from({ length: 60 }, (_, i) =>
+      world.start(method, edit(i), undefined, i % 3).then(
+        () => 'ok',
+        ({ code }) => code,
+      ),
+    )
+    const outcomes = await cluster.run(Promise.all(calls))
+    expect(outcomes.filter((each) => each !== 'CASSIO_REFUSED')).toEqual(['ok'])
+  }),
+)
