@@ -89,7 +89,7 @@ describe('session: a script', () => {
     expect(out).toBe('')
     expect(err).toBe(
       'line 1: error CASSIO_UNAVAILABLE: 1 of 2 replicas is live\n' +
-        '  what to do: Too few replicas are live; start the nodes named, or use a lower level.\n' +
+        '  what to do: Start the nodes named. A read or write can also use a lower level.\n' +
         '  127.0.0.1:9001: CASSIO_CONNECTION: refused\n',
     )
   })

@@ -5,7 +5,7 @@ import { recognizeCopies } from './recognize-copies'
  * test checks that `docs/reference/errors.md` describes the same codes.
  */
 export const ERROR_CODES = Object.freeze({
-  CASSIO_UNAVAILABLE: 'Too few replicas are live; start the nodes named, or use a lower level.',
+  CASSIO_UNAVAILABLE: 'Start the nodes named. A read or write can also use a lower level.',
   CASSIO_TIMEOUT: 'Too few replicas answered in time; see which are down or busy, or wait longer.',
   CASSIO_FAILED: 'Replicas refused the request; the causes say why.',
   CASSIO_OVERLOADED: 'The node had too much work and did nothing; try again after a pause.',
