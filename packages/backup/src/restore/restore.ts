@@ -153,10 +153,14 @@ export async function restore(
 /** Forgets all unfinished restores, and leaves the data as it is. @returns how many there were. */
 export async function cancelRestores(client: CassioClient, ports: RestorePorts): Promise<number> {
   const target = new Target(client, ports)
-  const { fullRestore, partialRestore } = await sendReport(target, { action: 'read' })
-  await sendReport(target, { action: 'cancel' })
+  const unfinishedIn = ({ fullRestore, partialRestore }: RestoreAnswer): string[] =>
+    [fullRestore, partialRestore].flatMap((each) => (each?.isEnded === false ? [each.run] : []))
+  let runs = unfinishedIn(await sendReport(target, { action: 'read' }))
+  const { length } = runs
+  // The runs are named, so that a late copy of the report spares the next restore. The report is
+  // repeated if another run has taken over meanwhile.
+  while (runs.length > 0) runs = unfinishedIn(await sendReport(target, { action: 'cancel', runs }))
   const fillings = await cancelFillings(target)
-  const { length } = [fullRestore, partialRestore].filter((record) => record?.isEnded === false)
   return length || Math.sign(fillings)
 }
 
@@ -430,13 +434,14 @@ class RestoreRun {
     write: () => Promise<void>,
   ): Promise<void> {
     const { target, id: run, isFull, request } = this
-    const previousRun = (isFull ? known.fullRestore : known.partialRestore)?.run ?? ''
+    const previous = isFull ? known.fullRestore : known.partialRestore
     const position = formatPosition(pass.progress.position)
     const names = { run, request, from: this.source.address, point: point.name }
     await sendReport(target, {
       action: 'begin',
       isFull,
-      after: previousRun,
+      after: previous?.run ?? '',
+      wasUnfinished: previous?.isEnded === false,
       ...names,
       done: doneBefore,
       position,

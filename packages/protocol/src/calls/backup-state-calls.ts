@@ -36,12 +36,17 @@ export type RestoreReport =
       readonly isFull: boolean
       /** The `run` that the caller last read, or ''. The call fails if it has changed since. */
       readonly after: string
+      /** That run was unfinished. The call fails if it has ended since. */
+      readonly wasUnfinished?: boolean
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
   /** Ends the restore. Nodes up to 0.4.0 ignore `position`. */
   | { readonly action: 'end'; readonly run: string; readonly position?: string }
-  /** Forgets all unfinished restores. A process that is still at work fails at its next report. */
-  | { readonly action: 'cancel' }
+  /**
+   * Forgets the unfinished restores with these `runs`, or all. Nodes up to 0.4.0 always forget all.
+   * A process that is still at work fails at its next report.
+   */
+  | { readonly action: 'cancel'; readonly runs?: readonly string[] }
 
 /** The cluster's restore records after the call. */
 export interface RestoreAnswer {

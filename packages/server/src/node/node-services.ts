@@ -250,6 +250,7 @@ function connectCluster(
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
     disk,
     timers,
+    random,
     time,
     logger,
     stamper,

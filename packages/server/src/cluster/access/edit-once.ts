@@ -2,13 +2,17 @@ import {
   type AccessEdit,
   CassioError,
   type ClusterAccess,
+  type ClusterMap,
   type EditId,
+  FeatureLevel,
+  featureLevelOf,
+  type MapChange,
   NO_USERS,
 } from '@cassiopeia/protocol'
 import { type EditContext, type EditResult, editAccess, type HashedPassword } from './edit-access'
 
 /**
- * Makes each edit of users or keyspaces take effect at most once.
+ * Makes each edit of users, keyspaces or members take effect at most once.
  *
  * Clients and nodes resend an edit when its answer is late, while the first attempt may still be on
  * its way. That attempt can reach the Raft leader after the caller's next edit: a grant would come
@@ -52,6 +56,22 @@ export function editOnce(
   return { access: { ...access, edits: withEdit(before, edit).edits }, changed }
 }
 
+/**
+ * Returns the change of members that `make` computes, unless a resent attempt has succeeded. Pure.
+ * Its refusal is not recorded, because the caller is told that the outcome is unknown.
+ * Nodes of earlier releases send no `editId`.
+ */
+export function changeOnce(
+  map: ClusterMap,
+  { editId, isRepeat }: Partial<EditId> & { readonly isRepeat?: boolean },
+  make: (map: ClusterMap) => MapChange | undefined,
+): MapChange | undefined {
+  if (editId === undefined || featureLevelOf(map) < FeatureLevel.baseline) return make(map)
+  if (hasEdit(map.access, { editId })) return undefined
+  if (isRepeat !== true) return make(map)
+  return { epoch: map.epoch, ...make(map), access: withEdit(map.access, { editId }) }
+}
+
 /** Returns the result of `apply`, unless it refuses the edit or another attempt was refused. */
 export function resultOrRefusal<Result>(
   access: ClusterAccess | undefined,
@@ -82,7 +102,7 @@ export function hasEdit(access: ClusterAccess | undefined, { editId }: EditId): 
   return access?.edits?.some((id) => id.equals(editId)) === true
 }
 
-/** Records an edit's id. Edits of keyspaces and edits of users share one list. */
+/** Records an edit's id. All kinds of edits share one list. */
 export function withEdit(
   access: ClusterAccess | undefined,
   { editId }: EditId,

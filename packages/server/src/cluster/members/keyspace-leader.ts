@@ -5,12 +5,10 @@
  * 2. If it uses a freed name or number (`name-reuse.ts`), the members are asked, and step 1 repeats.
  * 3. A change is proposed through Raft. So is any other outcome of a resent edit, because its first
  *    attempt may still arrive (`access/edit-once.ts`).
- * 4. An answer without a proposal needs a map that the voters confirm. Otherwise a deposed leader
- *    could answer that a dropped keyspace exists. If they do not, the outcome goes through Raft.
  */
 import type { ClusterMap, FreedName } from '@cassiopeia/protocol'
 import { reusedNames } from '../topology/freed-names'
-import { isNewestMap, type MapParts } from '../topology/has-map'
+import type { MapParts } from '../topology/has-map'
 import { type EditedKeyspaces, editKeyspacesOnce } from './edit-keyspaces'
 import { describeKeyspaces, parseKeyspaceEdit } from './keyspace-forms'
 import type { KeyspaceEditCall, Leader, Propose } from './leader-calls'
@@ -29,12 +27,7 @@ export async function decideKeyspaceEdit(
 ): ReturnType<Leader['keyspace-edit']> {
   const call = { ...given, edit: parseKeyspaceEdit(given?.edit) }
   const reuse = new ReuseCheck(call, parts)
-  let decided = await decide(call, reuse, parts)
-  const isCommitted = call.isRepeat === true || decided.change !== undefined
-  if (!isCommitted && !(await isNewestMap(parts, decided.map.epoch))) {
-    decided = await decide({ ...call, isRepeat: true }, reuse, parts)
-  }
-  const { map, id, refusal } = decided
+  const { map, id, refusal } = await decide(call, reuse, parts)
   if (refusal !== undefined) throw refusal
   const keyspace = describeKeyspaces(map).find((each) => each.id === id) ?? null
   return { epoch: map.epoch, keyspace }

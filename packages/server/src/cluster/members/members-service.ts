@@ -1,10 +1,18 @@
-import { type Disk, type Logger, sleep, type Timers, type Tuning, tuningOf } from '@cassiopeia/env'
+import {
+  type Disk,
+  type Logger,
+  type Random,
+  sleep,
+  type Timers,
+  type Tuning,
+  tuningOf,
+} from '@cassiopeia/env'
 import {
   type AccessEdit,
   asUnknown,
   CassioError,
-  type ClusterBackups,
   type ClusterMap,
+  EDIT_ID_BYTES,
   type EditId,
   encodeClusterMap,
   FeatureLevel,
@@ -26,17 +34,16 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
-import { editOnce } from '../access/edit-once'
+import { changeOnce, editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
-import { CHANGING_FORMAT, checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
+import { checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
-import { NO_BACKUPS, withBackupReport, withRestoreReport } from './backups/edit-backups'
+import { backupChange, NO_BACKUPS, restoreChange } from './backups/edit-backups'
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
-import { EditQueue } from './edit-queue'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
 import { type FactSources, gatherFacts } from './gather-facts'
 import { joinedMap } from './join'
@@ -49,6 +56,7 @@ import {
   type Propose,
   type SchemaEditCall,
 } from './leader-calls'
+import { MapProposer } from './map-proposer'
 import { isMoving, MoveWatch } from './move-watch'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
@@ -64,8 +72,6 @@ const VOTER_SILENCE_MS = 300_000
 const RETRY_MS = 300
 /** A call is forwarded to the Raft leader, and once more if the leader changes meanwhile. */
 const HOPS_MAX = 2
-/** A change that conflicts with another one is computed again, at most this many times. */
-const ATTEMPTS = 20
 /** Calls that are safe to repeat. A refusal is final even if an earlier answer was lost. */
 const REPEATABLE: ReadonlySet<LeaderMethod> = new Set([
   'access',
@@ -84,6 +90,7 @@ const TIMELY: ReadonlySet<LeaderMethod> = new Set([
   'keyspace-edit',
   'schema-edit',
   'members',
+  'restore-report',
 ])
 /** When the disk is low, tombstones kept for backups may take this share of the free space. */
 const HELD_SHARE_MAX = 1 / 8
@@ -101,13 +108,12 @@ export interface MembersServiceParts {
   readonly keyspaceSizes: FactSources['keyspaceSizes']
   readonly disk: Disk
   readonly timers: Timers
+  readonly random: Random
   readonly time: LoopTime
   readonly logger: Logger
   readonly stamper: Pick<Stamper, 'passedMs' | 'reading'>
   readonly tuning?: Tuning | undefined
 }
-
-type MakeChange = (map: ClusterMap, view: ClusterView) => MapChange | undefined
 
 /** How a call reached this node: the id of the node that asked, and how often it was forwarded. */
 interface Passed {
@@ -127,18 +133,17 @@ interface Passed {
  * change, and then moves partitions until their replicas match the map's target placement.
  *
  * `plan/` computes a change of members, and `rebalance/` moves the partitions. `backups/` edits
- * what the map records about backups.
+ * what the map records about backups. `MapProposer` hands the changes to Raft.
  */
 export class MembersService {
   private readonly rebalancer: Rebalancer
   private readonly damaged: DamagedReplicas
-  private readonly queue = new EditQueue()
+  private readonly proposer: MapProposer
   private isRebalancing = false
   private term = 0
   /** By seat: when the node last answered. */
   private readonly seenMs: number[] = []
-  /** The epoch of the last known change of members or keyspaces. Older plans are refused. */
-  private goalEpoch = 0
+  private isListingVoters = false
   private isMoving = false
   private isAnnouncing = false
   private isEndingHolds = false
@@ -158,6 +163,7 @@ export class MembersService {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
     this.damaged = new DamagedReplicas(this.rebalancer.exclusions)
+    this.proposer = new MapProposer(parts)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser(parts)
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
@@ -194,9 +200,13 @@ export class MembersService {
     const timely = TIMELY.has(method) && { deadlineMs }
     const passed: Passed = { from: by, hops, isUnclear: isRepeat, ...timely }
     const mayChange = !REPEATABLE.has(method) && action !== 'plan' && action !== 'progress'
+    const needsId = method === 'members' && mayChange && from === ''
+    const call = needsId
+      ? { ...(params as object), editId: this.parts.random.bytes(EDIT_ID_BYTES) }
+      : params
     for (;;) {
       try {
-        return await this.toLeader(method, params, passed)
+        return await this.toLeader(method, call, passed)
       } catch (error) {
         const { code, message, applied } = error as CassioError
         if (code === 'CASSIO_REFUSED' && passed.isUnclear && mayChange)
@@ -260,6 +270,7 @@ export class MembersService {
     this.recovery.tick(view)
     if (view.map.backups?.holds !== undefined) this.tendHolds(view.map)
     if (!membership.changes.authority.isLeader) return
+    this.noteTerm()
     this.tendVoters(view)
     this.level.tick()
     if (isMoving(view.map)) void this.parts.loads.refresh()
@@ -290,7 +301,9 @@ export class MembersService {
       const peer = membership.peerOf(id)
       if (id === identity.nodeId || peer?.isUsable !== true) continue
       try {
-        return await LEADER.remote(calls, peer)[method](call as never)
+        // The previous candidate may still pass its attempt on.
+        const attempt = passed.isUnclear ? { ...call, isRepeat: true } : call
+        return await LEADER.remote(calls, peer)[method](attempt as never)
       } catch (error) {
         const { code } = error as CassioError
         // The leader may have proposed the change, although its answer is missing.
@@ -332,9 +345,9 @@ export class MembersService {
         if (call?.action === 'tested' || (call?.action === 'report' && call.gaps !== undefined)) {
           this.parts.membership.features.require(FeatureLevel.backupHealth, 'this report')
         }
-        return { epoch: (await this.editBackups(withBackupReport, call)).epoch }
+        return { epoch: (await this.editBackups(backupChange, call)).epoch }
       },
-      'restore-report': (call) => this.editBackups(withRestoreReport, call),
+      'restore-report': (call) => this.editBackups(restoreChange, call, deadlineMs),
       'tombstone-hold': (call) => this.editHolds(call),
       'move-report': (call) => this.onReport(this.rebalancer, from, call),
       'move-damage': (call) => this.onReport(this.damaged, from, call),
@@ -355,7 +368,7 @@ export class MembersService {
 
   private async join(who: JoinParams): Promise<Buffer> {
     const { settings } = this.parts
-    const map = await this.change((current, view) =>
+    const map = await this.proposer.change((current, view) =>
       joinedMap(current, who, (id) => {
         const seat = view.seatOf(id)
         const address = seat === view.ownIndex ? settings.advertise : view.peers[seat]?.name
@@ -370,7 +383,7 @@ export class MembersService {
     deadlineMs?: number,
   ): Promise<EditDecision> {
     let edited: ReturnType<typeof editOnce>
-    const { epoch } = await this.change((map, view) => {
+    const { epoch } = await this.proposer.change((map, view) => {
       const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
       const mayRecord = featureLevelOf(map) >= FeatureLevel.baseline
       const before = map.access ?? (mayRecord ? NO_USERS : undefined)
@@ -392,8 +405,8 @@ export class MembersService {
     const leader = require('./keyspace-leader') as typeof import('./keyspace-leader')
     const answer = await leader.decideKeyspaceEdit(call, {
       ...this.parts,
-      propose: (make) => this.change(make, deadlineMs),
-      checkDeadline: () => this.checkDeadline(deadlineMs),
+      propose: (make) => this.proposer.decide(make, deadlineMs),
+      checkDeadline: () => this.proposer.checkDeadline(deadlineMs),
     })
     const { action, name } = call.edit
     logger.info('keyspace change', { epoch: answer.epoch, action, name })
@@ -407,22 +420,21 @@ export class MembersService {
   ): ReturnType<Leader['schema-edit']> {
     const { authority } = this.parts.membership.changes
     const { keyspaces } = authority.map!
-    const answer = await this.decideSchema(call, (make) => this.change(make, deadlineMs))
+    const answer = await this.decideSchema(call, (make) => this.proposer.change(make, deadlineMs))
     if (authority.map!.keyspaces !== keyspaces) void this.rebalance()
     return answer
   }
 
   private async editBackups<Report>(
-    edit: (before: ClusterBackups, report: Report, nowMs: number) => ClusterBackups,
+    edit: (map: ClusterMap, report: Report, nowMs: number) => MapChange | undefined,
     report: Report,
+    deadlineMs?: number,
   ): Promise<RestoreAnswer> {
     const { membership, stamper } = this.parts
     membership.features.require(FeatureLevel.cuts, 'backups and restores')
     const nowMs = Math.floor(stamper.reading.wallMs)
-    const map = await this.change(({ epoch, backups: before = NO_BACKUPS }) => {
-      const backups = edit(before, report ?? ({} as Report), nowMs)
-      return backups === before ? undefined : { epoch, backups }
-    })
+    const make = (current: ClusterMap) => edit(current, report ?? ({} as Report), nowMs)
+    const map = await this.proposer.decide(make, deadlineMs)
     const { repositories: _, ...restores } = map.backups ?? NO_BACKUPS
     return { epoch: map.epoch, nowMs, ...restores }
   }
@@ -430,7 +442,7 @@ export class MembersService {
   private async editHolds(edit: HoldEdit): Promise<{ readonly epoch: number }> {
     const { membership, stamper } = this.parts
     membership.features.require(FeatureLevel.cuts, 'backups')
-    const { epoch } = await this.change((map) => {
+    const { epoch } = await this.proposer.decide((map) => {
       const change = editHolds(map, edit, Math.floor(stamper.reading.wallMs))
       return change && { epoch: map.epoch, ...change }
     })
@@ -477,16 +489,22 @@ export class MembersService {
     const isDone = (current: ClusterMap) =>
       isRepeat && action === 'change' && isFulfilled(current, parseRequest(requested), epoch ?? 0)
     let plan: MembersAnswer['plan']
-    const changed = await this.change((current) => {
+    const make = (current: ClusterMap): MapChange | undefined => {
       if (isDone(current)) return undefined
-      if (epoch !== undefined && epoch < this.goalEpoch) {
-        const message = `the plan was made at epoch ${epoch}, and members have changed at ${this.goalEpoch}: check the plan again`
+      const { goalEpoch } = this.proposer
+      if (epoch !== undefined && epoch < goalEpoch) {
+        const message = `the plan was made at epoch ${epoch}, and members have changed at ${goalEpoch}: check the plan again`
         throw new CassioError('CASSIO_STALE_MAP', message)
       }
       if (action === 'cancel') return cancelChange(current, isRepeat)
       const planned = planChange(current, requested, gathered!.facts)
       plan = planned.plan
       return planned.change
+    }
+    const changed = await this.proposer.decide((current) => {
+      this.noteTerm()
+      plan = undefined
+      return changeOnce(current, params, make)
     }, deadlineMs)
     const lost = (plan as MembersAnswer['plan'])?.lost
     this.parts.logger.info('members change', {
@@ -509,93 +527,49 @@ export class MembersService {
     const planned = loadPlanner().planChange(view.map, wish!, facts)
     const lost = wish!.lost!
     this.takeover.check(view, lost, answers)
-    const checkTime = () => this.checkDeadline(deadlineMs)
+    const checkTime = () => this.proposer.checkDeadline(deadlineMs)
     const map =
       action === 'change' ? await this.takeover.commit(view, lost, planned, checkTime) : view.map
     return { epoch: map.epoch, plan: planned.plan, move: this.watch.progressOf(map) }
   }
 
-  /** Stops a change whose caller has given up: see `TIMELY`. @throws CassioError CASSIO_TIMEOUT. */
-  private checkDeadline(deadlineMs = Number.POSITIVE_INFINITY): void {
-    if (this.parts.time.refresh() < deadlineMs) return
-    const message = 'the time was up before the voters could decide on the change'
-    throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
-  }
-
-  /** Proposes a change to the voters, after those that are waiting. */
-  private change(make: MakeChange, deadlineMs?: number): Promise<ClusterMap> {
-    return this.queue.run(() => this.changeNow(make, deadlineMs))
-  }
-
-  /** Calls `make` again if another change, such as the step of a move, is committed first. */
-  private async changeNow(make: MakeChange, deadlineMs?: number): Promise<ClusterMap> {
-    const { membership } = this.parts
-    const { authority } = membership.changes
-    for (let attempt = 1; ; attempt += 1) {
-      if (!authority.isLeader) {
-        throw new CassioError('CASSIO_UNAVAILABLE', 'this node no longer leads the voters')
-      }
-      const map = authority.map!
-      const change = make(map, membership.view!)
-      if (change === undefined) return map
-      if (map.epoch === 1) this.refuseEarlierVersions()
-      this.checkDeadline(deadlineMs)
-      try {
-        // The first map does not list its voters: they are derived from its members. That would
-        // give different voters once members change, so from this change on the map lists them.
-        const { voters } = authority
-        const changed = await authority.propose(
-          map.voters.length > 0 ? change : { ...change, voters },
-        )
-        const isOfGoal =
-          change.keyspaces !== undefined ||
-          (change.access ?? change.backups ?? change.cqlSchema) === undefined
-        if (isOfGoal) this.goalEpoch = changed.epoch
-        return changed
-      } catch (error) {
-        if ((error as CassioError).code !== 'CASSIO_STALE_MAP' || attempt >= ATTEMPTS) throw error
-      }
-    }
-  }
-
-  /** Older releases cannot follow changes of members, so the first change waits for upgrades. */
-  private refuseEarlierVersions(): void {
-    const earlier = this.parts.membership.peers.filter(
-      ({ open, mapFormat }) => open && mapFormat < CHANGING_FORMAT,
-    )
-    if (earlier.length === 0) return
-    const names = earlier.map(({ name }) => name).join(', ')
-    const message = `members cannot change while nodes run an earlier version: upgrade ${names} first`
-    throw new CassioError('CASSIO_REFUSED', message)
-  }
-
   /** Moves partitions towards the target placement, until it has to wait for reports. */
   private async rebalance(): Promise<void> {
-    const { membership, logger } = this.parts
-    const { authority } = membership.changes
+    const { logger } = this.parts
     if (this.isRebalancing) return
     this.isRebalancing = true
     try {
-      while (authority.isLeader) {
-        const map = authority.map!
-        if (this.term !== authority.term) {
-          this.rebalancer.reset()
-          // Plans of an earlier term may be based on other members.
-          this.goalEpoch = map.epoch
-        }
-        this.term = authority.term
-        const facts = this.rebalancerFacts(membership.view!)
-        const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
-        if (change === undefined) break
-        const changed = await authority.propose(change)
-        this.logMove(changed)
-      }
+      let hasMoved = true
+      while (hasMoved) hasMoved = await this.proposer.queue.run(() => this.proposeStep())
     } catch (error) {
       const { code, message } = error as CassioError
       if (!mayPass(code)) logger.error('members cannot change', { code, reason: message })
     } finally {
       this.isRebalancing = false
     }
+  }
+
+  /** Commits the next step of the moves. Returns false if there is none. */
+  private async proposeStep(): Promise<boolean> {
+    const { membership } = this.parts
+    const { authority } = membership.changes
+    if (!authority.isLeader) return false
+    this.noteTerm()
+    const map = authority.map!
+    const facts = this.rebalancerFacts(membership.view!)
+    const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
+    if (change !== undefined) this.logMove(await authority.propose(change))
+    return change !== undefined
+  }
+
+  /** Forgets what this node knew when it last led. Call it only while it leads. */
+  private noteTerm(): void {
+    const { term, map } = this.parts.membership.changes.authority
+    if (this.term === term) return
+    this.term = term
+    this.rebalancer.reset()
+    // Plans of an earlier term may be based on other members.
+    this.proposer.goalEpoch = map!.epoch
   }
 
   private logMove(map: ClusterMap): void {
@@ -614,11 +588,25 @@ export class MembersService {
     const isLive = (id: string) => view.isLive(view.seatOf(id))
     const wanted = chooseVoters(map.members, voters, isFit, isLive, map.scheme)
     authority.tendVoters(wanted)
+    if (this.isListingVoters) return
+    this.isListingVoters = true
+    this.proposer
+      .change((current) => this.votersChange(current))
+      // The next tick tries again.
+      .catch(() => {})
+      .finally(() => {
+        this.isListingVoters = false
+      })
+  }
+
+  /** Returns the change after which the map lists Raft's present voters, if it needs one. */
+  private votersChange(map: ClusterMap): MapChange | undefined {
+    const { voters, isChangingVoters } = this.parts.membership.changes.authority
     // Nodes of 0.1.0 cannot follow a change of the first map. At feature level 0 some may be left.
-    if (authority.isChangingVoters || (map.epoch === 1 && !map.featureLevel)) return
+    if (isChangingVoters || (map.epoch === 1 && !map.featureLevel)) return undefined
     const known = votersOf(map)
-    if (voters.length === known.length && voters.every((id) => known.includes(id))) return
-    authority.propose({ epoch: map.epoch, voters }).catch(() => {})
+    const areKnown = voters.length === known.length && voters.every((id) => known.includes(id))
+    return areKnown ? undefined : { epoch: map.epoch, voters }
   }
 
   /** Updates this node's address in the cluster map after it has changed. */

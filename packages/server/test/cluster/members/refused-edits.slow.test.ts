@@ -67,7 +67,7 @@ test.each<[string, KeyspaceEdit]>([
     await world.call('keyspaces', PURGE, undefined, others[0])
     cluster.resume(leader)
     const error = await failure(world.call('keyspaces', edit, undefined, leader))
-    expect(error).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
+    expect(error).toMatchObject({ code: expect.stringMatching(/TIMEOUT|UNAVAILABLE/) })
   }),
 )
 

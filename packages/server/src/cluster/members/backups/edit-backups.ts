@@ -2,11 +2,15 @@ import {
   type BackupReport,
   CassioError,
   type ClusterBackups,
+  type ClusterMap,
+  EDIT_ID_BYTES,
   isClusterBackups,
+  type MapChange,
   type RepositoryRecord,
   type RestoreRecord,
   type RestoreReport,
 } from '@cassiopeia/protocol'
+import { hasEdit, withEdit } from '../../access/edit-once'
 
 /**
  * Applies the reports of backups and restores to their part of the cluster map. Pure.
@@ -83,7 +87,11 @@ export function withRestoreReport(
 ): ClusterBackups {
   if (report.action === 'read') return before
   if (report.action === 'cancel') {
-    const unfinished: readonly string[] = SLOTS.filter((slot) => before[slot]?.isEnded === false)
+    const { runs } = report
+    if (runs !== undefined && !Array.isArray(runs)) throw malformed()
+    const unfinished: readonly string[] = SLOTS.filter(
+      (slot) => before[slot]?.isEnded === false && (runs?.includes(before[slot].run) ?? true),
+    )
     if (unfinished.length === 0) return before
     const kept = Object.entries(before).filter(([name]) => !unfinished.includes(name))
     return Object.fromEntries(kept) as unknown as ClusterBackups
@@ -101,15 +109,40 @@ export function withRestoreReport(
   return checked(before, { [slot]: { ...known, ...progress, activeAtMs: nowMs } })
 }
 
+export function backupChange(
+  { epoch, backups: before = NO_BACKUPS }: ClusterMap,
+  report: BackupReport,
+  nowMs: number,
+): MapChange | undefined {
+  const backups = withBackupReport(before, report, nowMs)
+  return backups === before ? undefined : { epoch, backups }
+}
+
+/** A run's id serves as the id of an edit, so that a late 'begin' cannot undo a 'cancel'. */
+export function restoreChange(
+  { epoch, access, backups: before = NO_BACKUPS }: ClusterMap,
+  report: RestoreReport,
+  nowMs: number,
+): MapChange | undefined {
+  const backups = withRestoreReport(before, report, nowMs)
+  if (backups === before) return undefined
+  const id = { editId: Buffer.from(report.action === 'begin' ? report.run : '', 'hex') }
+  if (id.editId.length !== EDIT_ID_BYTES) return { epoch, backups }
+  if (hasEdit(access, id)) throw replaced()
+  return { epoch, backups, access: withEdit(access, id) }
+}
+
 function begun(
   before: ClusterBackups,
-  { isFull, after, run, request, from, point, done, position }: RestoreReport & { action: 'begin' },
+  report: RestoreReport & { action: 'begin' },
   nowMs: number,
 ): ClusterBackups {
+  const { isFull, after, run, request, from, point, done, position } = report
   const slot = isFull ? 'fullRestore' : 'partialRestore'
   const known = before[slot]
   if (known !== undefined && known.run === run) return before
   if ((known?.run ?? '') !== after) throw replaced()
+  if (report.wasUnfinished === true && known?.isEnded === true) throw replaced()
   const isContinued = known?.isEnded === false && known.request === request
   const record: RestoreRecord = {
     ...{ run, request, from, point, done, position },

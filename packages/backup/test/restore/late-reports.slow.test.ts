@@ -1,0 +1,92 @@
+import { sleep } from '@cassiopeia/env'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
+import { cancelRestores } from '../../src/restore/restore'
+import { fill, SECRET, Site } from './world'
+
+const node = { secret: SECRET }
+const BEGIN = {
+  ...{ action: 'begin', isFull: true, after: '', run: '0123456789abcdef' },
+  ...{ request: 'r', from: 'f', point: 'p', done: 0, position: '' },
+}
+const nodeOf = ({ cluster }: Site, index: number) => cluster.node(index) as Internal
+const outcomeOf = (work: Promise<Internal>) =>
+  work.then(
+    ({ outcome }) => outcome,
+    ({ code }) => code,
+  )
+
+/** Returns an empty cluster whose repository has the keys k0 to k4. */
+async function emptySite(nodes: number) {
+  const old = await Site.start(1, { node })
+  await fill(old, 'default', 5, 'saved')
+  await old.backUp()
+  const site = await Site.start(2, { nodes, node }, old)
+  await old.cluster.close()
+  await site.cluster.advance(20_000)
+  return site
+}
+
+test('restore --once: a deposed leader has missed its end: it does not run again', async () => {
+  await using site = await emptySite(3)
+  const { cluster, client } = site
+  const leader = [0, 1, 2].findIndex((i) => nodeOf(site, i).membership.changes.authority.isLeader)
+  const onPass = (kind: string) => {
+    if (kind !== 'write') return
+    cluster.pause(leader)
+    cluster.partition([[leader], [0, 1, 2].filter((index) => index !== leader)])
+  }
+  await site.restore({ isOnce: true, onPass })
+  await site.run(client.set('k0', 'acknowledged'))
+  cluster.resume(leader)
+  cluster.clientPorts().timers.after(1_000, () => cluster.heal())
+  const login = { secret: SECRET, contactPoints: [cluster.contactPoints[leader]!] }
+  expect(await outcomeOf(site.restore({ isOnce: true, login }))).toBe('done-before')
+  expect(await site.run(client.get('k0'))).toBe('acknowledged')
+})
+
+test('restore --once: one job ends while another opens its point: later writes stay', async () => {
+  await using site = await emptySite(1)
+  const { timers } = site.cluster.clientPorts()
+  let second!: Promise<string>
+  await site.restore({
+    isOnce: true,
+    alter: (point) => ({
+      ...point,
+      async *cells(options) {
+        yield* point.cells(options)
+        await sleep(timers, 1_000)
+      },
+    }),
+    onPass: (kind) => {
+      const alter = (point: unknown) => sleep(timers, 10_000).then(() => point)
+      if (kind === 'write') second = outcomeOf(site.begin({ isOnce: true, alter }).result)
+    },
+  })
+  await site.run(site.client.set('k0', 'acknowledged'))
+  expect(await site.run(second)).toBe('CASSIO_REFUSED')
+  expect(await site.run(site.client.get('k0'))).toBe('acknowledged')
+})
+
+test('restore: copies of begin and cancel arrive late: neither has an effect', async () => {
+  await using site = await emptySite(1)
+  const { members } = nodeOf(site, 0).services
+  const answer = jest.spyOn(members, 'answer')
+  const send = (report: unknown) =>
+    members.answer('restore-report', report, '', site.cluster.node(0).nowMs() + 8_000)
+  await site.run(send(BEGIN))
+  await site.run(cancelRestores(site.client, site.cluster.clientPorts()))
+  const [, cancel] = answer.mock.calls.find(([, report]) => report.action === 'cancel')!
+  expect(await site.run(outcomeOf(send(BEGIN)))).toBe('CASSIO_REFUSED')
+  const onPass = (kind: string) => kind === 'write' && send(cancel)
+  expect(await outcomeOf(site.restore({ onPass }))).toBe('restored')
+})
+
+test('restore --once: a full disk holds up another change: it still answers', async () => {
+  await using site = await emptySite(1)
+  await site.restore({ isOnce: true })
+  const { faults } = site.cluster.machine(0).disk
+  faults.quotaBytes = 1
+  expect(await outcomeOf(site.run(site.client.access.addUser('ann')))).toBe('CASSIO_TIMEOUT')
+  expect(await outcomeOf(site.restore({ isOnce: true }))).toBe('done-before')
+  faults.quotaBytes = Number.POSITIVE_INFINITY
+})
