@@ -219,6 +219,10 @@ export class MembersService {
       }
       // The voters elect a new leader within seconds.
       await sleep(this.parts.timers, RETRY_MS)
+      if (this.parts.membership.changes.authority.isClosed) {
+        const applied = passed.isUnclear ? 'unknown' : 'none'
+        throw new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied })
+      }
     }
   }
 
@@ -283,7 +287,10 @@ export class MembersService {
     if (view === undefined) throw membership.notFormed()
     // With `isRepeat`, the leader first checks whether the change has been made already.
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
-    if (changes.authority.isLeader) return LEADER.answer(this.leaderFor(passed), method, given)
+    if (changes.authority.isLeader) {
+      this.noteTerm()
+      return LEADER.answer(this.leaderFor(passed), method, given)
+    }
     const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
     if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams, passed)
     if (passed.hops >= HOPS_MAX) throw this.withoutLeader(view)

@@ -168,6 +168,10 @@ export class Authority {
     return !isRecovering && raft?.role === 'leader' && this.decidedTerm === raft.term
   }
 
+  get isClosed(): boolean {
+    return this.closed
+  }
+
   get term(): number {
     return this.raft?.term ?? 0
   }

@@ -81,6 +81,15 @@ test('leader calls: a deposed leader has missed a drain: it does not deny it', (
     expect(error).toMatchObject({ code: expect.stringMatching(/TIMEOUT|UNAVAILABLE/) })
   }))
 
+test('leader calls: a node stops while a call waits for a leader: the call ends with it', () =>
+  withAccess(async (world, cluster) => {
+    cluster.partition([[0], [1, 2]])
+    await cluster.advance(15_000)
+    const waiting = failure(world.start('members', { action: 'progress' }))
+    await cluster.run(cluster.node(0).close())
+    expect(await cluster.run(waiting)).toMatchObject({ code: 'CASSIO_CLOSED', applied: 'none' })
+  }))
+
 test('leader calls: edits keep the leader busy over slow links: a drain still ends', () => {
   const node = { secret: SECRET, partitionBits: 10 }
   return withCluster(
