@@ -80,8 +80,9 @@ export const LEVEL_WORLD_BUGS: readonly LevelBug[] = [
         'propose',
         (propose) =>
           function (this: LevelRaiser, change: MapChange) {
-            const { epoch } = Reflect.get(this, 'parts').membership.changes.authority.map
-            return propose.call(this, { ...change, epoch })
+            const { members } = Reflect.get(this, 'parts').membership.changes.authority.map
+            const everyone = members.map(({ id }: { id: string }) => id)
+            return propose.call(this, change, everyone)
           },
       ),
   },

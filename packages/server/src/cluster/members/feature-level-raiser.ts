@@ -12,6 +12,7 @@ import type { ClusterView } from '../topology/cluster-view'
 import { LevelCore, type LevelRequest, reservesKeys } from '../topology/feature-level-core'
 import type { Membership } from '../topology/membership'
 import { PeerInterface } from '../topology/peer-interface'
+import type { EditQueue } from './edit-queue'
 
 /** The calls that a member serves for the node that raises the feature level. */
 export interface LevelPeer {
@@ -42,6 +43,7 @@ export interface LevelRaiserParts {
   readonly membership: Membership
   readonly calls: PeerCalls
   readonly store: Pick<CellStore, 'featureLevel'>
+  readonly queue: EditQueue
   readonly logger: Logger
   /** @throws CassioError CASSIO_REFUSED if this node holds keys with a reserved prefix. */
   readonly requireNoLeftovers: () => Promise<void>
@@ -57,6 +59,8 @@ export interface LevelRaiserParts {
  */
 export class LevelRaiser implements LevelPeer {
   private readonly core = new LevelCore()
+  /** The ids of the members when the present attempt began. */
+  private membersBefore: readonly string[] = []
   /** By member: the error code of its last failure, so that repeated attempts log it once. */
   private readonly failures = new Map<string, string>()
 
@@ -67,6 +71,7 @@ export class LevelRaiser implements LevelPeer {
     const { changes, features } = this.parts.membership
     const request = this.core.begin(changes.authority.map!, features.announced)
     if (request === undefined) return
+    this.membersBefore = changes.authority.map!.members.map(({ id }) => id)
     const level = featureLevelOf(changes.authority.map)
     if (reservesKeys(level, request.level)) void this.checkAll(request)
     else this.askAll(request)
@@ -131,11 +136,12 @@ export class LevelRaiser implements LevelPeer {
   }
 
   private askAll({ level, members }: LevelRequest): void {
+    const { membersBefore } = this
     for (const id of members) {
       void this.ask(id, level)
         .catch((error: Error) => this.onFailed(id, level, error))
         .then((stored) => this.core.onAnswer(id, stored))
-        .then((change) => change && this.propose(change))
+        .then((change) => change && this.propose(change, membersBefore))
     }
   }
 
@@ -153,9 +159,15 @@ export class LevelRaiser implements LevelPeer {
     return LEVEL_PEERS.remote(calls, peer)
   }
 
-  private async propose(change: MapChange): Promise<void> {
+  private async propose(change: MapChange, confirmed: readonly string[]): Promise<void> {
+    const { authority } = this.parts.membership.changes
     try {
-      await this.parts.membership.changes.authority.propose(change)
+      await this.parts.queue.run(async () => {
+        const map = authority.map!
+        if (featureLevelOf(map) >= featureLevelOf(change)) return
+        if (!map.members.every(({ id }) => confirmed.includes(id))) return
+        await authority.propose({ ...change, epoch: map.epoch })
+      })
     } catch (error) {
       // The map or the leader has changed. The next tick begins a new attempt.
       if (!(error instanceof CassioError)) throw error

@@ -140,7 +140,6 @@ export class MapProposer {
 }
 
 function changesGoal(change: MapChange): boolean {
-  if (change.keyspaces !== undefined) return true
-  if ((change.backups ?? change.cqlSchema) !== undefined) return false
-  return Object.keys(change).some((field) => !['epoch', 'access', 'voters'].includes(field))
+  const others = ['epoch', 'access', 'voters', 'backups', 'cqlSchema']
+  return Object.entries(change).some(([name, to]) => to !== undefined && !others.includes(name))
 }

@@ -165,7 +165,7 @@ export class MembersService {
     this.damaged = new DamagedReplicas(this.rebalancer.exclusions)
     this.proposer = new MapProposer(parts)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
-    this.level = new LevelRaiser(parts)
+    this.level = new LevelRaiser({ ...parts, queue: this.proposer.queue })
     this.recovery = new VoterRecovery({ ...parts, level: this.level })
     this.survey = new DatacenterSurvey(parts)
     this.takeover = new Takeover({ ...parts, level: this.level, survey: this.survey })

@@ -28,13 +28,13 @@ export interface LevelRequest {
  * 1. The leader asks each member to write the level into its store's manifest, and to confirm. From
  *    then on no release without that level starts on the member's directory.
  * 2. The leader proposes the level as a change of the cluster map. The change takes effect only if
- *    the map still has the epoch that it had in step 1.
+ *    the map has gained no member since step 1.
  *
  * Invariant: when the voters commit a level, every member of that map has the level on its disk.
- * The epoch is unchanged, so the members are those that have confirmed, and a stored level never
- * falls. Nodes that join later must support the level, and store it before their first map. So no
- * member can misread a feature, even if its own map is still old. In particular, no voter runs a
- * release so old that it would ignore the level in the change.
+ * All its members have confirmed, and a stored level never falls. Nodes that join later must
+ * support the level, and store it before their first map. So no member can misread a feature, even
+ * if its own map is still old. In particular, no voter runs a release so old that it would ignore
+ * the level in the change.
  *
  * Nothing here is durable. A new leader begins again, and members confirm again.
  *

@@ -1,5 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import type { MembersAnswer } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 import type { Internal } from '../../replication/transactions/internals'
@@ -90,7 +91,7 @@ test('leader calls: a node stops while a call waits for a leader: the call ends 
     expect(await cluster.run(waiting)).toMatchObject({ code: 'CASSIO_CLOSED', applied: 'none' })
   }))
 
-test('leader calls: edits keep the leader busy over slow links: a drain still ends', () => {
+deepTest('leader calls: edits keep the leader busy over slow links: a drain still ends', () => {
   const node = { secret: SECRET, partitionBits: 10 }
   return withCluster(
     { datacenters: { a: 4, b: 1, c: 1 }, latencyMs: 40, node },
@@ -124,4 +125,51 @@ test('leader calls: edits keep the leader busy over slow links: a drain still en
       expect(move).toBeNull()
     },
   )
+})
+
+test('leader calls: a removal with loss ends a tombstone hold: earlier plans are stale', () =>
+  withAccess(
+    async (world, cluster) => {
+      await cluster.advance(10_000)
+      const [leader, dead] = [leaderOf(cluster), nonVoterOf(cluster)]
+      const node = cluster.node(leader) as Internal
+      const hold = { action: 'begin', to: 'repository' }
+      await cluster.run(node.services.members.answer('tombstone-hold', hold, '', node.nowMs()))
+      const members = (call: object) =>
+        world.call<MembersAnswer>('members', call, undefined, leader)
+      const wish = { drain: [cluster.contactPoints[leader]] }
+      const { epoch } = await members({ action: 'plan', wish })
+      cluster.kill(dead)
+      await cluster.advance(60_000)
+      const removal = { remove: [cluster.contactPoints[dead]], acceptLoss: true }
+      await members({ action: 'change', wish: removal })
+      const error = await failure(members({ action: 'change', wish, epoch }))
+      expect(error).toMatchObject({ code: 'CASSIO_STALE_MAP' })
+    },
+    { nodes: 4, node: { replicationFactor: 1 } },
+  ))
+
+test('leader calls: refused edits keep the leader busy: the feature level still rises', () => {
+  const node = { secret: SECRET, partitionBits: 10, featureLevelMax: 6 }
+  const datacenters = { a: 1, b: 1, c: 1 }
+  return withCluster({ datacenters, latencyMs: 40, node }, async (cluster) => {
+    for (const index of [0, 1, 2]) {
+      await cluster.advance(10_000)
+      await cluster.run(cluster.restart(index, { featureLevelMax: 7 }))
+    }
+    const world = new AccessWorld(cluster)
+    const edit = { do: 'change-user', name: 'absent', rules: [{ do: 'revoke-tokens' }] }
+    let isOver = false
+    const editing = Array.from({ length: 4 }, async () => {
+      while (!isOver) {
+        await failure(world.start('access', edit))
+        await sleep(cluster.clientPorts().timers, 50)
+      }
+    })
+    await cluster.advance(20_000)
+    const { featureLevel } = authorityOf(cluster, 0).map
+    isOver = true
+    await cluster.run(Promise.all(editing))
+    expect(featureLevel).toBe(7)
+  })
 })
