@@ -42,6 +42,7 @@ import {
 } from './restore-plan'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
+import { HANDOVER_MS, RunLease } from './run-lease'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
 import { cancelFillings, chooseTables, presentTables } from './table-choice'
@@ -160,6 +161,7 @@ export async function cancelRestores(client: CassioClient, ports: RestorePorts):
   // The runs are named, so that a late copy of the report spares the next restore. The report is
   // repeated if another run has taken over meanwhile.
   while (runs.length > 0) runs = unfinishedIn(await sendReport(target, { action: 'cancel', runs }))
+  if (length > 0) await target.pause(HANDOVER_MS)
   const fillings = await cancelFillings(target)
   return length || Math.sign(fillings)
 }
@@ -446,6 +448,8 @@ class RestoreRun {
       done: doneBefore,
       position,
     })
+    if (previous?.isEnded === false) await target.pause(HANDOVER_MS)
+    target.lease = new RunLease(target, run)
     // A resumed pass first skips what is done, so keep the progress from going backwards.
     const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
     const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)

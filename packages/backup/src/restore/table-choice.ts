@@ -11,6 +11,7 @@ import { listTables } from '../common/list-tables'
 import { tableNamesOf } from '../repository/saved-point'
 import type { TableChanges } from './changes'
 import type { Route } from './plan-keyspaces'
+import { sendReport } from './restore-record'
 import type { Target } from './target'
 
 /** Decides which CQL tables a restore writes, by their names alone. `../tables` writes them. */
@@ -81,7 +82,10 @@ export function presentTables(target: Target): Promise<ListedTable[]> {
 
 /** Gives up the hidden tables of unfinished restores. @returns how many there were. */
 export async function cancelFillings(target: Target): Promise<number> {
-  return (await presentTables(target)).length === 0 ? 0 : callTables(target, { action: 'cancel' })
+  if ((await presentTables(target)).length === 0) return 0
+  const { epoch } = await sendReport(target, { action: 'read' })
+  const { lastNumber } = await callTables(target, { action: 'read', epoch, keyspaceId: 0 })
+  return callTables(target, { action: 'cancel', epoch, lastNumber })
 }
 
 export function callTables<Params extends TableRestoreParams>(target: Target, params: Params) {

@@ -20,6 +20,8 @@ export class Target {
     readonly signal: AbortSignal
     readonly timeoutMs?: number
   }
+  /** Set while a run owns the cluster's record: see `run-lease.ts`. */
+  lease: { check(): Promise<void> } | undefined
   private readonly ending = new AbortController()
 
   constructor(
@@ -40,10 +42,17 @@ export class Target {
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
+  /** Each attempt needs the run's lease, if it has one. */
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // Restart the time limit for retries, so that the time since the last call does not count.
     this.retryPolicy.succeeded()
-    return this.retryPolicy.run(call)
+    const { lease } = this
+    return this.retryPolicy.run(lease === undefined ? call : () => lease.check().then(call))
+  }
+
+  /** Call it before a write that is not retried. */
+  checkLease(): Promise<void> {
+    return this.retried(async () => {})
   }
 
   /** Aborts all calls. `failure` will return the first `reason` that was given here. */

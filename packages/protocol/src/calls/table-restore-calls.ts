@@ -45,8 +45,9 @@ export type TableRestoreParams =
       readonly keyspaceId: number
       readonly numbers: readonly number[]
     }
-  /** Gives up all fillings that the user may write. */
+  /** Gives up all fillings that the user may write. With `lastNumber`, later ones stay. */
   | { readonly action: 'cancel' }
+  | { readonly action: 'cancel'; readonly epoch: number; readonly lastNumber: number }
 
 export interface TableRestoreAnswers {
   readonly check: null

@@ -92,7 +92,7 @@ export class TableRestores {
         case 'switch':
           return await this.switch(call, deadlineMs, login)
         case 'cancel':
-          return await this.cancel(deadlineMs, login)
+          return await this.cancel(call, deadlineMs, login)
         default:
           throw malformed()
       }
@@ -213,8 +213,11 @@ export class TableRestores {
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown', advice })
   }
 
-  private async cancel(deadlineMs: number, login: Login): Promise<number> {
-    const fillings = fillingsOf(this.parts.schema.current).filter((each) => mayRestore(login, each))
+  private async cancel(call: Params<'cancel'>, deadlineMs: number, login: Login): Promise<number> {
+    const lastNumber = 'lastNumber' in call ? call.lastNumber : Number.POSITIVE_INFINITY
+    const fillings = fillingsOf(this.parts.schema.current).filter(
+      (each) => each.stored.number <= lastNumber && mayRestore(login, each),
+    )
     for (const [keyspaceId, numbers] of numbersByKeyspace(fillings)) {
       const what = `give up the restore of tables in ${this.nameOf(keyspaceId)}`
       await audited(login, what, this.edit({ action: 'abandon', keyspaceId, numbers }, deadlineMs))
