@@ -58,7 +58,7 @@ test('restore --once: one job ends while another opens its point: later writes s
       },
     }),
     onPass: (kind) => {
-      const alter = (point: unknown) => sleep(timers, 10_000).then(() => point)
+      const alter = (point: Internal) => sleep(timers, 10_000).then(() => point)
       if (kind === 'write') second = outcomeOf(site.begin({ isOnce: true, alter }).result)
     },
   })
@@ -75,7 +75,7 @@ test('restore: copies of begin and cancel arrive late: neither has an effect', a
     members.answer('restore-report', report, '', site.cluster.node(0).nowMs() + 8_000)
   await site.run(send(BEGIN))
   await site.run(cancelRestores(site.client, site.cluster.clientPorts()))
-  const [, cancel] = answer.mock.calls.find(([, report]) => report.action === 'cancel')!
+  const [, cancel] = answer.mock.calls.find(([, report]: Internal) => report.action === 'cancel')!
   expect(await site.run(outcomeOf(send(BEGIN)))).toBe('CASSIO_REFUSED')
   const onPass = (kind: string) => kind === 'write' && send(cancel)
   expect(await outcomeOf(site.restore({ onPass }))).toBe('restored')

@@ -25,7 +25,7 @@ export interface RunOptions extends Partial<RestoreOptions> {
   readonly cluster?: string
   readonly atMs?: number
   /** Changes the point before it is used. */
-  readonly alter?: (point: SavedPoint) => SavedPoint
+  readonly alter?: (point: SavedPoint) => SavedPoint | Promise<SavedPoint>
 }
 
 /** A simulated cluster with a root client, whose backups go to a bucket in memory. */

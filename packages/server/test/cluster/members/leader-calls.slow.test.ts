@@ -31,7 +31,7 @@ function holdFirstAttempt(cluster: SimulatedCluster, from: number, heldMethod: s
         await new Promise<void>((resolve) => {
           held.release = resolve
           const [one, other] = [index, from].map((each) => cluster.machine(each).name)
-          cluster.simulation.resetConnections(one, other)
+          cluster.simulation.resetConnections(one!, other!)
         })
       }
       return answer(method, ...rest)
@@ -66,7 +66,7 @@ test('leader calls: a drain is resent and then cancelled: its first attempt chan
     held.release!()
     await cluster.advance(2_000)
     const { members } = authorityOf(cluster, leaderOf(cluster)).map
-    expect(members.filter(({ phase }) => phase === undefined)).toHaveLength(4)
+    expect(members.filter(({ phase }: Internal) => phase === undefined)).toHaveLength(4)
   }))
 
 test('leader calls: a deposed leader has missed a drain: it does not deny it', () =>

@@ -92,7 +92,7 @@ test('name reuse: the leader gets no answers for a moment: it asks again', () =>
       const { membership, calls } = (cluster.node(index) as Internal).services.members.parts
       const call = calls.call.bind(calls)
       membership.changes.reportedEpochOf = () => 0
-      calls.call = (peer, method, ...rest) =>
+      calls.call = (peer: unknown, method: string, ...rest: unknown[]) =>
         method === 'has-map' && lost++ < 2 ? Promise.resolve(false) : call(peer, method, ...rest)
     }
     expect(await outcomeOf(cluster, CREATE)).toBe('ok')
