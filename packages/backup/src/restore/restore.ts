@@ -42,7 +42,7 @@ import {
 } from './restore-plan'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
-import { HANDOVER_MS, RunLease } from './run-lease'
+import { awaitHandover, type OnHandover, RunLease } from './run-lease'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
 import { cancelFillings, chooseTables, presentTables } from './table-choice'
@@ -109,6 +109,7 @@ export interface RestoreOptions extends KeyspaceChoice, Pick<TargetOptions, 'isH
   readonly signal?: AbortSignal | undefined
   /** The time limit of each request. */
   readonly timeoutMs?: number | undefined
+  readonly onHandover?: OnHandover
   /** How often the position is saved. Default: `RESTORE_REPORT_MS`. */
   readonly reportEveryMs?: number | undefined
 }
@@ -152,17 +153,24 @@ export async function restore(
 }
 
 /** Forgets all unfinished restores, and leaves the data as it is. @returns how many there were. */
-export async function cancelRestores(client: CassioClient, ports: RestorePorts): Promise<number> {
-  const target = new Target(client, ports)
+export async function cancelRestores(
+  client: CassioClient,
+  ports: RestorePorts,
+  options: Pick<RestoreOptions, 'signal' | 'timeoutMs' | 'onHandover'> = {},
+): Promise<number> {
+  const target = new Target(client, ports, options)
   const unfinishedIn = ({ fullRestore, partialRestore }: RestoreAnswer): string[] =>
     [fullRestore, partialRestore].flatMap((each) => (each?.isEnded === false ? [each.run] : []))
-  let runs = unfinishedIn(await sendReport(target, { action: 'read' }))
-  const { length } = runs
+  let known = await sendReport(target, { action: 'read' })
+  const { length } = unfinishedIn(known)
   // The runs are named, so that a late copy of the report spares the next restore. The report is
   // repeated if another run has taken over meanwhile.
-  while (runs.length > 0) runs = unfinishedIn(await sendReport(target, { action: 'cancel', runs }))
-  if (length > 0) await target.pause(HANDOVER_MS)
-  const fillings = await cancelFillings(target)
+  while (unfinishedIn(known).length > 0) {
+    known = await sendReport(target, { action: 'cancel', runs: unfinishedIn(known) })
+  }
+  const fillings = await cancelFillings(target, known.epoch)
+  // Wait last, because the next restore may begin its fillings meanwhile.
+  if (length > 0) await awaitHandover(target, options.onHandover)
   return length || Math.sign(fillings)
 }
 
@@ -448,12 +456,12 @@ class RestoreRun {
       done: doneBefore,
       position,
     })
-    if (previous?.isEnded === false) await target.pause(HANDOVER_MS)
     target.lease = new RunLease(target, run)
     // A resumed pass first skips what is done, so keep the progress from going backwards.
     const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
     const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)
     try {
+      if (previous?.isEnded === false) await awaitHandover(target, this.options.onHandover)
       await write()
     } catch (error) {
       reporter.close()

@@ -2,16 +2,37 @@
  * Stops a run that was cancelled or overtaken, before it overwrites later writes of clients.
  *
  * A run begins a write only within `LEASE_MS` of asking the leader whether it owns the record.
- * A command that takes the record away waits `HANDOVER_MS` before it goes on.
- * The nodes do not check the lease, so a write that has begun may still arrive later.
+ * A command that takes the record away waits until that lease and the timeouts of its requests
+ * have passed (`awaitHandover`). Nodes begin no request after its timeout. The calls for tables
+ * have a longer one, but they name their fillings, which no longer exist after a cancel or switch.
+ *
+ * The nodes do not check the lease. So a process that is frozen between its check and its request
+ * can still make that write.
  */
+import { pause } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { REPORT } from '../state/backup-state'
 import { sendReportOnce } from './restore-record'
 import type { Target } from './target'
 
 const LEASE_MS = 1_000
-/** The lease, and a second for the writes in flight. */
-export const HANDOVER_MS: number = LEASE_MS + 1_000
+/** How long a write that began just before its timeout may take. */
+const SETTLE_MS = 1_000
+
+/** Called with the length of the wait for a run that may still be at work. */
+export type OnHandover = (waitMs: number) => void
+
+/**
+ * Waits until the former run's writes have ended. The longest is that of the users, unless the run
+ * had a longer timeout. This command's own timeout stands for that. @throws CASSIO_ABORTED.
+ */
+export async function awaitHandover(target: Target, onHandover?: OnHandover): Promise<void> {
+  const { signal, timeoutMs = 0 } = target.request
+  const waitMs = LEASE_MS + Math.max(REPORT.timeoutMs, timeoutMs) + SETTLE_MS
+  onHandover?.(waitMs)
+  await pause(target.ports.timers, waitMs, signal)
+  target.checkRunning()
+}
 
 export class RunLease {
   private untilMs = Number.NEGATIVE_INFINITY

@@ -11,7 +11,6 @@ import { listTables } from '../common/list-tables'
 import { tableNamesOf } from '../repository/saved-point'
 import type { TableChanges } from './changes'
 import type { Route } from './plan-keyspaces'
-import { sendReport } from './restore-record'
 import type { Target } from './target'
 
 /** Decides which CQL tables a restore writes, by their names alone. `../tables` writes them. */
@@ -80,10 +79,12 @@ export function presentTables(target: Target): Promise<ListedTable[]> {
   return target.retried(() => listTables(target.client, target.request.signal))
 }
 
-/** Gives up the hidden tables of unfinished restores. @returns how many there were. */
-export async function cancelFillings(target: Target): Promise<number> {
+/**
+ * Gives up the hidden tables of unfinished restores, at least those that the map of `epoch` has.
+ * @returns how many there were.
+ */
+export async function cancelFillings(target: Target, epoch: number): Promise<number> {
   if ((await presentTables(target)).length === 0) return 0
-  const { epoch } = await sendReport(target, { action: 'read' })
   const { lastNumber } = await callTables(target, { action: 'read', epoch, keyspaceId: 0 })
   return callTables(target, { action: 'cancel', epoch, lastNumber })
 }

@@ -199,6 +199,7 @@ function optionsOf(call: VerbCall, parts: RestoreParts): RestoreOptions {
       )
       showPlan(call, source, point, proposals, ownId)
     },
+    onHandover: (waitMs) => note(handoverText(waitMs)),
     onPass: (kind, pass) => progress.follow(kind, pass),
     confirm(plan) {
       progress.stop()
@@ -287,8 +288,18 @@ async function printResult(
   return isComplete(changes) ? 'found' : 'missing'
 }
 
-async function cancel({ connect, print }: VerbCall, ports: Ports): Promise<VerbOutcome> {
-  const cancelled = await loadRestore().cancelRestores((await connect()) as CassioClient, ports)
+function handoverText(waitMs: number): string {
+  return `waiting ${Math.ceil(waitMs / 1000)}s, in case the earlier run still has writes under way`
+}
+
+async function cancel(
+  { connect, print, note, request }: VerbCall,
+  ports: Ports,
+): Promise<VerbOutcome> {
+  const cancelled = await loadRestore().cancelRestores((await connect()) as CassioClient, ports, {
+    ...request,
+    onHandover: (waitMs) => note(handoverText(waitMs)),
+  })
   const text =
     cancelled > 0
       ? 'the restore was given up; what it has written stays'
