@@ -459,9 +459,13 @@ class RestoreRun {
     target.lease = new RunLease(target, run)
     // A resumed pass first skips what is done, so keep the progress from going backwards.
     const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
+    if (previous?.isEnded === false) {
+      // There is no progress yet, but the reports show in the status that the run is alive.
+      const waiting = new ProgressReporter(target, run, position, read)
+      await awaitHandover(target, this.options.onHandover).finally(() => waiting.close())
+    }
     const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)
     try {
-      if (previous?.isEnded === false) await awaitHandover(target, this.options.onHandover)
       await write()
     } catch (error) {
       reporter.close()
