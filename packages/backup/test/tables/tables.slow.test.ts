@@ -336,13 +336,19 @@ deepTest('tables: a restore under a busy counter, while a node joins: it counts 
   await site.backUp()
   await tables.run('UPDATE shop.hits SET n = n + 1000000 WHERE p = 1', 'TRUNCATE shop.t')
   /** The increments that may lie in the restored table, and those that must. */
-  const counts = { all: 0, afterRestore: 0 }
+  const counts = { all: 0, afterRestore: 0, inDoubt: 0 }
   let isRestored = false
   const count = async () => {
     while (counts.afterRestore < 5) {
       const isAfter = isRestored
-      await cql.session.run('UPDATE shop.hits SET n = n + 1 WHERE p = 1')
-      counts.all += 1
+      try {
+        await cql.session.run('UPDATE shop.hits SET n = n + 1 WHERE p = 1')
+        counts.all += 1
+      } catch (error) {
+        // The switch can interrupt one increment of the former table, which is never repeated.
+        expect(error).toMatchObject({ details: { writeType: 'COUNTER' } })
+        expect([isAfter, counts.inDoubt++]).toEqual([false, 0])
+      }
       counts.afterRestore += Number(isAfter)
       await cluster.simulation.sleep(10)
     }

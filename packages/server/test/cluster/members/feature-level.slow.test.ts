@@ -84,6 +84,9 @@ describe('feature level', () => {
       await restart(cluster, [1, 2])
       await cluster.advance(RISE_MS + 10_000)
       expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
+      // Only a client that is in use polls for the map.
+      await cluster.run(client.get('k'))
+      await cluster.advance(11_000)
       expect(client.clusterMap()).toMatchObject({ epoch: 2, featureLevel: FEATURE_LEVEL_MAX })
       await requireLevel(cluster)
       const refusal = await failure(cluster.run(cluster.restart(1)))
