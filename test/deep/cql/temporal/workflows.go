@@ -6,6 +6,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"go.temporal.io/api/enums/v1"
+	"go.temporal.io/api/serviceerror"
 	"go.temporal.io/api/workflowservice/v1"
 	"go.temporal.io/sdk/client"
 	sdklog "go.temporal.io/sdk/log"
@@ -101,16 +103,28 @@ func createNamespace(temporal client.Client) {
 	}
 }
 
-// runWorkflow checks the result, and that the stored history has each step exactly once.
-func runWorkflow(temporal client.Client, n int) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-	defer cancel()
-	run, err := temporal.ExecuteWorkflow(ctx, client.StartWorkflowOptions{
+// startWorkflow repeats a start once if its outcome is unknown, as when a node dies during it.
+// Temporal passes a WRITE_TIMEOUT on as DeadlineExceeded. The id prevents a second run.
+func startWorkflow(ctx context.Context, temporal client.Client, n int) (client.WorkflowRun, error) {
+	options := client.StartWorkflowOptions{
 		ID:                    fmt.Sprint("square-", n),
 		TaskQueue:             taskQueue,
 		WorkflowTaskTimeout:   taskTimeout,
 		WorkflowIDReusePolicy: enums.WORKFLOW_ID_REUSE_POLICY_REJECT_DUPLICATE,
-	}, Describe, n)
+	}
+	run, err := temporal.ExecuteWorkflow(ctx, options, Describe, n)
+	var inDoubt *serviceerror.DeadlineExceeded
+	if errors.As(err, &inDoubt) {
+		return temporal.ExecuteWorkflow(ctx, options, Describe, n)
+	}
+	return run, err
+}
+
+// runWorkflow checks the result, and that the stored history has each step exactly once.
+func runWorkflow(temporal client.Client, n int) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	defer cancel()
+	run, err := startWorkflow(ctx, temporal, n)
 	if err != nil {
 		return err
 	}
