@@ -7,7 +7,7 @@
  * have a longer one, but they name their fillings, which no longer exist after a cancel or switch.
  *
  * The nodes do not check the lease. So a process that is frozen between its check and its request
- * can still make that write.
+ * can still make that write. So can one whose renewals take longer than the lease: see `check`.
  */
 import { pause } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
