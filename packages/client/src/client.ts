@@ -172,7 +172,8 @@ export class CassioClient {
    */
   constructor(options: ClientOptions = {}) {
     const origin = options instanceof Sibling ? options.origin : undefined
-    const root = origin?.caller.root ?? rootCaller(parseOptions(options))
+    const given = options instanceof Caller ? options : origin?.caller.root
+    const root = given ?? rootCaller(parseOptions(options))
     const keyspace = (origin ? options : root.settings).keyspace ?? DEFAULT_KEYSPACE
     this.session = root.session
     const id = origin && (options as Sibling).id
@@ -924,6 +925,10 @@ export class CassioClient {
         this.atomic.run(key, command, options),
       ending: session.ending,
       clientIn: (name: string, id?: number) => new CassioClient(new Sibling(this, name, id)),
+      clientUntil: (endMs: () => number) => {
+        const { settings, tracing } = caller.root
+        return new CassioClient(new Caller(session, settings, tracing, endMs) as ClientOptions)
+      },
       fileStore: (signal?: AbortSignal) => this.files.store(signal),
       get valueBytesMax(): number {
         return session.valueBytesMax

@@ -118,6 +118,7 @@ export {
   type RestoreAnswer,
   type RestoreReport,
   type RestoreStatus,
+  restoreReplaced,
 } from './calls/backup-state-calls'
 export * from './calls/collection-commands'
 export {

@@ -23,6 +23,12 @@ export interface Control {
    * @param id If given, calls fail with CASSIO_NO_KEYSPACE once the name belongs to another id.
    */
   clientIn(name: string, id?: number): CassioClient
+  /**
+   * Returns a client on the same connections, whose requests the nodes drop after a time. So they
+   * do with those of its `clientIn` and `fileStore`. Until its timeout, a dropped call is retried.
+   * @param endMs Returns that time, by the monotonic clock. It is called for each attempt.
+   */
+  clientUntil(endMs: () => number): CassioClient
   /** Fires when the client is disconnected. */
   readonly ending: AbortSignal
   /** The largest value that all connected nodes accept. */

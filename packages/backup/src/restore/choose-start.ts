@@ -18,6 +18,9 @@ const PARTIAL_KEPT_MS = 3_600_000
  */
 const FULL_KEPT_MS = 2 * 3_600_000
 
+/** The `request` of a record that was cancelled, and stays until its last writes have ended. */
+export const CANCELLED = 'cancelled'
+
 export interface StartFacts {
   /** The cluster's records of earlier and running restores. */
   readonly known: RestoreAnswer
@@ -46,7 +49,7 @@ export type Start =
 export function chooseStart({ known, request, isFull, isOnce, hasData }: StartFacts): Start {
   const record = isFull ? known.fullRestore : known.partialRestore
   if (isOnce && record?.isEnded === true) return { do: 'nothing', ended: record }
-  if (record?.isEnded === false) {
+  if (record?.isEnded === false && record.request !== CANCELLED) {
     const silentMs = known.nowMs - record.activeAtMs
     if (isFull && record.request === request && silentMs >= FULL_KEPT_MS) {
       if (!isOnce || !hasData) return { do: 'repeat', record }

@@ -158,10 +158,7 @@ export class ContentsWriter {
   /** Each call gets a unique name, so none waits for another: a backup has each key only once. */
   private start(bytes: number, call: () => Promise<void>): void {
     this.number += 1
-    this.inFlight.start(String(this.number), this.number, bytes, async () => {
-      await this.parts.target.lease?.check()
-      await call()
-    })
+    this.inFlight.start(String(this.number), this.number, bytes, call)
   }
 
   /** Counts a key. A test of a backup counts a key that has since expired as 'unchanged'. */

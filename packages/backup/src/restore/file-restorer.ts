@@ -146,7 +146,6 @@ export class FileRestorer {
       }
       // Repairing a damaged file adds no reference to it.
       const references = isDamaged ? 0 : record.references
-      await this.target.checkLease()
       await writer.finish(references, sha256, record.storedAtMs)
     } catch (error) {
       this.onBytes(-writer.position)

@@ -91,7 +91,6 @@ export class KeyRestorer {
       await target.retried(() => this.raiseFence(saved))
       const found = onlyMissing ? undefined : await target.retried(() => guard.inspect(saved.key))
       if (found?.isLeased === true) return 'held'
-      await target.checkLease()
       const condition = { ifAbsent: onlyMissing, unlessNewerThan: found?.stamp }
       const { superseded } = await staged.commit({ ...expiryOf(saved.expiresAtMs), ...condition })
       return superseded ? 'superseded' : 'committed'

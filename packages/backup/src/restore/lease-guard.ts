@@ -78,21 +78,17 @@ export class LeaseGuard {
   /** @returns false if a lease holds the key, which then stays as it is. */
   async change(key: Buffer, { early, atomic, unguarded }: GuardedChange): Promise<boolean> {
     const lists = await this.recentLists()
-    // The run may be cancelled during any step, so each write needs the run's lease.
-    await this.target.lease?.check()
     if (early !== undefined && lists !== undefined && sessionsOf(lists, key).length === 0) {
       const receipt = await early({ timestamp: lists.timestamp }).catch(this.ifStampRefused)
       if (receipt?.superseded === false) return true
       if (!this.hasOwners) await this.listsSince(this.nowMs())
     }
     if (this.hasOwners) {
-      await this.target.lease?.check()
       if ((await atomic({ unlessLeased: sessionsOf(lists, key) })).isLeased === true) return false
       await this.syncDatacenters(key)
       return true
     }
     if ((await this.inspect(key)).isLeased) return false
-    await this.target.lease?.check()
     await unguarded()
     return true
   }

@@ -132,7 +132,6 @@ export class RestorePass {
       number += 1
       await inFlight.untilMayStart('')
       inFlight.start(String(number), number, key.length, async () => {
-        await this.parts.target.lease?.check()
         if (await remove(key)) counts.deleted += 1
       })
     }

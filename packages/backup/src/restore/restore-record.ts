@@ -70,7 +70,7 @@ export function sendReport(target: Target, report: RestoreReport): Promise<Resto
 }
 
 export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  return target.control.call('restore-report', report, { ...REPORT, signal: target.request.signal })
+  return target.reports.call('restore-report', report, { ...REPORT, signal: target.request.signal })
 }
 
 /**
@@ -102,7 +102,7 @@ export class ProgressReporter {
     if (text.length <= BACKUP_TEXT_LENGTH_MAX) this.position = text
     const report: RestoreReport = { action: 'progress', run, done, position: this.position }
     try {
-      await target.control.call('restore-report', report, { timeoutMs })
+      await target.reports.call('restore-report', report, { timeoutMs })
     } catch (error) {
       if (!isTransient(error) && !this.isClosed) target.end(error)
     }

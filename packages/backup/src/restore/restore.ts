@@ -10,7 +10,6 @@ import {
   sha256Hex,
 } from '@cassiopeia/protocol'
 import type { Scratch } from '../cells/scratch'
-import { controlOf } from '../common/control'
 import type { SavedPoint } from '../repository/saved-point'
 import {
   type Changes,
@@ -42,11 +41,13 @@ import {
 } from './restore-plan'
 import { formatPosition, ProgressReporter, parsePosition, sendReport } from './restore-record'
 import { type Destination, RestoredKeyspaces, servingKeyspaces } from './restored-keyspaces'
-import { awaitHandover, type OnHandover, RunLease } from './run-lease'
+import { awaitHandover, nameRun, type OnHandover, RunLease } from './run-lease'
 import { SavedNames } from './saved-names'
 import { accessOf, countUsers, grantCreated, knownUsers, restoreUsers } from './saved-users'
-import { cancelFillings, chooseTables, presentTables } from './table-choice'
+import { chooseTables, presentTables } from './table-choice'
 import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './target'
+
+export { cancelRestores } from './cancel-restores'
 
 /**
  * Restores a point (one backup) with ordinary writes and new stamps, so the target cluster may have
@@ -58,7 +59,8 @@ import { onlyRestored, type RestorePorts, Target, type TargetOptions } from './t
  * 3. Unless the cluster is empty, a first pass (`restore-pass`) only counts the changes. The user
  *    confirms them, along with any choices that the restore proposes (`restore-plan`).
  * 4. `restored-keyspaces` creates the missing keyspaces. The run becomes the record's owner, and
- *    from then on `restore-record` saves the run's position in the record.
+ *    from then on `restore-record` saves the run's position in the record. `run-lease` stops
+ *    the writes of a former owner.
  * 5. A second pass writes (`contents-writer`), and deletes what the point lacks (`saved-names`).
  *    It fills new CQL tables, which replace the present ones at its end (`../tables`).
  * 6. The keyspaces get their quotas, and `saved-users` restores the users. Users come last, so that
@@ -142,7 +144,7 @@ export async function restore(
   source: RestoreSource,
   options: RestoreOptions,
 ): Promise<RestoreResult> {
-  const target = new Target(controlOf(client).clientIn(DEFAULT_KEYSPACE), options.ports, options)
+  const target = new Target(client, options.ports, options)
   try {
     return await new RestoreRun(target, source, options).run()
   } catch (error) {
@@ -150,28 +152,6 @@ export async function restore(
   } finally {
     target.end()
   }
-}
-
-/** Forgets all unfinished restores, and leaves the data as it is. @returns how many there were. */
-export async function cancelRestores(
-  client: CassioClient,
-  ports: RestorePorts,
-  options: Pick<RestoreOptions, 'signal' | 'timeoutMs' | 'onHandover'> = {},
-): Promise<number> {
-  const target = new Target(client, ports, options)
-  const unfinishedIn = ({ fullRestore, partialRestore }: RestoreAnswer): string[] =>
-    [fullRestore, partialRestore].flatMap((each) => (each?.isEnded === false ? [each.run] : []))
-  let known = await sendReport(target, { action: 'read' })
-  const { length } = unfinishedIn(known)
-  // The runs are named, so that a late copy of the report spares the next restore. The report is
-  // repeated if another run has taken over meanwhile.
-  while (unfinishedIn(known).length > 0) {
-    known = await sendReport(target, { action: 'cancel', runs: unfinishedIn(known) })
-  }
-  const fillings = await cancelFillings(target, known.epoch)
-  // Wait last, because the next restore may begin its fillings meanwhile.
-  if (length > 0) await awaitHandover(target, options.onHandover)
-  return length || Math.sign(fillings)
 }
 
 function loadTables(): typeof import('../tables/table-restorer') {
@@ -443,8 +423,9 @@ class RestoreRun {
     doneBefore: number,
     write: () => Promise<void>,
   ): Promise<void> {
-    const { target, id: run, isFull, request } = this
+    const { target, isFull, request } = this
     const previous = isFull ? known.fullRestore : known.partialRestore
+    const run = nameRun(this.id, previous, target.request.timeoutMs)
     const position = formatPosition(pass.progress.position)
     const names = { run, request, from: this.source.address, point: point.name }
     await sendReport(target, {
@@ -456,13 +437,15 @@ class RestoreRun {
       done: doneBefore,
       position,
     })
-    target.lease = new RunLease(target, run)
+    await RunLease.hold(target, run)
     // A resumed pass first skips what is done, so keep the progress from going backwards.
     const read = () => ({ ...pass.progress, done: Math.max(doneBefore, pass.progress.done) })
     if (previous?.isEnded === false) {
       // There is no progress yet, but the reports show in the status that the run is alive.
       const waiting = new ProgressReporter(target, run, position, read)
-      await awaitHandover(target, this.options.onHandover).finally(() => waiting.close())
+      await awaitHandover(target, [previous.run], this.options.onHandover).finally(() =>
+        waiting.close(),
+      )
     }
     const reporter = new ProgressReporter(target, run, position, read, this.options.reportEveryMs)
     try {

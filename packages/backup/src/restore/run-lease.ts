@@ -1,79 +1,110 @@
 /**
- * Stops a run that was cancelled or overtaken, before it overwrites later writes of clients.
+ * Keeps a run that was cancelled or overtaken from overwriting later writes of clients.
  *
- * A run begins a write only within `LEASE_MS` of asking the leader whether it owns the record.
- * A command that takes the record away waits until that lease and the timeouts of its requests
- * have passed (`awaitHandover`). Nodes begin no request after its timeout. The calls for tables
- * have a longer one, but they name their fillings, which no longer exist after a cancel or switch.
+ * 1. A run keeps asking the leader whether it owns the cluster's record. Each yes gives it a
+ *    *lease*, which is counted from the time of the question.
+ * 2. Its client gives no request a deadline after the lease's end (`Control.clientUntil`). Nodes
+ *    drop a request after its deadline, whether the network or a frozen process has delayed it.
+ * 3. A command that takes the record waits for the length of that lease (`awaitHandover`). Only
+ *    then does it write, or end or remove the record.
  *
- * The nodes do not check the lease. So a process that is frozen between its check and its request
- * can still make that write. So can one whose renewals take longer than the lease: see `check`.
+ * The last yes answered a question from before the takeover, so the lease ends within that wait.
+ * A command may die while it waits. The record is then still unfinished, so the next one waits too.
+ * A run's name has the length of its lease, which is never shorter than its predecessor's.
+ *
+ * Nodes could check a run's name instead. But every write would have to carry it, and a node with
+ * an old map would still accept it.
  */
-import { pause } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { type Clock, pause, type Timer } from '@cassiopeia/env'
+import { isTransient, type RestoreRecord, restoreReplaced } from '@cassiopeia/protocol'
 import { REPORT } from '../state/backup-state'
 import { sendReportOnce } from './restore-record'
 import type { Target } from './target'
 
-const LEASE_MS = 1_000
-/** How long a write that began just before its timeout may take. */
-const SETTLE_MS = 1_000
+/** The pause between renewals. A lease is this much longer than a request's timeout. */
+const RENEW_MS = 1_000
+const LEASE_MS_MIN = REPORT.timeoutMs + RENEW_MS
+/** Allows for a write that began just before its deadline, and for the drift of clocks. */
+const SETTLE_SHARE = 1 / 16
 
 /** Called with the length of the wait for a run that may still be at work. */
 export type OnHandover = (waitMs: number) => void
 
-/**
- * Waits until the former run's writes have ended. The longest is that of the users, unless the run
- * had a longer timeout. This command's own timeout stands for that. @throws CASSIO_ABORTED.
- */
-export async function awaitHandover(target: Target, onHandover?: OnHandover): Promise<void> {
-  const { signal, timeoutMs = 0 } = target.request
-  const waitMs = LEASE_MS + Math.max(REPORT.timeoutMs, timeoutMs) + SETTLE_MS
+/** Returns a new run's name: `id`, and the length of its lease if that is not the usual one. */
+export function nameRun(id: string, previous: RestoreRecord | undefined, timeoutMs = 0): string {
+  const inheritedMs = previous?.isEnded === false ? leaseMsOf(previous.run) : 0
+  const leaseMs = Math.max(inheritedMs, Math.ceil(timeoutMs) + RENEW_MS)
+  return leaseMs > LEASE_MS_MIN ? `${id}+${leaseMs}` : id
+}
+
+function leaseMsOf(run: string): number {
+  return Number(/\+(\d{1,6})$/.exec(run)?.[1] ?? LEASE_MS_MIN)
+}
+
+/** Waits until the leases of `runs` and their predecessors have ended. @throws CASSIO_ABORTED. */
+export async function awaitHandover(
+  target: Target,
+  runs: readonly string[],
+  onHandover?: OnHandover,
+): Promise<void> {
+  const waitMs = Math.ceil(Math.max(...runs.map(leaseMsOf)) * (1 + SETTLE_SHARE))
   onHandover?.(waitMs)
-  await pause(target.ports.timers, waitMs, signal)
+  await pause(target.ports.timers, waitMs, target.request.signal)
   target.checkRunning()
 }
 
 export class RunLease {
-  private untilMs = Number.NEGATIVE_INFINITY
-  private mayRenewEarly = false
-  private renewal: Promise<void> | undefined
+  /** Why the latest renewal has failed, if it has. */
+  failure: unknown
+  private readonly clock: Clock
+  private until = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY }
+  private timer: Timer | undefined
 
-  constructor(
+  private constructor(
     private readonly target: Target,
     private readonly run: string,
-  ) {}
+  ) {
+    this.clock = target.ports.clock
+    target.request.signal.addEventListener('abort', () => this.timer?.cancel(), { once: true })
+  }
 
   /**
-   * Makes one attempt. @throws CassioError CASSIO_REFUSED if the run no longer owns the record.
+   * Limits the requests of `target` by a lease, and renews it until `target` ends. Ends `target`
+   * when the run no longer owns the record.
    */
-  async check(): Promise<void> {
-    // A late answer proves little, so ask once more. On a slow link, all answers may be late.
-    for (let asked = 0; asked < 2 && this.leftMs() <= 0; asked += 1) await this.sharedRenewal()
-    // Renew early, so that writes need not wait. A failure shows when the lease has ended.
-    if (this.leftMs() < LEASE_MS / 2 && this.mayRenewEarly) this.sharedRenewal().catch(() => {})
+  static async hold(target: Target, run: string): Promise<void> {
+    const lease = new RunLease(target, run)
+    await target.retried(() => lease.renew())
+    target.lease = lease
+    lease.schedule()
   }
 
-  private leftMs(): number {
-    return this.untilMs - this.target.ports.clock.monotonicMs()
+  /** By the monotonic clock. The wall clock counts too: only it advances while Linux sleeps. */
+  endMs(): number {
+    const { clock, until } = this
+    return Math.min(until.monotonicMs, clock.monotonicMs() + until.wallMs - clock.wallMs())
   }
 
-  private sharedRenewal(): Promise<void> {
-    this.mayRenewEarly = false
-    this.renewal ??= this.renew().finally(() => {
-      this.renewal = undefined
+  private schedule(): void {
+    const { target } = this
+    if (target.request.signal.aborted) return
+    this.timer = target.ports.timers.after(RENEW_MS, () => {
+      void this.renew()
+        .catch((error) => {
+          this.failure = error
+          if (!isTransient(error) && !target.request.signal.aborted) target.end(error)
+        })
+        .then(() => this.schedule())
     })
-    return this.renewal
   }
 
   private async renew(): Promise<void> {
-    const askedMs = this.target.ports.clock.monotonicMs()
+    const { clock, run } = this
+    const leaseMs = leaseMsOf(run)
+    const until = { monotonicMs: clock.monotonicMs() + leaseMs, wallMs: clock.wallMs() + leaseMs }
     const { fullRestore, partialRestore } = await sendReportOnce(this.target, { action: 'read' })
-    if (fullRestore?.run !== this.run && partialRestore?.run !== this.run) {
-      const message = 'this restore was cancelled, or another run has taken it over'
-      throw new CassioError('CASSIO_REFUSED', message, { advice: 'See cassio status.' })
-    }
-    this.untilMs = askedMs + LEASE_MS
-    this.mayRenewEarly = true
+    if (fullRestore?.run !== run && partialRestore?.run !== run) throw restoreReplaced()
+    this.until = until
+    this.failure = undefined
   }
 }

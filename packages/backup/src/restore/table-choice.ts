@@ -79,14 +79,25 @@ export function presentTables(target: Target): Promise<ListedTable[]> {
   return target.retried(() => listTables(target.client, target.request.signal))
 }
 
-/**
- * Gives up the hidden tables of unfinished restores, at least those that the map of `epoch` has.
- * @returns how many there were.
- */
-export async function cancelFillings(target: Target, epoch: number): Promise<number> {
-  if ((await presentTables(target)).length === 0) return 0
+/** The hidden tables of unfinished restores whose numbers are at most `lastNumber`. */
+interface Fillings {
+  readonly epoch: number
+  readonly lastNumber: number
+}
+
+/** Includes all fillings in the map of `epoch`. @returns undefined if there are no tables. */
+export async function presentFillings(
+  target: Target,
+  epoch: number,
+): Promise<Fillings | undefined> {
+  if ((await presentTables(target)).length === 0) return undefined
   const { lastNumber } = await callTables(target, { action: 'read', epoch, keyspaceId: 0 })
-  return callTables(target, { action: 'cancel', epoch, lastNumber })
+  return { epoch, lastNumber }
+}
+
+/** @returns how many fillings were given up. */
+export async function cancelFillings(target: Target, which: Fillings | undefined): Promise<number> {
+  return which === undefined ? 0 : callTables(target, { action: 'cancel', ...which })
 }
 
 export function callTables<Params extends TableRestoreParams>(target: Target, params: Params) {

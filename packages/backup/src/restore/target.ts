@@ -1,6 +1,12 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
-import { CassioError, isTransient, kindOfKey, type PassTimeAnswer } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  DEFAULT_KEYSPACE,
+  isTransient,
+  kindOfKey,
+  type PassTimeAnswer,
+} from '@cassiopeia/protocol'
 import { type Control, controlOf } from '../common/control'
 
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
@@ -12,7 +18,11 @@ export interface TargetOptions extends CallOptions {
 
 /** The cluster into which a backup is restored. Its calls are retried while nodes restart. */
 export class Target {
+  /** For the default keyspace. `lease` limits its requests, and those of `control`. */
+  readonly client: CassioClient
   readonly control: Control
+  /** For the calls about the record, which must get through without a lease. */
+  readonly reports: Pick<Control, 'call'>
   readonly retryPolicy: RetryPolicy
   /** The options of all reads and writes. */
   readonly request: {
@@ -21,15 +31,18 @@ export class Target {
     readonly timeoutMs?: number
   }
   /** Set while a run owns the cluster's record: see `run-lease.ts`. */
-  lease: { check(): Promise<void> } | undefined
+  lease: { endMs(): number; readonly failure: unknown } | undefined
   private readonly ending = new AbortController()
 
   constructor(
-    readonly client: CassioClient,
+    client: CassioClient,
     readonly ports: RestorePorts,
     { signal, timeoutMs, isHomeOnly }: TargetOptions = {},
   ) {
-    this.control = controlOf(client)
+    const endMs = () => this.lease?.endMs() ?? Number.POSITIVE_INFINITY
+    this.client = controlOf(controlOf(client).clientUntil(endMs)).clientIn(DEFAULT_KEYSPACE)
+    this.control = controlOf(this.client)
+    this.reports = controlOf(client)
     const clock = { nowMs: () => ports.clock.monotonicMs(), pause: this.pause }
     this.retryPolicy = new RetryPolicy(clock, isTransient)
     const signals = [this.ending.signal, ...(signal === undefined ? [] : [signal])]
@@ -42,17 +55,10 @@ export class Target {
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
-  /** Each attempt needs the run's lease, if it has one. */
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // Restart the time limit for retries, so that the time since the last call does not count.
     this.retryPolicy.succeeded()
-    const { lease } = this
-    return this.retryPolicy.run(lease === undefined ? call : () => lease.check().then(call))
-  }
-
-  /** Call it before a write that is not retried. */
-  checkLease(): Promise<void> {
-    return this.retried(async () => {})
+    return this.retryPolicy.run(call)
   }
 
   /** Aborts all calls. `failure` will return the first `reason` that was given here. */
@@ -63,7 +69,10 @@ export class Target {
 
   /** Returns the error for the user. If `end` has aborted the calls, that is `end`'s reason. */
   failure(error: unknown): unknown {
-    const failure = this.ending.signal.reason ?? error
+    const { lease, ports } = this
+    // Without a lease every request times out, so the failed renewal is the cause.
+    const hasLapsed = isTransient(error) && lease && lease.endMs() < ports.clock.monotonicMs()
+    const failure = this.ending.signal.reason ?? (hasLapsed ? lease.failure : undefined) ?? error
     const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
     if (!isAway || this.request.consistency === 'QUORUM') return failure
     const advice = 'A restore needs every datacenter. Start the nodes named, or add --home-only.'

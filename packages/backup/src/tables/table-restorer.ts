@@ -152,8 +152,6 @@ export class TableRestorer {
       const found = await target.retried(async () => {
         const present = await this.readFillings(keyspaceId)
         if (action === 'read') return present
-        // A later run's fillings would make this call fail, unless `present` includes them.
-        await target.lease?.check()
         return callTablesOnce(target, { action, keyspaceId, schema, after: present.lastNumber })
       })
       this.epoch = Math.max(this.epoch, found.epoch)

@@ -1,8 +1,8 @@
 /** `restore --cancel` meets a run that is in the middle of a write, or the next restore. */
 import { TableWorld } from '../../../server/test/tables/cluster'
+import { cancelRestores } from '../../src/restore/cancel-restores'
 import { FileRestorer } from '../../src/restore/file-restorer'
 import { LeaseGuard } from '../../src/restore/lease-guard'
-import { cancelRestores } from '../../src/restore/restore'
 import { Target } from '../../src/restore/target'
 import { TableRestorer } from '../../src/tables/table-restorer'
 import { fill, type RunOptions, SECRET, Site, textsIn } from './world'

@@ -1,6 +1,6 @@
 import { sleep } from '@cassiopeia/env'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
-import { cancelRestores } from '../../src/restore/restore'
+import { cancelRestores } from '../../src/restore/cancel-restores'
 import { fill, SECRET, Site } from './world'
 
 const node = { secret: SECRET }

@@ -2,7 +2,7 @@
 import { CqlLevel } from '@cassiopeia/cql'
 import { TableRestores } from '../../../server/src/services/tables/restore/table-restores'
 import { TableWorld } from '../../../server/test/tables/cluster'
-import { cancelRestores } from '../../src/restore/restore'
+import { cancelRestores } from '../../src/restore/cancel-restores'
 import { fill, type RunOptions, SECRET, Site } from './world'
 
 const node = { secret: SECRET, repairLagMs: 100 }

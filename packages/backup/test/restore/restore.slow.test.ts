@@ -10,7 +10,7 @@ import { connectClient, failure } from '../../../server/test/node/support'
 import { RespClient } from '../../../server/test/protocols/redis/resp-client'
 import type { SavedPoint } from '../../src'
 import { SavedCollection } from '../../src/contents/saved-collection'
-import { cancelRestores } from '../../src/restore/restore'
+import { cancelRestores } from '../../src/restore/cancel-restores'
 import { dataType, inSmallPages, SECRET, Site } from './world'
 
 const SEED = chooseSeed()

@@ -18,7 +18,7 @@ import { CellWriter } from '../../../server/src/services/tables/rows/cell-writer
 import { TableWorld } from '../../../server/test/tables/cluster'
 import { loadTest, openPoint, Repository, Scratch, takeCut } from '../../src'
 import { controlOf } from '../../src/common/control'
-import { cancelRestores } from '../../src/restore/restore'
+import { cancelRestores } from '../../src/restore/cancel-restores'
 import { inSmallPages, KEY, prove, type RunOptions, SECRET, Site, textsIn } from '../restore/world'
 
 const NODE = { secret: SECRET, repairLagMs: 100 }

@@ -358,9 +358,11 @@ export class NodeConnection implements NodeHealth {
     attempt.epoch = epoch
     this.owner.onSend(attempt, nowMs)
     attempt.id = this.requests.add(attempt)
-    const { traces } = attempt.operation
+    const { traces, deadlineMsMax } = attempt.operation
     if (traces !== undefined) for (const trace of traces) trace.onSend(attempt, this.writer)
-    encodeRequest(this.writer, attempt, this.remoteClock.at(attempt.deadlineMs))
+    let { deadlineMs } = attempt
+    if (deadlineMsMax !== undefined) deadlineMs = Math.min(deadlineMs, deadlineMsMax())
+    encodeRequest(this.writer, attempt, this.remoteClock.at(deadlineMs))
   }
 
   private announceOutput(): void {

@@ -44,6 +44,7 @@ export interface OutgoingRequest {
     readonly isWrite: boolean
     readonly isLongPoll: boolean
     readonly namesKeyspace: boolean
+    readonly deadlineMsMax?: (() => number) | undefined
     readonly traces:
       | readonly { onSend(request: OutgoingRequest, to: FrameWriter): void }[]
       | undefined

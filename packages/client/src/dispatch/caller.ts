@@ -38,6 +38,8 @@ export class Caller {
     readonly settings: ClientSettings,
     /** Undefined without the option `tracer`. */
     readonly tracing?: CallTracing,
+    /** See `Submission`. */
+    readonly deadlineMsMax?: () => number,
   ) {}
 
   /** The caller that adds no keyspace prefix. The subclass for other keyspaces overrides this. */
@@ -132,7 +134,9 @@ export class Caller {
     })
   }
 
-  protected submit<T>(submission: Submission): Promise<T> {
+  protected submit<T>(given: Submission): Promise<T> {
+    const { deadlineMsMax } = this
+    const submission = deadlineMsMax === undefined ? given : { ...given, deadlineMsMax }
     const dispatcher = this.session.dispatcher()
     if (this.tracing === undefined) return dispatcher.submit(submission)
     return this.tracing.submit(dispatcher, submission)

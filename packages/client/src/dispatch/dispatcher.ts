@@ -81,6 +81,8 @@ export interface Submission {
   readonly signal: AbortSignal | undefined
   readonly target: PoolNode | undefined
   readonly binding?: Binding
+  /** Returns the latest deadline that a node may be given now, such as the end of a lease. */
+  readonly deadlineMsMax?: () => number
 }
 
 /**
@@ -194,6 +196,7 @@ export class Dispatcher implements PoolOwner {
     const operation = new Operation(body, hash, level, shape, nowMs, timeoutMs, target, promised)
     operation.traces = traces
     operation.binding = submission.binding
+    operation.deadlineMsMax = submission.deadlineMsMax
     operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1

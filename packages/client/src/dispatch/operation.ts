@@ -126,6 +126,8 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** Set for a request in a keyspace. `keyspace` is set once the binding has looked it up. */
   binding: Binding | undefined
   keyspace: Keyspace | undefined
+  /** See `Submission`. */
+  deadlineMsMax: (() => number) | undefined
   /** Whether the operation must stay in the client's current datacenter. */
   isLocal = false
   /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */

@@ -23,7 +23,8 @@ export class KeyspaceCaller extends Caller {
     const { readLevelGiven, writeLevelGiven } = base.settings
     const readLevel = readLevelGiven ?? KEYSPACE_LEVEL
     const writeLevel = writeLevelGiven ?? KEYSPACE_LEVEL
-    super(base.session, { ...base.settings, readLevel, writeLevel }, base.tracing)
+    const settings = { ...base.settings, readLevel, writeLevel }
+    super(base.session, settings, base.tracing, base.deadlineMsMax)
   }
 
   override get root(): Caller {

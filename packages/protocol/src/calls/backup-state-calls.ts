@@ -1,4 +1,5 @@
 import type { PointGaps, RestoreRecord } from '../cluster/cluster-backups'
+import { CassioError } from '../common/errors'
 
 /**
  * The control calls by which backups and restores report to the cluster. The Raft leader serves
@@ -95,3 +96,9 @@ export interface RestoreStatus {
 export const RESTORE_REPORT_MS = 5_000
 /** A restore that has been silent for this long counts as interrupted. */
 export const RESTORE_SILENCE_MS = 30_000
+
+/** The error for a run that does not own the record. */
+export function restoreReplaced(): CassioError {
+  const message = 'this restore was cancelled, or another run has taken it over'
+  return new CassioError('CASSIO_REFUSED', message, { advice: 'See cassio status.' })
+}

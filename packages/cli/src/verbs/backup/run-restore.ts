@@ -74,7 +74,9 @@ export async function runRestore(call: VerbCall): Promise<VerbOutcome> {
     isUnfinished = true
     const message = 'the restore is unfinished; to continue it, repeat the command'
     if (call.request.signal.aborted) throw interrupted(call, undefined, `interrupted: ${message}`)
-    call.note(message)
+    // A refusal has its own advice. After a cancel, there is nothing to continue.
+    const isRefused = error instanceof CassioError && error.code === 'CASSIO_REFUSED'
+    call.note(isRefused ? 'this run has stopped; what it has written stays' : message)
     throw error
   } finally {
     await source.close(isUnfinished)

@@ -9,6 +9,7 @@ import {
   type RepositoryRecord,
   type RestoreRecord,
   type RestoreReport,
+  restoreReplaced,
 } from '@cassiopeia/protocol'
 import { hasEdit, withEdit } from '../../access/edit-once'
 
@@ -99,7 +100,7 @@ export function withRestoreReport(
   if (report.action === 'begin') return begun(before, report, nowMs)
   if (report.action !== 'progress' && report.action !== 'end') throw malformed()
   const slot = SLOTS.find((each) => before[each] !== undefined && before[each].run === report.run)
-  if (slot === undefined) throw replaced()
+  if (slot === undefined) throw restoreReplaced()
   const known = before[slot]!
   if (known.isEnded) return before
   const progress =
@@ -118,7 +119,7 @@ export function backupChange(
   return backups === before ? undefined : { epoch, backups }
 }
 
-/** A run's id serves as the id of an edit, so that a late 'begin' cannot undo a 'cancel'. */
+/** A run's name begins with the id of an edit, so that a late 'begin' cannot undo a 'cancel'. */
 export function restoreChange(
   { epoch, access, backups: before = NO_BACKUPS }: ClusterMap,
   report: RestoreReport,
@@ -126,9 +127,10 @@ export function restoreChange(
 ): MapChange | undefined {
   const backups = withRestoreReport(before, report, nowMs)
   if (backups === before) return undefined
-  const id = { editId: Buffer.from(report.action === 'begin' ? report.run : '', 'hex') }
+  const digits = report.action === 'begin' ? report.run.slice(0, 2 * EDIT_ID_BYTES) : ''
+  const id = { editId: Buffer.from(digits, 'hex') }
   if (id.editId.length !== EDIT_ID_BYTES) return { epoch, backups }
-  if (hasEdit(access, id)) throw replaced()
+  if (hasEdit(access, id)) throw restoreReplaced()
   return { epoch, backups, access: withEdit(access, id) }
 }
 
@@ -141,8 +143,8 @@ function begun(
   const slot = isFull ? 'fullRestore' : 'partialRestore'
   const known = before[slot]
   if (known !== undefined && known.run === run) return before
-  if ((known?.run ?? '') !== after) throw replaced()
-  if (report.wasUnfinished === true && known?.isEnded === true) throw replaced()
+  if ((known?.run ?? '') !== after) throw restoreReplaced()
+  if (report.wasUnfinished === true && known?.isEnded === true) throw restoreReplaced()
   const isContinued = known?.isEnded === false && known.request === request
   const record: RestoreRecord = {
     ...{ run, request, from, point, done, position },
@@ -189,11 +191,6 @@ function checked(before: ClusterBackups, changes: Partial<ClusterBackups>): Clus
   const after = { ...before, ...changes }
   if (!isClusterBackups(after)) throw malformed()
   return JSON.stringify(after) === JSON.stringify(before) ? before : after
-}
-
-function replaced(): CassioError {
-  const message = 'this restore was cancelled, or another run has taken it over'
-  return new CassioError('CASSIO_REFUSED', message, { advice: 'See cassio status.' })
 }
 
 function malformed(): CassioError {

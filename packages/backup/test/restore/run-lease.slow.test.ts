@@ -1,0 +1,147 @@
+/** A run stalls at one of its requests, loses the record, and goes on after clients have written. */
+import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
+import { cancelRestores } from '../../src/restore/cancel-restores'
+import { RunLease } from '../../src/restore/run-lease'
+import { fill, type RunOptions, SECRET, Site, textsIn } from './world'
+
+type Process = ReturnType<Site['begin']>['process']
+const FILE = Buffer.from('a file')
+const { submit } = Dispatcher.prototype
+
+afterEach(() => jest.restoreAllMocks())
+
+const STALLS = {
+  frozen: (_: Site, process: Process) => process.pause(),
+  asleep: (_: Site, process: Process) => process.suspend('wall'),
+  'cut off': ({ cluster }: Site) => cluster.simulation.cut('restore-1', 'node-0'),
+}
+
+const cancel = (site: Site, options = {}) =>
+  site.run(cancelRestores(site.client, site.cluster.clientPorts(), options))
+
+/** Runs a command, and interrupts it when it begins to wait for the earlier run. */
+async function interrupt(command: (options: RunOptions) => Promise<unknown>) {
+  const stop = new AbortController()
+  const result = command({ signal: stop.signal, onHandover: () => stop.abort() })
+  await expect(result).rejects.toMatchObject({ code: 'CASSIO_ABORTED' })
+}
+
+/** Makes the keys, the files, the users and a keyspace's settings differ from the backup. */
+async function diverge(site: Site, value: string) {
+  const { files, access, keyspaces } = site.client
+  await fill(site, 'default', 2, value)
+  await fill(site, 'shop', 1, value)
+  await site.run(async () => {
+    for await (const { key } of files.list()) await files.delete(key)
+    for (const { name } of (await access.users()).users) await access.removeUser(name)
+    await keyspaces.change('shop', { level: 'ALL' })
+  })
+}
+
+async function stateOf(site: Site) {
+  const { users } = await site.run(site.client.access.users())
+  const levels = (await site.run(site.client.keyspaces.list())).map(({ level }) => level)
+  return JSON.stringify([await site.contents(), await textsIn(site, 'shop'), users, levels])
+}
+
+/**
+ * Stalls a run at the first request of its writing pass for which `isChosen` holds.
+ * @returns whether it has changed anything after `takeOver`; undefined if it was never stalled.
+ */
+async function writesLate(
+  stall: keyof typeof STALLS,
+  isChosen: (method: string) => boolean,
+  takeOver: (site: Site) => Promise<unknown> = cancel,
+  options: RunOptions = {},
+) {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  const { client, cluster } = site
+  await site.run(client.keyspaces.create('shop'))
+  await site.run(Promise.all([client.files.put(FILE), client.access.addUser('ann')]))
+  for (const name of ['default', 'shop']) await fill(site, name, 1, 'saved')
+  await site.backUp()
+  await diverge(site, 'changed')
+
+  let isArmed = false
+  const onPass = (kind: string) => {
+    isArmed = kind === 'write'
+  }
+  const { process, result } = site.begin({ ...options, onPass })
+  const stalled = new Promise<'stalled'>((resolve) => {
+    jest.spyOn(Dispatcher.prototype, 'submit').mockImplementation(function (
+      this: Dispatcher,
+      call,
+    ) {
+      if (isArmed && isChosen((call.body as Internal).method ?? 'plain')) {
+        isArmed = false
+        STALLS[stall](site, process)
+        resolve('stalled')
+      }
+      return submit.call(this, call)
+    })
+  })
+  if ((await site.run(Promise.race([stalled, result]))) !== 'stalled') return undefined
+  await takeOver(site)
+  await diverge(site, 'acknowledged')
+  const before = await stateOf(site)
+  // Only the lease may stop the run, and not a quick answer from the leader.
+  const { members } = (cluster.node(0) as Internal).services
+  const answer = members.answer.bind(members)
+  members.answer = async (...call: unknown[]) => {
+    if (call[0] === 'restore-report') await cluster.simulation.sleep(3_000)
+    return answer(...call)
+  }
+  process.resume()
+  process.wake()
+  cluster.heal()
+  await site.run(result.catch(() => {}))
+  await cluster.advance(1_000)
+  return (await stateOf(site)) !== before
+}
+
+const at = (name: string) => (method: string) => method === name
+
+describe.each(['frozen', 'asleep', 'cut off'] as const)('restore: the run is %s', (stall) => {
+  test.each(['plain', 'serial', 'transaction', 'keyspaces', 'access'])(
+    'at a request (%s), and cancelled: later changes stay',
+    async (method) => expect(await writesLate(stall, at(method))).toBe(false),
+  )
+
+  test('and its lease never ends: this planted bug is found', async () => {
+    jest.spyOn(RunLease.prototype, 'endMs').mockReturnValue(Number.POSITIVE_INFINITY)
+    expect(await writesLate(stall, at('plain'))).toBe(true)
+  })
+})
+
+describe('restore: a run with a long timeout is cut off: later changes stay', () => {
+  const restore = (site: Site, options = {}) => site.restore(options)
+  test.each([
+    ['a cancel', undefined, cancel],
+    ['a takeover', undefined, restore],
+    ['an interrupted cancel, and its repeat', cancel, cancel],
+    ['an interrupted cancel, and a restore', cancel, restore],
+    ['an interrupted takeover, and a cancel', restore, cancel],
+  ])('after %s', async (_, first, last) => {
+    const takeOver = async (site: Site) => {
+      if (first) await interrupt((options) => first(site, options))
+      await last(site)
+    }
+    expect(await writesLate('cut off', at('serial'), takeOver, { timeoutMs: 60_000 })).toBe(false)
+  })
+})
+
+test('restore: the run is frozen for longer than its lease: it renews it, and ends', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  await fill(site, 'default', 50, 'saved')
+  await site.backUp()
+  await fill(site, 'default', 60, 'changed')
+  const onPass = (kind: string) => {
+    if (kind !== 'write') return
+    process.pause()
+    site.cluster.clientPorts().timers.after(30_000, () => process.resume())
+  }
+  const { process, result } = site.begin({ onPass })
+  expect((await site.run(result)).outcome).toBe('restored')
+  expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(50).fill('saved'))
+})
