@@ -183,13 +183,22 @@ export class FileRestorer {
    * proves nothing, and must not hold up the restore.
    * @returns whether the content is there; undefined if that is unknown.
    */
-  private async probe({ upload }: FileRecord): Promise<boolean | undefined> {
+  private probe(record: FileRecord): Promise<boolean | undefined> {
+    // Retry here, because a repeat of `restore` would keep the link to a lost file.
+    return this.target.retryPolicy.run(() => this.probeOnce(record))
+  }
+
+  private async probeOnce({ upload }: FileRecord): Promise<boolean | undefined> {
     if (this.isBucketDown) return undefined
+    const { lease, ports } = this.target
+    const leaseEndMs = lease?.endMs() ?? Number.POSITIVE_INFINITY
     try {
       await this.store.read(chunkKey(upload, 0), 'most')
       return true
     } catch (error) {
       if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
+      // Nodes drop a read after the lease's end, which says nothing about the bucket.
+      if (leaseEndMs <= ports.clock.monotonicMs()) throw error
       this.isBucketDown = true
       return undefined
     }

@@ -1,6 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { FILES_PREFIX } from '@cassiopeia/files'
 import {
+  type CassioError,
   CELL_HEADER_BYTES,
   DEFAULT_KEYSPACE,
   type KeyspaceInfo,
@@ -27,7 +28,7 @@ import {
   checkMayRestoreUsers,
   lackOfSpace,
 } from './checks'
-import { chooseStart, type Start } from './choose-start'
+import { CANCELLED, chooseStart, type Start } from './choose-start'
 import { LeaseGuard } from './lease-guard'
 import { type KeyspaceChoice, routesOf } from './plan-keyspaces'
 import type { TargetFacts } from './propose-line'
@@ -428,14 +429,20 @@ class RestoreRun {
     const run = nameRun(this.id, previous, target.request.timeoutMs)
     const position = formatPosition(pass.progress.position)
     const names = { run, request, from: this.source.address, point: point.name }
-    await sendReport(target, {
-      action: 'begin',
-      isFull,
-      after: previous?.run ?? '',
-      wasUnfinished: previous?.isEnded === false,
-      ...names,
-      done: doneBefore,
-      position,
+    const beginAfter = (record: RestoreRecord | undefined) =>
+      sendReport(target, {
+        action: 'begin',
+        isFull,
+        after: record?.run ?? '',
+        wasUnfinished: record?.isEnded === false,
+        ...names,
+        done: doneBefore,
+        position,
+      })
+    await beginAfter(previous).catch((error: CassioError) => {
+      if (error.code !== 'CASSIO_REFUSED' || previous?.request !== CANCELLED) throw error
+      // `--cancel` may have removed its record since this run read it.
+      return beginAfter(undefined)
     })
     await RunLease.hold(target, run)
     // A resumed pass first skips what is done, so keep the progress from going backwards.

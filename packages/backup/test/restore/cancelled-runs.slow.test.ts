@@ -95,6 +95,19 @@ test('restore --cancel: the next restore begins while it waits: that restore end
   expect((await site.restore()).outcome).toBe('restored')
 })
 
+test('restore --cancel: it ends while the next restore compares: that restore ends', async () => {
+  await using site = await startSite()
+  await fill(site, 'default', KEYS, 'saved')
+  await site.backUp()
+  await fill(site, 'default', KEYS, 'changed')
+  jest.spyOn(LeaseGuard.prototype, 'change').mockRejectedValueOnce(new Error('interrupted'))
+  await expect(site.restore()).rejects.toThrow('interrupted')
+  const cancelled = cancel(site)
+  await site.cluster.advance(300)
+  await site.restore({ confirm: () => cancelled.then(() => true) })
+  expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(KEYS).fill('saved'))
+})
+
 describe('restore --cancel: a request is in flight', () => {
   test('the job of another user than root is cut off: later writes stay', async () => {
     await using site = await startSite()

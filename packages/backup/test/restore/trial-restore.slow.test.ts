@@ -1,8 +1,9 @@
 import { openBucket, SimS3 } from '@cassiopeia/bucket'
 import { CassioClient } from '@cassiopeia/client'
 import { copyKey, decodeFile, fileKey } from '@cassiopeia/files'
-import { sha256Hex } from '@cassiopeia/protocol'
+import { CassioError, sha256Hex } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../test/seed'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   checkPoints,
   InPlaceCheck,
@@ -12,6 +13,7 @@ import {
   Repository,
   Scratch,
 } from '../../src'
+import { FileRestorer } from '../../src/restore/file-restorer'
 import { all } from '../runner/world'
 import { KEY as BACKUP_KEY, SECRET, Site } from './world'
 
@@ -23,6 +25,7 @@ const KEY = sha256Hex(CONTENT)
 const PASSES_MS = 25_000
 
 const sites: Site[] = []
+afterEach(() => jest.restoreAllMocks())
 afterEach(() => Promise.all(sites.splice(0).map((site) => site.cluster.close())))
 
 /** Starts a cluster with an id of its own, whose S3 server has these objects. */
@@ -73,6 +76,27 @@ test.each([
     expect([...objects.keys()]).toEqual(names)
   }
   expect(await original.contents()).toEqual(contents)
+})
+
+test('restore: in place, and the lease lapses at the check: a lost file is left out', async () => {
+  const { objects, original } = await savedOriginal(true)
+  const trial = await start(objects, {}, original)
+  await deleteFile(original)
+  const { cluster } = trial
+  const { members } = (cluster.node(0) as Internal).services
+  const restorer = FileRestorer.prototype as Internal
+  const { probe } = restorer
+  jest.spyOn(restorer, 'probe').mockImplementationOnce(async function (this: FileRestorer, record) {
+    // The voters have no leader for 30 s. The check begins when the lease has ended.
+    const noLeader = new CassioError('CASSIO_UNAVAILABLE', 'the voters are electing a leader')
+    const outage = jest.spyOn(members, 'answer').mockRejectedValue(noLeader)
+    cluster.clientPorts().timers.after(30_000, () => outage.mockRestore())
+    await cluster.simulation.sleep(17_000)
+    return probe.call(this, record)
+  })
+  const changes = { files: { added: 0 }, uncheckedFiles: 0, leftOut: { files: 1 } }
+  expect(await trial.restore()).toMatchObject({ changes })
+  expect(await trial.contents()).toEqual({})
 })
 
 test('restore: in place, and the original deletes the objects: reads and restores say so', async () => {
