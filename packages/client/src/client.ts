@@ -925,9 +925,11 @@ export class CassioClient {
         this.atomic.run(key, command, options),
       ending: session.ending,
       clientIn: (name: string, id?: number) => new CassioClient(new Sibling(this, name, id)),
-      clientUntil: (endMs: () => number) => {
-        const { settings, tracing } = caller.root
-        return new CassioClient(new Caller(session, settings, tracing, endMs) as ClientOptions)
+      clientUntil: (endMs: () => number, timeoutMs = this.settings.timeoutMs) => {
+        const settings = { ...caller.root.settings, timeoutMs }
+        return new CassioClient(
+          new Caller(session, settings, caller.tracing, endMs) as ClientOptions,
+        )
       },
       fileStore: (signal?: AbortSignal) => this.files.store(signal),
       get valueBytesMax(): number {

@@ -26,7 +26,7 @@ export class RetryPolicy {
   private isStopped = false
 
   constructor(
-    private readonly clock: RetryClock,
+    readonly clock: RetryClock,
     private readonly isTransient: (error: unknown, attempt: number) => boolean,
     private readonly limitMs: number = LIMIT_MS,
     private readonly pauseMs: (attempt: number) => number = usualPauseMs,

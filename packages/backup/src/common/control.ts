@@ -24,11 +24,12 @@ export interface Control {
    */
   clientIn(name: string, id?: number): CassioClient
   /**
-   * Returns a client on the same connections, whose requests the nodes drop after a time. So they
-   * do with those of its `clientIn` and `fileStore`. Until its timeout, a dropped call is retried.
+   * Returns a client on the same connections, whose requests the nodes drop after a time. That
+   * includes those of its `clientIn` and `fileStore`. Until its timeout, a dropped call is retried.
    * @param endMs Returns that time, by the monotonic clock. It is called for each attempt.
+   * @param timeoutMs The timeout of calls that give none. Default: this client's.
    */
-  clientUntil(endMs: () => number): CassioClient
+  clientUntil(endMs: () => number, timeoutMs?: number): CassioClient
   /** Fires when the client is disconnected. */
   readonly ending: AbortSignal
   /** The largest value that all connected nodes accept. */

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { RetryPolicy } from '@cassiopeia/env'
 import { KeyMap } from '@cassiopeia/protocol'
+import { SendWindow } from './send-window'
 
 /**
  * The most concurrent calls. More calls make larger network frames, but also more work for the
@@ -23,6 +24,7 @@ interface Call {
 export class InFlightCalls {
   /** Calls by key, the oldest first. */
   private readonly calls = new KeyMap<Call>()
+  private readonly window: SendWindow
   private bytes = 0
   private lastNumber = 0
   private onChange: (() => void) | undefined
@@ -31,7 +33,9 @@ export class InFlightCalls {
   constructor(
     private readonly retryPolicy: RetryPolicy,
     private readonly callsMax: number = CALLS_MAX,
-  ) {}
+  ) {
+    this.window = new SendWindow(retryPolicy.clock)
+  }
 
   /** The caller numbers its calls (see `start`). All calls up to this number are done. */
   get doneUpTo(): number {
@@ -44,6 +48,7 @@ export class InFlightCalls {
       this.failure === undefined &&
       this.calls.size < this.callsMax &&
       this.bytes < BYTES_MAX &&
+      this.window.isOpen &&
       !this.calls.has(id)
     )
   }
@@ -59,17 +64,33 @@ export class InFlightCalls {
     }
   }
 
-  /** @param id The key's `keyId`. @param number Must increase from call to call. */
-  start(id: string, number: number, bytes: number, call: () => Promise<unknown>): void {
+  /**
+   * @param id The key's `keyId`.
+   * @param number Must increase from call to call.
+   * @param sentBytes What counts against the `SendWindow`. Give 0 for a call of many requests,
+   *   whose duration says nothing about the link.
+   */
+  start(
+    id: string,
+    number: number,
+    bytes: number,
+    call: () => Promise<unknown>,
+    sentBytes = bytes,
+  ): void {
+    this.window.enter(sentBytes)
     this.calls.set(id, { number, bytes })
     this.bytes += bytes
     this.lastNumber = number
     const onDone = () => {
+      this.retryPolicy.succeeded()
+      this.window.leave(sentBytes, true)
       this.calls.delete(id)
       this.bytes -= bytes
       this.onChange?.()
     }
-    call().then(onDone, (error: unknown) => this.repeat(error, call).then(onDone, this.fail))
+    call().then(onDone, (error: unknown) =>
+      this.repeat(error, call, sentBytes).then(onDone, this.fail),
+    )
   }
 
   skip(number: number): void {
@@ -85,13 +106,19 @@ export class InFlightCalls {
     if (this.failure !== undefined) throw this.failure.error
   }
 
-  private async repeat(first: unknown, call: () => Promise<unknown>): Promise<void> {
+  private async repeat(
+    first: unknown,
+    call: () => Promise<unknown>,
+    sentBytes: number,
+  ): Promise<void> {
     let error = first
     for (let attempt = 1; ; attempt += 1) {
+      this.window.leave(sentBytes, false)
       await this.retryPolicy.afterFailure(error, attempt)
+      await this.window.enterInTurn(sentBytes)
+      if (this.failure !== undefined) throw error
       try {
         await call()
-        this.retryPolicy.succeeded()
         return
       } catch (again) {
         error = again

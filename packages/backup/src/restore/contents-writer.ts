@@ -145,20 +145,22 @@ export class ContentsWriter {
       this.mode.trial.onFileInPlace(saved.copy)
       return
     }
-    this.start(Math.min(FILE_WEIGHT_MAX, Math.max(FILE_WEIGHT_MIN, size)), async () => {
+    const restore = async () => {
       const change = await this.files.restore(saved)
       if (change === 'gone') this.changes.leftOut.files += 1
       else if (change === 'unchecked') {
         this.changes.uncheckedFiles += 1
         this.count('files', 'added', 0)
       } else this.count('files', change, isInPlace ? 0 : size)
-    })
+    }
+    const weight = Math.min(FILE_WEIGHT_MAX, Math.max(FILE_WEIGHT_MIN, size))
+    this.start(weight, restore, isInPlace || size > FILE_WEIGHT_MAX ? 0 : size)
   }
 
   /** Each call gets a unique name, so none waits for another: a backup has each key only once. */
-  private start(bytes: number, call: () => Promise<void>): void {
+  private start(bytes: number, call: () => Promise<void>, sentBytes = bytes): void {
     this.number += 1
-    this.inFlight.start(String(this.number), this.number, bytes, call)
+    this.inFlight.start(String(this.number), this.number, bytes, call, sentBytes)
   }
 
   /** Counts a key. A test of a backup counts a key that has since expired as 'unchanged'. */

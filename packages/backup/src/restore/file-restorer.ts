@@ -42,6 +42,8 @@ export class FileRestorer {
   private readonly files: Files
   /** Whether the nodes have failed to reach a bucket. */
   private isBucketDown = false
+  /** The most bytes that any attempt has read or written of a file. */
+  private readonly furthest = new WeakMap<SavedFile, { read: number; written: number }>()
 
   /**
    * @param restoreId The same for all runs of one restore, so that they can resume an upload.
@@ -68,10 +70,10 @@ export class FileRestorer {
     if (found !== undefined && !isSaved) {
       // The backup lacks the content, so check that the cluster has it, not just the file's record.
       const isInPlace = point.isInPlace(found.record.upload)
-      const state = isInPlace ? await this.probe(found.record) : await this.isIntact(found)
+      const state = isInPlace ? await this.probe(found.record) : await this.isIntact(saved, found)
       if (state !== true) return state === false ? 'gone' : 'unchecked'
     }
-    if (found !== undefined && (mode.isBlind || !isSaved || (await this.isIntact(found)))) {
+    if (found !== undefined && (mode.isBlind || !isSaved || (await this.isIntact(saved, found)))) {
       if (!isInline) this.onBytes(record.size)
       if (mode.onlyMissing || hasSameFacts(found.record, record)) return 'unchanged'
       return mode.isDry ? 'changed' : this.writeRecord(saved)
@@ -96,17 +98,27 @@ export class FileRestorer {
   }
 
   /** Reads the whole file. After a loss of replicas, a file may have a record but lack chunks. */
-  private async isIntact(file: Parameters<Files['read']>[0]): Promise<boolean> {
+  private async isIntact(saved: SavedFile, file: Parameters<Files['read']>[0]): Promise<boolean> {
+    let bytes = 0
     try {
-      for await (const _ of this.files.read(file)) {
+      for await (const { length } of this.files.read(file)) {
         this.target.checkRunning()
-        this.target.retryPolicy.succeeded()
+        bytes += length
+        this.advance(saved, 'read', bytes)
       }
       return true
     } catch (error) {
       if (isDamagedFile(error)) return false
       throw error
     }
+  }
+
+  /** Only new bytes count as success. Otherwise a file that always fails is retried for ever. */
+  private advance(saved: SavedFile, what: 'read' | 'written', bytes: number): void {
+    const furthest = this.furthest.get(saved) ?? { read: 0, written: 0 }
+    if (bytes <= furthest[what]) return
+    this.furthest.set(saved, { ...furthest, [what]: bytes })
+    this.target.retryPolicy.succeeded()
   }
 
   /** Stores a small file, or resets an existing file's `FACTS` to their saved values. */
@@ -142,7 +154,7 @@ export class FileRestorer {
       for await (const chunk of this.point.chunksOf(record.upload)) {
         await writer.write(chunk)
         this.onBytes(chunk.length)
-        this.target.retryPolicy.succeeded()
+        this.advance(saved, 'written', writer.position)
       }
       // Repairing a damaged file adds no reference to it.
       const references = isDamaged ? 0 : record.references

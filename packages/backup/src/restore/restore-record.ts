@@ -70,7 +70,9 @@ export function sendReport(target: Target, report: RestoreReport): Promise<Resto
 }
 
 export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  return target.reports.call('restore-report', report, { ...REPORT, signal: target.request.signal })
+  const { signal, timeoutMs = 0 } = target.request
+  const options = { signal, timeoutMs: Math.max(REPORT.timeoutMs, timeoutMs) }
+  return target.reports.call('restore-report', report, options)
 }
 
 /**

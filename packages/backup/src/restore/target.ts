@@ -40,7 +40,9 @@ export class Target {
     { signal, timeoutMs, isHomeOnly }: TargetOptions = {},
   ) {
     const endMs = () => this.lease?.endMs() ?? Number.POSITIVE_INFINITY
-    this.client = controlOf(controlOf(client).clientUntil(endMs)).clientIn(DEFAULT_KEYSPACE)
+    // Calls for files have no options, so they get their timeout from the client.
+    const limited = controlOf(client).clientUntil(endMs, timeoutMs)
+    this.client = controlOf(limited).clientIn(DEFAULT_KEYSPACE)
     this.control = controlOf(this.client)
     this.reports = controlOf(client)
     const clock = { nowMs: () => ports.clock.monotonicMs(), pause: this.pause }

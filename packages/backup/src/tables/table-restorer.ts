@@ -221,10 +221,7 @@ export class TableRestorer {
       for (const portion of portionsOf(cells)) {
         await calls.untilMayStart('')
         number += 1
-        calls.start(String(number), number, portion.bytes, async () => {
-          await work(portion.cells)
-          retryPolicy.succeeded()
-        })
+        calls.start(String(number), number, portion.bytes, () => work(portion.cells))
       }
       if (open.at(-1)?.number === number) open.pop()
       open.push({ number, nextPartition })
