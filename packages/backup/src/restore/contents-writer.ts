@@ -154,7 +154,7 @@ export class ContentsWriter {
       } else this.count('files', change, isInPlace ? 0 : size)
     }
     const weight = Math.min(FILE_WEIGHT_MAX, Math.max(FILE_WEIGHT_MIN, size))
-    this.start(weight, restore, isInPlace || size > FILE_WEIGHT_MAX ? 0 : size)
+    this.start(weight, restore, upload.length > 0 ? 0 : size)
   }
 
   /** Each call gets a unique name, so none waits for another: a backup has each key only once. */

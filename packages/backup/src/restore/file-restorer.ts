@@ -28,6 +28,16 @@ export type FileOutcome = Change | 'gone' | 'unchecked'
 
 /** The fields of a file's record that do not follow from its content. */
 const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
+/** A file's old bytes count as success in this many repeats. Each allows for one more outage. */
+const REPEATS_MAX = 3
+
+/** How far the attempts have read or written a file, in bytes. */
+interface Progress {
+  readonly latest: number
+  readonly furthest: number
+  /** The attempts that have started over since `furthest` last grew. */
+  readonly repeats: number
+}
 
 /**
  * Restores individual files. Each method makes one attempt, which may be repeated.
@@ -42,8 +52,10 @@ export class FileRestorer {
   private readonly files: Files
   /** Whether the nodes have failed to reach a bucket. */
   private isBucketDown = false
-  /** The most bytes that any attempt has read or written of a file. */
-  private readonly furthest = new WeakMap<SavedFile, { read: number; written: number }>()
+  private readonly progress = {
+    read: new WeakMap<SavedFile, Progress>(),
+    written: new WeakMap<SavedFile, Progress>(),
+  }
 
   /**
    * @param restoreId The same for all runs of one restore, so that they can resume an upload.
@@ -113,12 +125,16 @@ export class FileRestorer {
     }
   }
 
-  /** Only new bytes count as success. Otherwise a file that always fails is retried for ever. */
+  /**
+   * Reports progress to the retry policy. A repeat may need minutes to catch up, so old bytes count
+   * too. Without `REPEATS_MAX`, a file that always fails would be retried for ever.
+   */
   private advance(saved: SavedFile, what: 'read' | 'written', bytes: number): void {
-    const furthest = this.furthest.get(saved) ?? { read: 0, written: 0 }
-    if (bytes <= furthest[what]) return
-    this.furthest.set(saved, { ...furthest, [what]: bytes })
-    this.target.retryPolicy.succeeded()
+    const before = this.progress[what].get(saved) ?? { latest: 0, furthest: 0, repeats: 0 }
+    const repeats = bytes > before.furthest ? 0 : before.repeats + Number(bytes <= before.latest)
+    const furthest = Math.max(bytes, before.furthest)
+    this.progress[what].set(saved, { latest: bytes, furthest, repeats })
+    if (repeats <= REPEATS_MAX) this.target.retryPolicy.succeeded()
   }
 
   /** Stores a small file, or resets an existing file's `FACTS` to their saved values. */
@@ -195,25 +211,22 @@ export class FileRestorer {
    * proves nothing, and must not hold up the restore.
    * @returns whether the content is there; undefined if that is unknown.
    */
-  private probe(record: FileRecord): Promise<boolean | undefined> {
-    // Retry here, because a repeat of `restore` would keep the link to a lost file.
-    return this.target.retryPolicy.run(() => this.probeOnce(record))
-  }
-
-  private async probeOnce({ upload }: FileRecord): Promise<boolean | undefined> {
-    if (this.isBucketDown) return undefined
-    const { lease, ports } = this.target
-    const leaseEndMs = lease?.endMs() ?? Number.POSITIVE_INFINITY
-    try {
-      await this.store.read(chunkKey(upload, 0), 'most')
-      return true
-    } catch (error) {
-      if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
-      // Nodes drop a read after the lease's end, which says nothing about the bucket.
-      if (leaseEndMs <= ports.clock.monotonicMs()) throw error
-      this.isBucketDown = true
-      return undefined
+  private async probe({ upload }: FileRecord): Promise<boolean | undefined> {
+    const { lease, ports, retryPolicy } = this.target
+    for (let attempt = 1; !this.isBucketDown; attempt += 1) {
+      const leaseEndMs = lease?.endMs() ?? Number.POSITIVE_INFINITY
+      try {
+        await this.store.read(chunkKey(upload, 0), 'most')
+        return true
+      } catch (error) {
+        if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
+        // Nodes drop a read after the lease's end, which says nothing about the bucket. Retry here,
+        // because a repeat of `restore` would keep the link to a lost file.
+        if (leaseEndMs <= ports.clock.monotonicMs()) await retryPolicy.afterFailure(error, attempt)
+        else this.isBucketDown = true
+      }
     }
+    return undefined
   }
 }
 

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../test/tiers'
 import { fill, SECRET, Site } from './world'
 
 const node = { secret: SECRET }
@@ -19,7 +20,7 @@ async function restoreOver(link: object, store: typeof values, timeoutMs?: numbe
 
 test('restore: large values at 300 kB/s: it ends', () => restoreOver({ bytesPerMs: 300 }, values))
 
-test('restore: large files at 1 MB/s: it ends', () => restoreOver({ bytesPerMs: 1_000 }, files))
+deepTest('restore: large files at 1 MB/s: it ends', () => restoreOver({ bytesPerMs: 1_000 }, files))
 
 test('restore: large files at 500 kB/s: it gives up', async () => {
   await expect(restoreOver({ bytesPerMs: 500 }, files)).rejects.toMatchObject({
