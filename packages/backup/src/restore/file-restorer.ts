@@ -30,6 +30,8 @@ export type FileOutcome = Change | 'gone' | 'unchecked'
 const FACTS = ['name', 'type', 'references', 'storedAtMs'] as const
 /** A file's old bytes count as success in this many repeats. Each allows for one more outage. */
 const REPEATS_MAX = 3
+/** A read from the bucket that has failed after this long was not cut short by the run's lease. */
+const PROBE_MS_MIN = 10_000
 
 /** How far the attempts have read or written a file, in bytes. */
 interface Progress {
@@ -214,6 +216,7 @@ export class FileRestorer {
   private async probe({ upload }: FileRecord): Promise<boolean | undefined> {
     const { lease, ports, retryPolicy } = this.target
     for (let attempt = 1; !this.isBucketDown; attempt += 1) {
+      const fairEndMs = ports.clock.monotonicMs() + PROBE_MS_MIN
       const leaseEndMs = lease?.endMs() ?? Number.POSITIVE_INFINITY
       try {
         await this.store.read(chunkKey(upload, 0), 'most')
@@ -222,7 +225,8 @@ export class FileRestorer {
         if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
         // Nodes drop a read after the lease's end, which says nothing about the bucket. Retry here,
         // because a repeat of `restore` would keep the link to a lost file.
-        if (leaseEndMs <= ports.clock.monotonicMs()) await retryPolicy.afterFailure(error, attempt)
+        const isCutShort = leaseEndMs <= Math.min(fairEndMs, ports.clock.monotonicMs())
+        if (isCutShort) await retryPolicy.afterFailure(error, attempt)
         else this.isBucketDown = true
       }
     }
