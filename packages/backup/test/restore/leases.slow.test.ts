@@ -151,7 +151,9 @@ test.each([
       key,
       ways,
     ) {
-      const take = async () => taken.includes(String(key)) && lease.set(key, 'live')
+      // The other keys wait. A wrong stamp of theirs would advance the clocks for the lease too.
+      const take = async () =>
+        taken.includes(String(key)) ? lease.set(key, 'live') : site.cluster.simulation.sleep(200)
       const early: typeof ways.early = (stamp) => take().then(() => ways.early!(stamp))
       if (user !== 'root') await take()
       return change.call(this, key, { ...ways, early })
