@@ -1,4 +1,5 @@
 import {
+  beginsWith,
   CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
@@ -28,6 +29,9 @@ import {
   withoutKeyspace,
 } from '@cassiopeia/protocol'
 import { StoredValue, storedKind } from '../keys/stored-value'
+
+/** Up to this length, a loop compares keys faster than a call of `Buffer.compare`. */
+const SHORT_KEY_BYTES = 32
 
 /** The form in which a call returns its answer. */
 export const AnswerShape = Object.freeze({
@@ -137,9 +141,12 @@ function checkFound(key: Buffer, buffer: Buffer, at: number, to: number): void {
   const fault = cellFault(buffer, at, to)
   if (fault !== undefined) throw protocolError(`the answer is damaged: ${fault}`)
   const keyAt = at + CELL_HEADER_BYTES
-  if (key.compare(buffer, keyAt, keyAt + cellKeyLength(buffer, at)) !== 0) {
-    throw protocolError('the answer is about another key')
-  }
+  const length = cellKeyLength(buffer, at)
+  const isSame =
+    length <= SHORT_KEY_BYTES
+      ? length === key.length && beginsWith(buffer, keyAt, to, key)
+      : key.compare(buffer, keyAt, keyAt + length) === 0
+  if (!isSame) throw protocolError('the answer is about another key')
 }
 
 function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
