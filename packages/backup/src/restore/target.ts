@@ -18,10 +18,10 @@ export interface TargetOptions extends CallOptions {
 
 /** The cluster into which a backup is restored. Its calls are retried while nodes restart. */
 export class Target {
-  /** For the default keyspace. `lease` limits its requests, and those of `control`. */
+  /** The client of the default keyspace. `lease` limits its requests, and those of `control`. */
   readonly client: CassioClient
   readonly control: Control
-  /** For the calls about the record, which must get through without a lease. */
+  /** Sends the calls that read or change the record. They must get through without a lease. */
   readonly reports: Pick<Control, 'call'>
   readonly retryPolicy: RetryPolicy
   /** The options of all reads and writes. */

@@ -85,13 +85,7 @@ async function writesLate(
   await takeOver(site)
   await diverge(site, 'acknowledged')
   const before = await stateOf(site)
-  // Only the lease may stop the run, and not a quick answer from the leader.
-  const { members } = (cluster.node(0) as Internal).services
-  const answer = members.answer.bind(members)
-  members.answer = async (...call: unknown[]) => {
-    if (call[0] === 'restore-report') await cluster.simulation.sleep(3_000)
-    return answer(...call)
-  }
+  site.delayReports()
   process.resume()
   process.wake()
   cluster.heal()

@@ -44,13 +44,7 @@ async function writesLate(stall: string, step: string, keyspace: string): Promis
   await site.run(stalled)
   await site.run(cancelRestores(site.client, cluster.clientPorts(), {}))
   const before = await site.run(client.has('list'))
-  // Only the lease may stop the run, and not a quick answer from the leader.
-  const { members } = (cluster.node(0) as Internal).services
-  const answer = members.answer.bind(members)
-  members.answer = async (...call: unknown[]) => {
-    if (call[0] === 'restore-report') await cluster.simulation.sleep(3_000)
-    return answer(...call)
-  }
+  site.delayReports()
   process.resume()
   cluster.heal()
   await site.run(result.catch(() => {}))

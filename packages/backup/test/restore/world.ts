@@ -2,6 +2,7 @@ import { MemoryBucket } from '@cassiopeia/bucket'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { cellSize, sha256Hex } from '@cassiopeia/protocol'
 import { type ClusterOptions, type SimulatedCluster, startCluster } from '../../../server/src'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   type CellPage,
   CollectionDigest,
@@ -110,6 +111,16 @@ export class Site {
   async restore(options?: RunOptions) {
     const result = await this.run(() => this.begin(options).result)
     return result as Exclude<RestoreResult, { outcome: 'done-before' }>
+  }
+
+  /** Delays the first node's answers about the record, so that only its lease can stop a run. */
+  delayReports(): void {
+    const { members } = (this.cluster.node(0) as Internal).services
+    const answer = members.answer.bind(members)
+    members.answer = async (...call: unknown[]) => {
+      if (call[0] === 'restore-report') await this.cluster.simulation.sleep(3_000)
+      return answer(...call)
+    }
   }
 
   /** All keys and files, in a form that is the same for equal contents. */
