@@ -52,6 +52,7 @@ import type { ListHandle } from './collections/list-handle'
 import type { SetHandle } from './collections/set-handle'
 import type { SortedSetHandle } from './collections/sorted-set-handle'
 import type { KeyLocation } from './connection/cluster-view'
+import type { DeadlineLimit } from './connection/fixed-deadline'
 import { Session } from './connection/session'
 import { Coordination } from './coordination/coordination'
 import type { LineMembership } from './coordination/membership'
@@ -925,10 +926,11 @@ export class CassioClient {
         this.atomic.run(key, command, options),
       ending: session.ending,
       clientIn: (name: string, id?: number) => new CassioClient(new Sibling(this, name, id)),
-      clientUntil: (endMs: () => number, timeoutMs = this.settings.timeoutMs) => {
+      fixDeadline: (inMs: number) => session.dispatcher().pool.fixDeadline(inMs),
+      clientUntil: (limit: DeadlineLimit, timeoutMs = this.settings.timeoutMs) => {
         const settings = { ...caller.root.settings, timeoutMs }
         return new CassioClient(
-          new Caller(session, settings, caller.tracing, endMs) as ClientOptions,
+          new Caller(session, settings, caller.tracing, limit) as ClientOptions,
         )
       },
       fileStore: (signal?: AbortSignal) => this.files.store(signal),

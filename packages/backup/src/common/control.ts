@@ -2,6 +2,12 @@ import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { FileStore } from '@cassiopeia/files'
 import type { ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
 
+/** A time on the nodes' clocks: see `fixed-deadline.ts` in the client. */
+export interface FixedDeadline {
+  /** The same time by this process's monotonic clock. */
+  localMs(): number
+}
+
 /** The parts of a client that are not in the SDK's public types. */
 export interface Control {
   /** Makes a control call to any node, with the SDK's usual retries. */
@@ -23,13 +29,15 @@ export interface Control {
    * @param id If given, calls fail with CASSIO_NO_KEYSPACE once the name belongs to another id.
    */
   clientIn(name: string, id?: number): CassioClient
+  /** Returns the time `inMs` from now. It is valid only on the connections that are open now. */
+  fixDeadline(inMs: number): FixedDeadline
   /**
    * Returns a client on the same connections, whose requests the nodes drop after a time. That
    * includes those of its `clientIn` and `fileStore`. Until its timeout, a dropped call is retried.
-   * @param endMs Returns that time, by the monotonic clock. It is called for each attempt.
+   * @param limit Returns that time, if there is one. It is called for each attempt.
    * @param timeoutMs The timeout of calls that give none. Default: this client's.
    */
-  clientUntil(endMs: () => number, timeoutMs?: number): CassioClient
+  clientUntil(limit: () => FixedDeadline | undefined, timeoutMs?: number): CassioClient
   /** Fires when the client is disconnected. */
   readonly ending: AbortSignal
   /** The largest value that all connected nodes accept. */

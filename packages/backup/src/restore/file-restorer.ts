@@ -217,7 +217,7 @@ export class FileRestorer {
     const { lease, ports, retryPolicy } = this.target
     for (let attempt = 1; !this.isBucketDown; attempt += 1) {
       const fairEndMs = ports.clock.monotonicMs() + PROBE_MS_MIN
-      const leaseEndMs = lease?.endMs() ?? Number.POSITIVE_INFINITY
+      const leaseEndMs = lease?.end.localMs() ?? Number.POSITIVE_INFINITY
       try {
         await this.store.read(chunkKey(upload, 0), 'most')
         return true

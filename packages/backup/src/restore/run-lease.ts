@@ -2,7 +2,8 @@
  * Keeps a run that was cancelled or overtaken from overwriting later writes of clients.
  *
  * 1. A run keeps asking the leader whether it owns the cluster's record. Each yes gives it a
- *    *lease*, which is counted from the time of the question.
+ *    *lease*. Its end is fixed on each node's clock before the question is sent, so it holds even
+ *    if the run's own clocks stand still afterwards.
  * 2. Its client gives no request a deadline after the lease's end (`Control.clientUntil`). Nodes
  *    drop a request after its deadline, whether the network or a frozen process has delayed it.
  * 3. A command that takes the record waits for the length of that lease (`awaitHandover`). Only
@@ -15,8 +16,9 @@
  * Nodes could check a run's name instead. But every write would have to carry it, and a node with
  * an old map would still accept it.
  */
-import { type Clock, pause, type Timer } from '@cassiopeia/env'
+import { pause, type Timer } from '@cassiopeia/env'
 import { isTransient, type RestoreRecord, restoreReplaced } from '@cassiopeia/protocol'
+import type { FixedDeadline } from '../common/control'
 import { REPORT } from '../state/backup-state'
 import { sendReportOnce } from './restore-record'
 import type { Target } from './target'
@@ -56,15 +58,13 @@ export async function awaitHandover(
 export class RunLease {
   /** Why the latest renewal has failed, if it has. */
   failure: unknown
-  private readonly clock: Clock
-  private until = { monotonicMs: Number.NEGATIVE_INFINITY, wallMs: Number.NEGATIVE_INFINITY }
   private timer: Timer | undefined
 
   private constructor(
     private readonly target: Target,
     private readonly run: string,
+    public end: FixedDeadline,
   ) {
-    this.clock = target.ports.clock
     target.request.signal.addEventListener('abort', () => this.timer?.cancel(), { once: true })
   }
 
@@ -73,38 +73,34 @@ export class RunLease {
    * when the run no longer owns the record.
    */
   static async hold(target: Target, run: string): Promise<void> {
-    const lease = new RunLease(target, run)
-    await target.retried(() => lease.renew())
+    const lease = new RunLease(target, run, await target.retried(() => askForLease(target, run)))
     target.lease = lease
     lease.schedule()
-  }
-
-  /** By the monotonic clock. The wall clock counts too: only it advances while Linux sleeps. */
-  endMs(): number {
-    const { clock, until } = this
-    return Math.min(until.monotonicMs, clock.monotonicMs() + until.wallMs - clock.wallMs())
   }
 
   private schedule(): void {
     const { target } = this
     if (target.request.signal.aborted) return
-    this.timer = target.ports.timers.after(RENEW_MS, () => {
-      void this.renew()
-        .catch((error) => {
-          this.failure = error
-          if (!isTransient(error) && !target.request.signal.aborted) target.end(error)
-        })
-        .then(() => this.schedule())
-    })
+    this.timer = target.ports.timers.after(RENEW_MS, () => void this.renew())
   }
 
   private async renew(): Promise<void> {
-    const { clock, run } = this
-    const leaseMs = leaseMsOf(run)
-    const until = { monotonicMs: clock.monotonicMs() + leaseMs, wallMs: clock.wallMs() + leaseMs }
-    const { fullRestore, partialRestore } = await sendReportOnce(this.target, { action: 'read' })
-    if (fullRestore?.run !== run && partialRestore?.run !== run) throw restoreReplaced()
-    this.until = until
-    this.failure = undefined
+    const { target } = this
+    try {
+      this.end = await askForLease(target, this.run)
+      this.failure = undefined
+    } catch (error) {
+      this.failure = error
+      if (!isTransient(error) && !target.request.signal.aborted) target.end(error)
+    }
+    this.schedule()
   }
+}
+
+/** @returns the lease's end. @throws CassioError CASSIO_REFUSED unless `run` owns the record. */
+async function askForLease(target: Target, run: string): Promise<FixedDeadline> {
+  const end = target.control.fixDeadline(leaseMsOf(run))
+  const { fullRestore, partialRestore } = await sendReportOnce(target, { action: 'read' })
+  if (fullRestore?.run !== run && partialRestore?.run !== run) throw restoreReplaced()
+  return end
 }

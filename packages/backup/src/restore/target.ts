@@ -4,10 +4,11 @@ import {
   CassioError,
   DEFAULT_KEYSPACE,
   isTransient,
+  isUnanswered,
   kindOfKey,
   type PassTimeAnswer,
 } from '@cassiopeia/protocol'
-import { type Control, controlOf } from '../common/control'
+import { type Control, controlOf, type FixedDeadline } from '../common/control'
 
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
@@ -31,7 +32,7 @@ export class Target {
     readonly timeoutMs?: number
   }
   /** Set while a run owns the cluster's record: see `run-lease.ts`. */
-  lease: { endMs(): number; readonly failure: unknown } | undefined
+  lease: { readonly end: FixedDeadline; readonly failure: unknown } | undefined
   private readonly ending = new AbortController()
 
   constructor(
@@ -39,9 +40,8 @@ export class Target {
     readonly ports: RestorePorts,
     { signal, timeoutMs, isHomeOnly }: TargetOptions = {},
   ) {
-    const endMs = () => this.lease?.endMs() ?? Number.POSITIVE_INFINITY
     // Calls for files have no options, so they get their timeout from the client.
-    const limited = controlOf(client).clientUntil(endMs, timeoutMs)
+    const limited = controlOf(client).clientUntil(() => this.lease?.end, timeoutMs)
     this.client = controlOf(limited).clientIn(DEFAULT_KEYSPACE)
     this.control = controlOf(this.client)
     this.reports = controlOf(client)
@@ -73,11 +73,15 @@ export class Target {
   failure(error: unknown): unknown {
     const { lease, ports } = this
     // Without a lease every request times out, so the failed renewal is the cause.
-    const hasLapsed = isTransient(error) && lease && lease.endMs() < ports.clock.monotonicMs()
+    const hasLapsed = isTransient(error) && lease && lease.end.localMs() < ports.clock.monotonicMs()
     const failure = this.ending.signal.reason ?? (hasLapsed ? lease.failure : undefined) ?? error
     const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
     if (!isAway || this.request.consistency === 'QUORUM') return failure
-    const advice = 'A restore needs every datacenter. Start the nodes named, or add --home-only.'
+    // An error that names no absent replica, as when most voters are away, has its own advice.
+    if (!failure.causes.some(({ code }) => isUnanswered(code))) return failure
+    const advice =
+      'A restore needs every datacenter. Start the nodes named. ' +
+      'If they are outside the home, you can add --home-only instead.'
     return new CassioError(failure.code, failure.message, { advice, causes: failure.causes })
   }
 

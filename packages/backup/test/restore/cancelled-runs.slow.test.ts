@@ -1,4 +1,7 @@
 /** `restore --cancel` meets a run that is in the middle of a write, or the next restore. */
+import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
+import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { TableWorld } from '../../../server/test/tables/cluster'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { FileRestorer } from '../../src/restore/file-restorer'
@@ -93,6 +96,42 @@ test('restore --cancel: the next restore begins while it waits: that restore end
     return cancelled.then(() => replace.call(this))
   })
   expect((await site.restore()).outcome).toBe('restored')
+})
+
+test('restore --cancel: the job begins a hidden table during the wait: none is left', async () => {
+  await using site = await startSite()
+  const { cluster } = site
+  await site.run(site.client.keyspaces.create('shop'))
+  const cql = new TableWorld(cluster, { password: SECRET })
+  await cql.run('CREATE TABLE shop.t (k int PRIMARY KEY)').finally(() => cql.close())
+  await site.backUp()
+  const { submit } = Dispatcher.prototype
+  let cancelled: Promise<number> | undefined
+  // The job freezes with its request on the way out, and wakes within its lease.
+  const isFrozen = new Promise<void>((resolve) => {
+    jest.spyOn(Dispatcher.prototype, 'submit').mockImplementation(function (
+      this: Dispatcher,
+      call,
+    ) {
+      const { method, params } = call.body as Internal
+      if (method === 'restore-tables' && params.action === 'begin' && cancelled === undefined) {
+        process.pause()
+        const onHandover = () => process.resume()
+        cancelled = cancelRestores(site.client, cluster.clientPorts(), { onHandover })
+        resolve()
+      }
+      return submit.call(this, call)
+    })
+  })
+  const edits = jest.spyOn(SchemaService.prototype, 'changeForRestore')
+  const { process, result } = site.begin()
+  const outcome = result.catch(({ code }) => code)
+  jest.spyOn(TableRestorer.prototype, 'replace').mockRejectedValue(new Error('interrupted'))
+  await site.run(isFrozen)
+  expect(await site.run(cancelled!)).toBe(1)
+  await site.run(outcome)
+  expect(edits.mock.calls.map(([{ action }]) => action)).toContain('fill')
+  expect(await site.run(cancel(site))).toBe(0)
 })
 
 test('restore --cancel: it ends while the next restore compares: that restore ends', async () => {

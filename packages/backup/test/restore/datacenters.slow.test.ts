@@ -112,6 +112,28 @@ test('datacenters: one is away: a restore advises --home-only, which works', asy
   expect(await textsIn(site, 'default')).toEqual({ k0: 'old' })
 })
 
+test.each([
+  ['before a restore', undefined],
+  ['while it writes, and its lease lapses', 'write'],
+])('datacenters: most voters go %s: it does not advise --home-only', async (_, pass) => {
+  const datacenters = { east: 1, west: 1, south: 1 }
+  await using site = await Site.start(22, { ...NEAR, datacenters })
+  const { cluster } = site
+  await fill(site, 'default', 1, 'old')
+  await site.backUp()
+  await fill(site, 'default', 2, 'new')
+  const killVoters = () => [1, 2].map((node) => cluster.kill(node))
+  if (pass === undefined) killVoters()
+
+  const result = site.restore({ onPass: (kind) => void (kind === pass && killVoters()) })
+
+  await expect(result).rejects.toMatchObject({
+    code: 'CASSIO_UNAVAILABLE',
+    message: expect.stringContaining('2 of 3 voters do not answer'),
+    advice: expect.stringContaining('cassio members --lost'),
+  })
+})
+
 test('datacenters: a cut without most voters: says that it may lack keyspaces', async () => {
   const datacenters = { east: 1, west: 1, south: 1 }
   await using site = await Site.start(23, { ...SITES, datacenters })

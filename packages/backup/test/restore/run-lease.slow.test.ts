@@ -1,9 +1,9 @@
 /** A run stalls at one of its requests, loses the record, and goes on after clients have written. */
+import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
-import { RunLease } from '../../src/restore/run-lease'
-import { fill, type RunOptions, SECRET, Site, textsIn } from './world'
+import { fill, plantEndlessLease, type RunOptions, SECRET, Site, textsIn } from './world'
 
 type Process = ReturnType<Site['begin']>['process']
 const FILE = Buffer.from('a file')
@@ -14,6 +14,8 @@ afterEach(() => jest.restoreAllMocks())
 const STALLS = {
   frozen: (_: Site, process: Process) => process.pause(),
   asleep: (_: Site, process: Process) => process.suspend('wall'),
+  // `writesLate` also sets the wall clock back, as in a virtual machine whose clocks both stop.
+  suspended: (_: Site, process: Process) => process.suspend('wall'),
   'cut off': ({ cluster }: Site) => cluster.simulation.cut('restore-1', 'node-0'),
 }
 
@@ -68,6 +70,8 @@ async function writesLate(
     isArmed = kind === 'write'
   }
   const { process, result } = site.begin({ ...options, onPass })
+  const { clock } = process.ports
+  let stalledAtMs = 0
   const stalled = new Promise<'stalled'>((resolve) => {
     jest.spyOn(Dispatcher.prototype, 'submit').mockImplementation(function (
       this: Dispatcher,
@@ -75,6 +79,7 @@ async function writesLate(
     ) {
       if (isArmed && isChosen((call.body as Internal).method ?? 'plain')) {
         isArmed = false
+        stalledAtMs = clock.wallMs()
         STALLS[stall](site, process)
         resolve('stalled')
       }
@@ -86,6 +91,7 @@ async function writesLate(
   await diverge(site, 'acknowledged')
   const before = await stateOf(site)
   site.delayReports()
+  if (stall === 'suspended') process.skewClock(Math.floor(stalledAtMs - clock.wallMs()))
   process.resume()
   process.wake()
   cluster.heal()
@@ -96,15 +102,39 @@ async function writesLate(
 
 const at = (name: string) => (method: string) => method === name
 
-describe.each(['frozen', 'asleep', 'cut off'] as const)('restore: the run is %s', (stall) => {
+describe.each(Object.keys(STALLS) as (keyof typeof STALLS)[])('restore: the run is %s', (stall) => {
   test.each(['plain', 'serial', 'transaction', 'keyspaces', 'access'])(
     'at a request (%s), and cancelled: later changes stay',
     async (method) => expect(await writesLate(stall, at(method))).toBe(false),
   )
 
   test('and its lease never ends: this planted bug is found', async () => {
-    jest.spyOn(RunLease.prototype, 'endMs').mockReturnValue(Number.POSITIVE_INFINITY)
+    plantEndlessLease()
     expect(await writesLate(stall, at('plain'))).toBe(true)
+  })
+})
+
+describe('restore: a suspended run is cancelled, and then reads the clock of', () => {
+  const cancelAndRestart = async (site: Site) => {
+    await cancel(site)
+    await site.run(site.cluster.restart(0))
+  }
+  const cases = [
+    ['the same node', cancel],
+    ['a restarted node', cancelAndRestart],
+  ] as const
+
+  test.each(cases)('%s: later changes stay', async (_, takeOver) => {
+    expect(await writesLate('suspended', at('serial'), takeOver)).toBe(false)
+  })
+
+  test.each(cases)('%s, which moves its lease: this planted bug is found', async (_, takeOver) => {
+    const { prototype } = FixedDeadline
+    jest.spyOn(prototype, 'covers').mockReturnValue(true)
+    jest.spyOn(prototype, 'on').mockImplementation(function (this: FixedDeadline, connection) {
+      return connection.nodeTimeAt(this.localMs())
+    })
+    expect(await writesLate('suspended', at('serial'), takeOver)).toBe(true)
   })
 })
 
@@ -138,4 +168,20 @@ test('restore: the run is frozen for longer than its lease: it renews it, and en
   const { process, result } = site.begin({ onPass })
   expect((await site.run(result)).outcome).toBe('restored')
   expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(50).fill('saved'))
+})
+
+test('restore: the node restarts during the writes: it drops no request as late', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  await fill(site, 'default', 50, 'saved')
+  await site.backUp()
+  await fill(site, 'default', 60, 'changed')
+  const { cluster } = site
+  const onPass = (kind: string) => {
+    if (kind !== 'write') return
+    cluster.kill(0)
+    void cluster.restart(0)
+  }
+  expect((await site.restore({ onPass })).outcome).toBe('restored')
+  expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(50).fill('saved'))
+  expect((cluster.node(0) as Internal).context.counters.expired).toBe(0)
 })

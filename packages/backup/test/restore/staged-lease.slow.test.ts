@@ -5,8 +5,7 @@ import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { SavedCollection } from '../../src/contents/saved-collection'
 import { cancelRestores } from '../../src/restore/cancel-restores'
-import { RunLease } from '../../src/restore/run-lease'
-import { dataType, SECRET, Site } from './world'
+import { dataType, plantEndlessLease, SECRET, Site } from './world'
 
 const { submit } = Dispatcher.prototype
 const STEPS = ['append', 'commit']
@@ -60,7 +59,7 @@ describe.each(['frozen', 'cut off'])('restore: the run is %s', (stall) => {
     )
 
     test('and its lease never ends: this planted bug is found', async () => {
-      jest.spyOn(RunLease.prototype, 'endMs').mockReturnValue(Number.POSITIVE_INFINITY)
+      plantEndlessLease()
       expect(await writesLate(stall, step, 'shop')).toBe(true)
     })
   })

@@ -99,6 +99,26 @@ test('restore: in place, and the lease lapses at the check: a lost file is left 
   expect(await trial.contents()).toEqual({})
 })
 
+test('restore: in place, and a silent bucket outlasts the lease: the file stays unchecked', async () => {
+  const { objects, original } = await savedOriginal(true)
+  const trial = await start(objects, {}, original)
+  const restorer = FileRestorer.prototype as Internal
+  const { probe } = restorer
+  let reads = 0
+  jest.spyOn(restorer, 'probe').mockImplementationOnce(function (this: Internal, record) {
+    // The read ends after the lease with which it began, though that lease was renewed in time.
+    jest.spyOn(this.store, 'read').mockImplementation(async () => {
+      reads += 1
+      await trial.cluster.simulation.sleep(30_000)
+      throw new CassioError('CASSIO_TIMEOUT', 'no answer')
+    })
+    return probe.call(this, record)
+  })
+  const changes = { files: { added: 1 }, uncheckedFiles: 1 }
+  expect(await trial.restore()).toMatchObject({ changes })
+  expect(reads).toBe(1)
+})
+
 test('restore: in place, and the original deletes the objects: reads and restores say so', async () => {
   const { objects, original } = await savedOriginal(true)
   const trial = await start(objects, {}, original)

@@ -1,6 +1,7 @@
 import { MemoryBucket } from '@cassiopeia/bucket'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { cellSize, sha256Hex } from '@cassiopeia/protocol'
+import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import { type ClusterOptions, type SimulatedCluster, startCluster } from '../../../server/src'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
@@ -168,6 +169,12 @@ export function inSmallPages(point: SavedPoint): SavedPoint {
     }
   }
   return { ...point, cells }
+}
+
+/** Plants a bug, until Jest restores its mocks: a run's lease limits none of its requests. */
+export function plantEndlessLease(): void {
+  jest.spyOn(FixedDeadline.prototype, 'covers').mockReturnValue(true)
+  jest.spyOn(FixedDeadline.prototype, 'on').mockReturnValue(Number.POSITIVE_INFINITY)
 }
 
 export function dataType(bytes: Buffer): StoredValue {

@@ -12,6 +12,7 @@ import {
 import type { Attempt } from '../dispatch/operation'
 import type { Listeners, NodeEvent } from '../events'
 import type { CredentialSource } from './credential-source'
+import { FixedDeadline } from './fixed-deadline'
 import { LoginState } from './login-state'
 import { type ConnectionOwner, type ConnectionSettings, NodeConnection } from './node-connection'
 import { PoolNode } from './pool-node'
@@ -336,6 +337,12 @@ export class ConnectionPool implements ConnectionOwner {
     if (!this.isWaking) return false
     const waiting = this.ready.filter(({ connection }) => connection?.awaitsReading)
     return waiting.some((node) => node === target || node.isResponsive(nowMs))
+  }
+
+  /** Returns the time `inMs` from now, on the clocks of all nodes that are connected now. */
+  fixDeadline(inMs: number): FixedDeadline {
+    const connections = this.ready.map(({ connection }) => connection!)
+    return new FixedDeadline(this.ports.clock, connections, inMs)
   }
 
   onReadingRenewed(): void {

@@ -36,6 +36,7 @@ import { protocolError, readFault } from '../dispatch/answers'
 import { NodeCapacity } from '../dispatch/node-capacity'
 import type { NodeHealth } from '../dispatch/overdue-policy'
 import { hedgeDelay, usualLatency } from '../dispatch/retry-policy'
+import type { NodeClock } from './fixed-deadline'
 import type { OutgoingRequest } from './request'
 import { encodeRequest } from './request-encoder'
 import { RequestTable } from './request-table'
@@ -85,7 +86,7 @@ export interface ConnectionSettings {
  * A connection to one node. It performs the handshake, sends the requests that were enqueued during
  * an event-loop turn, matches answers to requests, and notices when the node is silent.
  */
-export class NodeConnection implements NodeHealth {
+export class NodeConnection implements NodeHealth, NodeClock {
   /** A 'leaving' connection gets no new requests, and closes when none is in flight. */
   state: 'opening' | 'ready' | 'leaving' | 'closed' = 'opening'
   /** Set once the connection is ready. */
@@ -205,6 +206,10 @@ export class NodeConnection implements NodeHealth {
   /** How many milliseconds of silence are usual. */
   get usualSilenceMs(): number {
     return hedgeDelay(this.settings.hedgeAfterMs, Math.max(this.readLatencyMs, this.writeLatencyMs))
+  }
+
+  nodeTimeAt(localMs: number): number {
+    return this.remoteClock.at(localMs)
   }
 
   canBuffer(bytes: number): boolean {
@@ -358,11 +363,11 @@ export class NodeConnection implements NodeHealth {
     attempt.epoch = epoch
     this.owner.onSend(attempt, nowMs)
     attempt.id = this.requests.add(attempt)
-    const { traces, deadlineMsMax } = attempt.operation
+    const { traces, limit } = attempt.operation
     if (traces !== undefined) for (const trace of traces) trace.onSend(attempt, this.writer)
-    let { deadlineMs } = attempt
-    if (deadlineMsMax !== undefined) deadlineMs = Math.min(deadlineMs, deadlineMsMax())
-    encodeRequest(this.writer, attempt, this.remoteClock.at(deadlineMs))
+    let deadlineMs = this.remoteClock.at(attempt.deadlineMs)
+    if (limit !== undefined) deadlineMs = Math.min(deadlineMs, limit()?.on(this) ?? deadlineMs)
+    encodeRequest(this.writer, attempt, deadlineMs)
   }
 
   private announceOutput(): void {

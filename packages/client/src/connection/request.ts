@@ -1,4 +1,5 @@
 import { type ControlMethod, type FrameWriter, MessageType } from '@cassiopeia/protocol'
+import type { DeadlineLimit } from './fixed-deadline'
 
 /** What to send: the bytes of a GET or PUT, or the method and parameters of a control call. */
 export type Body =
@@ -44,7 +45,7 @@ export interface OutgoingRequest {
     readonly isWrite: boolean
     readonly isLongPoll: boolean
     readonly namesKeyspace: boolean
-    readonly deadlineMsMax?: (() => number) | undefined
+    readonly limit?: DeadlineLimit | undefined
     readonly traces:
       | readonly { onSend(request: OutgoingRequest, to: FrameWriter): void }[]
       | undefined

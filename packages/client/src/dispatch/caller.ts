@@ -10,6 +10,7 @@ import {
   timeoutOf,
 } from '../call-options'
 import type { KeyLocation } from '../connection/cluster-view'
+import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { PoolNode } from '../connection/pool-node'
 import type { Session } from '../connection/session'
 import { encodeKey, type Key } from '../keys/keys'
@@ -39,7 +40,7 @@ export class Caller {
     /** Undefined without the option `tracer`. */
     readonly tracing?: CallTracing,
     /** See `Submission`. */
-    readonly deadlineMsMax?: () => number,
+    readonly limit?: DeadlineLimit,
   ) {}
 
   /** The caller that adds no keyspace prefix. The subclass for other keyspaces overrides this. */
@@ -135,8 +136,8 @@ export class Caller {
   }
 
   protected submit<T>(given: Submission): Promise<T> {
-    const { deadlineMsMax } = this
-    const submission = deadlineMsMax === undefined ? given : { ...given, deadlineMsMax }
+    const { limit } = this
+    const submission = limit === undefined ? given : { ...given, limit }
     const dispatcher = this.session.dispatcher()
     if (this.tracing === undefined) return dispatcher.submit(submission)
     return this.tracing.submit(dispatcher, submission)

@@ -9,6 +9,7 @@ import {
 import { BurstDetector } from '../connection/burst-detector'
 import type { ClusterView } from '../connection/cluster-view'
 import { ConnectionPool, type PoolOwner, type PoolSettings } from '../connection/connection-pool'
+import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body } from '../connection/request'
@@ -57,7 +58,7 @@ import { answerWaitMs, nextWakeMs } from './wake-policy'
  * estimate that is too high would put the clocks ahead.
  */
 const ID_TIME_MARGIN_MS = 200
-/** After this process has slept, writes check this often for new readings of the nodes' clocks. */
+/** How often a call checks for the reading of a node's clock that it waits for. */
 const READING_POLL_MS = 50
 
 export interface DispatcherSettings extends PoolSettings, DatacenterSettings {
@@ -81,8 +82,8 @@ export interface Submission {
   readonly signal: AbortSignal | undefined
   readonly target: PoolNode | undefined
   readonly binding?: Binding
-  /** Returns the latest deadline that a node may be given now, such as the end of a lease. */
-  readonly deadlineMsMax?: () => number
+  /** No attempt gets a later deadline than the one that this returns when the attempt is sent. */
+  readonly limit?: DeadlineLimit
 }
 
 /**
@@ -196,7 +197,7 @@ export class Dispatcher implements PoolOwner {
     const operation = new Operation(body, hash, level, shape, nowMs, timeoutMs, target, promised)
     operation.traces = traces
     operation.binding = submission.binding
-    operation.deadlineMsMax = submission.deadlineMsMax
+    operation.limit = submission.limit
     operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1
@@ -455,9 +456,15 @@ export class Dispatcher implements PoolOwner {
     return this.datacenters.choose(operation, near, this.turn, nowMs)
   }
 
-  /** Sends a call. After this process has slept, writes first wait for new clock readings. */
+  /**
+   * Sends a call. After this process has slept, writes first wait for new clock readings. A call
+   * with a `limit` waits until that covers the connection, because the node would drop the call.
+   */
   private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
-    if ((operation.isWrite || operation.isSerial) && this.pool.awaitsReadings(node, nowMs)) {
+    if (
+      ((operation.isWrite || operation.isSerial) && this.pool.awaitsReadings(node, nowMs)) ||
+      operation.limit?.()?.covers(node.connection!) === false
+    ) {
       this.wait(operation, 'connection', nowMs + READING_POLL_MS, nowMs)
     } else this.send(operation, node)
   }

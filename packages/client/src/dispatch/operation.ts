@@ -11,6 +11,7 @@ import {
   type SerialParams,
 } from '@cassiopeia/protocol'
 import type { ClusterView } from '../connection/cluster-view'
+import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body, OutgoingRequest } from '../connection/request'
@@ -127,7 +128,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   binding: Binding | undefined
   keyspace: Keyspace | undefined
   /** See `Submission`. */
-  deadlineMsMax: (() => number) | undefined
+  limit: DeadlineLimit | undefined
   /** Whether the operation must stay in the client's current datacenter. */
   isLocal = false
   /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */

@@ -24,7 +24,7 @@ export class KeyspaceCaller extends Caller {
     const readLevel = readLevelGiven ?? KEYSPACE_LEVEL
     const writeLevel = writeLevelGiven ?? KEYSPACE_LEVEL
     const settings = { ...base.settings, readLevel, writeLevel }
-    super(base.session, settings, base.tracing, base.deadlineMsMax)
+    super(base.session, settings, base.tracing, base.limit)
   }
 
   override get root(): Caller {
