@@ -29,7 +29,7 @@ export interface Control {
    * @param id If given, calls fail with CASSIO_NO_KEYSPACE once the name belongs to another id.
    */
   clientIn(name: string, id?: number): CassioClient
-  /** Returns the time `inMs` from now. It is valid only on the connections that are open now. */
+  /** Returns the time `inMs` from now. It is valid at the nodes whose clocks are known now. */
   fixDeadline(inMs: number): FixedDeadline
   /**
    * Returns a client on the same connections, whose requests the nodes drop after a time. That

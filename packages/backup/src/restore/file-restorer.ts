@@ -222,11 +222,13 @@ export class FileRestorer {
         await this.store.read(chunkKey(upload, 0), 'most')
         return true
       } catch (error) {
-        if ((error as CassioError).code === 'CASSIO_CORRUPT') return false
-        // Nodes drop a read after the lease's end, which says nothing about the bucket. Retry here,
-        // because a repeat of `restore` would keep the link to a lost file.
+        const { code } = error as CassioError
+        if (code === 'CASSIO_CORRUPT') return false
+        // A read that reached no node, or came after the lease, says nothing about the bucket.
+        // Retry here, because a repeat of `restore` would keep the link to a lost file.
         const isCutShort = leaseEndMs <= Math.min(fairEndMs, ports.clock.monotonicMs())
-        if (isCutShort) await retryPolicy.afterFailure(error, attempt)
+        if (isCutShort || code === 'CASSIO_CONNECTION')
+          await retryPolicy.afterFailure(error, attempt)
         else this.isBucketDown = true
       }
     }

@@ -4,7 +4,6 @@ import {
   CassioError,
   DEFAULT_KEYSPACE,
   isTransient,
-  isUnanswered,
   kindOfKey,
   type PassTimeAnswer,
 } from '@cassiopeia/protocol'
@@ -77,8 +76,8 @@ export class Target {
     const failure = this.ending.signal.reason ?? (hasLapsed ? lease.failure : undefined) ?? error
     const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
     if (!isAway || this.request.consistency === 'QUORUM') return failure
-    // An error that names no absent replica, as when most voters are away, has its own advice.
-    if (!failure.causes.some(({ code }) => isUnanswered(code))) return failure
+    // Only a lack of replicas sets `required`. A lack of voters has its own advice.
+    if (failure.required === undefined) return failure
     const advice =
       'A restore needs every datacenter. Start the nodes named. ' +
       'If they are outside the home, you can add --home-only instead.'

@@ -1,4 +1,5 @@
 import { storedList } from '@cassiopeia/collections'
+import { LeaseGuard } from '../../src/restore/lease-guard'
 import { dataType, fill, prove, SECRET, Site, textsIn } from './world'
 
 const NODE = { secret: SECRET, repairLagMs: 100 }
@@ -112,6 +113,23 @@ test('datacenters: one is away: a restore advises --home-only, which works', asy
   expect(await textsIn(site, 'default')).toEqual({ k0: 'old' })
 })
 
+test('datacenters: one goes while a restore writes: it advises --home-only', async () => {
+  await using site = await Site.start(21, NEAR)
+  await fill(site, 'default', 1, 'old')
+  await site.backUp()
+  await fill(site, 'default', 1, 'new')
+  const { change } = LeaseGuard.prototype
+  const spy = jest.spyOn(LeaseGuard.prototype, 'change')
+  spy.mockImplementationOnce(function (this: LeaseGuard, ...call) {
+    site.cluster.kill(1)
+    return change.apply(this, call)
+  })
+
+  await expect(site.restore().finally(() => spy.mockRestore())).rejects.toMatchObject({
+    advice: expect.stringContaining('--home-only'),
+  })
+})
+
 test.each([
   ['before a restore', undefined],
   ['while it writes, and its lease lapses', 'write'],
@@ -122,7 +140,15 @@ test.each([
   await fill(site, 'default', 1, 'old')
   await site.backUp()
   await fill(site, 'default', 2, 'new')
-  const killVoters = () => [1, 2].map((node) => cluster.kill(node))
+  // The error then also names a lost connection, which must not be taken for an absent replica.
+  const reset = () => {
+    cluster.simulation.resetConnections('restore-1', 'node-0')
+    cluster.clientPorts().timers.after(7_000, reset)
+  }
+  const killVoters = () => {
+    for (const node of [1, 2]) cluster.kill(node)
+    cluster.clientPorts().timers.after(7_000, reset)
+  }
   if (pass === undefined) killVoters()
 
   const result = site.restore({ onPass: (kind) => void (kind === pass && killVoters()) })

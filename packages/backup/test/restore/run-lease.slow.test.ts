@@ -185,3 +185,23 @@ test('restore: the node restarts during the writes: it drops no request as late'
   expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(50).fill('saved'))
   expect((cluster.node(0) as Internal).context.counters.expired).toBe(0)
 })
+
+test('restore: its connection keeps being reset: it ends', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  await fill(site, 'default', 300, 'saved')
+  await site.backUp()
+  await fill(site, 'default', 300, 'changed')
+  const { simulation } = site.cluster
+  const { timers } = site.cluster.clientPorts()
+  const reset = () => {
+    simulation.resetConnections('restore-1', 'node-0')
+    timers.after(1_500, reset)
+  }
+  const onPass = (kind: string) => {
+    if (kind !== 'write') return
+    simulation.setDistance('restore-1', 'node-0', 100)
+    reset()
+  }
+  expect((await site.restore({ onPass })).outcome).toBe('restored')
+  expect(Object.values(await textsIn(site, 'default'))).toEqual(Array(300).fill('saved'))
+})

@@ -301,6 +301,7 @@ export class ConnectionPool implements ConnectionOwner {
     node.lastError = undefined
     node.isRefusing = false
     node.hybrid = connection.hybrid
+    node.clock = connection
     this.ready = [...this.ready, node]
     this.regroup()
     this.owner.onNodeReady(welcome)
@@ -339,10 +340,10 @@ export class ConnectionPool implements ConnectionOwner {
     return waiting.some((node) => node === target || node.isResponsive(nowMs))
   }
 
-  /** Returns the time `inMs` from now, on the clocks of all nodes that are connected now. */
+  /** Returns the time `inMs` from now, on all of the nodes' clocks that have been read so far. */
   fixDeadline(inMs: number): FixedDeadline {
-    const connections = this.ready.map(({ connection }) => connection!)
-    return new FixedDeadline(this.ports.clock, connections, inMs)
+    const clocks = [...this.nodes.values()].flatMap(({ clock }) => clock ?? [])
+    return new FixedDeadline(this.ports.clock, clocks, inMs)
   }
 
   onReadingRenewed(): void {
@@ -363,6 +364,7 @@ export class ConnectionPool implements ConnectionOwner {
     if (node === undefined) return
     node.failures = 0
     node.hybrid = connection.hybrid
+    node.clock = connection
   }
 
   onOutput(connection: NodeConnection): void {

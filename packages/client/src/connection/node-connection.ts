@@ -91,6 +91,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
   state: 'opening' | 'ready' | 'leaving' | 'closed' = 'opening'
   /** Set once the connection is ready. */
   nodeId = ''
+  clockId = ''
   /** Empty while the node's cluster has not formed. */
   clusterId = ''
   /** The epoch of the node's cluster map when the connection became ready. */
@@ -467,6 +468,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
     this.handshakeTimer.cancel()
     this.state = 'ready'
     this.nodeId = welcome.nodeId
+    this.clockId = `${welcome.nodeId} ${welcome.generation}`
     this.clusterId = welcome.clusterId
     this.epoch = epoch
     this.maxValueBytes = maxValueBytes

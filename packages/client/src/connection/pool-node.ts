@@ -1,6 +1,7 @@
 import type { Timer } from '@cassiopeia/env'
 import { type CassioError, type HostPort, parseAddress } from '@cassiopeia/protocol'
 import type { Routable } from '../dispatch/routing-policy'
+import type { NodeClock } from './fixed-deadline'
 import type { NodeConnection } from './node-connection'
 import type { HybridReading } from './stamp-floor'
 
@@ -19,6 +20,8 @@ export class PoolNode implements Routable {
   lastError: CassioError | undefined
   /** The last reading of the node's hybrid logical clock. It stays useful after a disconnect. */
   hybrid: HybridReading | undefined
+  /** The node's monotonic clock, as the last connection has read it. That may have closed since. */
+  clock: NodeClock | undefined
   /** Whether the last handshake failed in a way that repeating it does not change. */
   isRefusing = false
   /** Whether the node has used TLS. If so, a claim to have no TLS counts as a downgrade attack. */

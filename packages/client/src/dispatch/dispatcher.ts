@@ -458,13 +458,11 @@ export class Dispatcher implements PoolOwner {
 
   /**
    * Sends a call. After this process has slept, writes first wait for new clock readings. A call
-   * with a `limit` waits until that covers the connection, because the node would drop the call.
+   * with a `limit` waits until that covers the node, because the node would drop the call.
    */
   private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
-    if (
-      ((operation.isWrite || operation.isSerial) && this.pool.awaitsReadings(node, nowMs)) ||
-      operation.limit?.()?.covers(node.connection!) === false
-    ) {
+    const needsReadings = operation.isWrite || operation.isSerial
+    if ((needsReadings && this.pool.awaitsReadings(node, nowMs)) || !operation.isValidAt(node)) {
       this.wait(operation, 'connection', nowMs + READING_POLL_MS, nowMs)
     } else this.send(operation, node)
   }
@@ -664,7 +662,7 @@ export class Dispatcher implements PoolOwner {
     const attemptsMax = READ_ATTEMPTS_MAX + (this.datacenters === undefined ? 0 : 1)
     if (operation.target !== undefined || operation.outCount >= attemptsMax) return
     const node = this.chooseNode(operation, nowMs)
-    if (node === undefined || !node.isResponsive(nowMs)) return
+    if (node === undefined || !node.isResponsive(nowMs) || !operation.isValidAt(node)) return
     if (!isSilent && node.isAtCapacity(nowMs)) return
     if (isSilent || this.budget.spend()) this.send(operation, node)
   }

@@ -168,6 +168,11 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     this.caller.reject(error)
   }
 
+  /** False if the call's `limit` does not cover this connected node, which would drop the call. */
+  isValidAt(node: PoolNode): boolean {
+    return this.limit?.()?.covers(node.connection!) !== false
+  }
+
   /** The key of a read. */
   get key(): Buffer | undefined {
     return this.body.type === MessageType.GET ? this.body.bytes : undefined
