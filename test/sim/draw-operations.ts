@@ -29,7 +29,7 @@ export function drawOperations(
       for (const call of shape.next(random)) {
         const waitMs = shape.waitMs(random, clients)
         const isLull = lullMs > 0 && atMs + waitMs >= time.lull.atMs
-        operations.push({ ...call, waitMs: isLull ? waitMs + lullMs : waitMs })
+        operations.push(Object.assign(call, { waitMs: isLull ? waitMs + lullMs : waitMs }))
         atMs += waitMs + ANSWER_MS + (isLull ? lullMs : 0)
         if (isLull) lullMs = 0
       }
@@ -90,7 +90,7 @@ class WorkShape {
     const padBytes = random.below(this.padMax)
     const call: Call = { verb: 'set', key, level: this.level(random), padBytes }
     if (!random.chance(this.ttlShare)) return call
-    return { ...call, ttlMs: Math.ceil(random.between(20, this.ttlMaxMs)) }
+    return Object.assign(call, { ttlMs: Math.ceil(random.between(20, this.ttlMaxMs)) })
   }
 
   private del(random: KeyedRandom, key: string): Call {

@@ -320,7 +320,7 @@ class SimDiskFile implements DiskFile {
 
   preallocate(length: number): Promise<void> {
     if (this.appending) throw new Error(`preallocating during an append to ${this.path}`)
-    const grow = (bytes: number) => this.inode.append(Buffer.alloc(bytes))
+    const grow = (bytes: number) => this.inode.appendZeros(bytes)
     const missing = () => Math.max(0, length - this.inode.length)
     return this.perform({
       kind: 'write',
@@ -339,7 +339,7 @@ class SimDiskFile implements DiskFile {
     return this.perform({
       kind: 'read',
       detail: target.length,
-      apply: () => this.copyTo(target, position),
+      apply: () => this.inode.read(target, position),
     })
   }
 
@@ -348,7 +348,7 @@ class SimDiskFile implements DiskFile {
     return this.disk.performSync({
       kind: 'read',
       subject: this.path,
-      apply: () => this.copyTo(target, position),
+      apply: () => this.inode.read(target, position),
     })
   }
 
@@ -382,12 +382,6 @@ class SimDiskFile implements DiskFile {
   private perform<T>(operation: Omit<Operation<T>, 'subject'>): Promise<T> {
     if (this.closed) return Promise.reject(systemError('EBADF', operation.kind, this.path))
     return this.disk.perform({ ...operation, subject: this.path })
-  }
-
-  private copyTo(target: Buffer, position: number): number {
-    const bytes = this.inode.view().subarray(position, position + target.length)
-    target.set(bytes)
-    return bytes.length
   }
 
   private appendWithinQuota(bytes: Buffer): void {

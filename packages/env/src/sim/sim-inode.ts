@@ -1,43 +1,8 @@
+import { ByteLog } from './byte-log'
 import type { KeyedRandom } from './keyed-random'
 
 const pageBytes = 4096
 const sectorBytes = 512
-
-/** A buffer that can grow and shrink. */
-class ByteLog {
-  length = 0
-  private bytes = Buffer.alloc(0)
-
-  view(): Buffer {
-    return this.bytes.subarray(0, this.length)
-  }
-
-  append(more: Uint8Array): void {
-    this.write(this.length, more)
-  }
-
-  /** Overwrites bytes, and extends the buffer if they go beyond its end. */
-  write(at: number, bytes: Uint8Array): void {
-    const end = at + bytes.length
-    this.reserve(end)
-    this.bytes.set(bytes, at)
-    this.length = Math.max(this.length, end)
-  }
-
-  /** Cuts the buffer, or extends it with zeros, as ftruncate does. */
-  resize(length: number): void {
-    this.reserve(length)
-    if (length < this.length) this.bytes.fill(0, length, this.length)
-    this.length = length
-  }
-
-  private reserve(length: number): void {
-    if (length <= this.bytes.length) return
-    const grown = Buffer.alloc(Math.max(length, 2 * this.bytes.length, 256))
-    grown.set(this.view())
-    this.bytes = grown
-  }
-}
 
 /**
  * The part of a file that a sync makes durable: the bytes up to `upTo`, and zeros from there to
@@ -72,6 +37,17 @@ export class SimInode {
     return this.current.view()
   }
 
+  /** See `ByteLog.read`. */
+  read(target: Buffer, at: number): number {
+    return this.current.read(target, at)
+  }
+
+  appendZeros(count: number): void {
+    const { length } = this.current
+    this.current.resize(length + count)
+    this.markDirty(length, length + count)
+  }
+
   append(bytes: Uint8Array): void {
     this.write(this.current.length, bytes)
   }
@@ -79,9 +55,7 @@ export class SimInode {
   /** @param at At most the length of the file. */
   write(at: number, bytes: Uint8Array): void {
     this.current.write(at, bytes)
-    this.dirtyFrom = Math.min(this.dirtyFrom, at)
-    this.writtenTo = Math.max(this.writtenTo, at + bytes.length)
-    this.dirtyTo = Math.max(this.dirtyTo, this.writtenTo)
+    this.markDirty(at, at + bytes.length)
   }
 
   truncate(length: number): void {
@@ -105,7 +79,7 @@ export class SimInode {
     const end = Math.min(upTo, this.current.length)
     if (end < this.dirtyFrom) return
     this.durable.resize(this.dirtyFrom)
-    this.durable.append(this.current.view().subarray(this.dirtyFrom, end))
+    this.durable.append(this.current.view(this.dirtyFrom, end))
     this.durable.resize(Math.min(length, this.current.length))
     this.dirtyFrom = end
     this.dirtyTo = Math.max(end, this.writtenTo)
@@ -144,6 +118,12 @@ export class SimInode {
     const mask = 1 << (bit & 7)
     this.current.view()[index]! ^= mask
     if (index < this.durable.length) this.durable.view()[index]! ^= mask
+  }
+
+  private markDirty(from: number, to: number): void {
+    this.dirtyFrom = Math.min(this.dirtyFrom, from)
+    this.writtenTo = Math.max(this.writtenTo, to)
+    this.dirtyTo = Math.max(this.dirtyTo, this.writtenTo)
   }
 
   /** Returns the file after a power cut in which each dirty page is kept, lost or torn. */
