@@ -7,6 +7,7 @@ const { build } = require('esbuild')
 const { bundleAwsChain } = require('../aws-chain')
 const { commitDefine } = require('../commit')
 const { buildConsole, CONSOLE } = require('../console')
+const { inlineConstants } = require('../inline-constants')
 const { BINARY, define, external, luaInputs } = require('../lua-binary')
 const { SQLITE_BINARY, sqliteDefine, sqliteInputs } = require('../sqlite-binary')
 
@@ -70,15 +71,20 @@ async function bundleModules(name, directory, { threads }) {
     ...SETTINGS,
     entryPoints: [source(name)],
     outfile: join(directory, 'code.js'),
-    // With the parentheses, V8 compiles the function at once instead of reading it twice.
-    banner: { js: 'module.exports = (function (require, module) {' },
-    footer: { js: 'return module.exports\n})' },
+    write: false,
     plugins: [builtIn],
     // V8 keeps the text in memory. Names stay, for stack traces.
     minifyWhitespace: true,
     minifySyntax: true,
     lineLimit: 120,
   })
+  const [{ path, text }] = result.outputFiles
+  const code = name === 'client' ? inlineConstants(text) : text
+  // With the parentheses, V8 compiles the function at once instead of reading it twice.
+  writeFileSync(
+    path,
+    `module.exports = (function (require, module) {\n${code}return module.exports\n})\n`,
+  )
   writeEntries(directory, result)
   const inputs = [...thread.inputs, ...sqlThread.inputs, ...awsChain.inputs, ...inputsOf(result)]
   const has = (file) => inputs.some((path) => path.endsWith(file))

@@ -278,6 +278,8 @@ export {
   cellRecordBytes,
   cellSize,
   cellValue,
+  cellValueAt,
+  cellValueEnd,
   cellWithoutValue,
   compareKeyOf,
   DATA_TYPE_BYTES_MAX,

@@ -43,7 +43,7 @@ export class FixedDeadline {
     }
   }
 
-  /** By this process's monotonic clock. The wall clock counts too: it advances while Linux sleeps. */
+  /** By this process's monotonic clock. The wall clock counts too: it runs while Linux sleeps. */
   localMs(): number {
     const { clock } = this
     return Math.min(this.monotonicMs, clock.monotonicMs() + this.wallMs - clock.wallMs())

@@ -12,6 +12,8 @@ import {
   cellKind,
   cellSize,
   cellValue,
+  cellValueAt,
+  cellValueEnd,
   checkNotOmitted,
   decodeFault,
   decodeResult,
@@ -166,7 +168,7 @@ function readFound(shape: AnswerShape, cell: Buffer, at: number): unknown {
  */
 export function readValue(cell: Buffer, at: number): unknown {
   try {
-    return decodeValue(cellKind(cell, at), cellValue(cell, at))
+    return decodeValue(cellKind(cell, at), cell, cellValueAt(cell, at), cellValueEnd(cell, at))
   } catch (cause) {
     if (cause instanceof CassioError) throw cause
     const key = withoutKeyspace(cellKey(cell, at)).toString('utf8')

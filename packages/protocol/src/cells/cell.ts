@@ -275,8 +275,15 @@ export function keyBeginsWith(cell: Buffer, at: number, prefix: Buffer): boolean
 
 /** The value as a view, not a copy. */
 export function cellValue(cell: Buffer, at: number): Buffer {
-  const from = at + CELL_HEADER_BYTES + cellKeyLength(cell, at)
-  return cell.subarray(from, at + cellSize(cell, at) - cellRecordBytes(cell, at))
+  return cell.subarray(cellValueAt(cell, at), cellValueEnd(cell, at))
+}
+
+export function cellValueAt(cell: Buffer, at: number): number {
+  return at + CELL_HEADER_BYTES + cellKeyLength(cell, at)
+}
+
+export function cellValueEnd(cell: Buffer, at: number): number {
+  return at + cellSize(cell, at) - cellRecordBytes(cell, at)
 }
 
 /** The size of the SERIAL record at the end of the cell. */

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { isUint8Array } from 'node:util/types'
 import { ValueKind } from '../cells/cell'
+import { copyOf } from '../common/bytes'
 import { messagePackFault, pack, unpack } from './message-pack'
 import { checkNotOmitted } from './omitted-collection'
 import { storableForm } from './storable-form'
@@ -46,13 +47,20 @@ function packStorable(form: unknown): Buffer {
 }
 
 /**
+ * Decodes `buffer[from..to)`. Text and bytes need no view of that range.
  * @returns the value. Buffers in it are copies.
  * @throws RangeError when the bytes are damaged; CassioError CASSIO_VALUE_TOO_LARGE when they are
  * only the placeholder for a collection that is too large to send.
  */
-export function decodeValue(kind: number, bytes: Buffer): unknown {
-  if (kind === ValueKind.text) return bytes.toString('utf8')
-  if (kind === ValueKind.bytes) return Buffer.from(bytes)
+export function decodeValue(
+  kind: number,
+  buffer: Buffer,
+  from = 0,
+  to: number = buffer.length,
+): unknown {
+  if (kind === ValueKind.text) return buffer.toString('utf8', from, to)
+  if (kind === ValueKind.bytes) return copyOf(buffer, from, to)
+  const bytes = to - from === buffer.length ? buffer : buffer.subarray(from, to)
   if (kind === ValueKind.untyped) return textOrBytes(bytes)
   return kind === ValueKind.dataType ? decodeDataType(bytes) : unpack(bytes)
 }

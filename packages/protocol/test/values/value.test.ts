@@ -263,3 +263,21 @@ describe('value', () => {
     expect(() => read('c70974ff0000803f00000040')).toThrow(RangeError)
   })
 })
+
+test('value: decoded from a range of a buffer: equal, and no view of that buffer', () => {
+  const values = [
+    '',
+    'grüß',
+    Buffer.alloc(0),
+    Buffer.from('ab'),
+    Buffer.alloc(5_000, 1),
+    { a: [1] },
+  ]
+  for (const value of values) {
+    const { kind, bytes } = encodeValue(value)
+    const buffer = Buffer.concat([Buffer.from('before'), bytes, Buffer.from('after')])
+    const decoded = decodeValue(kind, buffer, 6, 6 + bytes.length)
+    buffer.fill(0)
+    expect(decoded).toEqual(value)
+  }
+})
