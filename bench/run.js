@@ -43,6 +43,10 @@ const BENCHMARKS = {
   scan: { about: 'scans through the SDK' },
   scripts: { about: "processor time of Lua for BullMQ's scripts" },
   sdk: { about: 'sets and gets through the SDK' },
+  'sdk-cost': {
+    about: "a program's processor time for a call, beside another version",
+    needs: 'pack',
+  },
   'short-ranges': { about: 'a few neighbouring keys in the storage engine, beside a get' },
   shortcuts: { about: 'what each shortcut gains' },
   'slow-disk': { about: 'cold reads and writes on a disk that takes 50 ms for each read' },

@@ -18,9 +18,9 @@ const { execFileSync } = require('node:child_process')
 const { resolve } = require('node:path')
 const { threadMicros } = require('./common/cpu-time')
 const { describeMachine } = require('./common/machine')
-const { number, table } = require('./common/markdown')
+const { table } = require('./common/markdown')
 const { NodeProcess } = require('./common/node-process')
-const { fail, machineLine, printReport, readFlags } = require('./common/report')
+const { fail, machineLine, printReport, quartiles, readFlags } = require('./common/report')
 const { untilSteady } = require('./common/steady')
 const { WORKS } = require('./versions/works')
 
@@ -96,12 +96,6 @@ async function measureStarts(count) {
     }
   }
   return rows
-}
-
-function quartiles(numbers) {
-  const sorted = numbers.toSorted((a, b) => a - b)
-  const at = (share) => number(sorted[Math.round((sorted.length - 1) * share)])
-  return `${at(0.5)} (${at(0.25)} to ${at(0.75)})`
 }
 
 async function main() {

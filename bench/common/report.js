@@ -1,6 +1,7 @@
 /** The flags, the output and the end of a benchmark that makes one report. */
 const { join, resolve } = require('node:path')
 const { parseArgs } = require('node:util')
+const { number } = require('./markdown')
 const { writeResults } = require('./write-results')
 
 /** Reads these options, and `--repository`, `--json` and `--out`. */
@@ -25,9 +26,16 @@ function printReport(flags, markdown, figures) {
   if (flags.out !== undefined) writeResults(resolve(flags.out), markdown, json)
 }
 
+/** Formats the median, and the quartiles in parentheses. */
+function quartiles(numbers) {
+  const sorted = numbers.toSorted((a, b) => a - b)
+  const at = (share) => number(sorted[Math.round((sorted.length - 1) * share)])
+  return `${at(0.5)} (${at(0.25)} to ${at(0.75)})`
+}
+
 function fail(error) {
   console.error(error)
   process.exit(1)
 }
 
-module.exports = { fail, machineLine, printReport, readFlags }
+module.exports = { fail, machineLine, printReport, quartiles, readFlags }

@@ -6,6 +6,7 @@ const { execFile } = require('node:child_process')
 const { resolve } = require('node:path')
 const { promisify } = require('node:util')
 const { connectionTo } = require('../queues/bullmq')
+const { callFor } = require('./call-for')
 
 const VALUE = Buffer.alloc(100, 'v')
 const IMPORT_ROWS = 1_000
@@ -31,17 +32,6 @@ function redis(command, share, { depth = 16, before } = {}) {
   }
   const kind = depth === 1 ? 'no pipelines' : `pipelines of ${depth}`
   return { name: `${kind}: ${command}`, nodes: 1, open }
-}
-
-/** Calls until the turn's time is up. @returns the number of calls. */
-async function callFor(turnMs, inFlight, call) {
-  const endMs = performance.now() + turnMs
-  let count = 0
-  const caller = async () => {
-    for (; performance.now() < endMs; count += 1) await call()
-  }
-  await Promise.all(Array.from({ length: inFlight }, caller))
-  return count
 }
 
 const SDK_CALLS = {

@@ -271,3 +271,11 @@ deepTest('benchmarks: versions, small: each turn has a figure for both clusters'
   ]
   expect(rows).toMatchObject(works.map((work) => ({ nodes: 3, work, turns, rates: turns })))
 })
+
+deepTest("benchmarks: the SDK's cost, small: each turn has a figure for both programs", () => {
+  run('scripts/pack.js', '--folders')
+  const { rows } = JSON.parse(run('bench/sdk-cost.js', '--small', '--starts', '1', '--json'))
+  const turns = Array(4).fill([expect.any(Number), expect.any(Number)])
+  const ofCommand = (command: string) => Array(3).fill({ command, turns })
+  expect(rows).toMatchObject([...ofCommand('get'), ...ofCommand('set')])
+})
