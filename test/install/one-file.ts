@@ -43,7 +43,9 @@ function build(): { path: string; isThere: boolean } {
     if (old !== name) rmSync(join(CACHE, old), { recursive: true, force: true })
   }
   const args = [join(ROOT, 'scripts', 'binary.js'), '--out', path]
-  const { status, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  // `jest.config.js` has moved the variable.
+  const env = { ...process.env, NODE_EXTRA_CA_CERTS: process.env.CASSIO_TEST_REGISTRY_CAS }
+  const { status, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' })
   if (status !== 0 && status !== UNREACHABLE) throw new Error(`npm run binary failed:\n${stderr}`)
   if (status === UNREACHABLE)
     process.stderr.write(`left out, since there is no Node to build from:\n${stderr}`)
