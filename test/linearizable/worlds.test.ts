@@ -4,8 +4,8 @@ import { checkHistories, formatSummary } from '.'
 import { historiesOf } from './worlds'
 
 test.each([
-  ['', false, amount(byTier(2, 5))],
-  [', and replicas that are replaced', true, amount(byTier(5, 20))],
+  ['', false, amount(byTier(1, 5))],
+  [', and replicas that are replaced', true, amount(byTier(3, 20))],
 ])(
   'linearizable: operations on single keys by several nodes, through crashes and lost messages%s',
   async (_, isMoving, worlds) => {

@@ -6,6 +6,7 @@ import { startCluster } from '@cassiopeia/server'
 import { SimProcess } from '../../../packages/env/src/sim/sim-process'
 import { SimTlsConnection } from '../../../packages/env/src/sim/sim-tls-connection'
 import { Node } from '../../../packages/server/src/node/node'
+import { byTier } from '../../tiers'
 import { replace } from '../planted/planted-bug'
 import { Administrator } from './administrator'
 import { Caller } from './caller'
@@ -24,7 +25,7 @@ import { AccessWorld, ROOT, SECRET } from './world'
  */
 
 const CALLERS = 6
-const CHAOS_MS = 25_000
+const CHAOS_MS = byTier(10_000, 25_000)
 /** After this time without faults, all requests must succeed. */
 const HEALING_MS = 10_000
 /** Longer than a handshake may take. */

@@ -6,6 +6,7 @@ import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
 import { ClientFileStore } from '../../../packages/client/src/files/client-file-store'
 import { ReplicaFileStore } from '../../../packages/server/src/services/files/node-file-store'
 import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
+import { byTier } from '../../tiers'
 import { replace } from '../planted/planted-bug'
 import { rot } from '../rot'
 import { BUCKET_TUNING, BucketRun } from './bucket-run'
@@ -13,7 +14,7 @@ import { type HttpAnswer, httpCall } from './http-call'
 
 const NODES = 3
 const WORKERS = 4
-const CHAOS_MS = 10_000
+const CHAOS_MS = byTier(6_000, 10_000)
 /** Bits flip on this node alone: what two of three have is not lost. */
 const ROTTEN = 2
 const SIZES = [0, 900, 4_096, 5_000, 40_000, 90_001]

@@ -184,6 +184,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     name: 'operations of one round share a stamp',
     suites: ['test/linearizable/worlds'],
+    seedsFactor: 1,
     plant: () =>
       replace(
         SerialCoordinator,

@@ -1,4 +1,5 @@
 /** A run stalls at one of its requests, loses the record, and goes on after clients have written. */
+import { deepOnly } from '../../../../test/tiers'
 import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
@@ -103,7 +104,8 @@ async function writesLate(
 const at = (name: string) => (method: string) => method === name
 
 describe.each(Object.keys(STALLS) as (keyof typeof STALLS)[])('restore: the run is %s', (stall) => {
-  test.each(['plain', 'serial', 'transaction', 'keyspaces', 'access'])(
+  const others = ['serial', 'transaction', 'keyspaces', 'access']
+  test.each(['plain', ...(stall === 'suspended' ? others : deepOnly(...others))])(
     'at a request (%s), and cancelled: later changes stay',
     async (method) => expect(await writesLate(stall, at(method))).toBe(false),
   )

@@ -99,7 +99,7 @@ test('restore: in place, and the lease lapses at the check: a lost file is left 
   expect(await trial.contents()).toEqual({})
 })
 
-test('restore: in place, and a silent bucket outlasts the lease: the file stays unchecked', async () => {
+test('restore: in place, and a silent bucket outlasts the lease: it is asked once', async () => {
   const { objects, original } = await savedOriginal(true)
   const trial = await start(objects, {}, original)
   const restorer = FileRestorer.prototype as Internal

@@ -10,7 +10,7 @@ const WIDE = {
 }
 const TITLE = 'stop: the nodes of a wide home restart in turn: no transaction fails'
 
-testSeeds(TITLE, byTier(2, 10), async (seed) => {
+testSeeds(TITLE, byTier(1, 10), async (seed) => {
   await withCluster({ ...WIDE, seed }, async (cluster) => {
     const failures: string[] = []
     let [isOver, done] = [false, 0]
