@@ -31,7 +31,7 @@ import { type EditContext, type EditResult, editAccess, type HashedPassword } fr
  * `access` to the map, so that earlier releases can still read the map.
  */
 
-/** A late attempt is recognised unless this many edits have overtaken it. The ids take 2.5 KiB. */
+/** The map lists this many ids, which take 2.5 KiB. `EditMemory` keeps older ones. */
 export const EDITS_KEPT = 256
 
 /**
@@ -94,7 +94,8 @@ export function withRefusal(access: ClusterAccess | undefined, id: EditId): Clus
   return withEdit(access, inverted(id))
 }
 
-function inverted({ editId }: EditId): EditId {
+/** Returns the id that records an edit's refusal. */
+export function inverted({ editId }: EditId): EditId {
   return { editId: Buffer.from(editId.map((byte) => ~byte)) }
 }
 

@@ -34,6 +34,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
+import { EditMemory } from '../access/edit-memory'
 import { changeOnce, editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
@@ -41,7 +42,7 @@ import { checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
-import { backupChange, NO_BACKUPS, restoreChange } from './backups/edit-backups'
+import { backupChange, editIdOf, NO_BACKUPS, restoreChange } from './backups/edit-backups'
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
@@ -155,6 +156,7 @@ export class MembersService {
   /** Decides on a change of the CQL schema. The node sets it, since tables lie above this layer. */
   decideSchema!: (call: SchemaEditCall, propose: Propose) => ReturnType<Leader['schema-edit']>
 
+  readonly edits = new EditMemory()
   readonly watch: MoveWatch
   readonly level: LevelRaiser
   readonly survey: DatacenterSurvey
@@ -354,7 +356,11 @@ export class MembersService {
         }
         return { epoch: (await this.editBackups(backupChange, call)).epoch }
       },
-      'restore-report': (call) => this.editBackups(restoreChange, call, deadlineMs),
+      'restore-report': (call) => {
+        const change: typeof restoreChange = (map, ...rest) =>
+          restoreChange(this.edits.recall(map, editIdOf(call)), ...rest)
+        return this.editBackups(change, call, deadlineMs)
+      },
       'tombstone-hold': (call) => this.editHolds(call),
       'move-report': (call) => this.onReport(this.rebalancer, from, call),
       'move-damage': (call) => this.onReport(this.damaged, from, call),
@@ -393,7 +399,7 @@ export class MembersService {
     const { epoch } = await this.proposer.change((map, view) => {
       const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
       const mayRecord = featureLevelOf(map) >= FeatureLevel.baseline
-      const before = map.access ?? (mayRecord ? NO_USERS : undefined)
+      const before = this.edits.recall(map, edit).access ?? (mayRecord ? NO_USERS : undefined)
       edited = editOnce(before, edit, { ...context, keyspaces: map.keyspaces })
       if (edited === undefined) return undefined
       if (map.access === undefined) checkAllReadAccess(map, view)
@@ -412,7 +418,8 @@ export class MembersService {
     const leader = require('./keyspace-leader') as typeof import('./keyspace-leader')
     const answer = await leader.decideKeyspaceEdit(call, {
       ...this.parts,
-      propose: (make) => this.proposer.decide(make, deadlineMs),
+      propose: (make) =>
+        this.proposer.decide((map) => make(this.edits.recall(map, call)), deadlineMs),
       checkDeadline: () => this.proposer.checkDeadline(deadlineMs),
     })
     const { action, name } = call.edit
@@ -477,7 +484,10 @@ export class MembersService {
       })
   }
 
-  private async members(params: MembersParams, deadlineMs?: number): Promise<MembersAnswer> {
+  private async members(
+    params: MembersParams & Partial<EditId>,
+    deadlineMs?: number,
+  ): Promise<MembersAnswer> {
     const { watch } = this
     const { authority } = this.parts.membership.changes
     if (!ACTIONS.includes(params?.action)) {
@@ -511,7 +521,7 @@ export class MembersService {
     const changed = await this.proposer.decide((current) => {
       this.noteTerm()
       plan = undefined
-      return changeOnce(current, params, make)
+      return changeOnce(this.edits.recall(current, params), params, make)
     }, deadlineMs)
     const lost = (plan as MembersAnswer['plan'])?.lost
     this.parts.logger.info('members change', {

@@ -1,8 +1,11 @@
 import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
+import { EditMemory } from '../../../src/cluster/access/edit-memory'
+import { EDITS_KEPT } from '../../../src/cluster/access/edit-once'
 import { failure } from '../../node/support'
 import type { Internal } from '../../replication/transactions/internals'
-import { grant, withAccess } from '../access/support'
+import { type AccessWorld, grant, withAccess } from '../access/support'
 
 const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
 const DROP: KeyspaceEdit = { action: 'drop', name: 's' }
@@ -87,3 +90,62 @@ test.each([
     expect(outcomes.filter((each) => each !== 'CASSIO_REFUSED')).toEqual(['ok'])
   }),
 )
+
+describe('edits: more overtake a late attempt than the map lists, and the leader changes', () => {
+  afterEach(() => jest.restoreAllMocks())
+
+  /** @returns whether the late attempts have changed users, keyspaces or the restores' record. */
+  async function takesEffectAgain(world: AccessWorld, cluster: SimulatedCluster) {
+    await cluster.advance(5_000)
+    const idOf = (byte: number) => Buffer.alloc(8, byte)
+    const ask = (method: string, call: object, index = 0) => {
+      const node = cluster.node(index) as Internal
+      return cluster.run(node.services.members.answer(method, call, '', node.nowMs() + 8_000))
+    }
+    const run = { run: idOf(4).toString('hex'), after: '', request: 'r', from: 'f', point: 'p' }
+    const calls: [string, object][] = [
+      ['access', { do: 'change-user', name: 'ann', rules: [grant('write')], editId: idOf(1) }],
+      ['access', { do: 'remove-users', names: ['bob'], editId: idOf(2) }],
+      ['keyspace-edit', { edit: PURGE, isRepeat: true, editId: idOf(3) }],
+      ['restore-report', { action: 'begin', isFull: true, done: 0, position: '', ...run }],
+    ]
+    await world.add('ann')
+    await world.call('keyspaces', { ...CREATE, name: 'other' })
+    for (const [method, call] of calls) await ask(method, call).catch(() => {})
+    await world.edit({ do: 'remove-users', names: ['ann'] })
+    for (const name of ['ann', 'bob']) await world.add(name)
+    await world.call('keyspaces', CREATE)
+    await ask('restore-report', { action: 'cancel', runs: [run.run] })
+    for (let i = 0; i < EDITS_KEPT; i += 1)
+      await world.edit({ do: 'remove-users', names: ['x'] }).catch(() => {})
+
+    const leader = leaderOf(cluster)
+    const other = (leader + 1) % 3
+    cluster.kill(leader)
+    await cluster.advance(10_000)
+    const state = () => {
+      const { access, keyspaces, backups } = cluster.node(other).context.view.map
+      return JSON.stringify([access?.users, keyspaces, backups])
+    }
+    const effects: boolean[] = []
+    for (const [method, call] of calls) {
+      const before = state()
+      await ask(method, call, other).catch(() => {})
+      await cluster.advance(1_000)
+      effects.push(state() !== before)
+    }
+    return effects
+  }
+
+  test('the attempt changes nothing', () =>
+    withAccess(async (...all) =>
+      expect(await takesEffectAgain(...all)).toEqual(Array(4).fill(false)),
+    ))
+
+  deepTest('the nodes remember only the map: this planted bug is found', () => {
+    jest.spyOn(EditMemory.prototype, 'note').mockReturnValue()
+    return withAccess(async (...all) =>
+      expect(await takesEffectAgain(...all)).toEqual(Array(4).fill(true)),
+    )
+  })
+})

@@ -4,6 +4,7 @@ import {
   type ClusterBackups,
   type ClusterMap,
   EDIT_ID_BYTES,
+  type EditId,
   isClusterBackups,
   type MapChange,
   type RepositoryRecord,
@@ -120,6 +121,12 @@ export function backupChange(
 }
 
 /** A run's name begins with the id of an edit, so that a late 'begin' cannot undo a 'cancel'. */
+export function editIdOf(report: RestoreReport | null): Partial<EditId> {
+  if (report?.action !== 'begin' || typeof report.run !== 'string') return {}
+  const editId = Buffer.from(report.run.slice(0, 2 * EDIT_ID_BYTES), 'hex')
+  return editId.length === EDIT_ID_BYTES ? { editId } : {}
+}
+
 export function restoreChange(
   { epoch, access, backups: before = NO_BACKUPS }: ClusterMap,
   report: RestoreReport,
@@ -127,11 +134,10 @@ export function restoreChange(
 ): MapChange | undefined {
   const backups = withRestoreReport(before, report, nowMs)
   if (backups === before) return undefined
-  const digits = report.action === 'begin' ? report.run.slice(0, 2 * EDIT_ID_BYTES) : ''
-  const id = { editId: Buffer.from(digits, 'hex') }
-  if (id.editId.length !== EDIT_ID_BYTES) return { epoch, backups }
-  if (hasEdit(access, id)) throw restoreReplaced()
-  return { epoch, backups, access: withEdit(access, id) }
+  const { editId } = editIdOf(report)
+  if (editId === undefined) return { epoch, backups }
+  if (hasEdit(access, { editId })) throw restoreReplaced()
+  return { epoch, backups, access: withEdit(access, { editId }) }
 }
 
 function begun(
