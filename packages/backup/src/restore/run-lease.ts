@@ -10,6 +10,7 @@
  *    then does it write, or end or remove the record.
  *
  * The last yes answered a question from before the takeover, so the lease ends within that wait.
+ * Like every deadline, it assumes that the nodes' monotonic clocks keep running.
  * A command may die while it waits. The record is then still unfinished, so the next one waits too.
  * A run's name has the length of its lease, which is never shorter than its predecessor's.
  *

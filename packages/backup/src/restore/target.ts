@@ -76,7 +76,7 @@ export class Target {
     const failure = this.ending.signal.reason ?? (hasLapsed ? lease.failure : undefined) ?? error
     const isAway = failure instanceof CassioError && failure.code === 'CASSIO_UNAVAILABLE'
     if (!isAway || this.request.consistency === 'QUORUM') return failure
-    // Only a lack of replicas sets `required`. A lack of voters has its own advice.
+    // An error without `required`, as for a lack of voters, keeps its own advice.
     if (failure.required === undefined) return failure
     const advice =
       'A restore needs every datacenter. Start the nodes named. ' +
