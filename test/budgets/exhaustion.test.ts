@@ -52,7 +52,7 @@ describe('budgets: without a login:', () => {
     },
   )
 
-  test('unread pages by HTTP/1.1, in pipelines: few requests are parsed', async () => {
+  deepTest('unread pages by HTTP/1.1, in pipelines: few requests are parsed', async () => {
     const requests = 'GET / HTTP/1.1\r\nHost: a\r\n\r\n'.repeat(2_000)
     for (let i = 0; i < 20; i += 1) (await node.dial()).pause().write(requests)
     await expectCost(20)
@@ -76,14 +76,14 @@ describe('budgets: without a login:', () => {
 describe('budgets: with a login:', () => {
   useNode()
 
-  test('texts of script errors: only short first words are counted', async () => {
+  deepTest('texts of script errors: only short first words are counted', async () => {
     const script = 'return {err = ARGV[1] .. " " .. string.rep("x", 2^20)}'
     await ask(...times(byTier(24, 100), () => ['EVAL', script, 0, unique(20)]))
     await ask(...times(200, () => ['EVAL', 'return {err = ARGV[1] .. " x"}', 0, unique(8)]))
     await expectCost(16, 500)
   })
 
-  test('small scripts between other requests: each keeps only itself', async () => {
+  deepTest('small scripts between other requests: each keeps only itself', async () => {
     const pair = () => [
       ['SCRIPT', 'LOAD', `--${unique(8)}`],
       ['SCRIPT', 'EXISTS', unique(4_000), unique(4_000)],
@@ -122,7 +122,7 @@ describe('budgets: with a login:', () => {
     expect(await ask(['MULTI'], ['INCR', 'small'], ['EXEC'])).toContain('*1\r\n:1\r\n')
   })
 
-  test('a subscriber of 60,000 channels leaves: short turns', async () => {
+  deepTest('a subscriber of 60,000 channels leaves: short turns', async () => {
     const caller = await RedisCaller.dial(node)
     const name = () => `__keyspace@0__:${unique(8)}`
     await caller.ask(...times(60, () => ['SUBSCRIBE', ...times(1_000, name)]))
@@ -168,7 +168,7 @@ describe('budgets: with a login:', () => {
     expect(await ask(['SET', 'small', 'v'])).toContain('+OK')
   })
 
-  test('unread lists of keys by HTTP/2: pages are read as memory allows', async () => {
+  deepTest('unread lists of keys by HTTP/2: pages are read as memory allows', async () => {
     await ask(...times(8, (i) => ['SET', `page/${i}`, unique(MIB / 2)]))
     meter = await node.meter()
     const caller = await Http2Caller.dial(node, { isReading: false })

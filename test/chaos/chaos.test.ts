@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Cleanup, until } from '../integration/world'
-import { byTier, deepTest } from '../tiers'
+import { deepTest } from '../tiers'
 import type { ChaosReport } from './report'
 
 const RUN_TIMEOUT_MS = 900_000
@@ -83,15 +83,14 @@ describe('chaos: real processes', () => {
     RUN_TIMEOUT_MS,
   )
 
-  test(
+  deepTest(
     'interrupted: everything that it has started ends',
     async () => {
-      const size = byTier(['--nodes', '3'], [])
-      const rig = await Rig.start('--minutes', '30', '--seed', '12', ...size)
+      const rig = await Rig.start('--minutes', '30', '--seed', '12')
       const hasBegun = () => rig.stderr.includes('callers begin')
       await until('it runs', () => hasBegun() || rig.process.exitCode !== null, START_PATIENCE_MS)
       expect(rig.stderr).toContain('callers begin')
-      if (process.platform === 'linux') expect(rig.nodes).toHaveLength(byTier(3, 5))
+      if (process.platform === 'linux') expect(rig.nodes).toHaveLength(5)
       rig.process.kill('SIGINT')
       expect(await rig.exited).toBe(130)
       expect(readdirSync(rig.directory)).toEqual([])

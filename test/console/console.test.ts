@@ -247,25 +247,28 @@ describeWithChromium('console', () => {
     expect(await client.get('shared')).toBe('mine')
   })
 
-  test('console: a text is edited: line ends that the browser would normalise are kept', async () => {
-    await client.set('dos', 'one\r\ntwo')
-    await client.set('odd', 'one\r\ntwo\n')
-    await logIn()
-    await openKey('dos')
-    await page.getByRole('button', { name: 'Edit' }).click()
-    await page.getByLabel('Value', { exact: true }).press('End')
-    await page.keyboard.type('!')
-    // The login ends while somebody writes.
-    await context.clearCookies()
-    await page.getByLabel('Password, token or secret').fill(SECRET)
-    await page.getByRole('button', { name: 'Log in' }).click()
-    await page.getByRole('button', { name: 'Set', exact: true }).click()
-    await page.getByText('The value is set.').waitFor()
-    expect(['one!\r\ntwo', 'one\r\ntwo!']).toContain(await client.get('dos'))
-    await openKey('odd')
-    await page.getByText('mixed line ends that browsers cannot edit').waitFor()
-    expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0)
-  })
+  deepTest(
+    'console: a text is edited: line ends that the browser would normalise are kept',
+    async () => {
+      await client.set('dos', 'one\r\ntwo')
+      await client.set('odd', 'one\r\ntwo\n')
+      await logIn()
+      await openKey('dos')
+      await page.getByRole('button', { name: 'Edit' }).click()
+      await page.getByLabel('Value', { exact: true }).press('End')
+      await page.keyboard.type('!')
+      // The login ends while somebody writes.
+      await context.clearCookies()
+      await page.getByLabel('Password, token or secret').fill(SECRET)
+      await page.getByRole('button', { name: 'Log in' }).click()
+      await page.getByRole('button', { name: 'Set', exact: true }).click()
+      await page.getByText('The value is set.').waitFor()
+      expect(['one!\r\ntwo', 'one\r\ntwo!']).toContain(await client.get('dos'))
+      await openKey('odd')
+      await page.getByText('mixed line ends that browsers cannot edit').waitFor()
+      expect(await page.getByRole('button', { name: 'Edit' }).count()).toBe(0)
+    },
+  )
 
   test('console: many keys: paging forwards and back', async () => {
     const names = Array.from({ length: 120 }, (_, i) => `page/${String(i).padStart(3, '0')}`)
@@ -292,29 +295,32 @@ describeWithChromium('console', () => {
     expect(shown[3]).toEqual(shown[1])
   })
 
-  test('console: the next page of keys is slow: the current one keeps its numbers', async () => {
-    const names = Array.from({ length: 120 }, (_, i) => `slow/${String(i).padStart(3, '0')}`)
-    await client.setMany(names.map((name) => [name, name]))
-    await logIn()
-    await page.getByRole('link', { name: 'Keys' }).click()
-    await page.getByLabel('Begin with').fill('slow/')
-    await page.getByLabel('Begin with').press('Enter')
-    const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
-    await rows.getByText('slow/049').waitFor()
-    let release = () => {}
-    const released = new Promise<void>((resolve) => {
-      release = resolve
-    })
-    await page.route('**/v1/browse?*', (route) => released.then(() => route.continue()))
-    await page.getByRole('button', { name: 'Next' }).click()
-    await page.getByRole('button', { name: 'Next' }).click()
-    expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 1 to 50')
-    release()
-    await rows.getByText('slow/050').waitFor()
-    expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 51 to 100')
-  })
+  deepTest(
+    'console: the next page of keys is slow: the current one keeps its numbers',
+    async () => {
+      const names = Array.from({ length: 120 }, (_, i) => `slow/${String(i).padStart(3, '0')}`)
+      await client.setMany(names.map((name) => [name, name]))
+      await logIn()
+      await page.getByRole('link', { name: 'Keys' }).click()
+      await page.getByLabel('Begin with').fill('slow/')
+      await page.getByLabel('Begin with').press('Enter')
+      const rows = page.getByRole('region', { name: 'Table of keys' }).getByRole('rowheader')
+      await rows.getByText('slow/049').waitFor()
+      let release = () => {}
+      const released = new Promise<void>((resolve) => {
+        release = resolve
+      })
+      await page.route('**/v1/browse?*', (route) => released.then(() => route.continue()))
+      await page.getByRole('button', { name: 'Next' }).click()
+      await page.getByRole('button', { name: 'Next' }).click()
+      expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 1 to 50')
+      release()
+      await rows.getByText('slow/050').waitFor()
+      expect(await page.getByText(/^Keys \d+ to/).innerText()).toBe('Keys 51 to 100')
+    },
+  )
 
-  test('console: values in a list: cut only where there is no space left', async () => {
+  deepTest('console: values in a list: cut only where there is no space left', async () => {
     await page.setViewportSize({ width: 1400, height: 900 })
     await client.setMany([
       ['cut/a', 'whole '.repeat(16)],
@@ -331,7 +337,7 @@ describeWithChromium('console', () => {
     expect(isCut).toEqual([false, true])
   })
 
-  test('console: the placement of a typed key: lines join it to its replicas', async () => {
+  deepTest('console: the placement of a typed key: lines join it to its replicas', async () => {
     await client.set('ryan', 'jiang')
     await logIn()
     await page.getByRole('link', { name: 'Placement' }).click()
@@ -420,42 +426,45 @@ describeWithChromium('console', () => {
     },
   )
 
-  test('console: traffic: rates of the members, or a note for a node that counts none', async () => {
-    await page.route('**/v1/traffic', (route) => route.fulfill({ status: 404 }))
-    await logIn()
-    await page.getByText('This node does not report its traffic').waitFor()
+  deepTest(
+    'console: traffic: rates of the members, or a note for a node that counts none',
+    async () => {
+      await page.route('**/v1/traffic', (route) => route.fulfill({ status: 404 }))
+      await logIn()
+      await page.getByText('This node does not report its traffic').waitFor()
 
-    let reads = 0
-    await page.route('**/v1/traffic', (route) => {
-      reads += 2_000
-      const members = cluster.contactPoints.map((address, i) => ({
-        ...{
-          id: cluster.node(i).nodeId,
-          address,
-          uptimeMs: reads,
-          requests: reads,
-          reads,
-          writes: 0,
-        },
-        ...{ failures: 0, readMs: { p50: 1, p99: 7 }, writeMs: null },
-        ...{ keys: 1, dataBytes: 1, memoryBytes: 1 },
-      }))
-      return route.fulfill({ json: { atMs: reads, members } })
-    })
-    // The script stays for later tests, and changes nothing that they see.
-    await page.addInitScript(noteLabels)
-    await page.reload()
-    const chart = page.getByRole('figure').filter({ hasText: 'Requests per second' })
-    // Three members, of which each has answered a thousand a second.
-    await chart.getByText('3,000').waitFor()
-    await page.getByRole('figure').getByText('7 ms').waitFor()
-    expect(await page.getByRole('cell', { name: '1,000' }).count()).toBe(3)
-    // Two answers in, the chart spans two seconds. Each of them stands below it once.
-    await page.locator('html[data-label$=":05"]').waitFor()
-    const labels = (await page.evaluate('labels')) as string[]
-    const times = labels.filter((text) => /^\d\d:\d\d:\d\d$/.test(text))
-    expect(times.filter((text, i) => text === times[i + 1])).toEqual([])
-  })
+      let reads = 0
+      await page.route('**/v1/traffic', (route) => {
+        reads += 2_000
+        const members = cluster.contactPoints.map((address, i) => ({
+          ...{
+            id: cluster.node(i).nodeId,
+            address,
+            uptimeMs: reads,
+            requests: reads,
+            reads,
+            writes: 0,
+          },
+          ...{ failures: 0, readMs: { p50: 1, p99: 7 }, writeMs: null },
+          ...{ keys: 1, dataBytes: 1, memoryBytes: 1 },
+        }))
+        return route.fulfill({ json: { atMs: reads, members } })
+      })
+      // The script stays for later tests, and changes nothing that they see.
+      await page.addInitScript(noteLabels)
+      await page.reload()
+      const chart = page.getByRole('figure').filter({ hasText: 'Requests per second' })
+      // Three members, of which each has answered a thousand a second.
+      await chart.getByText('3,000').waitFor()
+      await page.getByRole('figure').getByText('7 ms').waitFor()
+      expect(await page.getByRole('cell', { name: '1,000' }).count()).toBe(3)
+      // Two answers in, the chart spans two seconds. Each of them stands below it once.
+      await page.locator('html[data-label$=":05"]').waitFor()
+      const labels = (await page.evaluate('labels')) as string[]
+      const times = labels.filter((text) => /^\d\d:\d\d:\d\d$/.test(text))
+      expect(times.filter((text, i) => text === times[i + 1])).toEqual([])
+    },
+  )
 
   test('console: hot keys: the hottest first, and each can be opened', async () => {
     await client.set('hot', 'value')
@@ -530,7 +539,7 @@ describeWithChromium('console', () => {
     await page.getByText('There are no files yet.').waitFor()
   })
 
-  test('console: files: a browser plays a sound', async () => {
+  deepTest('console: files: a browser plays a sound', async () => {
     await logIn()
     const seconds = 2
     const head = Buffer.from('RIFF....WAVEfmt ....................data....', 'latin1')

@@ -292,14 +292,17 @@ describe('npm packages', () => {
     expect(await readdir(clone)).not.toContain('packed')
   })
 
-  test('npm ci in a project that depends on a clone: makes the modules that it exports', async () => {
-    const clone = await smallRepository()
-    const directory = await emptyProject()
-    await install(directory, [clone], '--ignore-scripts')
-    await rm(join(clone, 'packed'), { force: true })
-    await run(directory, 'npm', ['ci', '--offline', '--no-audit'])
-    expect(await readdir(clone)).toContain('packed')
-  })
+  deepTest(
+    'npm ci in a project that depends on a clone: makes the modules that it exports',
+    async () => {
+      const clone = await smallRepository()
+      const directory = await emptyProject()
+      await install(directory, [clone], '--ignore-scripts')
+      await rm(join(clone, 'packed'), { force: true })
+      await run(directory, 'npm', ['ci', '--offline', '--no-audit'])
+      expect(await readdir(clone)).toContain('packed')
+    },
+  )
 
   deepTest('npx with the URL of a repository: builds and runs the command', async () => {
     const repository = await smallRepository()

@@ -48,26 +48,29 @@ describe('watches: nodes crash, are cut off and pause', () => {
     600_000,
   )
 
-  test('watches: planted bug: a watch of one key stays with its first replicas: found', async () => {
-    const takeOut = replace(
-      FeedScope,
-      'setView',
-      (setView) =>
-        function (this: FeedScope, view, nowMs) {
-          return this.ids.size === 0 && setView.call(this, view, nowMs)
-        },
-    )
-    try {
-      let faults: readonly string[] = []
-      // The bug shows only if a watched key moves.
-      for (let seed = 1; seed <= PLANTED_SEEDS_MAX && faults.length === 0; seed += 1) {
-        faults = faultsOf(await runWatchWorld(seed, { replicationFactor: 1, isHard: false }))
+  deepTest(
+    'watches: planted bug: a watch of one key stays with its first replicas: found',
+    async () => {
+      const takeOut = replace(
+        FeedScope,
+        'setView',
+        (setView) =>
+          function (this: FeedScope, view, nowMs) {
+            return this.ids.size === 0 && setView.call(this, view, nowMs)
+          },
+      )
+      try {
+        let faults: readonly string[] = []
+        // The bug shows only if a watched key moves.
+        for (let seed = 1; seed <= PLANTED_SEEDS_MAX && faults.length === 0; seed += 1) {
+          faults = faultsOf(await runWatchWorld(seed, { replicationFactor: 1, isHard: false }))
+        }
+        expect(faults).not.toEqual([])
+      } finally {
+        takeOut()
       }
-      expect(faults).not.toEqual([])
-    } finally {
-      takeOut()
-    }
-  })
+    },
+  )
 
   test.each<[string, () => { mockRestore(): void }]>([
     ...deepOnly<[string, () => { mockRestore(): void }]>([

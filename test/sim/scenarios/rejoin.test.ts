@@ -69,50 +69,58 @@ describe(`rejoin (seed ${SEED})`, () => {
     expect(filesOf(pods.machines[3]!)).toEqual(before)
   })
 
-  test('the power fails at each step: the old node or none remains, and foreign files stay', async () => {
-    const pods = await Pods.install(SEED, 4)
-    const { simulation, addresses } = pods
-    const machine = pods.machines[3]!
-    const { disk } = machine
-    const old = pods.idOf(3)
-    pods.restartsLeavers = false
-    await pods.change({ drain: [old] })
-    await pods.until(() => pods.nodes[3] === undefined)
-    for (const path of [...FOREIGN, `/data/hints/${pods.idOf(1)}/1`])
-      disk.put(path, Buffer.from('x'))
-    const left = filesOf(machine)
-    const options = { listen: addresses[3]!, join: addresses, rejoin: true, dataDirectory: '/data' }
-    const erase = () => eraseIfLeft(parseNodeOptions(options), machine.restart(), undefined)
-    const erased = [...FOREIGN, '/data/known-cluster', '/data/spare'].sort()
+  deepTest(
+    'the power fails at each step: the old node or none remains, and foreign files stay',
+    async () => {
+      const pods = await Pods.install(SEED, 4)
+      const { simulation, addresses } = pods
+      const machine = pods.machines[3]!
+      const { disk } = machine
+      const old = pods.idOf(3)
+      pods.restartsLeavers = false
+      await pods.change({ drain: [old] })
+      await pods.until(() => pods.nodes[3] === undefined)
+      for (const path of [...FOREIGN, `/data/hints/${pods.idOf(1)}/1`])
+        disk.put(path, Buffer.from('x'))
+      const left = filesOf(machine)
+      const options = {
+        listen: addresses[3]!,
+        join: addresses,
+        rejoin: true,
+        dataDirectory: '/data',
+      }
+      const erase = () => eraseIfLeft(parseNodeOptions(options), machine.restart(), undefined)
+      const erased = [...FOREIGN, '/data/known-cluster', '/data/spare'].sort()
 
-    let steps = 0
-    for (let isDone = false; !isDone; steps += 1) {
+      let steps = 0
+      for (let isDone = false; !isDone; steps += 1) {
+        pods.kill(3)
+        disk.wipe()
+        for (const [path, bytes] of left) disk.put(path, bytes)
+        disk.powerCut(simulation.random('copy'), 'keep')
+        const lastCall = disk.ioCalls + steps
+        void erase().then(() => {
+          isDone = true
+        })
+        await pods.until(() => isDone || disk.ioCalls > lastCall)
+        machine.powerCut('mixed')
+        const data = [...filesOf(machine).keys()].filter((path) => !erased.includes(path))
+        if (!disk.has('/data/identity'))
+          expect(data.filter((path) => path !== '/data/left')).toEqual([])
+        await simulation.run(erase())
+        expect([steps, [...filesOf(machine).keys()].sort()]).toEqual([steps, erased])
+      }
+      expect(steps).toBeGreaterThan(30)
+
+      // A record that outlives its node must not delete the data of the next one.
+      pods.start(3)
+      await untilRejoined(pods, 3, old)
+      const next = pods.idOf(3)
       pods.kill(3)
-      disk.wipe()
-      for (const [path, bytes] of left) disk.put(path, bytes)
-      disk.powerCut(simulation.random('copy'), 'keep')
-      const lastCall = disk.ioCalls + steps
-      void erase().then(() => {
-        isDone = true
-      })
-      await pods.until(() => isDone || disk.ioCalls > lastCall)
-      machine.powerCut('mixed')
-      const data = [...filesOf(machine).keys()].filter((path) => !erased.includes(path))
-      if (!disk.has('/data/identity'))
-        expect(data.filter((path) => path !== '/data/left')).toEqual([])
-      await simulation.run(erase())
-      expect([steps, [...filesOf(machine).keys()].sort()]).toEqual([steps, erased])
-    }
-    expect(steps).toBeGreaterThan(30)
-
-    // A record that outlives its node must not delete the data of the next one.
-    pods.start(3)
-    await untilRejoined(pods, 3, old)
-    const next = pods.idOf(3)
-    pods.kill(3)
-    disk.put('/data/left', left.get('/data/left')!)
-    pods.start(3)
-    await pods.until(() => pods.isReady(3))
-    expect([pods.idOf(3), disk.has('/data/left')]).toEqual([next, false])
-  })
+      disk.put('/data/left', left.get('/data/left')!)
+      pods.start(3)
+      await pods.until(() => pods.isReady(3))
+      expect([pods.idOf(3), disk.has('/data/left')]).toEqual([next, false])
+    },
+  )
 })

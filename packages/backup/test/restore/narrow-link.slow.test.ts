@@ -22,7 +22,7 @@ test('restore: large values at 300 kB/s: it ends', () => restoreOver({ bytesPerM
 
 deepTest('restore: large files at 1 MB/s: it ends', () => restoreOver({ bytesPerMs: 1_000 }, files))
 
-test('restore: large files at 500 kB/s: it gives up', async () => {
+deepTest('restore: large files at 500 kB/s: it gives up', async () => {
   await expect(restoreOver({ bytesPerMs: 500 }, files)).rejects.toMatchObject({
     code: expect.stringMatching(/TIMEOUT|OVERLOADED/),
   })

@@ -155,7 +155,7 @@ describe('cassio sql --import: SQLite', () => {
     },
   )
 
-  test('a dump of rows alone, through a pipe: fills the tables that exist', async () => {
+  deepTest('a dump of rows alone, through a pipe: fills the tables that exist', async () => {
     await client.sql.applySchema(`${ITEMS} -- the last line`)
     standardInput = Buffer.from(
       "INSERT INTO ITEMS VALUES (1, 'lamp', 9.5);\nCREATE TABLE u (a PRIMARY KEY)",
@@ -296,17 +296,20 @@ describe('cassio sql --import: CSV', () => {
     },
   )
 
-  test('a row that the table has with other values: is named, or replaced if asked', async () => {
-    await client.sql.applySchema(ITEMS)
-    await client.sql.write("INSERT INTO items VALUES (2, 'stühle', NULL)")
-    const path = file('items.csv', TABLE)
-    await expect(run(`sql --import ${path}`)).rejects.toMatchObject({
-      message: expect.stringContaining('the row of items with id = 2'),
-      advice: expect.stringContaining('--replace'),
-    })
-    await run(`sql --import ${path} --replace --resume`)
-    expect(await rowsOf('SELECT name FROM items')).toEqual([['lamp, red'], ['Stühle']])
-  })
+  deepTest(
+    'a row that the table has with other values: is named, or replaced if asked',
+    async () => {
+      await client.sql.applySchema(ITEMS)
+      await client.sql.write("INSERT INTO items VALUES (2, 'stühle', NULL)")
+      const path = file('items.csv', TABLE)
+      await expect(run(`sql --import ${path}`)).rejects.toMatchObject({
+        message: expect.stringContaining('the row of items with id = 2'),
+        advice: expect.stringContaining('--replace'),
+      })
+      await run(`sql --import ${path} --replace --resume`)
+      expect(await rowsOf('SELECT name FROM items')).toEqual([['lamp, red'], ['Stühle']])
+    },
+  )
 
   test.each([
     ['numbers', 'id INTEGER PRIMARY KEY AUTOINCREMENT', '--resume'],

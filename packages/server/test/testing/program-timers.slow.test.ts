@@ -8,7 +8,7 @@ import { setInterval as every, setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { CassioClient } from '@cassiopeia/client'
 import { CLIENT_DEADLINES } from '../../../../test/integration/world'
-import { byTier } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../src'
 import { connectClient, withCluster } from '../node/support'
 
@@ -293,8 +293,10 @@ describe('real waits in a simulated cluster', () => {
     ).finally(() => client.disconnect().then(() => real.close()))
   })
 
-  test('real waits: in an ES module, and one of more than 3 s: virtual, and a warning', async () => {
-    const script = `
+  deepTest(
+    'real waits: in an ES module, and one of more than 3 s: virtual, and a warning',
+    async () => {
+      const script = `
       import { setTimeout as sleep } from 'node:timers/promises'
       import { startCluster } from '@cassiopeia/server'
       const copy = setTimeout
@@ -304,7 +306,8 @@ describe('real waits in a simulated cluster', () => {
       await cluster.advance(100_000)
       process.stdout.write(String(Math.floor(cluster.simulation.nowMs / 100_000)))
       setImmediate(() => process.exit())`
-    const { stdout, stderr } = await runModule(script)
-    expect([stdout, stderr]).toEqual(['2', expect.stringContaining('no longer waits for it')])
-  })
+      const { stdout, stderr } = await runModule(script)
+      expect([stdout, stderr]).toEqual(['2', expect.stringContaining('no longer waits for it')])
+    },
+  )
 })

@@ -257,14 +257,17 @@ describe('watch of one key', () => {
     expect(await run()).toEqual(expected)
   })
 
-  test.each(SCENES)('watch of one key: planted bug: %s: found', async (_, run, expected, plant) => {
-    const takeOut = plant()
-    try {
-      expect(await run()).not.toEqual(expected)
-    } finally {
-      takeOut()
-    }
-  })
+  deepTest.each(SCENES)(
+    'watch of one key: planted bug: %s: found',
+    async (_, run, expected, plant) => {
+      const takeOut = plant()
+      try {
+        expect(await run()).not.toEqual(expected)
+      } finally {
+        takeOut()
+      }
+    },
+  )
 })
 
 describe.each([
