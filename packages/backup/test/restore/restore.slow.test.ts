@@ -426,6 +426,8 @@ describe(`restore (seed ${SEED})`, () => {
     while (!(await site.run(client.status())).restore) await cluster.advance(2_000)
     expect(await site.run(cancelRestores(client, cluster.clientPorts()))).toBe(1)
     expect((await site.run(running)).message).toMatch(/was cancelled/)
+    // The status follows the map that the node has stored, which is a sync behind the voters' map.
+    await cluster.advance(100)
     expect((await site.run(client.status())).problems).toEqual([])
   })
 })
