@@ -117,8 +117,10 @@ export {
   RESTORE_SILENCE_MS,
   type RestoreAnswer,
   type RestoreReport,
+  type RestoreRun,
   type RestoreStatus,
   restoreReplaced,
+  restoreRunOf,
 } from './calls/backup-state-calls'
 export * from './calls/collection-commands'
 export {

@@ -66,7 +66,8 @@ export function parsePosition(text: string): Position {
 }
 
 export function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  return target.retried(() => sendReportOnce(target, report))
+  const since = report.action === 'begin' && { sinceEpoch: target.client.clusterMap().epoch }
+  return target.retried(() => sendReportOnce(target, { ...report, ...since }))
 }
 
 export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {

@@ -196,9 +196,9 @@ export class RestoredKeyspaces {
   }
 
   private async change(name: string, settings: KeyspaceSettings): Promise<void> {
-    const { client, request } = this.target
-    const options = { ...settings, signal: request.signal }
-    await this.target.retried(() => client.keyspaces.change(name, options))
+    const { control, request, runField } = this.target
+    const edit = { action: 'change', name, ...settings, ...runField }
+    await this.target.retried(() => control.callOnce('keyspaces', edit, { signal: request.signal }))
   }
 }
 

@@ -10,12 +10,12 @@
  *    then does it write, or end or remove the record.
  *
  * The last yes answered a question from before the takeover, so the lease ends within that wait.
- * Like every deadline, it assumes that the nodes' monotonic clocks keep running.
  * A command may die while it waits. The record is then still unfinished, so the next one waits too.
  * A run's name has the length of its lease, which is never shorter than its predecessor's.
  *
- * Nodes could check a run's name instead. But every write would have to carry it, and a node with
- * an old map would still accept it.
+ * Like every deadline, a lease assumes that the nodes' monotonic clocks keep running. Changes of
+ * users, keyspaces and tables do not rely on that: the leader checks their run's name (`runField`).
+ * Writes of keys could carry the name too, but a node with an old map would still accept them.
  */
 import { pause, type Timer } from '@cassiopeia/env'
 import { isTransient, type RestoreRecord, restoreReplaced } from '@cassiopeia/protocol'
@@ -63,7 +63,7 @@ export class RunLease {
 
   private constructor(
     private readonly target: Target,
-    private readonly run: string,
+    readonly run: string,
     public end: FixedDeadline,
   ) {
     target.request.signal.addEventListener('abort', () => this.timer?.cancel(), { once: true })

@@ -4,6 +4,7 @@ import {
   type ClusterAccess,
   EDIT_ID_BYTES,
   type Grant,
+  grantRule,
   NO_USERS,
   parseStoredAccess,
   storedAccess,
@@ -61,12 +62,7 @@ export async function restoreUsers(
     ...(saltClusterId !== clusterId && { saltClusterId }),
   }))
   const { users } = storedAccess({ ...NO_USERS, users: saved }) as { readonly users: unknown }
-  const editId = target.ports.random.bytes(EDIT_ID_BYTES)
-  const edit = { do: 'restore-users', users, onlyMissing, editId }
-  const options = { ...REPORT, signal: target.request.signal }
-  const answer = await target.retried(() =>
-    target.control.call<AccessAnswer>('access', edit, options),
-  )
+  const answer = await editAccess(target, { do: 'restore-users', users, onlyMissing })
   const changed = Math.max(0, answer.changed - added)
   return { added, changed, deleted: 0, unchanged: saved.length - added - changed }
 }
@@ -88,13 +84,19 @@ export async function grantCreated(
   kept: readonly User[],
   created: ReadonlyMap<number, string>,
 ): Promise<void> {
-  const { client, request } = target
   for (const { name, grants } of kept) {
     for (const { kind, prefix, keyspaceId = -1 } of grants) {
       const keyspace = created.get(keyspaceId)
       if (keyspace === undefined) continue
-      const options = { ...REPORT, signal: request.signal }
-      await target.retried(() => client.access.grant(name, { kind, prefix, keyspace }, options))
+      const rules = [grantRule('grant', { kind, prefix, keyspace })]
+      await editAccess(target, { do: 'change-user', name, rules })
     }
   }
+}
+
+function editAccess(target: Target, edit: object): Promise<AccessAnswer> {
+  const { client, control, ports, request, runField } = target
+  const id = { editId: ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: client.clusterMap().epoch }
+  const options = { ...REPORT, signal: request.signal }
+  return target.retried(() => control.call('access', { ...edit, ...id, ...runField }, options))
 }

@@ -105,7 +105,7 @@ export function callTables<Params extends TableRestoreParams>(target: Target, pa
 }
 
 export function callTablesOnce<Params extends TableRestoreParams>(
-  { control, request }: Target,
+  { control, request, runField }: Target,
   params: Params,
 ): Promise<TableRestoreAnswers[Params['action']]> {
   const timeoutMs = Math.max(TIMEOUT_MS, request.timeoutMs ?? 0)
@@ -113,7 +113,11 @@ export function callTablesOnce<Params extends TableRestoreParams>(
   // A repeated 'begin' would be refused. Its caller reads the schema again first. A 'switch' may
   // wait for absent nodes, and needs the caller's longer pauses.
   const isOnce = params.action === 'begin' || params.action === 'switch'
-  return control[isOnce ? 'callOnce' : 'call']('restore-tables', params, options)
+  return control[isOnce ? 'callOnce' : 'call'](
+    'restore-tables',
+    { ...params, ...runField },
+    options,
+  )
 }
 
 function noTable(point: Moment, { saved }: Route, name: string): CassioError {

@@ -3,9 +3,12 @@ import { type Ports, RetryPolicy, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   DEFAULT_KEYSPACE,
+  FeatureLevel,
+  featureLevelOf,
   isTransient,
   kindOfKey,
   type PassTimeAnswer,
+  type RestoreRun,
 } from '@cassiopeia/protocol'
 import { type Control, controlOf, type FixedDeadline } from '../common/control'
 
@@ -31,7 +34,9 @@ export class Target {
     readonly timeoutMs?: number
   }
   /** Set while a run owns the cluster's record: see `run-lease.ts`. */
-  lease: { readonly end: FixedDeadline; readonly failure: unknown } | undefined
+  lease:
+    | { readonly run: string; readonly end: FixedDeadline; readonly failure: unknown }
+    | undefined
   private readonly ending = new AbortController()
 
   constructor(
@@ -55,6 +60,12 @@ export class Target {
   }
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
+
+  /** The field that ties a change of users, keyspaces or tables to this run. */
+  get runField(): RestoreRun {
+    const isChecked = featureLevelOf(this.client.clusterMap()) >= FeatureLevel.restoreRuns
+    return isChecked && this.lease !== undefined ? { restoreRun: this.lease.run } : {}
+  }
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {
     // Restart the time limit for retries, so that the time since the last call does not count.

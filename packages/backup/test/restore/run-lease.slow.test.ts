@@ -1,9 +1,10 @@
 /** A run stalls at one of its requests, loses the record, and goes on after clients have written. */
-import { deepOnly } from '../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../test/tiers'
 import { FixedDeadline } from '../../../client/src/connection/fixed-deadline'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
+import { Target } from '../../src/restore/target'
 import { fill, plantEndlessLease, type RunOptions, SECRET, Site, textsIn } from './world'
 
 type Process = ReturnType<Site['begin']>['process']
@@ -38,18 +39,31 @@ async function diverge(site: Site, value: string) {
   await site.run(async () => {
     for await (const { key } of files.list()) await files.delete(key)
     for (const { name } of (await access.users()).users) await access.removeUser(name)
-    await keyspaces.change('shop', { level: 'ALL' })
+    await keyspaces.change('shop', { ttlMs: 9_000_000 })
   })
 }
 
 async function stateOf(site: Site) {
   const { users } = await site.run(site.client.access.users())
-  const levels = (await site.run(site.client.keyspaces.list())).map(({ level }) => level)
-  return JSON.stringify([await site.contents(), await textsIn(site, 'shop'), users, levels])
+  const settings = (await site.run(site.client.keyspaces.list())).map(({ ttlMs }) => ttlMs)
+  return JSON.stringify([await site.contents(), await textsIn(site, 'shop'), users, settings])
+}
+
+/** Stops both clocks of node 0. @returns a function that wakes the node. */
+function suspendNode({ cluster }: Site): () => Promise<void> {
+  const sinceMs = cluster.simulation.nowMs
+  cluster.machine(0).suspend('wall')
+  return () => {
+    cluster.skewClock(0, Math.floor(sinceMs - cluster.simulation.nowMs))
+    cluster.machine(0).wake()
+    // The node reads the other nodes' clocks anew.
+    return cluster.advance(3_000)
+  }
 }
 
 /**
  * Stalls a run at the first request of its writing pass for which `isChosen` holds.
+ * @param sharesMachine Whether one of three nodes is suspended too. The run reaches only it.
  * @returns whether it has changed anything after `takeOver`; undefined if it was never stalled.
  */
 async function writesLate(
@@ -57,8 +71,9 @@ async function writesLate(
   isChosen: (method: string) => boolean,
   takeOver: (site: Site) => Promise<unknown> = cancel,
   options: RunOptions = {},
+  sharesMachine = false,
 ) {
-  await using site = await Site.start(1, { node: { secret: SECRET } })
+  await using site = await Site.start(1, { nodes: sharesMachine ? 3 : 1, node: { secret: SECRET } })
   const { client, cluster } = site
   await site.run(client.keyspaces.create('shop'))
   await site.run(Promise.all([client.files.put(FILE), client.access.addUser('ann')]))
@@ -71,8 +86,10 @@ async function writesLate(
     isArmed = kind === 'write'
   }
   const { process, result } = site.begin({ ...options, onPass })
+  if (sharesMachine) cluster.simulation.partition([['restore-1'], ['node-1', 'node-2']])
   const { clock } = process.ports
   let stalledAtMs = 0
+  let wakeNode = async () => {}
   const stalled = new Promise<'stalled'>((resolve) => {
     jest.spyOn(Dispatcher.prototype, 'submit').mockImplementation(function (
       this: Dispatcher,
@@ -82,20 +99,23 @@ async function writesLate(
         isArmed = false
         stalledAtMs = clock.wallMs()
         STALLS[stall](site, process)
+        if (sharesMachine) wakeNode = suspendNode(site)
         resolve('stalled')
       }
       return submit.call(this, call)
     })
   })
   if ((await site.run(Promise.race([stalled, result]))) !== 'stalled') return undefined
+  if (sharesMachine) await cluster.advance(10_000)
   await takeOver(site)
   await diverge(site, 'acknowledged')
   const before = await stateOf(site)
   site.delayReports()
+  await wakeNode()
   if (stall === 'suspended') process.skewClock(Math.floor(stalledAtMs - clock.wallMs()))
   process.resume()
   process.wake()
-  cluster.heal()
+  if (!sharesMachine) cluster.heal()
   await site.run(result.catch(() => {}))
   await cluster.advance(1_000)
   return (await stateOf(site)) !== before
@@ -139,6 +159,22 @@ describe('restore: a suspended run is cancelled, and then reads the clock of', (
     expect(await writesLate('suspended', at('serial'), takeOver)).toBe(true)
   })
 })
+
+describe.each(['access', 'keyspaces'])(
+  'restore: a node is suspended with the run (%s)',
+  (method) => {
+    const changesLate = () => writesLate('suspended', at(method), cancel, {}, true)
+
+    test('and the run is cancelled: later changes stay', async () => {
+      expect(await changesLate()).toBe(false)
+    })
+
+    deepTest('and its changes do not name the run: this planted bug is found', async () => {
+      jest.spyOn(Target.prototype, 'runField', 'get').mockReturnValue({})
+      expect(await changesLate()).toBe(true)
+    })
+  },
+)
 
 describe('restore: a run with a long timeout is cut off: later changes stay', () => {
   const restore = (site: Site, options = {}) => site.restore(options)

@@ -97,6 +97,11 @@ export interface TokenInfo {
 }
 
 const PASSWORD_BYTES = 32
+/**
+ * A script of many edits fetches the map after this many epochs. A leader that has just restarted
+ * refuses an edit whose `sinceEpoch` is 256 behind.
+ */
+const EPOCHS_BEHIND_MAX = 64
 const SHARED_NAMES = [...OptionNames.call, 'password']
 const PASSWORD_NAMES: ReadonlySet<string> = new Set([...SHARED_NAMES, 'revokeTokens'])
 const USER_NAMES: ReadonlySet<string> = new Set([
@@ -289,9 +294,20 @@ export class ClientAccess {
     return this.edit({ do: 'change-user', name, rules: [rule] }, options)
   }
 
-  private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    const editId = this.caller.session.ports.random.bytes(EDIT_ID_BYTES)
-    return this.call<AccessAnswer>('access', { ...edit, editId }, options).catch((error) => {
+  private async edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
+    const { session } = this.caller
+    let firstEpoch: number | undefined
+    const params = {
+      ...edit,
+      editId: session.ports.random.bytes(EDIT_ID_BYTES),
+      // This is read when the first attempt is sent. Until then, the client may have no map.
+      get sinceEpoch(): number {
+        firstEpoch ??= dispatcher.latestEpoch
+        return firstEpoch
+      },
+    }
+    const dispatcher = session.dispatcher()
+    const answer = await this.call<AccessAnswer>('access', params, options).catch((error) => {
       // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error
       const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
@@ -301,6 +317,10 @@ export class ClientAccess {
       const message = `${needs}, and a node runs an earlier version`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
     })
+    if (answer.epoch > dispatcher.epoch + EPOCHS_BEHIND_MAX && !session.isClosed) {
+      session.maps().askLatest()
+    }
+    return answer
   }
 
   private async call<T>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<T> {

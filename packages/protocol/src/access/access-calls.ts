@@ -46,6 +46,11 @@ export const EDIT_ID_BYTES = 8
 /** An `AccessEdit` carries the same random id in every attempt, so that it takes effect once. */
 export interface EditId {
   readonly editId: Buffer
+  /**
+   * An epoch that the cluster had reached before the first attempt. It tells the leader how far
+   * back to look for the id. Default: the epoch of the node that the caller has asked.
+   */
+  readonly sinceEpoch?: number
 }
 
 /** A change of the cluster's users, revoked tokens or TLS mode. */

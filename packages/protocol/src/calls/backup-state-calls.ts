@@ -39,6 +39,8 @@ export type RestoreReport =
       readonly after: string
       /** That run was unfinished. The call fails if it has ended since. */
       readonly wasUnfinished?: boolean
+      /** As in `EditId`. A run's name begins with the id. */
+      readonly sinceEpoch?: number
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
   /** Ends the restore. Nodes up to 0.4.0 ignore `position`. */
@@ -48,6 +50,22 @@ export type RestoreReport =
    * A process that is still at work fails at its next report.
    */
   | { readonly action: 'cancel'; readonly runs?: readonly string[] }
+
+/**
+ * A restore adds this to its changes of users, keyspaces and tables. The leader makes such a change
+ * only while that run owns an unfinished record. Needs `FeatureLevel.restoreRuns`.
+ */
+export interface RestoreRun {
+  readonly restoreRun?: string
+}
+
+/** Returns the field `restoreRun` of a call, if it has one. @throws CassioError CASSIO_INVALID. */
+export function restoreRunOf(params: unknown): RestoreRun {
+  const { restoreRun } = (params ?? {}) as { readonly restoreRun?: unknown }
+  if (restoreRun === undefined) return {}
+  if (typeof restoreRun === 'string') return { restoreRun }
+  throw new CassioError('CASSIO_INVALID', "the name of a restore's run must be a string")
+}
 
 /** The cluster's restore records after the call. */
 export interface RestoreAnswer {

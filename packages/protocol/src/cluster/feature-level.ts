@@ -71,6 +71,8 @@ export const FeatureLevel = Object.freeze({
   cqlTables: 7,
   /** The map records the names of dropped keyspaces, so that none is used again too early. */
   freedNames: 7,
+  /** The leader refuses the changes of a restore's run that no longer owns the record. */
+  restoreRuns: 7,
 })
 
 /** The highest level that this release supports. */

@@ -11,6 +11,8 @@ import {
   type Grant,
   isIdOf,
   isTableGrant,
+  type RestoreRun,
+  restoreRunOf,
   type TokenParams,
   type UserRule,
   type UsersAnswer,
@@ -102,7 +104,7 @@ export class AccessCalls {
 
   private async edit(
     edit: AccessEdit<DigestedPassword>,
-    editId: Buffer,
+    id: EditId & RestoreRun,
     deadlineMs: number,
     login: Login,
   ): Promise<AccessAnswer> {
@@ -126,7 +128,7 @@ export class AccessCalls {
       this.parts.membership.features.require(FeatureLevel.cqlTables, 'grants for tables')
     }
     const isOwn = edit.do === 'revoke-token' && need === 'login'
-    const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), editId }
+    const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), ...id }
     // Check again: the caller may have lost the permission while the passwords were hashed.
     login.check(need, edit.do)
     const decided = await audited(login, describeEdit(edit), this.parts.decide(hashed, deadlineMs))
@@ -134,10 +136,14 @@ export class AccessCalls {
   }
 
   /** Returns the edit's id, or makes one up. The id makes it safe to resend the edit. */
-  private idOf(params: unknown): Buffer {
-    const { editId = this.parts.random.bytes(EDIT_ID_BYTES) } = params as Partial<EditId>
-    if (editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES) return Buffer.from(editId)
-    throw new CassioError('CASSIO_INVALID', `the id of a change has ${EDIT_ID_BYTES} bytes`)
+  private idOf(params: unknown): EditId & RestoreRun {
+    const { editId = this.parts.random.bytes(EDIT_ID_BYTES), sinceEpoch } =
+      params as Partial<EditId>
+    if (!(editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES)) {
+      throw new CassioError('CASSIO_INVALID', `the id of a change has ${EDIT_ID_BYTES} bytes`)
+    }
+    const since = typeof sinceEpoch === 'number' && { sinceEpoch }
+    return { editId: Buffer.from(editId), ...since, ...restoreRunOf(params) }
   }
 
   private async withHashes(

@@ -13,6 +13,7 @@ import {
   type MoveReport,
   type RestoreAnswer,
   type RestoreReport,
+  type RestoreRun,
 } from '@cassiopeia/protocol'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
@@ -28,7 +29,7 @@ export interface Leader {
   /** @returns the encoded cluster map, in which the joining node is a member. */
   join(call: JoinParams): Promise<Buffer>
   /** Changes users, revoked tokens or the TLS mode. */
-  access(call: AccessEdit<HashedPassword> & EditId): Promise<EditDecision>
+  access(call: AccessEdit<HashedPassword> & EditId & RestoreRun): Promise<EditDecision>
   'keyspace-edit'(call: KeyspaceEditCall): Promise<Omit<KeyspaceAnswer, 'pending'>>
   /** Changes the CQL schema. See `services/tables/schema/`, which has the rest of the answer. */
   'schema-edit'(call: SchemaEditCall): Promise<{ readonly epoch: number }>
@@ -41,12 +42,12 @@ export interface Leader {
   'move-damage'(call: MoveReport): Promise<null>
 }
 
-export interface KeyspaceEditCall extends EditId {
+export interface KeyspaceEditCall extends EditId, RestoreRun {
   readonly edit: KeyspaceEdit
   readonly isRepeat?: boolean
 }
 
-export interface SchemaEditCall extends EditId {
+export interface SchemaEditCall extends EditId, RestoreRun {
   /** Only the code for tables reads it. */
   readonly edit: unknown
   /** The epoch of the sender's map before its first attempt. */

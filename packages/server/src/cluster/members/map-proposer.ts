@@ -14,11 +14,13 @@ import {
   FeatureLevel,
   featureLevelOf,
   type MapChange,
+  type RestoreRun,
 } from '@cassiopeia/protocol'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../topology/cluster-view'
 import { isNewestMap, type MapParts } from '../topology/has-map'
 import { CHANGING_FORMAT } from '../topology/map-format'
+import { checkRestoreRun } from './backups/edit-backups'
 import { EditQueue } from './edit-queue'
 import { tooFewVoters } from './leader-calls'
 
@@ -55,6 +57,16 @@ export class MapProposer {
     }
     await this.confirmLead(proposedBefore, deadlineMs)
     return this.change(make, deadlineMs)
+  }
+
+  /** As `change`. A restore's change is refused unless its run owns the record in the same map. */
+  changeFor(caller: RestoreRun, make: MakeChange, deadlineMs?: number): Promise<ClusterMap> {
+    if (caller.restoreRun === undefined) return this.change(make, deadlineMs)
+    // A deposed leader's map may lack the run, so the refusal needs a confirmed map.
+    return this.decide((map, view) => {
+      checkRestoreRun(map, caller)
+      return make(map, view)
+    }, deadlineMs)
   }
 
   /** Returns the map that has the change. If there is no change, the map may be outdated. */

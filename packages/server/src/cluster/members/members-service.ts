@@ -26,6 +26,7 @@ import {
   mayPass,
   NO_USERS,
   type RestoreAnswer,
+  type RestoreRun,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -42,7 +43,13 @@ import { checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
-import { backupChange, editIdOf, NO_BACKUPS, restoreChange } from './backups/edit-backups'
+import {
+  backupChange,
+  checkRestoreRun,
+  editIdOf,
+  NO_BACKUPS,
+  restoreChange,
+} from './backups/edit-backups'
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
@@ -202,10 +209,7 @@ export class MembersService {
     const timely = TIMELY.has(method) && { deadlineMs }
     const passed: Passed = { from: by, hops, isUnclear: isRepeat, ...timely }
     const mayChange = !REPEATABLE.has(method) && action !== 'plan' && action !== 'progress'
-    const needsId = method === 'members' && mayChange && from === ''
-    const call = needsId
-      ? { ...(params as object), editId: this.parts.random.bytes(EDIT_ID_BYTES) }
-      : params
+    const call = timely && from === '' ? this.identified(method, params, mayChange) : params
     for (;;) {
       try {
         return await this.toLeader(method, call, passed)
@@ -226,6 +230,17 @@ export class MembersService {
         throw new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied })
       }
     }
+  }
+
+  /** Adds the fields of `EditId` that a caller has left to this node. */
+  private identified(method: LeaderMethod, params: unknown, mayChange: boolean): object {
+    const { membership, random } = this.parts
+    const given = params as Partial<EditId> | null
+    const sinceEpoch = Number.isSafeInteger(given?.sinceEpoch)
+      ? given!.sinceEpoch
+      : membership.epoch
+    const needsId = method === 'members' && mayChange
+    return { ...given, sinceEpoch, ...(needsId && { editId: random.bytes(EDIT_ID_BYTES) }) }
   }
 
   /** Reports to the leader that moving partitions are ready for their next stage. */
@@ -392,19 +407,23 @@ export class MembersService {
   }
 
   private async access(
-    edit: AccessEdit<HashedPassword> & EditId,
+    edit: AccessEdit<HashedPassword> & EditId & RestoreRun,
     deadlineMs?: number,
   ): Promise<EditDecision> {
     let edited: ReturnType<typeof editOnce>
-    const { epoch } = await this.proposer.change((map, view) => {
-      const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
-      const mayRecord = featureLevelOf(map) >= FeatureLevel.baseline
-      const before = this.edits.recall(map, edit).access ?? (mayRecord ? NO_USERS : undefined)
-      edited = editOnce(before, edit, { ...context, keyspaces: map.keyspaces })
-      if (edited === undefined) return undefined
-      if (map.access === undefined) checkAllReadAccess(map, view)
-      return { epoch: map.epoch, access: edited.access }
-    }, deadlineMs)
+    const { epoch } = await this.proposer.changeFor(
+      edit,
+      (map, view) => {
+        const context = { epoch: map.epoch + 1, passedMs: this.parts.stamper.passedMs }
+        const mayRecord = featureLevelOf(map) >= FeatureLevel.baseline
+        const before = this.edits.recall(map, edit).access ?? (mayRecord ? NO_USERS : undefined)
+        edited = editOnce(before, edit, { ...context, keyspaces: map.keyspaces })
+        if (edited === undefined) return undefined
+        if (map.access === undefined) checkAllReadAccess(map, view)
+        return { epoch: map.epoch, access: edited.access }
+      },
+      deadlineMs,
+    )
     if (edited?.refusal !== undefined) throw edited.refusal
     return { epoch, changed: edited?.changed ?? 0 }
   }
@@ -419,7 +438,10 @@ export class MembersService {
     const answer = await leader.decideKeyspaceEdit(call, {
       ...this.parts,
       propose: (make) =>
-        this.proposer.decide((map) => make(this.edits.recall(map, call)), deadlineMs),
+        this.proposer.decide((map) => {
+          checkRestoreRun(map, call)
+          return make(this.edits.recall(map, call))
+        }, deadlineMs),
       checkDeadline: () => this.proposer.checkDeadline(deadlineMs),
     })
     const { action, name } = call.edit
@@ -434,7 +456,9 @@ export class MembersService {
   ): ReturnType<Leader['schema-edit']> {
     const { authority } = this.parts.membership.changes
     const { keyspaces } = authority.map!
-    const answer = await this.decideSchema(call, (make) => this.proposer.change(make, deadlineMs))
+    const answer = await this.decideSchema(call, (make) =>
+      this.proposer.changeFor(call, make, deadlineMs),
+    )
     if (authority.map!.keyspaces !== keyspaces) void this.rebalance()
     return answer
   }

@@ -7,6 +7,7 @@ import {
   type KeyspaceInfo,
   type KeyspaceList,
   type KeyspacesParams,
+  restoreRunOf,
 } from '@cassiopeia/protocol'
 import { audited } from '../../cluster/access/access-calls'
 import type { Login } from '../../cluster/access/login'
@@ -71,10 +72,13 @@ export class KeyspaceService {
     const { membership, members, ports } = this.parts
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true, login)
-    const edit = parseKeyspaceEdit(params)
+    const run = restoreRunOf(params)
+    const edit = parseKeyspaceEdit(
+      'restoreRun' in run ? { ...given, restoreRun: undefined } : params,
+    )
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const editId = ports.random.bytes(EDIT_ID_BYTES)
-    const deciding = members.answer('keyspace-edit', { edit, editId }, '', deadlineMs)
+    const deciding = members.answer('keyspace-edit', { edit, editId, ...run }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
     return { epoch, keyspace, pending: await this.membersWithout(epoch) }

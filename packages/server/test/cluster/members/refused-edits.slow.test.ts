@@ -1,3 +1,4 @@
+import { CassioClient } from '@cassiopeia/client'
 import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
@@ -5,7 +6,7 @@ import { EditMemory } from '../../../src/cluster/access/edit-memory'
 import { EDITS_KEPT } from '../../../src/cluster/access/edit-once'
 import { failure } from '../../node/support'
 import type { Internal } from '../../replication/transactions/internals'
-import { type AccessWorld, grant, withAccess } from '../access/support'
+import { type AccessWorld, grant, SECRET, withAccess } from '../access/support'
 
 const CREATE: KeyspaceEdit = { action: 'create', name: 's' }
 const DROP: KeyspaceEdit = { action: 'drop', name: 's' }
@@ -91,16 +92,18 @@ test.each([
   }),
 )
 
-describe('edits: more overtake a late attempt than the map lists, and the leader changes', () => {
+describe('edits: more overtake a late attempt than the map lists', () => {
   afterEach(() => jest.restoreAllMocks())
 
   /** @returns whether the late attempts have changed users, keyspaces or the restores' record. */
-  async function takesEffectAgain(world: AccessWorld, cluster: SimulatedCluster) {
+  async function takesEffectAgain(world: AccessWorld, cluster: SimulatedCluster, restarts = false) {
     await cluster.advance(5_000)
+    const sinceEpoch = cluster.node(0).epoch
     const idOf = (byte: number) => Buffer.alloc(8, byte)
     const ask = (method: string, call: object, index = 0) => {
       const node = cluster.node(index) as Internal
-      return cluster.run(node.services.members.answer(method, call, '', node.nowMs() + 8_000))
+      const dated = { ...call, sinceEpoch }
+      return cluster.run(node.services.members.answer(method, dated, '', node.nowMs() + 8_000))
     }
     const run = { run: idOf(4).toString('hex'), after: '', request: 'r', from: 'f', point: 'p' }
     const calls: [string, object][] = [
@@ -122,6 +125,7 @@ describe('edits: more overtake a late attempt than the map lists, and the leader
     const leader = leaderOf(cluster)
     const other = (leader + 1) % 3
     cluster.kill(leader)
+    if (restarts) for (const index of [0, 1, 2]) await cluster.run(cluster.restart(index))
     await cluster.advance(10_000)
     const state = () => {
       const { access, keyspaces, backups } = cluster.node(other).context.view.map
@@ -137,15 +141,50 @@ describe('edits: more overtake a late attempt than the map lists, and the leader
     return effects
   }
 
-  test('the attempt changes nothing', () =>
-    withAccess(async (...all) =>
-      expect(await takesEffectAgain(...all)).toEqual(Array(4).fill(false)),
-    ))
+  test.each([
+    ['the leader changes', false],
+    ['all nodes restart', true],
+  ])('and %s: the attempt changes nothing', (_, restarts) =>
+    withAccess(async (world, cluster) =>
+      expect(await takesEffectAgain(world, cluster, restarts)).toEqual(Array(4).fill(false)),
+    ),
+  )
 
-  deepTest('the nodes remember only the map: this planted bug is found', () => {
+  deepTest('and the nodes remember only the map: this planted bug is found', () => {
     jest.spyOn(EditMemory.prototype, 'note').mockReturnValue()
     return withAccess(async (...all) =>
       expect(await takesEffectAgain(...all)).toEqual(Array(4).fill(true)),
     )
   })
 })
+
+test('access: the node restarts after many edits: a late copy is refused, new edits are not', () =>
+  withAccess(
+    async (world, cluster) => {
+      await world.add('ann')
+      const { contactPoints } = cluster
+      const [script, idle, late] = [0, 1, 2].map(
+        () => new CassioClient({ contactPoints, secret: SECRET, ports: cluster.clientPorts() }),
+      ) as [CassioClient, CassioClient, CassioClient]
+      const served = jest.spyOn(cluster.node(0), 'onClientCall')
+      const write = { kind: 'write', prefix: 'a/' } as const
+      await cluster.run(async () => {
+        await Promise.all([script.connect(), idle.connect()])
+        await script.access.grant('ann', write)
+        for (let n = 0; n < 2 * EDITS_KEPT; n += 1) await script.access.revoke('ann', write)
+      })
+      const [, copy] = served.mock.calls.find(([method]) => method === 'access')!
+      cluster.kill(0)
+      await cluster.advance(100)
+      void late.connect()
+      const edits = [script, idle, late].map(({ access }, n) => access.addUser(`new${n}`))
+      await cluster.run(Promise.all([cluster.restart(0), ...edits]))
+
+      const refusal = await failure(world.call('access', copy))
+      expect(refusal).toMatchObject({ code: 'CASSIO_REFUSED', applied: 'unknown' })
+      const { users } = await world.call<UsersAnswer>('users', null)
+      expect(users.map(({ grants }) => grants)).toEqual([[], [], [], []])
+      await cluster.run(Promise.all([script, idle, late].map((each) => each.disconnect())))
+    },
+    { nodes: 1 },
+  ))

@@ -10,6 +10,7 @@ import {
   type RepositoryRecord,
   type RestoreRecord,
   type RestoreReport,
+  type RestoreRun,
   restoreReplaced,
 } from '@cassiopeia/protocol'
 import { hasEdit, withEdit } from '../../access/edit-once'
@@ -124,7 +125,20 @@ export function backupChange(
 export function editIdOf(report: RestoreReport | null): Partial<EditId> {
   if (report?.action !== 'begin' || typeof report.run !== 'string') return {}
   const editId = Buffer.from(report.run.slice(0, 2 * EDIT_ID_BYTES), 'hex')
-  return editId.length === EDIT_ID_BYTES ? { editId } : {}
+  const { sinceEpoch } = report
+  if (editId.length !== EDIT_ID_BYTES) return {}
+  return sinceEpoch === undefined ? { editId } : { editId, sinceEpoch }
+}
+
+/**
+ * Stops the change of a run that was cancelled or overtaken. The run's lease usually does that, but
+ * not if a node's clock has stood still while the node held the change.
+ * @throws CassioError CASSIO_REFUSED.
+ */
+export function checkRestoreRun({ backups }: ClusterMap, { restoreRun }: RestoreRun): void {
+  if (restoreRun === undefined) return
+  const isOwner = (record?: RestoreRecord) => record?.run === restoreRun && !record.isEnded
+  if (!SLOTS.some((slot) => isOwner(backups?.[slot]))) throw restoreReplaced()
 }
 
 export function restoreChange(

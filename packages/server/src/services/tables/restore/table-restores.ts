@@ -20,6 +20,7 @@ import {
   type KeyspaceFillings,
   type ListedTable,
   packedCellsFault,
+  restoreRunOf,
   type TableGrant,
   type TableRestoreParams,
   unpackCells,
@@ -131,7 +132,7 @@ export class TableRestores {
     }
     if (call.action === 'check') return null
     const what = `begin to restore ${names.length} tables in ${keyspace}`
-    const { epoch, lastNumber } = await audited(login, what, this.edit(edit, deadlineMs))
+    const { epoch, lastNumber } = await audited(login, what, this.edit(edit, call, deadlineMs))
     await this.catchUp(epoch)
     const found = this.read(keyspaceId, login)
     // Another restore may have replaced the fillings while this node waited for the members.
@@ -201,7 +202,7 @@ export class TableRestores {
       return table.name
     })
     const what = `restore the tables ${names.join(', ')} in ${this.nameOf(keyspaceId)}`
-    const edit = this.edit({ action: 'switch', keyspaceId, numbers }, deadlineMs)
+    const edit = this.edit({ action: 'switch', keyspaceId, numbers }, call, deadlineMs)
     const { behind } = await audited(login, what, edit)
     const { view } = this.parts.node
     if (!haveQuorum(view, behind, rowsOfKeyspaces(view, [keyspaceId]))) return behind
@@ -220,7 +221,11 @@ export class TableRestores {
     )
     for (const [keyspaceId, numbers] of numbersByKeyspace(fillings)) {
       const what = `give up the restore of tables in ${this.nameOf(keyspaceId)}`
-      await audited(login, what, this.edit({ action: 'abandon', keyspaceId, numbers }, deadlineMs))
+      await audited(
+        login,
+        what,
+        this.edit({ action: 'abandon', keyspaceId, numbers }, call, deadlineMs),
+      )
     }
     return fillings.length
   }
@@ -245,10 +250,12 @@ export class TableRestores {
     return byTable
   }
 
-  private edit(edit: RestoreEdit, deadlineMs: number) {
-    return this.parts.schema.changeForRestore(edit, deadlineMs).catch((error) => {
-      throw error instanceof CqlError ? cassioErrorOf(error) : error
-    })
+  private edit(edit: RestoreEdit, call: TableRestoreParams, deadlineMs: number) {
+    return this.parts.schema
+      .changeForRestore(edit, deadlineMs, restoreRunOf(call))
+      .catch((error) => {
+        throw error instanceof CqlError ? cassioErrorOf(error) : error
+      })
   }
 
   private nameOf(keyspaceId: number): string {

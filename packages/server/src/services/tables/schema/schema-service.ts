@@ -33,6 +33,7 @@ import {
   EDIT_ID_BYTES,
   FeatureLevel,
   mayHaveApplied,
+  type RestoreRun,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import { EditQueue } from '../../../cluster/members/edit-queue'
@@ -128,11 +129,12 @@ export class SchemaService {
   async changeForRestore(
     restore: RestoreEdit,
     deadlineMs: number,
+    run?: RestoreRun,
   ): Promise<Decided & { readonly behind: string[] }> {
     const { node, membership } = this.parts
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
-    const decided = await this.sending.run(() => this.send({ restore }, deadlineMs))
+    const decided = await this.sending.run(() => this.send({ restore }, deadlineMs, run))
     const { epoch, refusal } = decided
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
     return { ...decided, behind: await this.membersWithout(epoch) }
@@ -189,13 +191,14 @@ export class SchemaService {
     return event && { ...event, name: event.name ?? undefined }
   }
 
-  private async send(edit: SchemaEdit, deadlineMs: number): Promise<Decided> {
+  private async send(edit: SchemaEdit, deadlineMs: number, run?: RestoreRun): Promise<Decided> {
     const { node, membership, members, ports } = this.parts
     if (node.nowMs() >= deadlineMs) {
       throw new CassioError('CASSIO_OVERLOADED', 'earlier changes of the schema took all the time')
     }
     const call: SchemaEditCall = {
       ...encodeEdit(edit),
+      ...run,
       editId: ports.random.bytes(EDIT_ID_BYTES),
       sinceEpoch: Math.max(membership.epoch, this.answeredEpoch),
     }
