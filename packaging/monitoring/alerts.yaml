@@ -198,7 +198,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'a restore makes no progress, and the data is incomplete'
-          description: Repeat its command to continue it. To keep the data as it is, type cassio restore --cancel.
+          description: Repeat the interrupted command. To keep the data as it is, type cassio restore --cancel.
 
       - alert: CassiopeiaCertificate
         expr: max by (node) (cassiopeia_problem_seconds{problem="certificate"}) > 300

@@ -1,6 +1,6 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { FileStore } from '@cassiopeia/files'
-import type { ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
+import type { AccessAnswer, ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
 
 /** A time on the nodes' clocks: see `fixed-deadline.ts` in the client. */
 export interface FixedDeadline {
@@ -22,6 +22,8 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
+  /** Makes the call 'access'. It adds the fields of `EditId`. */
+  editAccess(edit: object, options: CallOptions): Promise<AccessAnswer>
   /** Runs an atomic operation on a key. As with `set`, `options` may have a `consistency`. */
   serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**

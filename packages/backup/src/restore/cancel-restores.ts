@@ -49,14 +49,15 @@ async function markCancelled(
   target: Target,
   slot: (typeof SLOTS)[number],
 ): Promise<string | undefined> {
-  let record = (await sendReport(target, READ))[slot]
+  const known = await sendReport(target, READ)
+  let record = known[slot]
   while (record?.isEnded === false) {
     const { run: after, from, point, done } = record
     const run = nameRun(target.ports.random.bytes(EDIT_ID_BYTES).toString('hex'), record)
     const terms = { isFull: slot === 'fullRestore', after, wasUnfinished: true }
     const marked = { run, request: CANCELLED, from, point, done, position: '' }
     try {
-      await sendReport(target, { action: 'begin', ...terms, ...marked })
+      await sendReport(target, { action: 'begin', sinceEpoch: known.epoch, ...terms, ...marked })
       return run
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_REFUSED') throw error

@@ -66,8 +66,7 @@ export function parsePosition(text: string): Position {
 }
 
 export function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  const since = report.action === 'begin' && { sinceEpoch: target.client.clusterMap().epoch }
-  return target.retried(() => sendReportOnce(target, { ...report, ...since }))
+  return target.retried(() => sendReportOnce(target, report))
 }
 
 export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {

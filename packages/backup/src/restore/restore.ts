@@ -429,12 +429,15 @@ class RestoreRun {
     const run = nameRun(this.id, previous, target.request.timeoutMs)
     const position = formatPosition(pass.progress.position)
     const names = { run, request, from: this.source.address, point: point.name }
+    // `known` is old if the comparison or the user has taken long.
+    const { epoch: sinceEpoch } = await sendReport(target, { action: 'read' })
     const beginAfter = (record: RestoreRecord | undefined) =>
       sendReport(target, {
         action: 'begin',
         isFull,
         after: record?.run ?? '',
         wasUnfinished: record?.isEnded === false,
+        sinceEpoch,
         ...names,
         done: doneBefore,
         position,

@@ -16,6 +16,8 @@
  * Like every deadline, a lease assumes that the nodes' monotonic clocks keep running. Changes of
  * users, keyspaces and tables do not rely on that: the leader checks their run's name (`runField`).
  * Writes of keys could carry the name too, but a node with an old map would still accept them.
+ *
+ * Missing keyspaces are created before a run takes the record, so nothing here covers that step.
  */
 import { pause, type Timer } from '@cassiopeia/env'
 import { isTransient, type RestoreRecord, restoreReplaced } from '@cassiopeia/protocol'

@@ -2,7 +2,6 @@ import {
   type AccessAnswer,
   CassioError,
   type ClusterAccess,
-  EDIT_ID_BYTES,
   type Grant,
   grantRule,
   NO_USERS,
@@ -95,8 +94,7 @@ export async function grantCreated(
 }
 
 function editAccess(target: Target, edit: object): Promise<AccessAnswer> {
-  const { client, control, ports, request, runField } = target
-  const id = { editId: ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: client.clusterMap().epoch }
+  const { control, request, runField } = target
   const options = { ...REPORT, signal: request.signal }
-  return target.retried(() => control.call('access', { ...edit, ...id, ...runField }, options))
+  return target.retried(() => control.editAccess({ ...edit, ...runField }, options))
 }

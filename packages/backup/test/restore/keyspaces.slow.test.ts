@@ -1,6 +1,8 @@
 import { storedList } from '@cassiopeia/collections'
 import { sleep } from '@cassiopeia/env'
 import { isLocked, unpackCells } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
+import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import { readContents, Scratch, takeCut } from '../../src'
 import { keyspaceCells, recordsFor } from '../../src/cells/keyspace-cells'
 import { controlOf } from '../../src/common/control'
@@ -334,4 +336,31 @@ test('keyspaces: transfers between two: every cut has each completely or not at 
   }
 
   expect(locks).toBeGreaterThan(0)
+})
+
+deepTest('a restore gives 400 grants, and the node restarts after 300: it ends', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  const { client, cluster } = site
+  await site.run(client.keyspaces.create('shop'))
+  const grants = Array.from(
+    { length: 10 },
+    (_, n) => ({ kind: 'read', prefix: `${n}/`, keyspace: 'shop' }) as const,
+  )
+  for (let n = 0; n < 40; n += 1) await site.run(client.access.addUser(`u${n}`, { grants }))
+  await site.backUp()
+  await site.run(client.keyspaces.drop('shop', { purge: true }))
+  await cluster.advance(120_000)
+  const { submit } = Dispatcher.prototype
+  let sent = 0
+  const spy = jest.spyOn(Dispatcher.prototype, 'submit')
+  spy.mockImplementation(function (this: Dispatcher, call) {
+    if ('method' in call.body && call.body.method === 'access' && ++sent === 300) {
+      cluster.kill(0)
+      void cluster.restart(0)
+    }
+    return submit.call(this, call)
+  })
+  await site.restore({ onlyMissing: true }).finally(() => spy.mockRestore())
+  const { users } = await site.run(client.access.users())
+  expect(users.flatMap((user) => user.grants)).toHaveLength(400)
 })

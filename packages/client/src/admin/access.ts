@@ -4,7 +4,6 @@ import {
   type AuditEntry,
   CassioError,
   type ControlMethod,
-  EDIT_ID_BYTES,
   endOfToken,
   GRANT_KINDS,
   type Grant,
@@ -29,6 +28,7 @@ import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
 import { encodeBound, type Key } from '../keys/keys'
+import { sendAccessEdit } from './access-edit'
 
 /** One permission: `{ kind: 'write', prefix: 'orders/' }`, or `{ kind: 'metrics' }`. */
 export interface GrantRequest {
@@ -97,11 +97,6 @@ export interface TokenInfo {
 }
 
 const PASSWORD_BYTES = 32
-/**
- * A script of many edits fetches the map after this many epochs. A leader that has just restarted
- * refuses an edit whose `sinceEpoch` is 256 behind.
- */
-const EPOCHS_BEHIND_MAX = 64
 const SHARED_NAMES = [...OptionNames.call, 'password']
 const PASSWORD_NAMES: ReadonlySet<string> = new Set([...SHARED_NAMES, 'revokeTokens'])
 const USER_NAMES: ReadonlySet<string> = new Set([
@@ -118,7 +113,8 @@ const GRANT_NAMES: ReadonlySet<string> = new Set(['kind', 'prefix', 'keyspace'])
  *
  * A change needs a majority of the Raft voters, and then waits for all members. In the answer,
  * `pending` names the members that have not confirmed the change. If the answer is lost, the change
- * is resent. It takes effect only once, but the new answer may say `changed: 0`.
+ * is resent. It takes effect only once, but the new answer may say `changed: 0`. After very many
+ * other changes the cluster may be unable to tell: CASSIO_STALE_MAP with `applied: 'unknown'`.
  *
  * Calls need the permission 'users', unless a method names another. They fail with CASSIO_FORBIDDEN
  * without it, CASSIO_REFUSED for an unknown user, and CASSIO_INVALID on an older node.
@@ -294,20 +290,9 @@ export class ClientAccess {
     return this.edit({ do: 'change-user', name, rules: [rule] }, options)
   }
 
-  private async edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    const { session } = this.caller
-    let firstEpoch: number | undefined
-    const params = {
-      ...edit,
-      editId: session.ports.random.bytes(EDIT_ID_BYTES),
-      // This is read when the first attempt is sent. Until then, the client may have no map.
-      get sinceEpoch(): number {
-        firstEpoch ??= dispatcher.latestEpoch
-        return firstEpoch
-      },
-    }
-    const dispatcher = session.dispatcher()
-    const answer = await this.call<AccessAnswer>('access', params, options).catch((error) => {
+  private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
+    return sendAccessEdit(this.caller, edit, options).catch((given) => {
+      const error = explainUnsupported(given, 'users') as Error
       // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error
       const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
@@ -317,10 +302,6 @@ export class ClientAccess {
       const message = `${needs}, and a node runs an earlier version`
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
     })
-    if (answer.epoch > dispatcher.epoch + EPOCHS_BEHIND_MAX && !session.isClosed) {
-      session.maps().askLatest()
-    }
-    return answer
   }
 
   private async call<T>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<T> {

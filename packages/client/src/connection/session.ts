@@ -78,6 +78,11 @@ export class Session {
     return this.link?.dispatcher.pool.login.isExpected ?? this.lackedCredentials
   }
 
+  /** The epoch of the cluster map in use; 0 before there is one. */
+  get epoch(): number {
+    return this.link?.dispatcher.epoch ?? 0
+  }
+
   /** How many nodes are connected. */
   get nodeCount(): number {
     return this.link?.dispatcher.pool.ready.length ?? 0

@@ -156,11 +156,6 @@ export class Dispatcher implements PoolOwner {
     return this.routes.view?.epoch ?? 0
   }
 
-  /** As `epoch`, unless a node had a newer map when it was connected. */
-  get latestEpoch(): number {
-    return Math.max(this.epoch, ...this.pool.ready.map((node) => node.connection!.epoch))
-  }
-
   get inFlight(): number {
     return this.admission.inFlight
   }

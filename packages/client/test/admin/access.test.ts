@@ -32,7 +32,7 @@ describe('client: access', () => {
     const rules = expect.arrayContaining([{ do: 'add-password', password }])
     const { editId } = asked[0]!.call.params as { editId: Buffer }
     expect(editId).toHaveLength(8)
-    const edit = { do: 'add-user', name: 'ryan', rules, editId }
+    const edit = { do: 'add-user', name: 'ryan', rules, editId, sinceEpoch: 1 }
     expect(asked.map(({ call }) => call.params)).toEqual([edit, edit])
   })
 

@@ -39,7 +39,7 @@ export type RestoreReport =
       readonly after: string
       /** That run was unfinished. The call fails if it has ended since. */
       readonly wasUnfinished?: boolean
-      /** As in `EditId`. A run's name begins with the id. */
+      /** As in `EditId`. The `editId` of this report is the start of `run`, in hexadecimal. */
       readonly sinceEpoch?: number
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)
@@ -52,8 +52,9 @@ export type RestoreReport =
   | { readonly action: 'cancel'; readonly runs?: readonly string[] }
 
 /**
- * A restore adds this to its changes of users, keyspaces and tables. The leader makes such a change
- * only while that run owns an unfinished record. Needs `FeatureLevel.restoreRuns`.
+ * A run that has taken a restore's record adds this to its changes of users, keyspaces and tables.
+ * The leader makes such a change only while that run owns the record of an unfinished restore.
+ * Needs `FeatureLevel.restoreRuns`.
  */
 export interface RestoreRun {
   readonly restoreRun?: string

@@ -4,16 +4,36 @@
  * long as its call's timeout. Every node keeps these ids, because any node may become the leader.
  *
  * A node can still lack an id: it has restarted, has missed maps, or has seen too many edits. So it
- * tracks the epoch after which it knows every id. An edit is recorded only after its `sinceEpoch`.
- * If that epoch is older, the attempt may have been decided before, and is not applied.
+ * tracks `completeAfter`, the epoch after which it knows every id. An edit's id can be recorded
+ * only after the edit's `sinceEpoch`. If `sinceEpoch` is before `completeAfter`, an attempt may
+ * have been decided already, and the edit is *stale*.
+ *
+ * A stale edit is not applied. The leader records that before it answers (`recordStale`). Otherwise
+ * the next leader, with a longer memory, could apply a late attempt after the caller has gone on.
  *
  * A longer list in the map was rejected: each edit writes the whole list to every member's disk.
  */
-import { CassioError, type ClusterMap, type EditId } from '@cassiopeia/protocol'
-import { EDITS_KEPT, hasEdit, inverted } from './edit-once'
+import { CassioError, type ClusterMap, type EditId, type MapChange } from '@cassiopeia/protocol'
+import { EDITS_KEPT, hasEdit, inverted, withEdit } from './edit-once'
 
 /** A voter decides far fewer edits within a call's usual timeout. The ids take about 1 MiB. */
 export const EDITS_REMEMBERED = 16_384
+
+/** Its outcome 'none' is that of one attempt. A sender that has made others reports 'unknown'. */
+export class StaleEdit extends CassioError {
+  constructor(readonly editId: Buffer) {
+    const message =
+      'the cluster has changed too often since this change began to tell if it was made'
+    const advice = 'Check whether the change has taken effect, and repeat it if not.'
+    super('CASSIO_STALE_MAP', message, { isFinal: true, advice })
+  }
+}
+
+/** Returns the change after which every leader refuses the edit, unless the map says so already. */
+export function recordStale({ epoch, access }: ClusterMap, edit: StaleEdit): MapChange | undefined {
+  const id = { editId: staleId(edit.editId) }
+  return hasEdit(access, id) ? undefined : { epoch, access: withEdit(access, id) }
+}
 
 export class EditMemory {
   /** In the order of their edits, each with the epoch of the first noted map that listed it. */
@@ -44,7 +64,7 @@ export class EditMemory {
   /**
    * Returns the map by which to judge an attempt. If an earlier attempt was recorded, the result
    * lists that outcome again. Its list may then be too long, but `withEdit` shortens it.
-   * @throws CassioError CASSIO_REFUSED with an unknown outcome, if the id may have been forgotten.
+   * @throws StaleEdit.
    */
   recall(map: ClusterMap, { editId, sinceEpoch }: Partial<EditId>): ClusterMap {
     // The leader's map may be far ahead of the one that its node has stored.
@@ -52,8 +72,9 @@ export class EditMemory {
     const { access } = map
     if (access === undefined || !Buffer.isBuffer(editId)) return map
     const known = [{ editId }, inverted({ editId })].filter((id) => this.ids.has(textOf(id.editId)))
-    if (known.length === 0 && typeof sinceEpoch === 'number' && sinceEpoch < this.completeAfter) {
-      throw overtaken()
+    if (known.length === 0) {
+      const isTooOld = typeof sinceEpoch === 'number' && sinceEpoch < this.completeAfter
+      if (isTooOld || this.ids.has(textOf(staleId(editId)))) throw new StaleEdit(editId)
     }
     const dropped = known.filter((id) => !hasEdit(access, id)).map((id) => id.editId)
     if (dropped.length === 0) return map
@@ -65,8 +86,7 @@ function textOf(id: Buffer): string {
   return id.toString('latin1')
 }
 
-function overtaken(): CassioError {
-  const message = 'too many changes have overtaken this one to tell whether it was made'
-  const advice = 'Check whether it has taken effect, and repeat it if not.'
-  return new CassioError('CASSIO_REFUSED', message, { applied: 'unknown', advice })
+/** The id that records a stale edit. A refusal's id would claim that no attempt has succeeded. */
+function staleId(editId: Buffer): Buffer {
+  return Buffer.from(editId.map((byte) => byte ^ 0x55))
 }

@@ -120,7 +120,7 @@ function unfinished({ from, done, sinceMs, silentMs }: RestoreStatus): Finding {
     sinceMs,
     message: `a restore from ${from} ${state} ${Math.floor(done * 100)}%: the data is incomplete`,
     advice: isInterrupted
-      ? 'Repeat its command to continue it. To keep the data as it is: cassio restore --cancel'
+      ? 'Repeat the interrupted command. To keep the data as it is: cassio restore --cancel'
       : 'Start applications after it has ended.',
   }
 }

@@ -35,7 +35,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { EditDecision } from '../access/access-calls'
 import type { HashedPassword } from '../access/edit-access'
-import { EditMemory } from '../access/edit-memory'
+import { EditMemory, recordStale, StaleEdit } from '../access/edit-memory'
 import { changeOnce, editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
@@ -306,7 +306,7 @@ export class MembersService {
     const given = passed.isUnclear ? { ...(params as object), isRepeat: true } : params
     if (changes.authority.isLeader) {
       this.noteTerm()
-      return LEADER.answer(this.leaderFor(passed), method, given)
+      return this.answerAsLeader(method, given, passed)
     }
     const successor = method === 'members' ? successorOf(view, lostIn(view.map, given)) : undefined
     if (successor === view.ownIndex) return this.giveUp(view, given as MembersParams, passed)
@@ -338,6 +338,20 @@ export class MembersService {
       }
     }
     throw this.withoutLeader(view, passed.isUnclear)
+  }
+
+  private async answerAsLeader(
+    method: LeaderMethod,
+    call: unknown,
+    passed: Passed,
+  ): Promise<unknown> {
+    try {
+      return await LEADER.answer(this.leaderFor(passed), method, call)
+    } catch (error) {
+      if (!(error instanceof StaleEdit)) throw error
+      await this.proposer.change((map) => recordStale(map, error), passed.deadlineMs)
+      throw passed.isUnclear ? asUnknown(error) : error
+    }
   }
 
   private withoutLeader(view: ClusterView, isUnclear = false): CassioError {

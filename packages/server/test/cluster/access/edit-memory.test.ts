@@ -1,7 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { type ClusterMap, type EditId, NO_USERS } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
-import { EDITS_REMEMBERED, EditMemory } from '../../../src/cluster/access/edit-memory'
+import { EDITS_REMEMBERED, EditMemory, StaleEdit } from '../../../src/cluster/access/edit-memory'
 import { EDITS_KEPT, hasEdit, inverted, withEdit } from '../../../src/cluster/access/edit-once'
 
 function idOf(n: number): EditId {
@@ -48,7 +48,7 @@ testSeeds('edit memory: a node misses maps: no recorded edit counts as new', 3, 
     try {
       return !hasEdit(memory.recall(map, { ...idOf(n), sinceEpoch }).access, idOf(n))
     } catch (error) {
-      expect(error).toMatchObject({ code: 'CASSIO_REFUSED', applied: 'unknown' })
+      expect(error).toBeInstanceOf(StaleEdit)
       return false
     }
   }
@@ -67,6 +67,6 @@ testSeeds('edit memory: a node misses maps: no recorded edit counts as new', 3, 
 
 test('edit memory: it has forgotten its oldest ids: only an edit of their time is refused', () => {
   const { memory, map } = afterEdits(EDITS_REMEMBERED + 1)
-  expect(() => memory.recall(map, { ...idOf(1), sinceEpoch: 0 })).toThrow('overtaken')
+  expect(() => memory.recall(map, { ...idOf(1), sinceEpoch: 0 })).toThrow(StaleEdit)
   expect(memory.recall(map, { ...idOf(0), sinceEpoch: 100 })).toBe(map)
 })

@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
-import { deepTest } from '../../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { EditMemory } from '../../../src/cluster/access/edit-memory'
 import { EDITS_KEPT } from '../../../src/cluster/access/edit-once'
@@ -141,13 +141,12 @@ describe('edits: more overtake a late attempt than the map lists', () => {
     return effects
   }
 
-  test.each([
-    ['the leader changes', false],
-    ['all nodes restart', true],
-  ])('and %s: the attempt changes nothing', (_, restarts) =>
-    withAccess(async (world, cluster) =>
-      expect(await takesEffectAgain(world, cluster, restarts)).toEqual(Array(4).fill(false)),
-    ),
+  test.each([...deepOnly(['the leader changes', false] as const), ['all nodes restart', true]])(
+    'and %s: the attempt changes nothing',
+    (_, restarts) =>
+      withAccess(async (world, cluster) =>
+        expect(await takesEffectAgain(world, cluster, restarts)).toEqual(Array(4).fill(false)),
+      ),
   )
 
   deepTest('and the nodes remember only the map: this planted bug is found', () => {
@@ -181,10 +180,33 @@ test('access: the node restarts after many edits: a late copy is refused, new ed
       await cluster.run(Promise.all([cluster.restart(0), ...edits]))
 
       const refusal = await failure(world.call('access', copy))
-      expect(refusal).toMatchObject({ code: 'CASSIO_REFUSED', applied: 'unknown' })
+      expect(refusal).toMatchObject({ code: 'CASSIO_STALE_MAP' })
       const { users } = await world.call<UsersAnswer>('users', null)
       expect(users.map(({ grants }) => grants)).toEqual([[], [], [], []])
       await cluster.run(Promise.all([script, idle, late].map((each) => each.disconnect())))
     },
     { nodes: 1 },
   ))
+
+test('access: a restarted leader calls an edit stale: so does the next leader', () =>
+  withAccess(async (world, cluster) => {
+    await cluster.advance(5_000)
+    await world.add('ann')
+    const sinceEpoch = cluster.node(0).epoch
+    for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
+    const leader = leaderOf(cluster)
+    const { members } = (cluster.node(leader) as Internal).services
+    // This is what a restart does to the leader's memory. The other nodes keep theirs.
+    members.edits = new EditMemory()
+    const edit = { do: 'change-user', name: 'ann', rules: [grant('write')], editId, sinceEpoch }
+    const attempt = (isRepeat: boolean) => {
+      const node = cluster.node((leader + 1) % 3) as Internal
+      const call = { ...edit, isRepeat }
+      const answer = node.services.members.answer('access', call, '', node.nowMs() + 20_000)
+      return failure(cluster.run(answer))
+    }
+    expect(await attempt(true)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'unknown' })
+    cluster.kill(leader)
+    await cluster.advance(10_000)
+    expect(await attempt(false)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'none' })
+  }))
