@@ -186,9 +186,9 @@ test('digest pages: a slow disk: pages end after a second, within a partition to
     await client.store.flush()
     const asked = { ...request(30), scope: 'full', ...UNBOUNDED } as const
     const quick = await readAll(client.store, asked)
-    node.disk.faults.slowFactor = 5_000
+    node.disk.faults.readDelayMs = 600
     const slow = await readAll(client.store, asked)
-    node.disk.faults.slowFactor = 1
+    node.disk.faults.readDelayMs = 0
     expect([quick.pages, slow.pages > 3]).toEqual([1, true])
     expect(slow.leaves).toEqual(quick.leaves)
     await client.store.close()
