@@ -17,7 +17,7 @@ import {
   type TouchResult,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
-import { sendAccessEdit } from './admin/access-edit'
+import { AccessEditSender } from './admin/access-edit'
 import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
 import { ClientKeyspaces } from './admin/keyspaces'
 import { type MembersOptions, membersParams } from './admin/members'
@@ -923,7 +923,7 @@ export class CassioClient {
         const target = node?.isReady ? node : undefined
         return caller.call(method, params, -1, options, { target, isOnce: true })
       },
-      editAccess: (edit: object, options: CallOptions) => sendAccessEdit(caller, edit, options),
+      accessEdit: (edit: object) => new AccessEditSender(caller, edit),
       serial: (key: Buffer, command: SerialCommand, options: CallOptions) =>
         this.atomic.run(key, command, options),
       ending: session.ending,

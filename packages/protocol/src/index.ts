@@ -466,6 +466,7 @@ export {
   isMomentary,
   isOfKind,
   isRejected,
+  isStaleEdit,
   isTransient,
   isUnanswered,
   mayHaveApplied,

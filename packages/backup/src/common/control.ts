@@ -22,8 +22,8 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
-  /** Makes the call 'access'. It adds the fields of `EditId`. */
-  editAccess(edit: object, options: CallOptions): Promise<AccessAnswer>
+  /** Prepares the call 'access'. The edit takes effect once, however often it is sent. */
+  accessEdit(edit: object): { send(options: CallOptions): Promise<AccessAnswer> }
   /** Runs an atomic operation on a key. As with `set`, `options` may have a `consistency`. */
   serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**

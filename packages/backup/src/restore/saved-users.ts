@@ -96,5 +96,6 @@ export async function grantCreated(
 function editAccess(target: Target, edit: object): Promise<AccessAnswer> {
   const { control, request, runField } = target
   const options = { ...REPORT, signal: request.signal }
-  return target.retried(() => control.editAccess({ ...edit, ...runField }, options))
+  const sender = control.accessEdit({ ...edit, ...runField })
+  return target.retried(() => sender.send(options))
 }

@@ -176,7 +176,7 @@ describe('restore --cancel: a request is in flight', () => {
     const { retried } = Target.prototype
     const isCut = new Promise<void>((resolve) => {
       jest.spyOn(Target.prototype, 'retried').mockImplementation(function (this: Target, call) {
-        if (/editAccess/.test(String(call))) {
+        if (/sender.send/.test(String(call))) {
           cluster.simulation.cut('restore-1', 'node-0')
           resolve()
         }

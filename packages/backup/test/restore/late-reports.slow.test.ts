@@ -1,4 +1,6 @@
 import { sleep } from '@cassiopeia/env'
+import { CassioError } from '@cassiopeia/protocol'
+import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { cancelRestores } from '../../src/restore/cancel-restores'
 import { fill, SECRET, Site } from './world'
@@ -89,4 +91,22 @@ test('restore --once: a full disk holds up another change: it still answers', as
   expect(await outcomeOf(site.run(site.client.access.addUser('ann')))).toBe('CASSIO_TIMEOUT')
   expect(await outcomeOf(site.restore({ isOnce: true }))).toBe('done-before')
   faults.quotaBytes = Number.POSITIVE_INFINITY
+})
+
+test('restore: the answer to its change of users is lost: a later removal stays', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  const { access } = site.client
+  await site.run(access.addUser('ann'))
+  await site.backUp()
+  const { submit } = Dispatcher.prototype
+  const spy = jest.spyOn(Dispatcher.prototype, 'submit')
+  spy.mockImplementation(async function (this: Dispatcher, call) {
+    const answer = await submit.call(this, call)
+    if ((call.body as Internal).params?.do !== 'restore-users') return answer
+    spy.mockRestore()
+    await access.removeUser('ann')
+    throw new CassioError('CASSIO_TIMEOUT', 'the answer is lost', { applied: 'unknown' })
+  })
+  expect((await site.restore()).outcome).toBe('restored')
+  expect((await site.run(access.users())).users).toEqual([])
 })

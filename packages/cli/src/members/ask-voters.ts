@@ -32,11 +32,11 @@ export function askVoters(
   let isRepeat = false
   const ask = () => client.members(isRepeat ? { ...params, isRepeat } : params, request)
   return retryPolicy.run(ask, (error) => {
-    const { code, applied } = error as CassioError
+    const { code, applied, isFinal } = error as CassioError
     isRepeat ||= mayChange && applied === 'unknown'
     const mayElect = clock.nowMs() < startedMs + ELECTION_MS
     // The request was planned for an older cluster map. This error proves that nothing changed.
-    if (code === 'CASSIO_STALE_MAP') throw error
+    if (code === 'CASSIO_STALE_MAP' && !isFinal) throw error
     if (code === 'CASSIO_UNAVAILABLE' && !mayElect) retryPolicy.stop()
     return isRepeat ? asUnknown(error) : error
   })

@@ -23,7 +23,7 @@ export async function beginChange(
     try {
       return await askVoters(client, { action: 'change', wish: requested, epoch }, request)
     } catch (error) {
-      if (!(error instanceof CassioError) || error.code !== 'CASSIO_STALE_MAP')
+      if (!(error instanceof CassioError) || error.code !== 'CASSIO_STALE_MAP' || error.isFinal)
         throw withAdviceIfUnknown(error)
       // If the nodes refuse the change itself, this call throws their error.
       const planned = await askVoters(client, { action: 'plan', wish: requested }, request)

@@ -1,4 +1,11 @@
-import { type AccessAnswer, type CassioError, EDIT_ID_BYTES } from '@cassiopeia/protocol'
+import {
+  type AccessAnswer,
+  asUnknown,
+  type CassioError,
+  EDIT_ID_BYTES,
+  type EditId,
+  isStaleEdit,
+} from '@cassiopeia/protocol'
 import { type CallOptions, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 
@@ -15,31 +22,43 @@ const EPOCHS_BEHIND_MAX = 64
  * the leader refuses the edit for that reason, and no attempt can have taken effect, the client
  * fetches the map and sends the edit with a new id.
  */
-export async function sendAccessEdit(
-  caller: Caller,
-  edit: object,
-  options: CallOptions = {},
-): Promise<AccessAnswer> {
-  const { session, settings } = caller
-  const { clock } = session.ports
-  const startMs = clock.monotonicMs()
-  try {
-    return await sendOnce(caller, edit, options)
-  } catch (error) {
-    const { code, applied } = error as CassioError
-    if (code !== 'CASSIO_STALE_MAP' || applied !== 'none') throw error
-    const endMs = startMs + timeoutOf(options, settings.timeoutMs)
-    const leftMs = () => Math.max(1, Math.floor(endMs - clock.monotonicMs()))
-    await session.maps().fetchLatest(leftMs(), options.signal)
-    return sendOnce(caller, edit, { ...options, timeoutMs: leftMs() })
-  }
-}
+export class AccessEditSender {
+  private id: EditId | undefined
+  private mayBeApplied = false
 
-async function sendOnce(caller: Caller, edit: object, options: CallOptions): Promise<AccessAnswer> {
-  const { session } = caller
-  const id = { editId: session.ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: session.epoch }
-  const answer = await caller.call<AccessAnswer>('access', { ...edit, ...id }, -1, options)
-  const isBehind = answer.epoch > session.epoch + EPOCHS_BEHIND_MAX
-  if (isBehind && !session.isClosed) session.maps().askLatest()
-  return answer
+  constructor(
+    private readonly caller: Caller,
+    private readonly edit: object,
+  ) {}
+
+  /** May be called again after a failure. The edit still takes effect only once. */
+  async send(options: CallOptions = {}): Promise<AccessAnswer> {
+    const { session, settings } = this.caller
+    const { clock } = session.ports
+    const startMs = clock.monotonicMs()
+    try {
+      return await this.call(options)
+    } catch (error) {
+      if (!isStaleEdit(error) || this.mayBeApplied) throw error
+      const endMs = startMs + timeoutOf(options, settings.timeoutMs)
+      const leftMs = () => Math.max(1, Math.floor(endMs - clock.monotonicMs()))
+      await session.maps().fetchLatest(leftMs(), options.signal)
+      this.id = undefined
+      return this.call({ ...options, timeoutMs: leftMs() })
+    }
+  }
+
+  private async call(options: CallOptions): Promise<AccessAnswer> {
+    const { caller } = this
+    const { session } = caller
+    this.id ??= { editId: session.ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: session.epoch }
+    const params = { ...this.edit, ...this.id }
+    const answer = await caller.call<AccessAnswer>('access', params, -1, options).catch((error) => {
+      this.mayBeApplied ||= (error as CassioError).applied === 'unknown'
+      throw this.mayBeApplied ? asUnknown(error) : error
+    })
+    const isBehind = answer.epoch > session.epoch + EPOCHS_BEHIND_MAX
+    if (isBehind && !session.isClosed) session.maps().askLatest()
+    return answer
+  }
 }

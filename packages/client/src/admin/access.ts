@@ -28,7 +28,7 @@ import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
 import { encodeBound, type Key } from '../keys/keys'
-import { sendAccessEdit } from './access-edit'
+import { AccessEditSender } from './access-edit'
 
 /** One permission: `{ kind: 'write', prefix: 'orders/' }`, or `{ kind: 'metrics' }`. */
 export interface GrantRequest {
@@ -291,7 +291,7 @@ export class ClientAccess {
   }
 
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    return sendAccessEdit(this.caller, edit, options).catch((given) => {
+    return new AccessEditSender(this.caller, edit).send(options).catch((given) => {
       const error = explainUnsupported(given, 'users') as Error
       // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error

@@ -3,6 +3,7 @@ import {
   CassioError,
   formatDuration,
   invariant,
+  isStaleEdit,
   MessageType,
   type Welcome,
 } from '@cassiopeia/protocol'
@@ -526,6 +527,8 @@ export class Dispatcher implements PoolOwner {
     operation.end(attempt)
     operation.note(node.address, error)
     if (operation.mayChange && error.applied === 'unknown') operation.mayBeApplied = true
+    // The answer to the hedged request tells whether the outcome is 'none'.
+    if (operation.newest !== undefined && isStaleEdit(error)) return
     if (action === 'fail' || error.isFinal || (operation.isOnce && error.applied === 'unknown')) {
       this.fail(operation, operation.failureFrom(error))
       return

@@ -255,6 +255,11 @@ export function invalid(message: string, advice?: string): CassioError {
   return new CassioError('CASSIO_INVALID', message, advice === undefined ? {} : { advice })
 }
 
+/** Whether the leader of the voters refuses an edit for good, as its `sinceEpoch` is too old. */
+export function isStaleEdit(error: unknown): boolean {
+  return error instanceof CassioError && error.code === 'CASSIO_STALE_MAP' && error.isFinal
+}
+
 /**
  * Whether a client's retry of the request may succeed. If `applied` is 'unknown', only an
  * idempotent request may be retried.
@@ -263,6 +268,7 @@ export function isTransient(error: unknown): boolean {
   if (!(error instanceof CassioError)) return false
   // `applied` is 'unknown' if a node was stopping, and 'none' if the client itself was closed.
   if (error.code === 'CASSIO_CLOSED') return error.applied === 'unknown'
+  if (isStaleEdit(error)) return false
   return mayPass(error.code) || isOfKind(error.code, 'space')
 }
 

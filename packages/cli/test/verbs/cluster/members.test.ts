@@ -298,6 +298,19 @@ describe('verbs: members', () => {
     expect((await run('members --lost east', { client, answers })).outcome).toBe('missing')
   })
 
+  test('the leader cannot tell whether the change was made: it is not sent again', async () => {
+    const client = new FakeClient()
+    let changes = 0
+    client.onMembers = ({ action }) => {
+      if (action === 'plan') return planned(41 + changes)
+      changes += 1
+      throw new CassioError('CASSIO_STALE_MAP', 'stale', { applied: 'unknown', isFinal: true })
+    }
+    const { outcome } = await run('members --rf 2', { client, answers: ['yes'] })
+    expect(outcome).toMatchObject({ applied: 'unknown', advice: expect.stringContaining('begun') })
+    expect(changes).toBe(1)
+  })
+
   test('Ctrl-C while data moves: says that the move continues', async () => {
     const client = new FakeClient()
     client.onMembers = serve([])

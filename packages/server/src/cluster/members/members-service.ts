@@ -387,7 +387,7 @@ export class MembersService {
       },
       'restore-report': (call) => {
         const change: typeof restoreChange = (map, ...rest) =>
-          restoreChange(this.edits.recall(map, editIdOf(call)), ...rest)
+          restoreChange(this.edits.recall(map, editIdOf(map, call)), ...rest)
         return this.editBackups(change, call, deadlineMs)
       },
       'tombstone-hold': (call) => this.editHolds(call),

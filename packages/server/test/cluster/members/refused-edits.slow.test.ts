@@ -141,12 +141,13 @@ describe('edits: more overtake a late attempt than the map lists', () => {
     return effects
   }
 
-  test.each([...deepOnly(['the leader changes', false] as const), ['all nodes restart', true]])(
-    'and %s: the attempt changes nothing',
-    (_, restarts) =>
-      withAccess(async (world, cluster) =>
-        expect(await takesEffectAgain(world, cluster, restarts)).toEqual(Array(4).fill(false)),
-      ),
+  test.each<[string, boolean]>([
+    ...deepOnly<[string, boolean]>(['the leader changes', false]),
+    ['all nodes restart', true],
+  ])('and %s: the attempt changes nothing', (_, restarts) =>
+    withAccess(async (world, cluster) =>
+      expect(await takesEffectAgain(world, cluster, restarts)).toEqual(Array(4).fill(false)),
+    ),
   )
 
   deepTest('and the nodes remember only the map: this planted bug is found', () => {
@@ -193,6 +194,9 @@ test('access: a restarted leader calls an edit stale: so does the next leader', 
     await cluster.advance(5_000)
     await world.add('ann')
     const sinceEpoch = cluster.node(0).epoch
+    const { contactPoints } = cluster
+    const idle = new CassioClient({ contactPoints, secret: SECRET, ports: cluster.clientPorts() })
+    await cluster.run(idle.connect())
     for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
     const leader = leaderOf(cluster)
     const { members } = (cluster.node(leader) as Internal).services
@@ -206,6 +210,16 @@ test('access: a restarted leader calls an edit stale: so does the next leader', 
       return failure(cluster.run(answer))
     }
     expect(await attempt(true)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'unknown' })
+
+    // The idle client's edit is stale too. A slow commit makes the client hedge it.
+    const { authority } = (cluster.node(leader) as Internal).membership.changes
+    const propose = authority.propose.bind(authority)
+    authority.propose = (change: unknown) =>
+      cluster.simulation.sleep(150).then(() => propose(change))
+    expect(idle.clusterMap().epoch).toBe(sinceEpoch)
+    expect(await cluster.run(idle.access.addUser('bob'))).toMatchObject({ pending: [] })
+    await cluster.run(idle.disconnect())
+
     cluster.kill(leader)
     await cluster.advance(10_000)
     expect(await attempt(false)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'none' })

@@ -1,4 +1,5 @@
 import {
+  asUnknown,
   type BackupReport,
   CassioError,
   type ClusterBackups,
@@ -121,9 +122,13 @@ export function backupChange(
   return backups === before ? undefined : { epoch, backups }
 }
 
-/** A run's name begins with the id of an edit, so that a late 'begin' cannot undo a 'cancel'. */
-export function editIdOf(report: RestoreReport | null): Partial<EditId> {
+/**
+ * A run's name begins with the id of an edit, so that a late 'begin' cannot undo a 'cancel'. A
+ * report needs no id while the map has its run: that proves that it has succeeded.
+ */
+export function editIdOf({ backups }: ClusterMap, report: RestoreReport | null): Partial<EditId> {
   if (report?.action !== 'begin' || typeof report.run !== 'string') return {}
+  if (backups?.[report.isFull ? 'fullRestore' : 'partialRestore']?.run === report.run) return {}
   const editId = Buffer.from(report.run.slice(0, 2 * EDIT_ID_BYTES), 'hex')
   const { sinceEpoch } = report
   if (editId.length !== EDIT_ID_BYTES) return {}
@@ -135,20 +140,25 @@ export function editIdOf(report: RestoreReport | null): Partial<EditId> {
  * not if a node's clock has stood still while the node held the change.
  * @throws CassioError CASSIO_REFUSED.
  */
-export function checkRestoreRun({ backups }: ClusterMap, { restoreRun }: RestoreRun): void {
+export function checkRestoreRun(
+  { backups }: ClusterMap,
+  { restoreRun, isRepeat }: RestoreRun & { readonly isRepeat?: boolean },
+): void {
   if (restoreRun === undefined) return
   const isOwner = (record?: RestoreRecord) => record?.run === restoreRun && !record.isEnded
-  if (!SLOTS.some((slot) => isOwner(backups?.[slot]))) throw restoreReplaced()
+  if (SLOTS.some((slot) => isOwner(backups?.[slot]))) return
+  throw isRepeat === true ? asUnknown(restoreReplaced()) : restoreReplaced()
 }
 
 export function restoreChange(
-  { epoch, access, backups: before = NO_BACKUPS }: ClusterMap,
+  map: ClusterMap,
   report: RestoreReport,
   nowMs: number,
 ): MapChange | undefined {
+  const { epoch, access, backups: before = NO_BACKUPS } = map
   const backups = withRestoreReport(before, report, nowMs)
   if (backups === before) return undefined
-  const { editId } = editIdOf(report)
+  const { editId } = editIdOf(map, report)
   if (editId === undefined) return { epoch, backups }
   if (hasEdit(access, { editId })) throw restoreReplaced()
   return { epoch, backups, access: withEdit(access, { editId }) }
