@@ -27,6 +27,8 @@ export interface PeerCertificatesParts {
 export class PeerCertificates implements CheckingPeers {
   /** The TLS channels of dialled links whose peer has since presented a different certificate. */
   private readonly outdated = new WeakSet<Channel>()
+  /** The fingerprint with which a peer has called, until `tick` has compared its link with it. */
+  private readonly called = new WeakMap<PeerLink, string | undefined>()
   /** The link that was redialled last. */
   private renewing: PeerLink | undefined
 
@@ -54,17 +56,15 @@ export class PeerCertificates implements CheckingPeers {
   /** Call it when another node has connected to this one. */
   onCalled(address: string, channel: Channel | undefined): void {
     const peer = this.parts.membership.peerAt(address)
-    if (peer?.open !== true) return
-    const dialled = channelOf(peer)
-    if (dialled.certificate?.fingerprint !== channel?.certificate?.fingerprint) {
-      this.outdated.add(dialled)
-    }
+    // The link may be in its handshake, and already have the peer's earlier certificate.
+    if (peer !== undefined) this.called.set(peer, channel?.certificate?.fingerprint)
   }
 
   /** Call this once a second. */
   tick(): void {
     const { tls } = this.parts
     for (const peer of this.links) {
+      this.compareWithCall(peer)
       const problem = tls.trust.problemOf(channelOf(peer).certificate!)
       if (problem !== undefined) peer.refuse(peerCertificateError(peer.name, problem))
     }
@@ -73,6 +73,13 @@ export class PeerCertificates implements CheckingPeers {
       (peer) => peer.shownChain !== tls.context.chainText || this.outdated.has(channelOf(peer)),
     )
     this.renewing?.redial()
+  }
+
+  private compareWithCall(peer: PeerLink): void {
+    if (!this.called.has(peer)) return
+    const dialled = channelOf(peer)
+    if (dialled.certificate?.fingerprint !== this.called.get(peer)) this.outdated.add(dialled)
+    this.called.delete(peer)
   }
 
   private get links(): PeerLink[] {

@@ -1,4 +1,5 @@
 import type { SimulatedCluster } from '../../../src'
+import { PeerCertificates } from '../../../src/cluster/members/peer-certificates'
 import {
   DAY_MS,
   FILES,
@@ -125,3 +126,18 @@ test('peer certificates: they expire: links of renewed nodes stay, and the other
     await cluster.advance(70_000)
     expect(connected(cluster)).toEqual([true, true, true])
   }))
+
+test('peer certificates: a peer calls with a new one during a handshake: one redial follows', () => {
+  const channelWith = (fingerprint: string) => ({ certificate: { fingerprint } })
+  const link = { connection: { channel: channelWith('earlier') } }
+  const redial = jest.fn(() => Object.assign(link.connection, { channel: channelWith('other') }))
+  const peer = { open: false, link, shownChain: 'own', redial }
+  const tls = { trust: { problemOf: () => undefined }, context: { chainText: 'own' } }
+  const membership = { peers: [peer], peerAt: () => peer }
+  const certificates = new PeerCertificates({ tls, membership } as never)
+  certificates.onCalled('peer', channelWith('renewed') as never)
+  certificates.tick()
+  peer.open = true
+  for (let n = 0; n < 3; n += 1) certificates.tick()
+  expect(redial).toHaveBeenCalledTimes(1)
+})
