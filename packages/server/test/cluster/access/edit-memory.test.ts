@@ -61,7 +61,7 @@ testSeeds('edit memory: a node misses maps: no recorded edit counts as new', 3, 
       recorded.push(map.epoch)
     }
     expect(recorded.slice(-EDITS_KEPT - 8).filter((n) => isNew(n, n - 1))).toEqual([])
-    expect(isNew(0, map.epoch - EDITS_KEPT)).toBe(true)
+    expect(isNew(0, Math.max(0, map.epoch - EDITS_KEPT))).toBe(true)
   }
 })
 

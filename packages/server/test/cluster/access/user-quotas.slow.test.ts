@@ -95,7 +95,10 @@ describe('user quotas', () => {
       ])
 
       await ann.send(redis, 'RESET')
-      expect([(await ann.http()).status, (await ann.http()).status]).toEqual([404, 404])
+      expect((await ann.http()).status).toBe(404)
+      // A connection counts until the node has seen it close.
+      await cluster.advance(100)
+      expect((await ann.http()).status).toBe(404)
       await cluster.run(sdk.disconnect())
       await cluster.advance(100)
       expect(cluster.node(0).access.quotas.usage()).toMatchObject([{ connections: 0 }])
