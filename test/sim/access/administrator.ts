@@ -28,7 +28,13 @@ export class Administrator {
   /** Adds the first users. @returns the password and a token of the steady one. */
   async begin(): Promise<[password: Credential, token: Credential]> {
     await this.client.connect()
-    const password = await this.add(STEADY, [{ kind: 'write', prefix: STEADY }])
+    const addSteady = () => this.add(STEADY, [{ kind: 'write', prefix: STEADY }])
+    let password = await addSteady()
+    // After split votes, the first election outlasts an edit's timeout.
+    while (this.world.history.edits.at(-1)!.answer === undefined) {
+      await this.remove(STEADY)
+      password = await addSteady()
+    }
     const token = await this.issue(STEADY, LONG_MS)
     for (const user of USERS) {
       await this.add(user, [this.drawGrant(), this.drawGrant()])
