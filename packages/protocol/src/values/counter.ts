@@ -46,13 +46,22 @@ export function addToCounter(
 }
 
 function integerOf({ bytes, kind }: GivenValue): bigint {
-  const number = kind === ValueKind.messagePack ? unpack(bytes) : bytes.toString('latin1')
+  const number = kind === ValueKind.messagePack ? unpackedOrNull(bytes) : bytes.toString('latin1')
   const isInteger =
     typeof number === 'bigint' || Number.isSafeInteger(number) || INTEGER.test(String(number))
   if (!isInteger || typeof number === 'object') {
     throw new CassioError('CASSIO_INVALID', 'value is not an integer or out of range')
   }
   return BigInt(number as string)
+}
+
+/** A client can store any bytes as MessagePack. */
+function unpackedOrNull(bytes: Buffer): unknown {
+  try {
+    return unpack(bytes)
+  } catch {
+    return null
+  }
 }
 
 function integerBytes(sum: bigint, kind: number): Buffer {

@@ -1,5 +1,5 @@
 import { wrongType } from '@cassiopeia/collections'
-import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
+import { CassioError, decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
 
 /**
  * Converts a stored value to what Redis clients see. Text and bytes stay as they are, anything else
@@ -8,11 +8,20 @@ import { decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/protocol'
  *
  * @param bytes May be returned without being copied.
  * @throws ReplyError WRONGTYPE for a hash, list, set or another data type.
+ * @throws CassioError CASSIO_INVALID for malformed MessagePack, which any client can store.
  */
 export function valueText(kind: ValueKind, bytes: Buffer): Buffer {
   if (kind === ValueKind.dataType || kind === HEADER_KIND) throw wrongType()
   if (kind !== ValueKind.messagePack) return bytes
-  return Buffer.from(JSON.stringify(jsonFormOf(decodeValue(kind, bytes))) ?? 'null')
+  return Buffer.from(JSON.stringify(jsonFormOf(unpacked(bytes))) ?? 'null')
+}
+
+function unpacked(bytes: Buffer): unknown {
+  try {
+    return decodeValue(ValueKind.messagePack, bytes)
+  } catch (error) {
+    throw new CassioError('CASSIO_INVALID', (error as Error).message)
+  }
 }
 
 function jsonFormOf(value: unknown): unknown {

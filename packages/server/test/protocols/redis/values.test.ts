@@ -84,8 +84,14 @@ describe('values across the SDK and RESP', () => {
       const resp = await RespClient.dial(cluster)
       for (const command of ['GET', 'MGET', 'GETEX', 'STRLEN']) {
         const answer = await cluster.run(resp.ask(command, 'k'))
-        expect(errorText(answer)).toMatch(/not a valid MessagePack value/)
+        expect(errorText(answer)).toMatch(/CASSIO_INVALID not a valid MessagePack value/)
       }
+      expect(errorText(await cluster.run(resp.ask('INCR', 'k')))).toMatch(/CASSIO_INVALID/)
+      const sdk = await connectClient(cluster)
+      await expect(cluster.run(sdk.increment('k'))).rejects.toMatchObject({
+        code: 'CASSIO_INVALID',
+      })
+      await cluster.run(sdk.disconnect())
       expect(await cluster.run(resp.ask('EXISTS', 'k'))).toBe(1)
       expect(cluster.fatalErrors).toEqual([])
     })
