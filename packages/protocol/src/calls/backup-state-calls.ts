@@ -39,7 +39,7 @@ export type RestoreReport =
       readonly after: string
       /** That run was unfinished. The call fails if it has ended since. */
       readonly wasUnfinished?: boolean
-      /** As in `EditId`. The `editId` of this report is the start of `run`, in hexadecimal. */
+      /** See `EditId`. This report has no `editId`: the first 16 digits of `run` serve as one. */
       readonly sinceEpoch?: number
     } & Pick<RestoreRecord, 'run' | 'request' | 'from' | 'point' | 'done' | 'position'>)
   | ({ readonly action: 'progress' } & Pick<RestoreRecord, 'run' | 'done' | 'position'>)

@@ -19,7 +19,10 @@ import { EDITS_KEPT, hasEdit, inverted, withEdit } from './edit-once'
 /** A voter decides far fewer edits within a call's usual timeout. The ids take about 1 MiB. */
 export const EDITS_REMEMBERED = 16_384
 
-/** Its outcome 'none' is that of one attempt. A sender that has made others reports 'unknown'. */
+/**
+ * The error for a stale edit. `applied: 'none'` describes only this attempt, so a sender whose
+ * earlier attempt was not answered reports 'unknown' instead.
+ */
 export class StaleEdit extends CassioError {
   constructor(readonly editId: Buffer) {
     const message =
