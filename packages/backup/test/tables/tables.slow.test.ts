@@ -488,6 +488,32 @@ deepTest('tables: a call to begin that arrives again later keeps the fillings', 
   ])
 })
 
+deepTest('tables: a run that has lost its record can neither begin nor switch', async () => {
+  await using tables = await Tables.filled(1)
+  const { site } = tables
+  const { manifest } = await site.backUp()
+  const present = await tables.contents()
+  const { keyspaceId, content: schema } = manifest.cqlSchemas![1]!
+  const call = (params: object) =>
+    site.run(
+      controlOf(site.client).call<KeyspaceFillings>('restore-tables', { keyspaceId, ...params }),
+    )
+  const fillings = async () =>
+    (await call({ action: 'read' })).tables.filter(({ isFilling }) => isFilling)
+  const refused = { code: 'CASSIO_REFUSED' }
+  const begin = { action: 'begin', schema, after: (await call({ action: 'read' })).lastNumber }
+
+  await expect(call({ ...begin, restoreRun: 'former' })).rejects.toMatchObject(refused)
+  expect(await fillings()).toEqual([])
+
+  await call(begin)
+  const numbers = (await fillings()).map(({ number }) => number)
+  const switched = call({ action: 'switch', numbers, restoreRun: 'former' })
+  await expect(switched).rejects.toMatchObject(refused)
+  expect(await fillings()).toHaveLength(2)
+  expect(await tables.contents()).toEqual(present)
+})
+
 deepTest('tables: a cut is repeated if a table is truncated while the nodes are held', async () => {
   await using tables = await Tables.filled(3)
   const { client, cluster } = tables.site
