@@ -48,8 +48,9 @@ export function addToCounter(
 function integerOf({ bytes, kind }: GivenValue): bigint {
   const number = kind === ValueKind.messagePack ? unpackedOrNull(bytes) : bytes.toString('latin1')
   const isInteger =
-    typeof number === 'bigint' || Number.isSafeInteger(number) || INTEGER.test(String(number))
-  if (!isInteger || typeof number === 'object') {
+    typeof number !== 'object' &&
+    (typeof number === 'bigint' || Number.isSafeInteger(number) || INTEGER.test(String(number)))
+  if (!isInteger) {
     throw new CassioError('CASSIO_INVALID', 'value is not an integer or out of range')
   }
   return BigInt(number as string)

@@ -8,17 +8,13 @@ import { CassioError, decodeValue, HEADER_KIND, ValueKind } from '@cassiopeia/pr
  *
  * @param bytes May be returned without being copied.
  * @throws ReplyError WRONGTYPE for a hash, list, set or another data type.
- * @throws CassioError CASSIO_INVALID for malformed MessagePack, which any client can store.
+ * @throws CassioError CASSIO_INVALID for MessagePack that is malformed or has no form in JSON.
  */
 export function valueText(kind: ValueKind, bytes: Buffer): Buffer {
   if (kind === ValueKind.dataType || kind === HEADER_KIND) throw wrongType()
   if (kind !== ValueKind.messagePack) return bytes
-  return Buffer.from(JSON.stringify(jsonFormOf(unpacked(bytes))) ?? 'null')
-}
-
-function unpacked(bytes: Buffer): unknown {
   try {
-    return decodeValue(ValueKind.messagePack, bytes)
+    return Buffer.from(JSON.stringify(jsonFormOf(decodeValue(kind, bytes))) ?? 'null')
   } catch (error) {
     throw new CassioError('CASSIO_INVALID', (error as Error).message)
   }
@@ -30,8 +26,8 @@ function jsonFormOf(value: unknown): unknown {
   if (Array.isArray(value) || value instanceof Set) return [...value].map(jsonFormOf)
   const entries = value instanceof Map ? [...value] : undefined
   if (entries === undefined && (typeof value !== 'object' || value === null)) return value
-  // Dates have a `toJSON` of their own.
-  if (entries === undefined && 'toJSON' in (value as object)) return value
+  // Dates have a `toJSON` of their own. In a user's object that field is data.
+  if (typeof (value as { toJSON?: unknown }).toJSON === 'function') return value
   return Object.fromEntries(
     (entries ?? Object.entries(value as object)).map(([key, each]) => [
       String(key),

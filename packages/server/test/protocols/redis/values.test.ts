@@ -74,6 +74,21 @@ describe('values across the SDK and RESP', () => {
     })
   })
 
+  test('values: fields that are named like methods: are data', async () => {
+    await withCluster({ nodes: 1, seed: 4 }, async (cluster) => {
+      const sdk = await connectClient(cluster)
+      const resp = await RespClient.dial(cluster)
+      await cluster.run(sdk.set('k', { toString: 1, toJSON: 2, n: 2n ** 60n }))
+      const text = String(await cluster.run(resp.ask('GET', 'k')))
+      expect(JSON.parse(text)).toEqual({ toString: 1, toJSON: 2, n: `${2n ** 60n}` })
+      const invalid = { code: 'CASSIO_INVALID' }
+      await expect(cluster.run(sdk.increment('k'))).rejects.toMatchObject(invalid)
+      await cluster.run(sdk.set('k', new Map([[{ toString: 1 }, 1]])))
+      expect(errorText(await cluster.run(resp.ask('GET', 'k')))).toMatch(/CASSIO_INVALID/)
+      await cluster.run(sdk.disconnect())
+    })
+  })
+
   test('values: invalid bytes marked as MessagePack: an error, and the node keeps running', async () => {
     await withCluster({ nodes: 1, seed: 4 }, async (cluster) => {
       const wire = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!)
