@@ -528,7 +528,10 @@ export class Dispatcher implements PoolOwner {
     operation.note(node.address, error)
     if (operation.mayChange && error.applied === 'unknown') operation.mayBeApplied = true
     // The answer to the hedged request tells whether the outcome is 'none'.
-    if (operation.newest !== undefined && isStaleEdit(error)) return
+    if (operation.newest !== undefined && !operation.mayBeApplied && isStaleEdit(error)) {
+      operation.refuse(node, error)
+      return
+    }
     if (action === 'fail' || error.isFinal || (operation.isOnce && error.applied === 'unknown')) {
       this.fail(operation, operation.failureFrom(error))
       return

@@ -1,6 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import type { KeyspaceEdit, KeyspaceList, UsersAnswer } from '@cassiopeia/protocol'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
+import { Dispatcher } from '../../../../client/src/dispatch/dispatcher'
 import type { SimulatedCluster } from '../../../src'
 import { EditMemory } from '../../../src/cluster/access/edit-memory'
 import { EDITS_KEPT } from '../../../src/cluster/access/edit-once'
@@ -224,3 +225,32 @@ test('access: a restarted leader calls an edit stale: so does the next leader', 
     await cluster.advance(10_000)
     expect(await attempt(false)).toMatchObject({ code: 'CASSIO_STALE_MAP', applied: 'none' })
   }))
+
+deepTest('access: an edit is stale, and its first node is silent: each node is asked once', () =>
+  withAccess(async (world, cluster) => {
+    await cluster.advance(5_000)
+    await world.add('ann')
+    const { contactPoints } = cluster
+    const idle = new CassioClient({ contactPoints, secret: SECRET, ports: cluster.clientPorts() })
+    await cluster.run(idle.connect())
+    for (let n = 0; n <= EDITS_KEPT; n += 1) await world.edit({ do: 'remove-users', names: ['x'] })
+    const leader = leaderOf(cluster)
+    const { members } = (cluster.node(leader) as Internal).services
+    members.edits = new EditMemory()
+    const silent = (leader + 1) % 3
+    const prototype = Dispatcher.prototype as Internal
+    const { send } = prototype
+    let sent = 0
+    jest.spyOn(prototype, 'send').mockImplementation(function (this: Internal, ...all: Internal[]) {
+      const isFirst = all[0].body.method === 'access' && ++sent === 1
+      return send.call(this, all[0], isFirst ? this.pool.nodeAt(contactPoints[silent]) : all[1])
+    })
+    cluster.pause(silent)
+
+    const error = await failure(cluster.run(idle.access.addUser('bob')))
+
+    expect([error.applied, sent]).toEqual(['unknown', 3])
+    cluster.resume(silent)
+    await cluster.run(idle.disconnect())
+  }).finally(() => jest.restoreAllMocks()),
+)
