@@ -31,7 +31,8 @@ export class Administrator {
     const addSteady = () => this.add(STEADY, [{ kind: 'write', prefix: STEADY }])
     let password = await addSteady()
     // After split votes, the first election outlasts an edit's timeout.
-    while (this.world.history.edits.at(-1)!.answer === undefined) {
+    for (let attempt = 1; this.world.history.edits.at(-1)!.answer === undefined; attempt += 1) {
+      if (attempt === 10) throw new Error('the first user cannot be added')
       await this.remove(STEADY)
       password = await addSteady()
     }

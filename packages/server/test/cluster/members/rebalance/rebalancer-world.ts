@@ -13,11 +13,7 @@ import {
   Rebalancer,
   type RebalancerOptions,
 } from '../../../../src/cluster/members/rebalance/rebalancer'
-import {
-  differenceOf,
-  isForDamage,
-  nextHolders,
-} from '../../../../src/cluster/members/rebalance/row-moves'
+import { differenceOf, nextHolders } from '../../../../src/cluster/members/rebalance/row-moves'
 import { GoalRows } from '../../../../src/cluster/topology/goal-rows'
 import { allRows, applyChange } from '../../../../src/cluster/topology/map-change'
 import { crowdedRack } from '../rack-check'
@@ -136,11 +132,14 @@ export class RebalancerWorld implements RebalancerFacts {
     const goal = new GoalRows(this.map, this.map.seats)
     let sum = 0
     for (const [partition, row] of this.map.rows) {
-      const difference = differenceOf(row, goal.rowOf(partition).holders)
-      sum += Math.max(difference.missing.length, difference.surplus.length)
+      const { missing, surplus } = differenceOf(row, goal.rowOf(partition).holders)
+      const distance = Math.max(missing.length, surplus.length)
+      sum += distance
       // A lower factor was taken back during this move. The row now equals one whose damaged
       // replica is being taken out, which no leader may give up. The replica leaves and returns.
-      if (row.move !== undefined && isForDamage(difference)) sum += 2
+      const { move, holders } = row
+      const losesOne = move !== undefined && move.joiner < 0 && move.factor === holders.length - 1
+      if (losesOne && distance === 0) sum += 2
     }
     return sum
   }
