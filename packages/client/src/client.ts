@@ -17,8 +17,8 @@ import {
   type TouchResult,
 } from '@cassiopeia/protocol'
 import { ClientAccess } from './admin/access'
-import { AccessEditSender } from './admin/access-edit'
 import type { LogLevelOptions, ProfileOptions } from './admin/diagnostics'
+import { EditSender } from './admin/edit-sender'
 import { ClientKeyspaces } from './admin/keyspaces'
 import { type MembersOptions, membersParams } from './admin/members'
 import { repairCluster } from './admin/repair-run'
@@ -923,7 +923,7 @@ export class CassioClient {
         const target = node?.isReady ? node : undefined
         return caller.call(method, params, -1, options, { target, isOnce: true })
       },
-      accessEdit: (edit: object) => new AccessEditSender(caller, edit),
+      edit: (method: 'access' | 'keyspaces', edit: object) => new EditSender(caller, method, edit),
       serial: (key: Buffer, command: SerialCommand, options: CallOptions) =>
         this.atomic.run(key, command, options),
       ending: session.ending,

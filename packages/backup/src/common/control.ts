@@ -1,6 +1,6 @@
 import type { CallOptions, CassioClient } from '@cassiopeia/client'
 import type { FileStore } from '@cassiopeia/files'
-import type { AccessAnswer, ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
+import type { ControlMethod, SerialAnswer, SerialCommand } from '@cassiopeia/protocol'
 
 /** A time on the nodes' clocks: see `fixed-deadline.ts` in the client. */
 export interface FixedDeadline {
@@ -22,8 +22,11 @@ export interface Control {
     options: CallOptions,
     address?: string,
   ): Promise<Result>
-  /** Prepares the call 'access'. The edit takes effect once, however often it is sent. */
-  accessEdit(edit: object): { send(options: CallOptions): Promise<AccessAnswer> }
+  /** Prepares a change of the cluster map. It takes effect once, however often it is sent. */
+  edit<Answer>(
+    method: 'access' | 'keyspaces',
+    edit: object,
+  ): { send(options: CallOptions): Promise<Answer> }
   /** Runs an atomic operation on a key. As with `set`, `options` may have a `consistency`. */
   serial(key: Buffer, command: SerialCommand, options: CallOptions): Promise<SerialAnswer>
   /**

@@ -195,10 +195,15 @@ export class RestoredKeyspaces {
     return creationOf(route, this.terms.replicas ?? fit?.replicas)
   }
 
+  /** All attempts have one id. Otherwise a late one could lift a quota again after `finish`. */
   private async change(name: string, settings: KeyspaceSettings): Promise<void> {
-    const { control, request, runField } = this.target
+    const { control, request, runField, checksEdits } = this.target
     const edit = { action: 'change', name, ...settings, ...runField }
-    await this.target.retried(() => control.callOnce('keyspaces', edit, { signal: request.signal }))
+    const options = { signal: request.signal }
+    const sender = control.edit('keyspaces', edit)
+    await this.target.retried(() =>
+      checksEdits ? sender.send(options) : control.callOnce('keyspaces', edit, options),
+    )
   }
 }
 

@@ -96,6 +96,6 @@ export async function grantCreated(
 function editAccess(target: Target, edit: object): Promise<AccessAnswer> {
   const { control, request, runField } = target
   const options = { ...REPORT, signal: request.signal }
-  const sender = control.accessEdit({ ...edit, ...runField })
+  const sender = control.edit<AccessAnswer>('access', { ...edit, ...runField })
   return target.retried(() => sender.send(options))
 }

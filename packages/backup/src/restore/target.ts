@@ -61,10 +61,14 @@ export class Target {
 
   readonly pause = (ms: number): Promise<void> => sleep(this.ports.timers, ms)
 
+  /** Whether the nodes take a run's name, and the id of a keyspace's change. */
+  get checksEdits(): boolean {
+    return featureLevelOf(this.client.clusterMap()) >= FeatureLevel.restoreRuns
+  }
+
   /** The field that ties a change of users, keyspaces or tables to this run. */
   get runField(): RestoreRun {
-    const isChecked = featureLevelOf(this.client.clusterMap()) >= FeatureLevel.restoreRuns
-    return isChecked && this.lease !== undefined ? { restoreRun: this.lease.run } : {}
+    return this.checksEdits && this.lease !== undefined ? { restoreRun: this.lease.run } : {}
   }
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {

@@ -110,3 +110,67 @@ test('restore: the answer to its change of users is lost: a later removal stays'
   expect((await site.restore()).outcome).toBe('restored')
   expect((await site.run(access.users())).users).toEqual([])
 })
+
+describe('restore: a change of a quota is sent again', () => {
+  const SAVED_BYTES = 2 ** 30
+
+  async function withQuota(): Promise<Site> {
+    const site = await Site.start(1, { node: { secret: SECRET } })
+    await site.run(site.client.keyspaces.create('shop', { quotaBytes: SAVED_BYTES }))
+    await fill(site, 'shop', 5, 'old')
+    await site.backUp()
+    await fill(site, 'shop', 5, 'new')
+    return site
+  }
+
+  const quotaOf = async (site: Site) =>
+    (await site.run(site.client.keyspaces.list())).at(-1)!.quotaBytes
+
+  test('the first attempt to lift it arrives last: the saved quota stays', async () => {
+    await using site = await withQuota()
+    const { members } = (site.cluster.node(0) as Internal).services
+    const answer = members.answer.bind(members)
+    let release: (() => void) | undefined
+    let late: Promise<unknown> | undefined
+    const isHeld = new Promise<void>((onHeld) => {
+      members.answer = async (method: string, call: Internal, ...rest: unknown[]) => {
+        if (method === 'keyspace-edit' && release === undefined) {
+          await new Promise<void>((resolve) => {
+            release = resolve
+            onHeld()
+          })
+        }
+        const result = await answer(method, call, ...rest)
+        if (call.edit?.quotaBytes === SAVED_BYTES) release!()
+        return result
+      }
+    })
+    const { submit } = Dispatcher.prototype
+    const spy = jest.spyOn(Dispatcher.prototype, 'submit')
+    spy.mockImplementation(async function (this: Dispatcher, call) {
+      if ((call.body as Internal).params?.action !== 'change') return submit.call(this, call)
+      spy.mockRestore()
+      late = submit.call(this, call).catch(() => {})
+      await isHeld
+      throw new CassioError('CASSIO_CONNECTION', 'the connection is lost', { applied: 'unknown' })
+    })
+    expect((await site.restore()).outcome).toBe('restored')
+    await site.run(late!)
+    expect(await quotaOf(site)).toBe(SAVED_BYTES)
+  })
+
+  test('the answer to the last change is lost: a later quota stays', async () => {
+    await using site = await withQuota()
+    const { submit } = Dispatcher.prototype
+    const spy = jest.spyOn(Dispatcher.prototype, 'submit')
+    spy.mockImplementation(async function (this: Dispatcher, call) {
+      const answer = await submit.call(this, call)
+      if ((call.body as Internal).params?.quotaBytes !== SAVED_BYTES) return answer
+      spy.mockRestore()
+      await site.client.keyspaces.change('shop', { quotaBytes: 8 * SAVED_BYTES })
+      throw new CassioError('CASSIO_TIMEOUT', 'the answer is lost', { applied: 'unknown' })
+    })
+    expect((await site.restore()).outcome).toBe('restored')
+    expect(await quotaOf(site)).toBe(8 * SAVED_BYTES)
+  })
+})

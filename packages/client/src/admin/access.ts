@@ -28,7 +28,7 @@ import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { explainUnsupported } from '../failures'
 import { encodeBound, type Key } from '../keys/keys'
-import { AccessEditSender } from './access-edit'
+import { EditSender } from './edit-sender'
 
 /** One permission: `{ kind: 'write', prefix: 'orders/' }`, or `{ kind: 'metrics' }`. */
 export interface GrantRequest {
@@ -291,7 +291,8 @@ export class ClientAccess {
   }
 
   private edit(edit: AccessEdit, options?: CallOptions): Promise<AccessAnswer> {
-    return new AccessEditSender(this.caller, edit).send(options).catch((given) => {
+    const sender = new EditSender<AccessAnswer>(this.caller, 'access', edit)
+    return sender.send(options).catch((given) => {
       const error = explainUnsupported(given, 'users') as Error
       // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error

@@ -40,6 +40,7 @@ export type KeyspaceEdit = { readonly name: string } & (
   | { readonly action: 'purge' }
 )
 
+/** A caller that resends an edit adds an `EditId`, and `isRepeat` after an unknown outcome. */
 export type KeyspacesParams =
   | { readonly action: 'list'; readonly sizes?: boolean | undefined }
   | KeyspaceEdit

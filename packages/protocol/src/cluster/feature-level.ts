@@ -71,7 +71,10 @@ export const FeatureLevel = Object.freeze({
   cqlTables: 7,
   /** The map records the names of dropped keyspaces, so that none is used again too early. */
   freedNames: 7,
-  /** The leader refuses the changes of a restore's run that no longer owns the record. */
+  /**
+   * The leader refuses the changes of a restore's run that no longer owns the record. The call
+   * 'keyspaces' takes an `EditId`.
+   */
   restoreRuns: 7,
 })
 

@@ -2,6 +2,7 @@ import type { Ports } from '@cassiopeia/env'
 import {
   type ClusterMap,
   EDIT_ID_BYTES,
+  type EditId,
   FeatureLevel,
   type KeyspaceAnswer,
   type KeyspaceInfo,
@@ -72,13 +73,12 @@ export class KeyspaceService {
     const { membership, members, ports } = this.parts
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true, login)
-    const run = restoreRunOf(params)
-    const edit = parseKeyspaceEdit(
-      'restoreRun' in run ? { ...given, restoreRun: undefined } : params,
-    )
+    const attempt = { ...restoreRunOf(params), ...givenIdOf(params) }
+    const others = Object.entries(given ?? {}).filter(([name]) => !Object.hasOwn(attempt, name))
+    const edit = parseKeyspaceEdit(Object.fromEntries(others))
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const editId = ports.random.bytes(EDIT_ID_BYTES)
-    const deciding = members.answer('keyspace-edit', { edit, editId, ...run }, '', deadlineMs)
+    const deciding = members.answer('keyspace-edit', { edit, editId, ...attempt }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
     return { epoch, keyspace, pending: await this.membersWithout(epoch) }
@@ -137,4 +137,11 @@ export class KeyspaceService {
     await membership.reach(epoch, CONFIRM_MS)
     return membership.epoch >= epoch && this.keeper.settle(CONFIRM_MS)
   }
+}
+
+/** Returns the fields by which a caller makes an edit safe to resend, if it has given an id. */
+function givenIdOf(params: unknown): object {
+  const { editId, sinceEpoch, isRepeat } = (params ?? {}) as EditId & { isRepeat?: unknown }
+  if (!(editId instanceof Uint8Array && editId.length === EDIT_ID_BYTES)) return {}
+  return { editId: Buffer.from(editId), sinceEpoch, isRepeat: isRepeat === true }
 }

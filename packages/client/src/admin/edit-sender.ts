@@ -1,5 +1,4 @@
 import {
-  type AccessAnswer,
   asUnknown,
   type CassioError,
   EDIT_ID_BYTES,
@@ -16,23 +15,25 @@ import type { Caller } from '../dispatch/caller'
 const EPOCHS_BEHIND_MAX = 64
 
 /**
- * Sends a change of users, tokens or the TLS mode, with the `EditId` that makes it safe to resend.
+ * Sends a change of users, tokens, the TLS mode or a keyspace, with the `EditId` that makes it safe
+ * to resend. The call 'keyspaces' takes an id from `FeatureLevel.restoreRuns` on.
  *
  * The id includes the epoch of the client's map, which may be old: an idle client does not poll. If
  * the leader refuses the edit for that reason, and no attempt can have taken effect, the client
  * fetches the map and sends the edit with a new id.
  */
-export class AccessEditSender {
+export class EditSender<Answer extends { readonly epoch: number }> {
   private id: EditId | undefined
   private mayBeApplied = false
 
   constructor(
     private readonly caller: Caller,
+    private readonly method: 'access' | 'keyspaces',
     private readonly edit: object,
   ) {}
 
   /** May be called again after a failure. The edit still takes effect only once. */
-  async send(options: CallOptions = {}): Promise<AccessAnswer> {
+  async send(options: CallOptions = {}): Promise<Answer> {
     const { session, settings } = this.caller
     const { clock } = session.ports
     const startMs = clock.monotonicMs()
@@ -48,12 +49,15 @@ export class AccessEditSender {
     }
   }
 
-  private async call(options: CallOptions): Promise<AccessAnswer> {
-    const { caller } = this
+  private async call(options: CallOptions): Promise<Answer> {
+    const { caller, method } = this
     const { session } = caller
     this.id ??= { editId: session.ports.random.bytes(EDIT_ID_BYTES), sinceEpoch: session.epoch }
-    const params = { ...this.edit, ...this.id }
-    const answer = await caller.call<AccessAnswer>('access', params, -1, options).catch((error) => {
+    // A keyspace's change without effect is recorded only with `isRepeat`, so it is never hedged.
+    const isOnce = method === 'keyspaces'
+    const params = { ...this.edit, ...this.id, ...(isOnce && { isRepeat: this.mayBeApplied }) }
+    const sent = caller.call<Answer>(method, params, -1, options, { isOnce })
+    const answer = await sent.catch((error) => {
       this.mayBeApplied ||= (error as CassioError).applied === 'unknown'
       throw this.mayBeApplied ? asUnknown(error) : error
     })
