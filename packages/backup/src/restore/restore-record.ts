@@ -65,8 +65,8 @@ export function parsePosition(text: string): Position {
   throw new CassioError('CASSIO_REFUSED', 'the unfinished restore cannot be continued', { advice })
 }
 
-export function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
-  return target.retried(() => sendReportOnce(target, report))
+export async function sendReport(target: Target, report: RestoreReport): Promise<RestoreAnswer> {
+  return target.noteEpoch(await target.retried(() => sendReportOnce(target, report)))
 }
 
 export function sendReportOnce(target: Target, report: RestoreReport): Promise<RestoreAnswer> {

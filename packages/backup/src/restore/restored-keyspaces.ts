@@ -5,7 +5,9 @@ import {
   FeatureLevel,
   featureLevelOf,
   type Keyspace,
+  type KeyspaceAnswer,
   type KeyspaceInfo,
+  type KeyspaceList,
   type KeyspaceSettings,
   keyspaceNumber,
   sha256Hex,
@@ -125,7 +127,9 @@ export class RestoredKeyspaces {
       const id = await target.retried(async () => {
         // An earlier attempt may have created the keyspace, even though its answer was lost.
         const known = (await servingKeyspaces(target)).find(({ name }) => name === each.name)
-        return (known ?? (await target.client.keyspaces.create(each.name, options)).keyspace!).id
+        if (known !== undefined) return known.id
+        const answer = await target.client.keyspaces.create(each.name, options)
+        return target.noteEpoch(answer).keyspace!.id
       })
       this.bind(each, id)
     }
@@ -200,10 +204,11 @@ export class RestoredKeyspaces {
     const { control, request, runField, checksEdits } = this.target
     const edit = { action: 'change', name, ...settings, ...runField }
     const options = { signal: request.signal }
-    const sender = control.edit('keyspaces', edit)
-    await this.target.retried(() =>
+    const sender = control.edit<KeyspaceAnswer>('keyspaces', edit)
+    const answer = await this.target.retried<KeyspaceAnswer>(() =>
       checksEdits ? sender.send(options) : control.callOnce('keyspaces', edit, options),
     )
+    this.target.noteEpoch(answer)
   }
 }
 
@@ -212,8 +217,10 @@ function savedNumber({ saved }: Route): number {
 }
 
 /** The cluster's keyspaces that are not dropped, without the default one. Makes one attempt. */
-export async function servingKeyspaces({ client, request }: Target): Promise<KeyspaceInfo[]> {
+export async function servingKeyspaces(target: Target): Promise<KeyspaceInfo[]> {
+  const { client, control, request } = target
   if (featureLevelOf(client.clusterMap()) < FeatureLevel.keyspaces) return []
-  const all = await client.keyspaces.list({ signal: request.signal })
-  return all.filter(({ id, isDropped }) => id !== 0 && !isDropped)
+  const { signal } = request
+  const list = await control.call<KeyspaceList>('keyspaces', { action: 'list' }, { signal })
+  return target.current(list).keyspaces.filter(({ id, isDropped }) => id !== 0 && !isDropped)
 }

@@ -68,7 +68,9 @@ export async function restoreUsers(
 
 /** The users of the backup that the cluster has, too. */
 export async function knownUsers(target: Target, point: Moment): Promise<User[]> {
-  const { users } = await target.retried(() => target.client.access.users())
+  const { users } = await target.retried(async () =>
+    target.current(await target.client.access.users()),
+  )
   return accessOf(point).users.filter((saved) => users.some(({ name }) => name === saved.name))
 }
 

@@ -76,7 +76,7 @@ export function chooseTables(
 
 /** Returns the cluster's tables that the caller may use. */
 export function presentTables(target: Target): Promise<ListedTable[]> {
-  return target.retried(() => listTables(target.client, target.request.signal))
+  return target.retried(() => listTables(target.client, target.request.signal, target.epoch))
 }
 
 /** The hidden tables of unfinished restores whose numbers are at most `lastNumber`. */

@@ -37,6 +37,8 @@ export class Target {
   lease:
     | { readonly run: string; readonly end: FixedDeadline; readonly failure: unknown }
     | undefined
+  /** The newest epoch that the run has learned of. It decides nothing by an older cluster map. */
+  epoch = 0
   private readonly ending = new AbortController()
 
   constructor(
@@ -69,6 +71,21 @@ export class Target {
   /** The field that ties a change of users, keyspaces or tables to this run. */
   get runField(): RestoreRun {
     return this.checksEdits && this.lease !== undefined ? { restoreRun: this.lease.run } : {}
+  }
+
+  /** Call it with each answer of the voters' leader. */
+  noteEpoch<Answer extends { readonly epoch: number }>(answer: Answer): Answer {
+    this.epoch = Math.max(this.epoch, answer.epoch)
+    return answer
+  }
+
+  /**
+   * Checks an answer that a node has read from its own map. A node that is cut off still answers.
+   * @throws CassioError CASSIO_UNAVAILABLE, after which `retried` asks another node.
+   */
+  current<Answer extends { readonly epoch: number }>(answer: Answer): Answer {
+    if (answer.epoch >= this.epoch) return this.noteEpoch(answer)
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the nodes that answer have an old cluster map')
   }
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {

@@ -4,6 +4,7 @@ import {
   EDIT_ID_BYTES,
   type EditId,
   FeatureLevel,
+  isObject,
   type KeyspaceAnswer,
   type KeyspaceInfo,
   type KeyspaceList,
@@ -74,7 +75,8 @@ export class KeyspaceService {
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true, login)
     const attempt = { ...restoreRunOf(params), ...givenIdOf(params) }
-    const others = Object.entries(given ?? {}).filter(([name]) => !Object.hasOwn(attempt, name))
+    const fields = isObject(params) ? Object.entries(params) : []
+    const others = fields.filter(([name]) => !Object.hasOwn(attempt, name))
     const edit = parseKeyspaceEdit(Object.fromEntries(others))
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const editId = ports.random.bytes(EDIT_ID_BYTES)
