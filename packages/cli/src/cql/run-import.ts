@@ -181,12 +181,13 @@ async function printPlan(call: VerbCall, { statements, tables }: CassandraPlan):
 
 async function copy(call: VerbCall, plan: CassandraPlan, sides: Sides): Promise<VerbOutcome> {
   const { input, note, print } = call
-  const { CassandraCheckpointFile, CassandraRun } = loadCassandra()
+  const { CassandraCheckpointFile, CassandraRun, tableIdsOf } = loadCassandra()
   const { clusterId } = call.client.clusterMap()
   const file = new CassandraCheckpointFile(plan, clusterId, call.environment.HOME)
-  // A table that has been dropped since the checkpoint has lost the rows that were copied.
   const isResumed = input.flag('resume') && plan.newTables.length === 0
-  const resumeFrom = isResumed ? await file.load() : undefined
+  const resumeFrom = isResumed
+    ? await file.load(await tableIdsOf(sides.target.session, plan))
+    : undefined
   if (resumeFrom !== undefined) note(`Continuing after ${renderRows(resumeFrom.totals.rows)}.`)
   else if (input.flag('resume')) {
     note('No interrupted import of these tables was found, so it starts from the beginning.')

@@ -19,6 +19,7 @@ import {
   sleep,
 } from '@cassiopeia/env'
 import { CqlError, CqlErrorCode, invalid } from '../common/errors'
+import { CqlLevel } from '../plans/plan'
 import type { BatchType } from '../syntax'
 import { type BoundValue, serialize } from '../types'
 import {
@@ -62,6 +63,9 @@ interface Peer {
 
 const REDIAL_MIN_MS = 100
 const REDIAL_MAX_MS = 5_000
+/** How long the nodes may take to learn of a change of the schema, and how often they are asked. */
+const AGREEMENT_MS = 5_000
+const AGREEMENT_POLL_MS = 200
 
 const PASSING_CODES: ReadonlySet<CqlErrorCode> = new Set([
   CqlErrorCode.unavailable,
@@ -122,6 +126,27 @@ export class CqlSession {
     })
     this.ring = new TokenRing(owners)
     return cluster
+  }
+
+  /**
+   * Waits until all nodes that answer have the same schema.
+   * @returns false if they still differ after some seconds, as when a node is cut off.
+   */
+  async awaitSchemaAgreement(): Promise<boolean> {
+    const { clock, timers } = this.ports
+    const endMs = clock.monotonicMs() + AGREEMENT_MS
+    const versionOf = async (peer: Peer) => {
+      const connection = await this.connectionTo(peer)
+      const text = 'SELECT schema_version FROM system.local'
+      const result = await connection.query(text, [], { level: CqlLevel.ONE })
+      return [String(objectsOf(result)[0]?.schema_version)]
+    }
+    for (;;) {
+      const versions = await Promise.all(this.peers.map((peer) => versionOf(peer).catch(() => [])))
+      if (new Set(versions.flat()).size <= 1) return true
+      if (clock.monotonicMs() >= endMs) return false
+      await sleep(timers, AGREEMENT_POLL_MS)
+    }
   }
 
   query(

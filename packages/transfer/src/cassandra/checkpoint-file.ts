@@ -26,9 +26,10 @@ export class CassandraCheckpointFile {
     this.name = `${keyspace}-${sha256Hex(terms).slice(0, 16)}.json`
   }
 
-  async load(): Promise<CassandraCheckpoint | undefined> {
+  /** Ignores the checkpoint of tables that have been dropped since, with the rows that were copied. */
+  async load(tableIds: string): Promise<CassandraCheckpoint | undefined> {
     const checkpoint = (await loadJson(this.path())) as CassandraCheckpoint | undefined
-    return checkpoint?.version === 1 ? checkpoint : undefined
+    return checkpoint?.version === 1 && checkpoint.tableIds === tableIds ? checkpoint : undefined
   }
 
   async save(checkpoint: CassandraCheckpoint): Promise<void> {

@@ -18,5 +18,6 @@ export {
   CassandraRun,
   type CassandraRunOptions,
   type CassandraTotals,
+  tableIdsOf,
 } from './run-import'
 export type { RowFinding } from './table-job'

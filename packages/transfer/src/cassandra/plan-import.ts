@@ -13,7 +13,7 @@ import {
   schemaFromStatements,
   type Table,
 } from '@cassiopeia/cql'
-import { invalid } from '@cassiopeia/protocol'
+import { CassioError, invalid } from '@cassiopeia/protocol'
 import { repetitionGaps } from './finished-imports'
 import type { Gap } from './gaps'
 import { type FoundColumn, type FoundKeyspace, readKeyspace } from './read-schema'
@@ -92,6 +92,11 @@ export async function planImport(
 
   const all = [...types.values(), ...translated.flatMap(({ statements }) => statements)]
   const schema = schemaFromStatements(all)
+  // By an old schema, the plan would miss that a table exists, or has been imported before.
+  if (!(await targetSession.awaitSchemaAgreement())) {
+    const advice = 'A node may be cut off, or have a full disk. Mend or stop it: see cassio status.'
+    throw new CassioError('CASSIO_UNAVAILABLE', 'the nodes have different schemas', { advice })
+  }
   const present = await readKeyspace(targetSession, into)
   const tables: PlannedTable[] = []
   for (const { name, isCompact } of translated) {

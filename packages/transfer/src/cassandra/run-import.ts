@@ -9,7 +9,7 @@
  * The checkpoint has the step and a token for each piece. Both steps may be repeated from any
  * token, so a checkpoint may lag. Memory is bounded by the pages of the pieces in progress.
  */
-import { type CqlPorts, loadClient } from '@cassiopeia/cql'
+import { type CqlPorts, type CqlSession, loadClient } from '@cassiopeia/cql'
 import { forEachLimited } from '@cassiopeia/env'
 import { invalid } from '@cassiopeia/protocol'
 import type { Progress } from '../common/progress'
@@ -17,6 +17,7 @@ import { compareRange } from './compare-range'
 import { copyRange } from './copy-range'
 import { recordFinished } from './finished-imports'
 import type { ImportPlan, PlannedTable } from './plan-import'
+import { readKeyspace } from './read-schema'
 import { RecordWrites } from './record-writes'
 import { isList, RecordReader } from './records'
 import { RequestWindow } from './request-window'
@@ -27,6 +28,8 @@ import { type Page, type Side, TableSide, type TokenRange } from './table-side'
 
 export interface CassandraCheckpoint {
   readonly version: 1
+  /** See `tableIdsOf`. The checkpoint is void once one of the tables has been dropped. */
+  readonly tableIds: string
   readonly pieceCount: number
   readonly totals: CassandraTotals
   /** By table and piece: how many steps are done, and the token from which the next continues. */
@@ -73,6 +76,13 @@ const REFUSALS_MAX = 1_000
 const RING_SIZE = 2n ** 64n
 const TOKEN_MIN = -(2n ** 63n)
 
+/** Identifies the cluster's tables that a plan fills. A table gets a new id when it is created. */
+export async function tableIdsOf(target: CqlSession, plan: ImportPlan): Promise<string> {
+  const present = (await readKeyspace(target, plan.into))?.tables ?? []
+  const idOf = ({ table }: PlannedTable) => present.find(({ name }) => name === table.name)?.row.id
+  return plan.tables.map(idOf).join()
+}
+
 export class CassandraRun {
   readonly totals: CassandraTotals
   private readonly hasTokens: boolean
@@ -81,6 +91,7 @@ export class CassandraRun {
   private readonly stop = new AbortController()
   private readonly requests: RequestWindow
   private readonly concurrency: number
+  private tableIds = ''
   private refusals = 0
   private savedMs: number
   private discoveredMs: number
@@ -114,6 +125,8 @@ export class CassandraRun {
 
   /** @returns false if the signal has ended the run early. */
   async run(): Promise<boolean> {
+    const { save, target } = this.options
+    if (save !== undefined) this.tableIds = await tableIdsOf(target.session, this.plan)
     const signal = AbortSignal.any([this.options.signal, this.stop.signal])
     const work = ([job, piece]: [TableJob, number]) =>
       this.runPiece(job, piece).catch((error: unknown) => {
@@ -122,7 +135,7 @@ export class CassandraRun {
       })
     await forEachLimited(this.pieces(signal), this.concurrency, work, () => signal.aborted)
     if (!signal.aborted) return true
-    await this.options.save?.(this.checkpoint())
+    await save?.(this.checkpoint())
     if (this.stop.signal.aborted) throw this.stop.signal.reason
     return false
   }
@@ -251,6 +264,7 @@ export class CassandraRun {
 
   private checkpoint(): CassandraCheckpoint {
     const tables = [...this.states].map(([name, pieces]) => [name, [...pieces]] as const)
-    return { version: 1, pieceCount: this.pieceCount, totals: { ...this.totals }, tables }
+    const { tableIds, pieceCount } = this
+    return { version: 1, tableIds, pieceCount, totals: { ...this.totals }, tables }
   }
 }

@@ -1,0 +1,59 @@
+/** An import must not rely on what it has learned of the cluster's tables earlier. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { loadClient } from '@cassiopeia/cql'
+import { parseAddress } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
+import {
+  type CassandraCheckpoint,
+  CassandraCheckpointFile,
+  planImport,
+  tableIdsOf,
+} from '../../src/cassandra'
+import { recordFinished } from '../../src/cassandra/finished-imports'
+import { TwoClusters } from './two-clusters'
+
+const CREATE = 'CREATE TABLE ks.t (k int PRIMARY KEY, v int)'
+
+let world: TwoClusters
+afterEach(() => world.close())
+
+const plan = () => world.run(planImport(world.source, world.target, { keyspace: 'ks' }))
+
+deepTest('import from Cassandra: a node has missed an earlier import: it is refused', async () => {
+  world = await TwoClusters.start(3, [CREATE])
+  const cluster = world.clusters[1]!
+  await world.import()
+  cluster.partition([[2], [0, 1]])
+  for (const each of world.clusters) await each.advance(10_000)
+  const address = parseAddress(cluster.contactPoints[0]!)
+  const healthy = new (loadClient().CqlSession)(cluster.clientPorts(), [address])
+  await world.run(recordFinished(healthy, 'ks', ['t']))
+
+  await expect(plan()).rejects.toThrow('the nodes have different schemas')
+  cluster.kill(2)
+  expect((await plan()).gaps).toMatchObject([{ kind: 'again' }])
+})
+
+test('import from Cassandra: a table was created anew: its checkpoint is void', async () => {
+  world = await TwoClusters.start(1, [CREATE])
+  let saved: CassandraCheckpoint | undefined
+  const save = async (checkpoint: CassandraCheckpoint) => {
+    saved = checkpoint
+  }
+  const stop = new AbortController()
+  await world.import({ save, signal: stop.signal, onProgress: () => stop.abort() })
+  const home = mkdtempSync(join(tmpdir(), 'cassio-checkpoint-'))
+  const planned = await plan()
+  const file = new CassandraCheckpointFile(planned, 'cluster', home)
+  const load = async () => file.load(await world.run(tableIdsOf(world.target, planned)))
+  try {
+    await file.save(saved!)
+    expect(await load()).toBeDefined()
+    await world.on(world.target, 'DROP TABLE ks.t', CREATE)
+    expect(await load()).toBeUndefined()
+  } finally {
+    rmSync(home, { recursive: true })
+  }
+})
