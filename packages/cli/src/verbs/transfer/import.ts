@@ -1,5 +1,5 @@
 import { processClock } from '@cassiopeia/env'
-import { asUnknown, type CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
+import { asUnknown, CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
 import {
   type CheckpointFile,
   type Difference,
@@ -102,7 +102,8 @@ class ImportJob {
     const isDry = input.flag('dry-run')
     const client: TransferClient | undefined = isDry ? undefined : await connect()
     if (!isDry && call.keyspace === undefined) await refuseRowsAsKeys(call, prefix)
-    const state = client && (await source.state(placeOf(call)))
+    const place = client && placeOf(call)
+    const state = place === undefined ? undefined : await source.state(place)
     const skip = input.flag('resume') ? await state?.load() : undefined
     if (!input.flag('resume')) {
       // Remove any old checkpoint now, in case this run ends before it saves its own. A later
@@ -134,6 +135,12 @@ class ImportJob {
       const done = `${renderKeys(totals.keys + totals.skipped)} were imported`
       if (state?.canResume) throw interrupted(call, done)
       throw interrupted(call, undefined, isDry ? undefined : `interrupted: ${done}`)
+    }
+    // The client's first map may have been an old one, by which the checkpoint was accepted.
+    if (place !== undefined && place !== placeOf(call)) {
+      const message = `the keyspace ${call.keyspace} has been replaced, so keys may be missing`
+      const advice = 'Import the file again, without --resume.'
+      throw new CassioError('CASSIO_NO_KEYSPACE', message, { applied: 'unknown', advice })
     }
     const remarks = [...this.repeatedRemark(totals), ...source.remarks()]
     await print(
