@@ -29,6 +29,8 @@ export class MapStore {
   map: ClusterMap | undefined
   /** The map that is being written; undefined if there is none. */
   private next: ClusterMap | undefined
+  /** The map that did not fit on the disk. */
+  private unwritten: ClusterMap | undefined
   private writing: Promise<void> | undefined
   private closed = false
 
@@ -73,6 +75,13 @@ export class MapStore {
     await this.writing
   }
 
+  /** Tries again to write a map that did not fit. A single node has no peer to resend it. */
+  tick(): void {
+    const { unwritten } = this
+    this.unwritten = undefined
+    if (unwritten !== undefined && !this.closed) void this.keep(unwritten)
+  }
+
   private async write(): Promise<void> {
     while (this.next !== undefined && !this.closed) {
       const map = this.next
@@ -81,9 +90,10 @@ export class MapStore {
         await this.owner.storeLevel(featureLevelOf(map))
         await writeRecord(this.disk, this.path, encodeClusterMap(map))
       } catch (error) {
+        this.unwritten = this.next
         this.next = undefined
         this.writing = undefined
-        // On a full disk, the node keeps the map in use. A peer will send the newer map again.
+        // On a full disk, the node keeps the map in use.
         const { code, cause } = error as CassioError
         const reason = code === 'CASSIO_DISK_FULL' ? cause : error
         if (isDiskFull(reason) && this.map !== undefined) return

@@ -334,6 +334,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   /** Called with each heartbeat. */
   tick(): void {
     this.changes.authority.tick()
+    if (this.view !== undefined) this.mapStore.tick()
     if (this.view === undefined) this.founding.tick()
     else this.lookForSeeds()
     // Dialling a closed local port is cheap, so such links skip the back-off. A founder that
