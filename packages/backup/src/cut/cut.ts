@@ -22,6 +22,8 @@ export interface Cut extends CellSource, Moment {
   readonly lineage: Lineage
   /** Whether most Raft voters were unreachable. The cut may then lack newly created keyspaces. */
   readonly lacksVoters?: boolean | undefined
+  /** Whether a full restore was unfinished at the cut's moment, as far as the nodes tell. */
+  readonly isRestoring?: boolean | undefined
   /** Releases the pins. It may be called twice, and never rejects. */
   close(): Promise<void>
 }

@@ -135,6 +135,7 @@ class PinnedCut implements Cut {
   readonly cqlSchemas: readonly KeyspaceSchema[] | undefined
   readonly lineage: Lineage
   readonly lacksVoters: boolean
+  readonly isRestoring: boolean
   readonly isIncrement: boolean
   readonly fullBecause: string | undefined
   readonly next: Buffer
@@ -164,6 +165,7 @@ class PinnedCut implements Cut {
     const nodes = answer.nodes.map((node) => [node.id, node.address] as const)
     this.lineage = { nodes, members: answer.members ?? [] }
     this.lacksVoters = answer.lacksVoters === true
+    this.isRestoring = answer.isRestoring === true
     const { keyspaces = [] } = answer
     const known = { keyspaces: keyspaces.map(({ keyspace }) => keyspace) }
     this.onlyId = only === undefined ? undefined : (keyspaceByName(known, only)?.id ?? 0)

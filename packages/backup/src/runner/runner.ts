@@ -289,7 +289,7 @@ export class Runner {
     const writer = new PointWriter(repository, cut, point, this.options)
     const startMs = this.ports.clock.wallMs()
     const saveObjects = async () => {
-      await this.refuseWhileRestoring()
+      await this.refuseWhileRestoring(cut)
       await writer.saveCells()
       const listed = segments && byUpload(segments)
       await writer.saveFiles(this.cluster, {
@@ -355,9 +355,12 @@ export class Runner {
     return applyRetention(repository, { ...options, keepMs, nowMs: this.ports.clock.wallMs() })
   }
 
-  /** A half-restored cluster must not become the latest point. */
-  private async refuseWhileRestoring(): Promise<void> {
-    if (!(await this.cluster.isRestoring())) return
+  /**
+   * A half-restored cluster must not become the latest point. `isRestoring` may ask a node that is
+   * cut off, so the cut's own answer counts too.
+   */
+  private async refuseWhileRestoring(cut?: Cut): Promise<void> {
+    if (!cut?.isRestoring && !(await this.cluster.isRestoring())) return
     const advice = 'Let the restore end first; cassio status shows it.'
     throw new CassioError('CASSIO_REFUSED', 'the cluster is being restored', { advice })
   }

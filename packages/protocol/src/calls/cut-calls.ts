@@ -67,6 +67,8 @@ export interface CutAnswer {
   readonly lacking?: readonly Keyspace[]
   /** Set if no majority of Raft voters answered. The cut may then lack new keyspaces. */
   readonly lacksVoters?: true
+  /** Set if a full restore had begun, and not ended. Nodes up to 0.4.0 do not send it. */
+  readonly isRestoring?: true
   /** By keyspace number. Absent if no keyspace has tables or user types. */
   readonly cqlSchemas?: readonly KeyspaceSchema[]
 }

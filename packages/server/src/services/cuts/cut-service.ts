@@ -237,6 +237,7 @@ export class CutService {
       ...(keyspaces.length > 0 && { keyspaces }),
       ...(cut.lacking.length > 0 && { lacking: cut.lacking }),
       ...(cut.lacksVoters && { lacksVoters: true }),
+      ...(cut.map.backups?.fullRestore?.isEnded === false && { isRestoring: true }),
       ...(cqlSchemas.length > 0 && { cqlSchemas }),
     }
   }
