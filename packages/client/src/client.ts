@@ -916,8 +916,10 @@ export class CassioClient {
   get control() {
     const { caller, session } = this
     return {
-      call: (method: ControlMethod, params: unknown, options?: CallOptions) =>
-        caller.call(method, params, -1, options),
+      call: (method: ControlMethod, params: unknown, options?: CallOptions, address?: string) => {
+        const target = address === undefined ? undefined : session.nodeAt(address)
+        return caller.call(method, params, -1, options, { target })
+      },
       callOnce: (method: ControlMethod, params: unknown, options: CallOptions, address = '') => {
         const node = session.dispatcher().pool.nodeAt(address)
         const target = node?.isReady ? node : undefined

@@ -10,8 +10,13 @@ export interface FixedDeadline {
 
 /** The parts of a client that are not in the SDK's public types. */
 export interface Control {
-  /** Makes a control call to any node, with the SDK's usual retries. */
-  call<Result>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<Result>
+  /** Makes a control call to the node at `address`, or to any, with the SDK's usual retries. */
+  call<Result>(
+    method: ControlMethod,
+    params: unknown,
+    options?: CallOptions,
+    address?: string,
+  ): Promise<Result>
   /**
    * Makes a control call that is not repeated once a node may have begun it.
    * @param address The node to ask if it is connected; otherwise any node is asked.

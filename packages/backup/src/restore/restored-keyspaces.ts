@@ -218,9 +218,7 @@ function savedNumber({ saved }: Route): number {
 
 /** The cluster's keyspaces that are not dropped, without the default one. Makes one attempt. */
 export async function servingKeyspaces(target: Target): Promise<KeyspaceInfo[]> {
-  const { client, control, request } = target
-  if (featureLevelOf(client.clusterMap()) < FeatureLevel.keyspaces) return []
-  const { signal } = request
-  const list = await control.call<KeyspaceList>('keyspaces', { action: 'list' }, { signal })
-  return target.current(list).keyspaces.filter(({ id, isDropped }) => id !== 0 && !isDropped)
+  if (featureLevelOf(target.client.clusterMap()) < FeatureLevel.keyspaces) return []
+  const { keyspaces } = await target.readMap<KeyspaceList>('keyspaces', { action: 'list' })
+  return keyspaces.filter(({ id, isDropped }) => id !== 0 && !isDropped)
 }

@@ -8,6 +8,7 @@ import {
   parseStoredAccess,
   storedAccess,
   type User,
+  type UsersAnswer,
   unpack,
 } from '@cassiopeia/protocol'
 import type { Moment } from '../cells/cell-source'
@@ -68,9 +69,7 @@ export async function restoreUsers(
 
 /** The users of the backup that the cluster has, too. */
 export async function knownUsers(target: Target, point: Moment): Promise<User[]> {
-  const { users } = await target.retried(async () =>
-    target.current(await target.client.access.users()),
-  )
+  const { users } = await target.retried(() => target.readMap<UsersAnswer>('users', null))
   return accessOf(point).users.filter((saved) => users.some(({ name }) => name === saved.name))
 }
 

@@ -1,13 +1,15 @@
 import {
   CassioError,
   DEFAULT_KEYSPACE,
+  FeatureLevel,
+  featureLevelOf,
   type KeyspaceSchema,
   type ListedTable,
+  type TableList,
   type TableRestoreAnswers,
   type TableRestoreParams,
 } from '@cassiopeia/protocol'
 import type { Moment } from '../cells/cell-source'
-import { listTables } from '../common/list-tables'
 import { tableNamesOf } from '../repository/saved-point'
 import type { TableChanges } from './changes'
 import type { Route } from './plan-keyspaces'
@@ -75,8 +77,9 @@ export function chooseTables(
 }
 
 /** Returns the cluster's tables that the caller may use. */
-export function presentTables(target: Target): Promise<ListedTable[]> {
-  return target.retried(() => listTables(target.client, target.request.signal, target.epoch))
+export async function presentTables(target: Target): Promise<readonly ListedTable[]> {
+  if (featureLevelOf(target.client.clusterMap()) < FeatureLevel.cqlTables) return []
+  return (await target.retried(() => target.readMap<TableList>('cql-tables', null))).tables
 }
 
 /** The hidden tables of unfinished restores whose numbers are at most `lastNumber`. */

@@ -38,7 +38,7 @@ export class Target {
     | { readonly run: string; readonly end: FixedDeadline; readonly failure: unknown }
     | undefined
   /** The newest epoch that the run has learned of. It decides nothing by an older cluster map. */
-  epoch = 0
+  private epoch = 0
   private readonly ending = new AbortController()
 
   constructor(
@@ -80,12 +80,24 @@ export class Target {
   }
 
   /**
-   * Checks an answer that a node has read from its own map. A node that is cut off still answers.
-   * @throws CassioError CASSIO_UNAVAILABLE, after which `retried` asks another node.
+   * Makes a call that a node answers from its own cluster map. A node that is cut off, or has a full
+   * disk, answers from an old map. Then all members are asked, also those of other datacenters.
+   * @throws CassioError CASSIO_UNAVAILABLE if all maps are old.
    */
-  current<Answer extends { readonly epoch: number }>(answer: Answer): Answer {
-    if (answer.epoch >= this.epoch) return this.noteEpoch(answer)
-    throw new CassioError('CASSIO_UNAVAILABLE', 'the nodes that answer have an old cluster map')
+  async readMap<Answer extends { readonly epoch: number }>(
+    method: 'keyspaces' | 'cql-tables' | 'users',
+    params: unknown,
+  ): Promise<Answer> {
+    const { signal, timeoutMs } = this.request
+    const any = await this.control.call<Answer>(method, params, { signal })
+    if (any.epoch >= this.epoch) return this.noteEpoch(any)
+    const old = new CassioError('CASSIO_UNAVAILABLE', 'all nodes that answer have an old map')
+    const ask = async ({ address }: { readonly address: string }) => {
+      const answer = await this.reports.call<Answer>(method, params, { signal, timeoutMs }, address)
+      if (answer.epoch < this.epoch) throw old
+      return this.noteEpoch(answer)
+    }
+    return Promise.any(this.client.clusterMap().members.map(ask)).catch(() => Promise.reject(old))
   }
 
   retried<Result>(call: () => Promise<Result>): Promise<Result> {

@@ -1,9 +1,11 @@
-/** A node that is cut off still answers from its old cluster map. A restore must not rely on it. */
+/** A node that is cut off still answers from its old cluster map. Nothing may rely on that. */
 import { CqlLevel } from '@cassiopeia/cql'
 import { deepTest } from '../../../../test/tiers'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { TableWorld } from '../../../server/test/tables/cluster'
+import { cancelRestores } from '../../src/restore/cancel-restores'
+import { ClientCluster } from '../../src/runner/client-cluster'
 import { fill, SECRET, Site } from './world'
 
 afterEach(() => jest.restoreAllMocks())
@@ -80,3 +82,52 @@ deepTest('restore: a node has missed a table and a user: the plan replaces both'
   const { changes } = await site.restore({ isDryRun: true })
   expect(changes).toMatchObject({ tables: { replaced: ['default.t'] }, users: { changed: 1 } })
 })
+
+deepTest(
+  "restore --cancel: the client's datacenter has only old maps: another answers",
+  async () => {
+    const datacenters = { east: 3, west: 1 }
+    await using site = await Site.start(1, { datacenters, latencyMs: 20, node: { secret: SECRET } })
+    await site.cluster.advance(10_000)
+    const { faults } = site.cluster.machine(3).disk
+    faults.quotaBytes = 1
+    await site.run(site.client.access.addUser('ann'))
+    const west = await site.clientIn('west')
+    // By then the client has closed its connections to the other datacenter.
+    await site.cluster.advance(5_000)
+    expect(await site.run(cancelRestores(west, site.cluster.clientPorts('client-west')))).toBe(0)
+    faults.quotaBytes = Number.POSITIVE_INFINITY
+  },
+)
+
+deepTest('map: it does not fit on the disk of a single node: it is written later', async () => {
+  await using site = await Site.start(1, { node: { secret: SECRET } })
+  await site.cluster.advance(10_000)
+  const { mapStore } = (site.cluster.node(0) as Internal).membership
+  const { faults } = site.cluster.machine(0).disk
+  const keep = mapStore.keep.bind(mapStore)
+  jest.spyOn(mapStore, 'keep').mockImplementationOnce((map) => {
+    faults.quotaBytes = 1
+    return keep(map)
+  })
+  const names = async () => (await site.run(site.client.access.users())).users.map((u) => u.name)
+  await site.run(site.client.access.addUser('ann'))
+  expect(await names()).toEqual([])
+  faults.quotaBytes = Number.POSITIVE_INFINITY
+  await site.cluster.advance(5_000)
+  expect(await names()).toEqual(['ann'])
+})
+
+deepTest(
+  'backup: the node that it asks has missed that a restore began: it is refused',
+  async () => {
+    await using site = await Site.start(1, { node: { secret: SECRET } })
+    await fill(site, 'default', 5, 'old')
+    await site.backUp()
+    const stop = new AbortController()
+    const onPass = (kind: string) => kind === 'write' && stop.abort()
+    await expect(site.restore({ onPass, signal: stop.signal })).rejects.toThrow()
+    jest.spyOn(ClientCluster.prototype, 'isRestoring').mockResolvedValue(false)
+    await expect(site.backUp()).rejects.toThrow('the cluster is being restored')
+  },
+)

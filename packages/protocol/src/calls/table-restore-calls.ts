@@ -5,7 +5,7 @@
  *
  * | method         | params               | result                                  |
  * | -------------- | -------------------- | --------------------------------------- |
- * | cql-tables     | none                 | `ListedTable[]`: those the user may use |
+ * | cql-tables     | none                 | `TableList`: those the user may use     |
  * | restore-tables | `TableRestoreParams` | see `TableRestoreAnswers`               |
  *
  * @see docs/internals/backups.md
@@ -14,6 +14,12 @@
 export interface ListedTable {
   readonly keyspace: string
   readonly name: string
+}
+
+export interface TableList {
+  /** The epoch of the cluster map that the answer was read from. */
+  readonly epoch: number
+  readonly tables: readonly ListedTable[]
 }
 
 export type TableRestoreParams =

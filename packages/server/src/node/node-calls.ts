@@ -165,11 +165,9 @@ export class NodeCalls {
     if (method === 'watch-hurry') return node.watches.answerHurry(params)
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
     if (method === 'cql-tables') {
-      const { epoch } = (params ?? {}) as { readonly epoch?: unknown }
-      if (typeof epoch === 'number' && view.map.epoch < epoch) {
-        throw new CassioError('CASSIO_UNAVAILABLE', 'this node has an old cluster map')
-      }
-      return view.map.cqlSchema === undefined ? [] : this.parts.tables.load().restores.list(login)
+      const { epoch, cqlSchema } = view.map
+      const tables = cqlSchema === undefined ? [] : this.parts.tables.load().restores.list(login)
+      return { epoch, tables }
     }
     if (method === 'restore-tables') {
       return this.parts.tables.load().restores.answer(params, deadlineMs, login)
