@@ -137,8 +137,8 @@ class ImportJob {
       throw interrupted(call, undefined, isDry ? undefined : `interrupted: ${done}`)
     }
     // The client's first map may have been an old one, by which the checkpoint was accepted.
-    if (place !== undefined && place !== placeOf(call)) {
-      const message = `the keyspace ${call.keyspace} has been replaced, so keys may be missing`
+    if (skip !== undefined && place !== placeOf(call)) {
+      const message = `the keyspace ${call.keyspace ?? 'default'} has been replaced, so keys may be missing`
       const advice = 'Import the file again, without --resume.'
       throw new CassioError('CASSIO_NO_KEYSPACE', message, { applied: 'unknown', advice })
     }
