@@ -12,6 +12,9 @@ import {
 } from '@cassiopeia/protocol'
 import { type Control, controlOf, type FixedDeadline } from '../common/control'
 
+/** `readMap` waits this long for a silent member, which leaves time for retries. */
+const MEMBER_TIMEOUT_MS = 5_000
+
 export type RestorePorts = Pick<Ports, 'clock' | 'timers' | 'random'>
 
 export interface TargetOptions extends CallOptions {
@@ -88,12 +91,13 @@ export class Target {
     method: 'keyspaces' | 'cql-tables' | 'users',
     params: unknown,
   ): Promise<Answer> {
-    const { signal, timeoutMs } = this.request
+    const { signal } = this.request
     const any = await this.control.call<Answer>(method, params, { signal })
     if (any.epoch >= this.epoch) return this.noteEpoch(any)
     const old = new CassioError('CASSIO_UNAVAILABLE', 'all nodes that answer have an old map')
     const ask = async ({ address }: { readonly address: string }) => {
-      const answer = await this.reports.call<Answer>(method, params, { signal, timeoutMs }, address)
+      const options = { signal, timeoutMs: MEMBER_TIMEOUT_MS }
+      const answer = await this.reports.call<Answer>(method, params, options, address)
       if (answer.epoch < this.epoch) throw old
       return this.noteEpoch(answer)
     }
