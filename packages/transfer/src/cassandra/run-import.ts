@@ -126,7 +126,10 @@ export class CassandraRun {
   /** @returns false if the signal has ended the run early. */
   async run(): Promise<boolean> {
     const { save, target } = this.options
-    if (save !== undefined) this.tableIds = await tableIdsOf(target.session, this.plan)
+    if (save !== undefined) {
+      if (this.plan.newTables.length > 0) await target.session.awaitSchemaAgreement()
+      this.tableIds = await tableIdsOf(target.session, this.plan)
+    }
     const signal = AbortSignal.any([this.options.signal, this.stop.signal])
     const work = ([job, piece]: [TableJob, number]) =>
       this.runPiece(job, piece).catch((error: unknown) => {

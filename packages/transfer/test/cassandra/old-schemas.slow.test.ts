@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { loadClient } from '@cassiopeia/cql'
 import { parseAddress } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
+import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   type CassandraCheckpoint,
   CassandraCheckpointFile,
@@ -56,4 +57,24 @@ test('import from Cassandra: a table was created anew: its checkpoint is void', 
   } finally {
     rmSync(home, { recursive: true })
   }
+})
+
+deepTest('schema agreement: one node hangs, and another is briefly behind: it waits', async () => {
+  world = await TwoClusters.start(3, [CREATE])
+  const cluster = world.clusters[1]!
+  await cluster.advance(5_000)
+  const membershipOf = (i: number) => (cluster.node(i) as Internal).membership
+  const leader = [0, 1, 2].findIndex((i) => membershipOf(i).changes.authority.isLeader)
+  const address = parseAddress(cluster.contactPoints[leader]!)
+  const other = new (loadClient().CqlSession)(cluster.clientPorts(), [address])
+  cluster.pause((leader + 1) % 3)
+  await cluster.advance(10_000)
+  cluster.machine((leader + 2) % 3).disk.faults.slowFactor = 30
+  const { epoch } = membershipOf(leader)
+  const creating = other.run('CREATE TABLE "default".other (k int PRIMARY KEY)')
+  while (membershipOf(leader).epoch === epoch) await cluster.advance(1)
+
+  expect(await cluster.run(world.target.awaitSchemaAgreement())).toBe(true)
+  await cluster.run(creating)
+  cluster.resume((leader + 1) % 3)
 })
