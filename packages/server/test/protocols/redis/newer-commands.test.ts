@@ -108,12 +108,14 @@ describe('resp: commands on several keys', () => {
   test('resp: several clients that wait for one key: served in the order in which they came', async () => {
     await withCluster({ nodes: 1, seed: 6 }, async (cluster) => {
       const waiting: Promise<unknown>[] = []
+      const other = await RespClient.dial(cluster)
+      const info = async () => String(await cluster.run(other.ask('INFO', 'clients')))
       for (let i = 0; i < 5; i += 1) {
         waiting.push((await RespClient.dial(cluster)).ask('BLPOP', 'queue', '0'))
         // Not a multiple of the time after which each looks again.
-        await cluster.advance(17)
+        do await cluster.advance(17)
+        while (!(await info()).includes(`blocked_clients:${i + 1}`))
       }
-      const other = await RespClient.dial(cluster)
       await cluster.run(other.ask('RPUSH', 'queue', '0', '1', '2', '3', '4'))
       const served = await cluster.run(Promise.all(waiting))
       expect(served).toEqual([0, 1, 2, 3, 4].map((i) => ['queue', String(i)]))
