@@ -5,7 +5,6 @@ import {
   cellSize,
   consistencyName,
   isKeyspaceKey,
-  type PackedScanPage,
   type ScanCursor,
   withoutKeyspace,
 } from '@cassiopeia/protocol'
@@ -67,12 +66,11 @@ export async function scanKeys(
   let limit = count + 1
   for (;;) {
     const params = { ...cursor, level: consistencyName(level), keysOnly: true, packed: true }
-    const page = (await node.call(
-      'scan',
+    const page = await node.scan(
       { ...params, ...(prefix && { prefix }), limit: Math.min(limit, PAGE_CELLS_MAX) },
       gateway.deadlineMs,
       login,
-    )) as PackedScanPage
+    )
     const { cells } = page
     for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
       const key = cellKey(cells, at)

@@ -9,6 +9,7 @@ import {
   keyHash,
   type PackedScanPage,
   type ScanCursor,
+  type ScanParams,
   unpackCells,
   ValueKind,
   writeCell,
@@ -26,7 +27,7 @@ export interface DeleteKeysOwner {
   readonly coordinator: Coordinator
   nowMs(): number
   notFormed(): CassioError
-  call(method: string, params: unknown, deadlineMs: number, login: Login): Promise<unknown>
+  scan(params: ScanParams, deadlineMs: number, login: Login): Promise<PackedScanPage>
   /** The node's own login, which the scan uses. So check the client's permission beforehand. */
   readonly access: { readonly own: Login }
 }
@@ -71,7 +72,7 @@ export async function deleteKeys(
   const { prefix, timeoutMs } = options
   const isTooWeak = view.allRows.some((row) => isWeak(row, options.level))
   const level = isTooWeak ? quorumAbove(options.level) : options.level
-  const fetch = async (cursor: ScanCursor): Promise<PackedScanPage> => {
+  const fetch = (cursor: ScanCursor): Promise<PackedScanPage> => {
     const params = {
       ...cursor,
       ...(prefix === undefined ? {} : { prefix }),
@@ -80,12 +81,7 @@ export async function deleteKeys(
       keysOnly: true,
       packed: true,
     }
-    return (await owner.call(
-      'scan',
-      params,
-      owner.nowMs() + timeoutMs,
-      owner.access.own,
-    )) as PackedScanPage
+    return owner.scan(params, owner.nowMs() + timeoutMs, owner.access.own)
   }
   const deletes = new Deletes(owner, level, options)
   try {

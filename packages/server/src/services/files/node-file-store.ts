@@ -12,7 +12,6 @@ import {
   cellKey,
   cellSize,
   cellValue,
-  type PackedScanPage,
   type ScanCursor,
   type ScanParams,
   ValueKind,
@@ -86,12 +85,7 @@ export class ReplicaFileStore implements FileStore {
       }
       const { transport, settings } = this.node
       const deadlineMs = transport.time.refresh() + settings.respTimeoutMs
-      const page = (await this.node.call(
-        'scan',
-        params,
-        deadlineMs,
-        this.node.access.own,
-      )) as PackedScanPage
+      const page = await this.node.scan(params, deadlineMs, this.node.access.own)
       const { cells } = page
       for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
         yield { key: cellKey(cells, at), value: cellValue(cells, at) }

@@ -1,6 +1,6 @@
 import type { Clock, Usage } from '@cassiopeia/env'
 import type { ChunkName } from '@cassiopeia/files'
-import type { CassioError } from '@cassiopeia/protocol'
+import type { CassioError, PackedScanPage, ScanParams } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
 import type { TransportPorts } from '../../base/transport/transport-ports'
@@ -16,6 +16,9 @@ import type { ClientBudgets } from './client-budgets'
 import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
+
+/** A scan that a replica has refused for its map is repeated after this time at the latest. */
+export const MAP_WAIT_MS = 100
 
 /** Reads the chunks of files that have moved from the replicas to a bucket. */
 export interface BucketChunks {
@@ -113,6 +116,31 @@ export class NodeContext {
   /** The epoch since which the cluster has had its present members. */
   get membersEpoch(): number {
     return this.parts.membership.view?.membersEpoch ?? 0
+  }
+
+  /**
+   * Reads a page of a scan, and reads it again if the replicas of its partitions have changed.
+   * The SDK uses `call` instead: it repeats the page itself, and may find a node with a newer map.
+   * @param params Must ask for packed cells, unless `method` is `scan-by-key`.
+   */
+  async scan(
+    params: ScanParams,
+    deadlineMs: number,
+    login: Login,
+    method: 'scan' | 'scan-by-key' = 'scan',
+  ): Promise<PackedScanPage> {
+    const { time } = this.transport
+    for (;;) {
+      const { epoch } = this
+      try {
+        return (await this.call(method, params, deadlineMs, login)) as PackedScanPage
+      } catch (error) {
+        const isStale = (error as CassioError).code === 'CASSIO_STALE_MAP'
+        if (!isStale || time.refresh() + 2 * MAP_WAIT_MS > deadlineMs) throw error
+        await this.parts.membership.reach(epoch + 1, MAP_WAIT_MS)
+        if (this.isStopping) throw error
+      }
+    }
   }
 
   /** The error for all requests until the cluster has formed. */

@@ -3,9 +3,9 @@ import type { MirrorSource, SourceEvent, SourceWatch } from '@cassiopeia/mirror'
 import {
   ChangeMark,
   consistencyName,
-  type PackedScanPage,
   type PrefixesFilter,
   type ScanCursor,
+  type ScanParams,
 } from '@cassiopeia/protocol'
 import { prefixesOf } from '../../replication/watch/filter'
 import type { WatchLevel } from '../../replication/watch/watched-replicas'
@@ -42,9 +42,8 @@ export function nodeSource(
         limit: PAGE_CELLS,
       }
       for (let cursor: ScanCursor | undefined = { partition: 0 }; cursor !== undefined; ) {
-        const params = { ...cursor, ...options }
-        const page = await node.call('scan', params, time.refresh() + PAGE_MS, node.access.own)
-        const { cells, next } = page as PackedScanPage
+        const params: ScanParams = { ...cursor, ...options }
+        const { cells, next } = await node.scan(params, time.refresh() + PAGE_MS, node.access.own)
         yield cells
         cursor = next
       }

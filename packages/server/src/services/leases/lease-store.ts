@@ -14,7 +14,6 @@ import {
   isHomeIn,
   type LeaseRecord,
   type Moment,
-  type PackedScanPage,
   type ScanCursor,
   type ScanParams,
   type StampText,
@@ -213,8 +212,8 @@ export class LeaseStore {
       after === undefined ? { partition: 0 } : { partition: 0, afterKey: this.recordKey(after) }
     while (cursor !== undefined) {
       const params: ScanParams = { ...cursor, prefix, level, keysOnly, limit: PAGE_CELLS }
-      const page = node.call('scan-by-key', params, this.nowMs() + scan.pageMs, node.access.own)
-      const { cells, next } = (await page) as PackedScanPage
+      const deadlineMs = this.nowMs() + scan.pageMs
+      const { cells, next } = await node.scan(params, deadlineMs, node.access.own, 'scan-by-key')
       for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
         const stamp = stampText(cells, at + CELL_STAMP_AT)
         yield { name: nameIn(cellKey(cells, at)), stamp, bytes: cellValue(cells, at) }

@@ -3,7 +3,6 @@ import {
   CassioError,
   cellWithoutValue,
   invariant,
-  type PackedScanPage,
   type ScanCursor,
   SQL_KEY_PREFIX,
   unpackCells,
@@ -109,10 +108,10 @@ export class HomeChanges {
     const { node } = this
     // Read the values too. Without them, a cell written by Paxos has only its ballot, not the stamp
     // of its last change.
-    const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true }
+    const options = { level: 'QUORUM', keysOnly: false, packed: true, withDead: true } as const
     const params = { ...cursor, ...options, prefix: SQL_KEY_PREFIX, limit: PAGE_CELLS }
     const deadlineMs = node.transport.time.refresh() + PAGE_MS
-    const page = (await node.call('scan', params, deadlineMs, node.access.own)) as PackedScanPage
+    const page = await node.scan(params, deadlineMs, node.access.own)
     await this.passOn(unpackCells(page.cells))
     invariant(this.cursor === cursor, 'one round runs at a time')
     this.cursor = page.next

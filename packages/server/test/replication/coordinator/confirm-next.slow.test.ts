@@ -1,10 +1,12 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import type { CassioError, ClusterMap } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { Scanner } from '../../../src/replication/coordinator/scanner'
 import { connectClient, withCluster } from '../../node/support'
-import { RespClient } from '../../protocols/redis/resp-client'
+import { ask, linesOf } from '../../protocols/http/http-client'
+import { errorText, RespClient } from '../../protocols/redis/resp-client'
 import { partsOf } from '../transactions/internals'
 import { PartitionCells } from './partition-cells'
 import { Door, keysOf } from './two-sites'
@@ -103,6 +105,31 @@ test('a move has ended, and a quorum of the old replicas has missed that: reads 
     catchUp()
     expect(await cluster.run(readAll(move, behind))).toEqual([1, 1, 1])
   }))
+
+test('a node has missed the end of a move: scans of Redis and HTTP wait for the map', () =>
+  withMove(false, async ({ cluster, key, behind, ahead, catchUp }) => {
+    await cluster.run(new Door(cluster, ahead[0]).set(key, 'value', 'QUORUM'))
+    const commands = [['KEYS', '*'], ['SCAN', 0, 'COUNT', 1_000], ['DBSIZE']]
+    const clients = []
+    for (const _ of commands) clients.push(await RespClient.dial(cluster, behind))
+    const answers = clients.map((client, i) => client.ask(...commands[i]!))
+    void cluster.simulation.sleep(300).then(catchUp)
+    const listed = await ask(cluster, 'GET', '/v1/keys', { node: behind })
+    expect(await cluster.run(Promise.all(answers))).toEqual([[key], ['0', [key]], 1])
+    expect(linesOf(listed)).toMatchObject([{ key }])
+  }))
+
+deepTest('a node has missed the end of a move: FLUSHDB waits for the map, until its deadline', () =>
+  withMove(false, async ({ cluster, key, behind, ahead, catchUp }) => {
+    const door = new Door(cluster, ahead[0])
+    await cluster.run(door.set(key, 'value', 'QUORUM'))
+    const redis = await RespClient.dial(cluster, behind)
+    expect(errorText(await cluster.run(redis.ask('FLUSHDB')))).toMatch('CASSIO_STALE_MAP')
+    void cluster.simulation.sleep(300).then(catchUp)
+    expect(await cluster.run(redis.ask('FLUSHDB'))).toBe('OK')
+    expect((await cluster.run(door.get(key, 'QUORUM'))).value).toBeUndefined()
+  }),
+)
 
 test('a move has ended, and a quorum of the old replicas has missed that: a watch is stale', () =>
   withMove(false, async ({ cluster, key, behind, ahead }) => {

@@ -4,7 +4,6 @@ import {
   consistencyName,
   invalid,
   keyNotation,
-  type PackedScanPage,
   type ScanParams,
   unpackCells,
   withoutKeyspace,
@@ -178,8 +177,8 @@ export function browseRoutes(services: HttpServices): readonly Route[] {
       limit,
     }
     const method = isByKey ? 'scan-by-key' : 'scan'
-    const read = () => node.call(method, params, services.deadlineMs(parameters.timeout), login)
-    const page = (await services.readPage(exchange, read)) as PackedScanPage
+    const read = () => node.scan(params, services.deadlineMs(parameters.timeout), login, method)
+    const page = await services.readPage(exchange, read)
     const all = unpackCells(page.cells).map(surveyCell)
     const keys = all.filter((each) => (type ?? each.type) === each.type && !exceptedOf(each.key))
     if (page.next === undefined) return { read: all.length, keys, next: undefined }

@@ -9,7 +9,6 @@ import {
   consistencyName,
   formatStamp,
   keyNotation,
-  type PackedScanPage,
   type ScanCursor,
   type ScanParams,
   withoutKeyspace,
@@ -90,8 +89,8 @@ export function listRoutes(services: HttpServices): readonly Route[] {
         const limit = Math.min(left, PAGE_CELLS_MAX)
         const params: ScanParams = { ...at, ...bounds, level, keysOnly, packed: true, limit }
         const method = isByKey ? 'scan-by-key' : 'scan'
-        const read = () => node.call(method, params, services.deadlineMs(timeout), exchange.login)
-        const page = (await services.readPage(exchange, read)) as PackedScanPage
+        const read = () => node.scan(params, services.deadlineMs(timeout), exchange.login, method)
+        const page = await services.readPage(exchange, read)
         // The answer begins after the first page is read, so an early error can set the status.
         if (!exchange.isAnswered) exchange.begin(200, { 'Content-Type': JSON_LINES })
         cursor = exchange.isHead ? undefined : page.next

@@ -23,7 +23,7 @@ import type { Membership } from '../../../cluster/topology/membership'
 import { PARTITION_OPERATIONS_MAX } from '../../../replication/coordinator/operation'
 import type { ColocatedRange, Scanner } from '../../../replication/coordinator/scanner'
 import { SLICE_BYTES_MAX } from '../../../replication/replica/slice-format'
-import type { NodeContext } from '../../keys/node-context'
+import { MAP_WAIT_MS, type NodeContext } from '../../keys/node-context'
 import { tableGoneError } from './table-gone'
 
 /** All readers of a node together merge this many cells in one turn, which takes about 10 ms. */
@@ -46,8 +46,6 @@ const STRIDE_SLACK = 1.25
 /** The weight that earlier requests keep in a table's `Density` after each request. */
 const DECAY = 3 / 4
 const TABLES_MAX = 1_024
-/** A scan that a replica has refused for its map is repeated after this time at the latest. */
-const MAP_WAIT_MS = 100
 const NO_KEYS: readonly Buffer[] = Object.freeze([])
 
 /** How many cells and bytes the latest scans of a table have found, and in how many partitions. */

@@ -1,5 +1,5 @@
 import type { Usage } from '@cassiopeia/env'
-import { KeySet, type NodeStatus, type PackedScanPage, unpackCells } from '@cassiopeia/protocol'
+import { KeySet, type NodeStatus, type ScanParams, unpackCells } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { argument, many, optional } from '../../arguments/command-arguments'
 import type { CommandSpec } from '../../command'
@@ -182,20 +182,15 @@ async function keysByKeyspace({ gateway }: RespSession): Promise<Fields> {
   const { partitionCount } = node.view.table
   const estimate = async ({ id, number, prefix }: ClientKeyspace) => {
     const partition = number * partitionCount
-    const params = {
+    const params: ScanParams = {
       partition,
       level: 'LOCAL_ONE',
       limit: SAMPLE_KEYS,
       keysOnly: true,
       packed: true,
+      ...(id !== 0 && { prefix }),
     }
-    const page = await node.call(
-      'scan',
-      id === 0 ? params : { ...params, prefix },
-      deadlineMs,
-      node.access.own,
-    )
-    const { cells, next } = page as PackedScanPage
+    const { cells, next } = await node.scan(params, deadlineMs, node.access.own)
     // `share` is the scanned fraction of all partitions. The page's last partition counts half.
     const share = next === undefined ? 1 : (next.partition - partition + 0.5) / partitionCount
     const keys = Math.round(unpackCells(cells).length / share)
