@@ -83,8 +83,8 @@ export class Target {
   }
 
   /**
-   * Makes a call that a node answers from its own cluster map. A node that is cut off, or has a full
-   * disk, answers from an old map. Then all members are asked, also those of other datacenters.
+   * Makes a call that a node answers from its own cluster map. A node that is cut off, or has a
+   * full disk, answers from an old map. Then all members are asked, even in other datacenters.
    * @throws CassioError CASSIO_UNAVAILABLE if all maps are old.
    */
   async readMap<Answer extends { readonly epoch: number }>(

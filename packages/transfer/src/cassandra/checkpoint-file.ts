@@ -26,7 +26,7 @@ export class CassandraCheckpointFile {
     this.name = `${keyspace}-${sha256Hex(terms).slice(0, 16)}.json`
   }
 
-  /** Ignores the checkpoint of tables that have been dropped since, with the rows that were copied. */
+  /** Ignores the checkpoint of tables that have been dropped since, with their copied rows. */
   async load(tableIds: string): Promise<CassandraCheckpoint | undefined> {
     const checkpoint = (await loadJson(this.path())) as CassandraCheckpoint | undefined
     return checkpoint?.version === 1 && checkpoint.tableIds === tableIds ? checkpoint : undefined
