@@ -1,5 +1,8 @@
 const { createServer } = require('node:net')
 
+/** The ports among those of `freePorts` to which `fetch` and browsers refuse to connect. */
+const BLOCKED_PORTS = new Set([3_659, 4_045, 5_061])
+
 /**
  * Ports that were free a moment ago, on each of the hosts. This process keeps listening on the port
  * below each, so that no other benchmark chooses it, also while its node is down.
@@ -9,6 +12,7 @@ async function freePorts(count, hosts = ['127.0.0.1']) {
   while (ports.length < count) {
     // The system gives higher ports to any process that asks, also before a node has taken its own.
     const port = 3_101 + 2 * Math.floor(Math.random() * 1_400)
+    if (BLOCKED_PORTS.has(port)) continue
     const guard = await listening(port - 1, '127.0.0.1').catch((error) => {
       if (error.code !== 'EADDRINUSE') throw error
     })
