@@ -620,7 +620,8 @@ describe('store: opening and closing', () => {
   test('store: stats: report contents and activity', async () => {
     const { sim, node } = simulate(1)
     await sim.run(async () => {
-      const client = await openClient(node.ports)
+      // Otherwise the tombstone's table is purged if the last write is slow.
+      const client = await openClient(node.ports, { proof: NEVER_PROVEN })
       const cell = makeCell({ key: 'key', ms: 1, value: 'value' })
       await client.write(cell)
       await client.write(makeCell({ key: 'gone', ms: 1, tombstone: true }))
