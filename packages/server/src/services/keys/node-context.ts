@@ -1,6 +1,6 @@
 import type { Clock, Usage } from '@cassiopeia/env'
 import type { ChunkName } from '@cassiopeia/files'
-import type { CassioError, PackedScanPage, ScanParams } from '@cassiopeia/protocol'
+import { CassioError, type PackedScanPage, type ScanParams } from '@cassiopeia/protocol'
 import type { Counters } from '../../base/common/counters'
 import type { NodeSettings } from '../../base/common/options'
 import type { TransportPorts } from '../../base/transport/transport-ports'
@@ -19,6 +19,8 @@ import type { KeyService } from './key-service'
 
 /** A scan that a replica has refused for its map is repeated after this time at the latest. */
 export const MAP_WAIT_MS = 100
+/** With less time left, another attempt would only time out. */
+const RETRY_MS_MIN = 20
 
 /** Reads the chunks of files that have moved from the replicas to a bucket. */
 export interface BucketChunks {
@@ -136,9 +138,11 @@ export class NodeContext {
         return (await this.call(method, params, deadlineMs, login)) as PackedScanPage
       } catch (error) {
         const isStale = (error as CassioError).code === 'CASSIO_STALE_MAP'
-        if (!isStale || time.refresh() + 2 * MAP_WAIT_MS > deadlineMs) throw error
-        await this.parts.membership.reach(epoch + 1, MAP_WAIT_MS)
-        if (this.isStopping) throw error
+        const leftMs = deadlineMs - time.refresh()
+        if (!isStale || leftMs < RETRY_MS_MIN) throw error
+        await this.parts.membership.reach(epoch + 1, Math.min(MAP_WAIT_MS, leftMs / 2))
+        const isHopeless = this.isStopping && this.epoch === epoch
+        if (isHopeless) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
       }
     }
   }

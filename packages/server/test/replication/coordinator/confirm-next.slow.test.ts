@@ -113,8 +113,8 @@ test('a node has missed the end of a move: scans of Redis and HTTP wait for the 
     const clients = []
     for (const _ of commands) clients.push(await RespClient.dial(cluster, behind))
     const answers = clients.map((client, i) => client.ask(...commands[i]!))
-    void cluster.simulation.sleep(300).then(catchUp)
-    const listed = await ask(cluster, 'GET', '/v1/keys', { node: behind })
+    void cluster.simulation.sleep(50).then(catchUp)
+    const listed = await ask(cluster, 'GET', '/v1/keys?timeout=200ms', { node: behind })
     expect(await cluster.run(Promise.all(answers))).toEqual([[key], ['0', [key]], 1])
     expect(linesOf(listed)).toMatchObject([{ key }])
   }))
@@ -124,10 +124,23 @@ deepTest('a node has missed the end of a move: FLUSHDB waits for the map, until 
     const door = new Door(cluster, ahead[0])
     await cluster.run(door.set(key, 'value', 'QUORUM'))
     const redis = await RespClient.dial(cluster, behind)
-    expect(errorText(await cluster.run(redis.ask('FLUSHDB')))).toMatch('CASSIO_STALE_MAP')
+    const refusal = errorText(await cluster.run(redis.ask('FLUSHDB')))
+    expect(refusal).toMatch(/CASSIO_(STALE_MAP|TIMEOUT) 0 keys were deleted/)
     void cluster.simulation.sleep(300).then(catchUp)
     expect(await cluster.run(redis.ask('FLUSHDB'))).toBe('OK')
     expect((await cluster.run(door.get(key, 'QUORUM'))).value).toBeUndefined()
+  }),
+)
+
+deepTest('a node has missed the end of a move, and stops: a waiting scan is answered', () =>
+  withMove(false, async ({ cluster, behind, catchUp }) => {
+    const redis = await RespClient.dial(cluster, behind)
+    const keys = redis.ask('KEYS', '*')
+    await cluster.advance(150)
+    const closed = cluster.node(behind).close()
+    void cluster.simulation.sleep(20).then(catchUp)
+    expect(await cluster.run(keys)).toEqual([])
+    await cluster.run(closed)
   }),
 )
 
