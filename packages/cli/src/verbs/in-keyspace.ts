@@ -20,7 +20,7 @@ export function placeOf({ client, keyspace }: Pick<VerbCall, 'client' | 'keyspac
   const map = client.clusterMap()
   return keyspace === undefined
     ? map.clusterId
-    : `${map.clusterId}-${keyspaceByName(map, keyspace)!.id}`
+    : `${map.clusterId}-${keyspaceByName(map, keyspace)?.id}`
 }
 
 /** Returns the keyspaces that are not dropped. Empty until the client has connected. */

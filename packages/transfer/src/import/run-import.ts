@@ -34,6 +34,8 @@ export interface ImportOptions {
   /** Milliseconds since 1970. */
   readonly wallMs: () => number
   readonly onProgress: (totals: () => ImportTotals) => void
+  /** Called when the cluster has acknowledged the first key. */
+  readonly onFirstKey?: () => void
 }
 
 export interface ImportTotals {
@@ -329,6 +331,7 @@ class ImportRun {
 
   private readonly countWritten = (receipt: { readonly superseded: boolean }): void => {
     this.totals.keys += 1
+    if (this.totals.keys === 1) this.options.onFirstKey?.()
     this.countRepeated(receipt)
   }
 

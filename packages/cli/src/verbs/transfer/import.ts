@@ -112,6 +112,8 @@ class ImportJob {
     } else if (skip === undefined) {
       call.note('No interrupted import of this file was found, so it starts from the beginning.')
     }
+    // The client's first map may be an old one. It counts only if it has chosen the checkpoint.
+    let firstPlace = skip === undefined ? undefined : place
     const { signal, ...writeRequest } = request
     const totals = await runImport(client, source.records(), {
       request: writeRequest,
@@ -128,6 +130,9 @@ class ImportJob {
       clock: processClock,
       wallMs: Date.now,
       onProgress: (progress) => this.update(progress),
+      onFirstKey: () => {
+        firstPlace ??= placeOf(call)
+      },
     }).catch((error: unknown) => {
       throw error instanceof PartialImportError ? explainPartial(error, state) : error
     })
@@ -136,9 +141,9 @@ class ImportJob {
       if (state?.canResume) throw interrupted(call, done)
       throw interrupted(call, undefined, isDry ? undefined : `interrupted: ${done}`)
     }
-    // The client's first map may have been an old one, by which the checkpoint was accepted.
-    if (skip !== undefined && place !== placeOf(call)) {
-      const message = `the keyspace ${call.keyspace ?? 'default'} has been replaced, so keys may be missing`
+    if (firstPlace !== undefined && firstPlace !== placeOf(call)) {
+      const name = call.keyspace ?? 'default'
+      const message = `the keyspace ${name} has been replaced, so keys may be missing`
       const advice = 'Import the file again, without --resume.'
       throw new CassioError('CASSIO_NO_KEYSPACE', message, { applied: 'unknown', advice })
     }

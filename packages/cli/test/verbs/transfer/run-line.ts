@@ -16,7 +16,7 @@ export async function runLine(
     onWrite,
   }: {
     signal?: AbortSignal | undefined
-    standardInput?: Buffer
+    standardInput?: Buffer | Readable
     /** The verb waits for it after each write to the standard output. */
     onWrite?: () => Promise<unknown>
   } = {},
@@ -36,7 +36,8 @@ export async function runLine(
       await onWrite?.()
     },
     readFile: () => Promise.reject(new Error('not used')),
-    standardInput: () => Readable.from([standardInput]),
+    standardInput: () =>
+      Buffer.isBuffer(standardInput) ? Readable.from([standardInput]) : standardInput,
   }
   const finding = await runVerb(input, host, signal)
   return { finding, out: Buffer.concat(out), notes }
