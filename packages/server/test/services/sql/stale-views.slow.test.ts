@@ -54,8 +54,10 @@ describe.each(['a node', 'a client'])('sql: the view of %s', (kind) => {
   ])('sql: %s: a write that changes nothing does not wait for a poll to end', (_, down) =>
     withViews(kind, async (_near, far, cluster) => {
       if (down !== undefined) cluster.kill(down)
-      await cluster.advance(10_000)
       const { simulation } = cluster
+      // One slow packet could take all of the time.
+      simulation.setLink({ tailProbability: 0 })
+      await cluster.advance(10_000)
       const beganMs = simulation.nowMs
       for (let i = 0; i < 10; i += 1) await cluster.run(far.write('DELETE FROM items WHERE id = 1'))
       expect(simulation.nowMs - beganMs).toBeLessThan(100)
