@@ -84,6 +84,8 @@ export class Stamper {
   private hasRested = false
   /** The stamp time when the last rest ended. Only a reservation beyond it clears `hasRested`. */
   private restEndMs = 0
+  /** The wall clock's time at the last call of `hasSlept`. */
+  private awakeMs: number
   private closed = false
   private timer: Timer | undefined
   private waiting: (() => void)[] = []
@@ -98,6 +100,7 @@ export class Stamper {
     const { wallMs, monotonicMs } = readBothClocks(ports.clock)
     this.startedMs = monotonicMs
     this.askedMs = wallMs
+    this.awakeMs = wallMs
     this.offsetMs = wallMs - monotonicMs
     this.check = new ClockCheck(options.clockWatch, ports.clock)
   }
@@ -181,13 +184,13 @@ export class Stamper {
    */
   stamp(target: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
     const nowMs = this.timeAt(wallMs)
-    // After a rest the reservation has run out, and a stamp within it would be outdated.
-    if (this.isIdle(wallMs)) {
-      this.hasRested = true
-      this.restEndMs = nowMs
-    }
+    if (this.hasSlept(wallMs) || this.isIdle(wallMs)) this.endRest(nowMs)
     this.askedMs = wallMs
-    this.hasRested &&= !this.clock.isReserved(nowMs)
+    if (this.hasRested) {
+      this.hasRested = !this.clock.isReserved(nowMs)
+      // The wall clock may have been set back since.
+      this.restEndMs = Math.min(this.restEndMs, nowMs)
+    }
     if (!this.hasRested && this.clock.next(nowMs, target, at)) return true
     void this.reserve()
     return false
@@ -413,6 +416,19 @@ export class Stamper {
     return clockWatch.jumped || this.ports.clock.monotonicMs() < this.startedMs + ALONE_MS
   }
 
+  /** Whether the process has stood still since the last call, or the clock has jumped ahead. */
+  private hasSlept(wallMs: number): boolean {
+    const gapMs = wallMs - this.awakeMs
+    this.awakeMs = wallMs
+    return gapMs > this.options.reserveAheadMs
+  }
+
+  /** After a rest or a sleep, a stamp within the old reservation would be outdated. */
+  private endRest(nowMs: number): void {
+    this.hasRested = true
+    this.restEndMs = nowMs
+  }
+
   private isIdle(wallMs: number): boolean {
     const { restAfterMs } = this.options
     return restAfterMs !== undefined && wallMs - this.askedMs > restAfterMs
@@ -430,6 +446,8 @@ export class Stamper {
   private watch(): void {
     this.timer = this.ports.timers.after(this.options.reserveAheadMs / 5, () => {
       this.compareClocks()
+      const { wallMs, stampTimeMs } = this.reading
+      if (this.hasSlept(wallMs)) this.endRest(stampTimeMs)
       if (this.isClockWrong()) this.release()
       else if (this.mayRest()) this.hasRested = true
       else void this.reserve()

@@ -93,6 +93,28 @@ describe('stamper', () => {
     expect(stampMs(stamp, 0)).toBeGreaterThanOrEqual(Math.floor(wokenMs))
   })
 
+  test.each([0, 250])(
+    'stamper: %d ms after a sleep: the stamp is not as old as the sleep',
+    async (ms) => {
+      const world = await opened(1)
+      const { simulation, stamper, process } = world
+      await simulation.advance(1_000)
+      const { reserved } = stamper as unknown as { reserved: { extend(): Promise<void> } }
+      let endSync = () => {}
+      jest.spyOn(reserved, 'extend').mockReturnValueOnce(new Promise((done) => (endSync = done)))
+      const wallMs = process.ports.clock.wallMs.bind(process.ports.clock)
+      jest.spyOn(process.ports.clock, 'wallMs').mockImplementation(() => wallMs() + 480_000)
+      const wokenMs = world.wallMs
+      await simulation.advance(ms)
+      const stamp = Buffer.alloc(STAMP_BYTES)
+      const write = (): unknown => stamper.stamp(stamp, 0) || stamper.whenReady(write)
+      write()
+      endSync()
+      await simulation.advance(500)
+      expect(stampMs(stamp, 0)).toBeGreaterThanOrEqual(Math.floor(wokenMs))
+    },
+  )
+
   test('stamper: the disk is full: it refuses, and resumes once there is space', async () => {
     const world = await opened(1)
     const { simulation, process } = world
