@@ -15,6 +15,7 @@ import type { CellRelay } from './cell-relay'
 import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
 import { ProofNotifier } from './proof-notifier'
+import { isStranded } from './stranded'
 import type { Participant } from './repair-calls'
 import { REPAIR } from './repair-calls'
 import { type RepairLimits, repairLimits } from './repair-limits'
@@ -83,6 +84,8 @@ export class RepairService {
     const { clock } = ports
     this.state = state
     state.settled = () => store.settled()
+    local.isStranded = (partition) =>
+      this.view !== undefined && isStranded(this.view, this.view.rowOf(partition))
     const limits = repairLimits(ports)
     this.limits = limits
     const keepsRoots = usesShortcut(ports, 'repair.cached-roots')

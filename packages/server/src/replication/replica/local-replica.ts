@@ -98,6 +98,8 @@ export class LocalReplica {
   onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
   /** Set once the cluster has datacenters. */
   guard: CellGuard | undefined
+  /** Whether no Paxos round can end until the partition has moved: see `isStranded`. */
+  isStranded: (partition: number) => boolean = () => false
   /** The Paxos promise that has caused the latest refusal of a cell. */
   private keptOut: OpenPromise | undefined
 
@@ -213,7 +215,8 @@ export class LocalReplica {
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const promise = this.promiseAbout(hash, cell, at)
-    if (promise !== undefined && keepsOut(promise, cell, at)) {
+    const isKeptOut = promise !== undefined && keepsOut(promise, cell, at)
+    if (isKeptOut && !(mode === WriteMode.repair && this.isStranded(partition))) {
       this.keptOut = promise
       return ReplicaOutcome.promised
     }
@@ -221,7 +224,19 @@ export class LocalReplica {
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
     const counted = this.atomicShare.counting(atomicBytes, sink)
-    this.give(promise, mode, cell, at, partition, hash, counted, token, parent)
+    this.give(
+      isKeptOut ? undefined : promise,
+      mode,
+      cell,
+      at,
+      partition,
+      hash,
+      counted,
+      token,
+      parent,
+    )
+    // The promise stays open, although the cell's lock has just replaced it.
+    if (isKeptOut && isLocked(cell, at)) this.promises.add({ ...promise, isLocked: true })
     return undefined
   }
 

@@ -1,0 +1,18 @@
+import { replicaBits } from '@cassiopeia/protocol'
+import { majoritiesOf, replicasOf } from '../../cluster/members/rebalance/row-moves'
+import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
+
+/**
+ * Whether a partition is in the last stage of a move, and so many of its replicas have been removed
+ * that the rest are no majority. No Paxos round can end then, so the move must not wait for one.
+ *
+ * A replica therefore takes copied cells that its promise would keep out, and keeps the promise.
+ * This is safe. Steps of earlier versions of the row are refused, and those of this version find no
+ * majority. So a result that was proposed under the promised ballot is either on a remaining
+ * replica, and is copied as the newest cell, or it is gone.
+ */
+export function isStranded(view: ClusterView, row: Row): boolean {
+  if (row.move?.stage !== 'joining') return false
+  const left = replicaBits(replicasOf(row), (seat) => view.memberAt(seat) !== undefined)
+  return !majoritiesOf(row, row.scheme && row.sites?.of).present.isMet(left)
+}
