@@ -149,6 +149,8 @@ export class MovingWorld {
       await simulation.sleep(random.between(200, 2_000))
       const node = random.below(NODES)
       if (random.chance(0.5)) {
+        // The count begins anew with each start.
+        this.forgotten += storeOf(cluster, node).stats().tombstonesForgotten
         if (random.chance(0.5)) cluster.kill(node)
         else cluster.powerCut(node)
         await simulation.sleep(random.between(10, 1_500))
