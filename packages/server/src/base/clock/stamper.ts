@@ -43,6 +43,9 @@ export interface StamperOptions {
  */
 const JUMP_MS = 500
 
+/** A shorter standstill may be a script, which would run again if its stamp had to wait. */
+const SLEEP_MS_MIN = 5_000
+
 /** This long after its start, a node trusts its own clock even if too few peers have reported. */
 const ALONE_MS = 10_000
 
@@ -420,7 +423,7 @@ export class Stamper {
   private hasSlept(wallMs: number): boolean {
     const gapMs = wallMs - this.awakeMs
     this.awakeMs = wallMs
-    return gapMs > this.options.reserveAheadMs
+    return gapMs > Math.max(SLEEP_MS_MIN, this.options.reserveAheadMs)
   }
 
   /** After a rest or a sleep, a stamp within the old reservation would be outdated. */

@@ -115,6 +115,14 @@ describe('stamper', () => {
     },
   )
 
+  test('stamper: a script has run for two seconds: its stamp need not wait', async () => {
+    const world = await opened(1)
+    const { clock } = world.process.ports
+    await world.simulation.advance(1_000)
+    jest.spyOn(clock, 'wallMs').mockReturnValue(clock.wallMs() + 2_000)
+    expect(world.stamper.stamp(Buffer.alloc(STAMP_BYTES), 0)).toBe(true)
+  })
+
   test('stamper: the disk is full: it refuses, and resumes once there is space', async () => {
     const world = await opened(1)
     const { simulation, process } = world
