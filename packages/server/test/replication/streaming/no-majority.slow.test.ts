@@ -96,3 +96,24 @@ deepTest('lost: half of the home: the next home keeps a plain write that a round
     { datacenters: { east: 1, west: 1, north: 1 }, node: { home: 'east,west' } },
   ),
 )
+
+deepTest('lost: half of the home, while a datacenter begins to count: the home heals first', () =>
+  withScene(
+    async (_scene, cluster) => {
+      const { members, contactPoints } = cluster
+      const client = await connectClient(cluster, { contactPoints: [contactPoints[1]!] })
+      const incrementAll = () => Promise.all(keysOf(60).map((key) => client.increment(key)))
+      await cluster.run(members.change({ factors: { west: 0 }, acceptLoss: true }), 120_000)
+      await cluster.run(incrementAll())
+      members.change({ factors: { west: 1 } }).catch(() => {})
+      const rows = () => [...cluster.node(1).context.view.map.rows.values()]
+      while (!rows().some(({ move }) => move?.joiner === -1)) await cluster.advance(10)
+      cluster.kill(0)
+      await cluster.advance(5_000)
+
+      await cluster.run(members.change({ remove: [contactPoints[0]!], acceptLoss: true }), 120_000)
+      expect(new Set(await cluster.run(incrementAll()))).toEqual(new Set([2]))
+    },
+    { datacenters: { east: 3, west: 1 }, node: { home: 'east', replicationFactor: 2 } },
+  ),
+)

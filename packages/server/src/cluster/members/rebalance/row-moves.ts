@@ -89,6 +89,15 @@ export function majoritiesOf(row: MovingRow, siteOf?: SiteOf): RowQuorum {
   return rowQuorum(row, replicasOf(row), ConsistencyLevel.QUORUM, sites)
 }
 
+/** Whether the holders that are still members can meet QUORUM. */
+export function hasMajority(
+  row: MovingRow,
+  isMember: (seat: number) => boolean,
+  siteOf?: SiteOf,
+): boolean {
+  return majoritiesOf(row, siteOf).present.isMet(replicaBits(replicasOf(row), isMember))
+}
+
 /** Whether so many holders are gone for good that acknowledged writes may be lost. */
 export function isLost(
   row: ReplicaRow,

@@ -10,6 +10,7 @@ import { changedGroups, groupsOf } from './handover'
 import {
   atRest,
   differenceOf,
+  hasMajority,
   isLost,
   moveOf,
   type RowDifference,
@@ -168,7 +169,9 @@ export class SchemeSteps {
       ({ datacenter, isHome }) =>
         !isHome && !this.counts(datacenter) && this.hasArrived(datacenter),
     )
-    if (filled.length > 0) return [...scheme, ...filled]
+    // Proving a datacenter needs Paxos rounds, so a home without a majority is healed first.
+    const mayProve = this.datacenters.length === 0 || this.hasMajority
+    if (filled.length > 0 && mayProve) return [...scheme, ...filled]
     if (this.datacenters.length > 0 || isSameScheme(scheme, wanted)) return undefined
     const staying = scheme.filter(
       ({ datacenter, isHome }) => isHome || shareOf(wanted, datacenter)?.isHome === false,
@@ -176,6 +179,10 @@ export class SchemeSteps {
     if (staying.length < scheme.length) return staying
     // A datacenter that leaves the home counts again in the next step.
     return wanted.filter(({ datacenter, isHome }) => isHome || shareOf(local, datacenter))
+  }
+
+  private get hasMajority(): boolean {
+    return hasMajority(this.row, (seat) => this.seats.isMember(seat), this.seats.siteOf)
   }
 
   /** The datacenter that replaces a lost home; if possible, one that the goal has as home. */
