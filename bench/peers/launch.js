@@ -76,7 +76,8 @@ async function firstAnswer(children, request) {
       const ended = children.find(({ pid, exitCode }) => pid === undefined || exitCode !== null)
       const late = performance.now() - startedMs > START_MS_MAX
       if (ended !== undefined || late) {
-        throw new Error(`it does not start: ${error.message}\n${logTail(ended ?? children[0])}`)
+        const { message } = error.cause ?? error
+        throw new Error(`it does not start: ${message}\n${logTail(ended ?? children[0])}`)
       }
     }
     // Who starts slowly is not slowed further by being asked all the time.
