@@ -15,13 +15,13 @@ import type { CellRelay } from './cell-relay'
 import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
 import { ProofNotifier } from './proof-notifier'
-import { isStranded } from './stranded'
 import type { Participant } from './repair-calls'
 import { REPAIR } from './repair-calls'
 import { type RepairLimits, repairLimits } from './repair-limits'
 import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
 import { maySalvage } from './salvage'
+import { isStranded } from './stranded'
 
 /**
  * The least time between two searches of the store for tombstones to purge. If `repairIntervalMs`
