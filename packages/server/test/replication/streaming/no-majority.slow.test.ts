@@ -26,20 +26,23 @@ function holdersOf(cluster: SimulatedCluster, name: string): number[] {
   return holders.map((seat) => cluster.contactPoints.indexOf(view.addressOf(seat)))
 }
 
-const LOSSES = [
+/** A name, the cluster, the nodes that are lost, and the change that gives them up. */
+type Loss = [string, object, number[], (addresses: string[]) => object]
+
+const LOSSES: Loss[] = [
   [
     'half of the home',
     { datacenters: { east: 2, west: 2 }, node: { home: 'east,west' } },
     [0, 1],
     () => ({ lost: ['east'], home: ['west'] }),
   ],
-  ...deepOnly([
+  ...deepOnly<Loss>([
     'two of four replicas',
     { datacenters: undefined, nodes: 6, node: { replicationFactor: 4 } },
     [4, 5],
     (addresses: string[]) => ({ remove: addresses }),
   ]),
-] as const
+]
 
 test.each(LOSSES)(
   'lost: %s: a promise that no round can lift does not stop the move',
@@ -48,7 +51,8 @@ test.each(LOSSES)(
       const name = keysOf(100).find((each) =>
         lost.every((node) => holdersOf(cluster, each).includes(node)),
       )!
-      const [ahead, promising] = holdersOf(cluster, name).filter((node) => !lost.includes(node))
+      const left = holdersOf(cluster, name).filter((node) => !lost.includes(node))
+      const [ahead, promising] = left as [number, number]
       const client = await connectClient(cluster)
       await cluster.run(client.increment(name))
       await cluster.advance(500)
