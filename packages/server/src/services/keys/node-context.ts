@@ -132,10 +132,12 @@ export class NodeContext {
     method: 'scan' | 'scan-by-key' = 'scan',
   ): Promise<PackedScanPage> {
     const { time } = this.transport
+    // A later attempt must refuse a keyspace that has been renamed since the caller chose it.
+    const chosenEpoch = this.coordinator.shared.keyspaces.epoch
     for (;;) {
       const { epoch } = this
       try {
-        return (await this.call(method, params, deadlineMs, login)) as PackedScanPage
+        return (await this.call(method, params, deadlineMs, login, chosenEpoch)) as PackedScanPage
       } catch (error) {
         const isStale = (error as CassioError).code === 'CASSIO_STALE_MAP'
         const leftMs = deadlineMs - time.refresh()
