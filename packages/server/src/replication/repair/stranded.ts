@@ -2,8 +2,8 @@ import { hasMajority } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**
- * Whether a partition is in the last stage of a move, and so many of its replicas have been removed
- * that the rest are no majority. No Paxos round can end then, so the move must not wait for one.
+ * Whether a partition in the stage 'joining' has lost its majority to removals. No Paxos round can
+ * end then, so the move must not wait for one.
  *
  * A replica therefore takes copied cells that its promise would keep out, and keeps the promise.
  * This is safe while the removed nodes stay stopped. Steps of earlier versions of the row are
