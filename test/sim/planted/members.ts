@@ -15,6 +15,7 @@ import { AntiEntropy } from '../../../packages/server/src/replication/repair/ant
 import { LocalRepairPeer } from '../../../packages/server/src/replication/repair/local-repair-peer'
 import { RepairSession } from '../../../packages/server/src/replication/repair/repair-session'
 import { RepairState } from '../../../packages/server/src/replication/repair/repair-state'
+import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { StoreEngine } from '../../../packages/storage/src/engine/store-engine'
 import type { Plan } from '../plan'
 import { all, LOST, type PlantedBug, replace, replaceGetter } from './planted-bug'
@@ -179,6 +180,23 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     tests: 'replaced',
     seedsFactor: 4,
     plant: () => replace(RepairSession, 'copyByKeys', () => async () => {}),
+  },
+  {
+    // Seeds show it too seldom: half of the replicas must be lost in the middle of a round.
+    rig: 'tests',
+    name: 'a move without a majority waits for a round to lift a promise',
+    suites: ['packages/server/test/replication/streaming/no-majority'],
+    tests: 'does not stop the move',
+    plant: () =>
+      replace(
+        LocalReplica,
+        'take',
+        (take) =>
+          function (this: LocalReplica, ...args: unknown[]) {
+            this.isStranded = () => false
+            return take.apply(this, args)
+          },
+      ),
   },
   {
     name: 'what a node held of a partition stays when it leaves and joins',

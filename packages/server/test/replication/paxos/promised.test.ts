@@ -1,6 +1,7 @@
 import {
   CELL_STAMP_AT,
   cellBytes,
+  isLocked,
   keyHash,
   makeSerialCell,
   NEVER,
@@ -31,18 +32,30 @@ function cellOf(ms: number): Buffer {
   return cell
 }
 
+const IGNORING: WriteSink = { onWritten() {}, onWriteFailed() {} }
+
+function stampOf(ms: number): Buffer {
+  return cellOf(ms).subarray(CELL_STAMP_AT, CELL_STAMP_AT + 16)
+}
+
+/** A cell by which a transaction locks the key. */
+function lockAt(ms: number): Buffer {
+  const lock = { transaction: NO_STAMP, recordKey: KEY }
+  const record = { changed: NO_STAMP, since: NEVER, fence: NEVER, lock, done: [] }
+  return makeSerialCell({ key: KEY, value: KEY, kind: 0, expiryMs: 0, stamp: stampOf(ms), record })
+}
+
 test('a promise rejects older cells from clients, hints and repair alike', () => {
   const taken: unknown[] = []
   const store = { write: (...cell: unknown[]) => taken.push(cell) } as unknown as CellStore
   const replica = new LocalReplica(store, new RepairCutoffs(1), new Counters(), undefined)
-  const ballot = cellOf(100).subarray(CELL_STAMP_AT, CELL_STAMP_AT + 16)
+  const ballot = stampOf(100)
   replica.promises.add({ partition: 0, hash: HASH, key: KEY, ballot, madeMs: 0 })
-  const sink = { onWritten() {}, onWriteFailed() {} }
   for (const mode of Object.values(WriteMode)) {
-    expect(replica.write(mode, cellOf(99), 0, 0, HASH, sink, 0)).toBe(ReplicaOutcome.promised)
+    expect(replica.write(mode, cellOf(99), 0, 0, HASH, IGNORING, 0)).toBe(ReplicaOutcome.promised)
   }
   expect(taken).toEqual([])
-  expect(replica.write(WriteMode.repair, cellOf(101), 0, 0, HASH, sink, 0)).toBeUndefined()
+  expect(replica.write(WriteMode.repair, cellOf(101), 0, 0, HASH, IGNORING, 0)).toBeUndefined()
   expect(taken).toHaveLength(1)
 })
 
@@ -52,14 +65,35 @@ test('a lock comes without a prepare, and the next ballot is promised: the log e
   const replica = new LocalReplica({ write }, new RepairCutoffs(1), new Counters(), undefined)
   const logged: Buffer[] = []
   replica.keep = async ({ ballot }) => void logged.push(ballot)
-  const [stamp, next] = [100, 200].map((ms) => cellOf(ms).subarray(CELL_STAMP_AT).subarray(0, 16))
-  const lock = { transaction: NO_STAMP, recordKey: KEY }
-  const record = { changed: NO_STAMP, since: NEVER, fence: NEVER, lock, done: [] }
-  const cell = makeSerialCell({ key: KEY, value: KEY, kind: 0, expiryMs: 0, stamp: stamp!, record })
-  replica.write(WriteMode.write, cell, 0, 0, HASH, { onWritten() {}, onWriteFailed() {} }, 0)
-  replica.promises.add({ partition: 0, hash: HASH, key: KEY, ballot: next!, madeMs: 0 })
+  const next = stampOf(200)
+  replica.write(WriteMode.write, lockAt(100), 0, 0, HASH, IGNORING, 0)
+  replica.promises.add({ partition: 0, hash: HASH, key: KEY, ballot: next, madeMs: 0 })
   sinks[0]!.onWritten(0, undefined, 0)
   expect(logged).toEqual([next])
+})
+
+test.each([
+  ['a plain cell', cellOf(50)],
+  ['a lock', lockAt(50)],
+])('stranded: only repair brings %s past a promise, which stays open', (_, cell) => {
+  const sinks: WriteSink[] = []
+  const write = (...[, , , , sink]: Parameters<CellStore['write']>) => void sinks.push(sink)
+  const replica = new LocalReplica({ write }, new RepairCutoffs(1), new Counters(), undefined)
+  replica.isStranded = () => true
+  const logged: Buffer[] = []
+  replica.keep = async ({ ballot }) => void logged.push(ballot)
+  const ballot = stampOf(100)
+  replica.promises.add({ partition: 0, hash: HASH, key: KEY, ballot, madeMs: 0 })
+  const outcomeOf = (mode: WriteMode) => replica.write(mode, cell, 0, 0, HASH, IGNORING, 0)
+
+  expect(outcomeOf(WriteMode.write)).toBe(ReplicaOutcome.promised)
+  expect(outcomeOf(WriteMode.hint)).toBe(ReplicaOutcome.promised)
+  expect(outcomeOf(WriteMode.repair)).toBeUndefined()
+  sinks[0]!.onWritten(0, undefined, 0)
+  const promise = replica.promises.of(HASH, KEY)
+  expect(promise?.ballot).toEqual(ballot)
+  expect(promise?.isLocked === true).toBe(isLocked(cell, 0))
+  expect(logged.filter((each) => !each.equals(ballot))).toEqual([])
 })
 
 /** What a replica answers that has promised to take nothing older than 100. @param storedMs The stamp of its cell. */
@@ -68,7 +102,7 @@ function answerTo(mode: WriteMode, cell: Buffer, storedMs: number | undefined): 
   const read = (...[, , , , , sink]: Parameters<CellStore['read']>) => sink.onRead(0, stored, 0)
   const store = { read } as CellStore
   const local = new LocalReplica(store, new RepairCutoffs(4096), new Counters(), undefined)
-  const ballot = cellOf(100).subarray(CELL_STAMP_AT, CELL_STAMP_AT + 16)
+  const ballot = stampOf(100)
   local.promises.add({ partition: 0, hash: HASH, key: KEY, ballot, madeMs: 0 })
   const stamper = { isTooFarAhead: () => false, observe() {} } as unknown as Stamper
   const time = { nowMs: 0 } as LoopTime
