@@ -2,9 +2,11 @@
 import { CqlLevel } from '@cassiopeia/cql'
 import { deepTest } from '../../../../test/tiers'
 import { Dispatcher } from '../../../client/src/dispatch/dispatcher'
+import { KeyspaceService } from '../../../server/src/services/keyspaces/keyspace-service'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import { TableWorld } from '../../../server/test/tables/cluster'
 import { cancelRestores } from '../../src/restore/cancel-restores'
+import { Target } from '../../src/restore/target'
 import { ClientCluster } from '../../src/runner/client-cluster'
 import { fill, SECRET, Site } from './world'
 
@@ -99,6 +101,17 @@ deepTest(
     faults.quotaBytes = Number.POSITIVE_INFINITY
   },
 )
+
+deepTest('restore: one map is old, the members stay silent: time is left for retries', async () => {
+  await using site = await start()
+  const target = new Target(site.client, site.cluster.clientPorts(), { timeoutMs: 120_000 })
+  target.noteEpoch({ epoch: Number.MAX_SAFE_INTEGER })
+  const answers = jest.spyOn(KeyspaceService.prototype, 'answerClient')
+  answers.mockResolvedValueOnce({ epoch: 1, keyspaces: [] } as Internal)
+  answers.mockReturnValue(new Promise(() => {}))
+  const reading = site.cluster.run(target.readMap('keyspaces', { action: 'list' }), 15_000)
+  await expect(reading).rejects.toThrow('have an old map')
+})
 
 deepTest('map: it does not fit on the disk of a single node: it is written later', async () => {
   await using site = await Site.start(1, { node: { secret: SECRET } })

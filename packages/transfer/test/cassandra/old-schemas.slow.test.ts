@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { loadClient } from '@cassiopeia/cql'
+import { sleep } from '@cassiopeia/env'
 import { parseAddress } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
@@ -58,6 +59,25 @@ test('import from Cassandra: a table was created anew: its checkpoint is void', 
     rmSync(home, { recursive: true })
   }
 })
+
+// The session asks the nodes in turn, so in one of these cases the late node is asked for the ids.
+for (const turn of [0, 1, 2])
+  deepTest(`import: a node gets the tables late: ids are saved (${turn})`, async () => {
+    world = await TwoClusters.start(3, [CREATE])
+    const cluster = world.clusters[1]!
+    await cluster.advance(5_000)
+    const { mapStore } = [0, 1, 2]
+      .map((i) => (cluster.node(i) as Internal).membership)
+      .findLast(({ changes }) => !changes.authority.isLeader)
+    const keep = mapStore.keep.bind(mapStore)
+    mapStore.keep = (map: unknown) =>
+      sleep(cluster.clientPorts().timers, 3_000).then(() => keep(map))
+    Reflect.set(world.target, 'turn', turn)
+    const saved: string[] = []
+    await world.import({ save: async ({ tableIds }) => void saved.push(tableIds) })
+    await cluster.advance(10_000)
+    expect(saved[0]).toBe(await world.run(tableIdsOf(world.target, await plan())))
+  })
 
 deepTest('schema agreement: one node hangs, and another is briefly behind: it waits', async () => {
   world = await TwoClusters.start(3, [CREATE])
