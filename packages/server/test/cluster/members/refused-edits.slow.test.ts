@@ -257,7 +257,7 @@ deepTest('access: an edit is stale, and its first node is silent: each node is a
 
 test('keyspaces: bytes as the params: refused without making a field of each byte', () =>
   withAccess(async (world) => {
-    using entries = jest.spyOn(Object, 'entries')
+    const entries = jest.spyOn(Object, 'entries')
     const refusal = await failure(world.call('keyspaces', Buffer.alloc(1_000)))
     expect(refusal).toMatchObject({ code: 'CASSIO_INVALID' })
     expect(entries.mock.calls.some(([object]) => ArrayBuffer.isView(object))).toBe(false)
