@@ -131,7 +131,7 @@ class ImportJob {
       wallMs: Date.now,
       onProgress: (progress) => this.update(progress),
       onFirstKey: () => {
-        firstPlace ??= placeOf(call)
+        if (!isDry) firstPlace ??= placeOf(call)
       },
     }).catch((error: unknown) => {
       throw error instanceof PartialImportError ? explainPartial(error, state) : error

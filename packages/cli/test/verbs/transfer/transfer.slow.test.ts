@@ -15,7 +15,7 @@ import { readFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { StoredValue } from '@cassiopeia/client'
+import { CassioClient, StoredValue } from '@cassiopeia/client'
 import { CassioError } from '@cassiopeia/protocol'
 import { CheckpointFile } from '../../../../transfer/src/import/checkpoint'
 import { plainStyle } from '../../../src/output/style'
@@ -25,6 +25,7 @@ import { findVerb } from '../../../src/verbs'
 import type { VerbClient } from '../../../src/verbs/client'
 import { runVerb } from '../../../src/verbs/run'
 import { MemoryClient, NO_CUT } from './memory-client'
+import { runLine } from './run-line'
 
 const DAY_MS = 86_400_000
 
@@ -300,6 +301,15 @@ describe('transfer: export, import and verify', () => {
       /^read 1 key .*expired and skipped: 1 key\n/,
     )
     expect(copy.writes).toEqual([])
+  })
+
+  test('--dry-run of a file that begins with a large collection needs no connection', async () => {
+    const standardInput = readFileSync(
+      join(__dirname, '../../../../../test/formats/export-2.jsonl'),
+    )
+    const unconnected = new CassioClient({ contactPoints: ['node.invalid'] })
+    const { out } = await runLine(unconnected, 'import - --dry-run', { standardInput })
+    expect(String(out)).toMatch(/^read 6 keys/)
   })
 
   test('a file that is cut off is refused before anything is written', async () => {
