@@ -182,21 +182,20 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     plant: () => replace(RepairSession, 'copyByKeys', () => async () => {}),
   },
   {
-    // Seeds show it too seldom: half of the replicas must be lost in the middle of a round.
+    // Seeds show these two too seldom: the replicas must be lost in the middle of a round.
     rig: 'tests',
-    name: 'a move without a majority waits for a round to lift a promise',
+    name: 'the recovery of a lost home waits for a round to lift a promise',
     suites: ['packages/server/test/replication/streaming/no-majority'],
-    tests: 'does not stop the move',
-    plant: () =>
-      replace(
-        LocalReplica,
-        'take',
-        (take) =>
-          function (this: LocalReplica, ...args: unknown[]) {
-            this.isStranded = () => false
-            return take.apply(this, args)
-          },
-      ),
+    tests: 'most of the home',
+    seedsFactor: 1,
+    plant: () => withStranded(false),
+  },
+  {
+    rig: 'tests',
+    name: 'copies pass a promise although rounds can end',
+    suites: ['packages/server/test/replication/streaming/late-rounds'],
+    seedsFactor: 1,
+    plant: () => withStranded(true),
   },
   {
     name: 'what a node held of a partition stays when it leaves and joins',
@@ -269,6 +268,19 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
       ),
   },
 ]
+
+/** Lets all partitions count as stranded, or none. */
+function withStranded(isStranded: boolean): () => void {
+  return replace(
+    LocalReplica,
+    'take',
+    (take) =>
+      function (this: LocalReplica, ...args: unknown[]) {
+        this.isStranded = () => isStranded
+        return take.apply(this, args)
+      },
+  )
+}
 
 /** Lets a method write by a disk that confirms what it has not synced. */
 function withoutSync(holderOf: (own: object) => { disk: Disk }) {

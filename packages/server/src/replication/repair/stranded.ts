@@ -1,16 +1,15 @@
-import { hasMajority } from '../../cluster/members/rebalance/row-moves'
+import { isLost } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
 
 /**
- * Whether a partition in the stage 'joining' has lost its majority to removals. No Paxos round can
- * end then, so the move must not wait for one.
+ * Whether a partition's home has lost more than half of its replicas, and another datacenter is
+ * taking over. No Paxos round can end until then, so the move must not wait for one. A replica
+ * therefore takes copied cells that its promise would keep out, and keeps the promise.
  *
- * A replica therefore takes copied cells that its promise would keep out, and keeps the promise.
- * This is safe while the removed nodes stay stopped. Steps of earlier versions of the row are
- * refused, and those of this version find no majority. So a result that was proposed under the
- * promised ballot is either on a remaining replica, and is copied as the newest cell, or is gone.
+ * The operator has accepted the loss of what the old home may have decided. If only half of the
+ * replicas are gone, nothing is given up, and rounds go on: see `paxos/proposer/round-quorum.ts`.
  */
 export function isStranded(view: ClusterView, row: Row): boolean {
-  if (row.move?.stage !== 'joining') return false
-  return !hasMajority(row, (seat) => view.memberAt(seat) !== undefined, row.scheme && row.sites?.of)
+  if (row.move?.stage !== 'joining' || row.scheme === undefined) return false
+  return isLost(row, (seat) => view.memberAt(seat) === undefined, row.sites?.of)
 }

@@ -1,30 +1,10 @@
-import { partitionOfKey } from '@cassiopeia/placement'
 import { CELL_STAMP_AT, keyHash, STAMP_BYTES } from '@cassiopeia/protocol'
 import { deepOnly, deepTest } from '../../../../../test/tiers'
-import type { SimulatedCluster } from '../../../src'
 import { connectClient } from '../../node/support'
 import { keysOf } from '../coordinator/two-sites'
 import { acceptIn, cellsIn, withScene } from '../paxos/home/home-scene'
 import { partsOf } from '../transactions/internals'
-
-const PARTITION_BITS = 10
-
-/** A copy of the cell, as a round at this time would propose it. */
-function proposedAt(cell: Buffer, ms: number): Buffer {
-  const later = Buffer.from(cell)
-  later.writeUIntBE(Math.floor(ms), CELL_STAMP_AT, 6)
-  return later
-}
-
-function partitionOf(name: string): number {
-  return partitionOfKey(Buffer.from(name), PARTITION_BITS)
-}
-
-function holdersOf(cluster: SimulatedCluster, name: string): number[] {
-  const { view } = cluster.node(0).context
-  const { holders } = view.rowOf(partitionOf(name))
-  return holders.map((seat) => cluster.contactPoints.indexOf(view.addressOf(seat)))
-}
+import { holdersOf, partitionOf, proposedAt } from './lost-holders'
 
 /** A name, the cluster, the nodes that are lost, and the change that gives them up. */
 type Loss = [string, object, number[], (addresses: string[]) => object]
@@ -36,46 +16,52 @@ const LOSSES: Loss[] = [
     [0, 1],
     () => ({ lost: ['east'], home: ['west'] }),
   ],
-  ...deepOnly<Loss>([
-    'two of four replicas',
-    { datacenters: undefined, nodes: 6, node: { replicationFactor: 4 } },
-    [4, 5],
-    (addresses: string[]) => ({ remove: addresses }),
-  ]),
+  ...deepOnly<Loss>(
+    [
+      'most of the home',
+      { datacenters: { east: 2, north: 1, west: 1 }, node: { home: 'east,west' } },
+      [0, 1],
+      () => ({ lost: ['east'], home: ['north'] }),
+    ],
+    [
+      'two of four replicas',
+      { datacenters: undefined, nodes: 6, node: { replicationFactor: 4 } },
+      [4, 5],
+      (addresses: string[]) => ({ remove: addresses }),
+    ],
+  ),
 ]
 
-test.each(LOSSES)(
-  'lost: %s: a promise that no round can lift does not stop the move',
-  (_, layout, lost, changeOf) =>
-    withScene(async (_scene, cluster) => {
-      const name = keysOf(100).find((each) =>
-        lost.every((node) => holdersOf(cluster, each).includes(node)),
-      )!
-      const left = holdersOf(cluster, name).filter((node) => !lost.includes(node))
-      const [ahead, promising] = left as [number, number]
-      const client = await connectClient(cluster)
-      await cluster.run(client.increment(name))
-      await cluster.advance(500)
-      for (const node of lost) cluster.kill(node)
+test.each(LOSSES)('lost: %s: an open promise does not stop the move', (_, layout, lost, changeOf) =>
+  withScene(async (_scene, cluster) => {
+    const name = keysOf(100).find((each) =>
+      lost.every((node) => holdersOf(cluster, each).includes(node)),
+    )!
+    const left = holdersOf(cluster, name).filter((node) => !lost.includes(node))
+    const [ahead, promising] = left.sort() as [number, number]
+    const client = await connectClient(cluster)
+    await cluster.run(client.increment(name))
+    await cluster.advance(500)
+    for (const node of lost) cluster.kill(node)
 
-      const [cell] = await cellsIn(cluster, name, [ahead])
-      const nowMs = cluster.node(ahead).context.wallMs()
-      await cluster.run(acceptIn(cluster, ahead, proposedAt(cell!, nowMs - 20)))
-      const key = Buffer.from(name)
-      const ballot = proposedAt(cell!, nowMs).subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
-      const hash = keyHash(key, 0, key.length)
-      const { promises } = partsOf(cluster, promising).local
-      promises.add({ partition: partitionOf(name), hash, key, ballot, madeMs: 0 })
-      await cluster.advance(5_000)
+    const [cell] = await cellsIn(cluster, name, [ahead])
+    const nowMs = cluster.node(ahead).context.wallMs()
+    await cluster.run(acceptIn(cluster, ahead, proposedAt(cell!, nowMs - 20)))
+    const key = Buffer.from(name)
+    const ballot = proposedAt(cell!, nowMs).subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
+    const hash = keyHash(key, 0, key.length)
+    const { promises } = partsOf(cluster, promising).local
+    promises.add({ partition: partitionOf(name), hash, key, ballot, madeMs: 0 })
+    await cluster.advance(5_000)
 
-      const change = changeOf(lost.map((node) => cluster.contactPoints[node]!))
-      await cluster.run(cluster.members.change({ ...change, acceptLoss: true }), 120_000)
-      const survivor = await connectClient(cluster, {
-        name: 'survivor',
-        contactPoints: [cluster.contactPoints[ahead]!],
-      })
-      expect(await cluster.run(survivor.increment(name))).toBe(2)
-    }, layout),
+    const change = changeOf(lost.map((node) => cluster.contactPoints[node]!))
+    await cluster.run(cluster.members.change({ ...change, acceptLoss: true }), 120_000)
+    const survivor = await connectClient(cluster, {
+      name: 'survivor',
+      contactPoints: [cluster.contactPoints[ahead]!],
+    })
+    expect(await cluster.run(survivor.increment(name))).toBe(2)
+  }, layout),
 )
 
 deepTest('lost: half of the home: the next home keeps a plain write that a round has missed', () =>

@@ -18,13 +18,14 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
-import { type ClusterView, quorumOf, type Row } from '../../../cluster/topology/cluster-view'
+import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import type { Task } from '../operations/advance'
 import type { HomeAcceptors } from '../proposer/acceptor-set'
 import { ContendedKeyLocks } from '../proposer/contended-key-locks'
+import { roundQuorumOf } from '../proposer/round-quorum'
 import type { StepSender } from '../steps/step-sender'
 import { TripTimes } from '../steps/trip-times'
 import { CellSpreader } from './cell-spreader'
@@ -257,7 +258,7 @@ export class Home {
    */
   acceptorsOf(view: ClusterView, partition: number, level: ConsistencyCode): HomeAcceptors {
     const row = view.rowOf(partition)
-    const { joint } = quorumOf(row, level)
+    const { joint } = roundQuorumOf(view, row, level)
     const seats = seatsAmong(row, acceptorsOf(view, row) | joint.replicas)
     const quorum = quorumAmong(row, joint, seats)
     const onDecided = (cell: Buffer, parent: StampText) => {

@@ -7,12 +7,13 @@ import {
   type StampText,
 } from '@cassiopeia/protocol'
 import { keepsPromiseOfLock } from '../../../base/transport/compat/releases'
-import { type ClusterView, downCause, quorumOf } from '../../../cluster/topology/cluster-view'
+import { type ClusterView, downCause } from '../../../cluster/topology/cluster-view'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import type { Acceptor } from '../steps/step'
 import type { StepSender } from '../steps/step-sender'
 import type { Hedges, Spares } from './hedges'
+import { roundQuorumOf } from './round-quorum'
 
 /** The replicas that decide on a key: its Paxos acceptors. */
 export interface AcceptorSet {
@@ -79,7 +80,7 @@ export function acceptorSetOf(
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
 ): AcceptorSet {
   const row = view.rowOf(partition)
-  const { present, joint } = quorumOf(row, ConsistencyLevel.QUORUM)
+  const { present, joint } = roundQuorumOf(view, row, ConsistencyLevel.QUORUM)
   const liveReplicas = view.liveAmong(row.targets)
   const counting = present.count(present.replicas)
   if (!present.isMet(liveReplicas)) {
@@ -116,7 +117,7 @@ export function acceptorSetOf(
     version: row.version,
     partition,
     replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
-    quorum: inHome?.quorum ?? quorumOf(row, level).joint,
+    quorum: inHome?.quorum ?? roundQuorumOf(view, row, level).joint,
     spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
     tripMs: far?.tripMs,
     onMissed: (replica, cell) => {
