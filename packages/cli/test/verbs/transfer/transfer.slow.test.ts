@@ -307,7 +307,7 @@ describe('transfer: export, import and verify', () => {
     const standardInput = readFileSync(
       join(__dirname, '../../../../../test/formats/export-2.jsonl'),
     )
-    const unconnected = new CassioClient({ contactPoints: ['node.invalid'] })
+    const unconnected = new CassioClient({ contactPoints: ['127.0.0.1:1'] })
     const { out } = await runLine(unconnected, 'import - --dry-run', { standardInput })
     expect(String(out)).toMatch(/^read 6 keys/)
   })
