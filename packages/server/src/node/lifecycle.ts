@@ -213,6 +213,10 @@ const ANSWERS_MS_MAX = 3_000
 const GOODBYES_MS_MAX = 500
 /** On a stop, a Redis connection closes after this much silence: no command is likely then. */
 const SILENCE_MS = 20
+/** A forwarded operation may be this late: TCP waits 200 ms before it resends a lost packet. */
+const LATE_CALL_MS = 250
+/** A stop waits for late operations only if one was forwarded this recently. */
+const FORWARDING_MS = 1_000
 const POLL_INTERVAL_MS = 5
 
 interface DrainParts {
@@ -227,7 +231,7 @@ interface DrainParts {
   readonly coordinator: Coordinator
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
-  readonly nodeCalls: { readonly servedAtHome: number }
+  readonly nodeCalls: { readonly servedAtHome: number; readonly forwardedMs: number }
   readonly sql: { readonly writesInFlight: number } | undefined
   /** The watches, if they are still open for SQL writes. */
   readonly keptWatches: { close(): void } | undefined
@@ -268,8 +272,9 @@ async function drain(parts: DrainParts): Promise<void> {
     const statements = cql.gateway?.statements ?? 0
     const forwarded = parts.nodeCalls.servedAtHome
     const requests = coordinator.unanswered + changes + forwarded + http.exchanges + statements
-    // Another datacenter forwards operations until it has learned of the stop.
-    const isUnheard = elapsedMs < 2 * serial.longestTripMs
+    // Other nodes forward operations until they have learned of the stop.
+    const lateMs = startedMs - parts.nodeCalls.forwardedMs < FORWARDING_MS ? LATE_CALL_MS : 0
+    const isUnheard = elapsedMs < 2 * serial.longestTripMs + lateMs
     isBusy =
       (mayLeave && isUnheard) ||
       (mayLeave && leaving + http.size + redis.sessions.size + cql.connections > 0) ||

@@ -96,6 +96,7 @@ export interface NodeCallsParts {
 
 /** How long this node waits for a cluster map that another node already has. */
 const CATCH_UP_MS = 2_000
+const FORWARDED_ONCE: ReadonlySet<string> = new Set(['transaction', 'at-home', 'resp'])
 /** The audit log truncates longer descriptions of a change of members. */
 const DESCRIPTION_LENGTH_MAX = 4_096
 
@@ -103,6 +104,8 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 export class NodeCalls {
   /** Forwarded operations in progress. They read replicas before and after their rounds. */
   servedAtHome = 0
+  /** When another node last forwarded an operation that it cannot repeat elsewhere. */
+  forwardedMs = Number.NEGATIVE_INFINITY
   private readonly explainer: Explainer
   private readonly scanner: Scanner
   private readonly maps: MapCall
@@ -358,6 +361,7 @@ export class NodeCalls {
   ): Promise<unknown> {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
+    if (FORWARDED_ONCE.has(method)) this.forwardedMs = node.nowMs()
     if (method === 'transaction') return this.transaction(params, deadlineMs, false)
     if (method === 'at-home') return this.atHome(from, params, deadlineMs)
     const ofContendedLocks = serial.home?.contendedLocks.answer(from, method, params)

@@ -1,6 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { testSeeds } from '../../../../test/seed'
-import { byTier } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
+import type { SimulatedCluster } from '../../src'
 import { connectClient, withCluster } from './support'
 
 const WIDE = {
@@ -10,7 +11,11 @@ const WIDE = {
 }
 const TITLE = 'stop: the nodes of a wide home restart in turn: no transaction fails'
 
-testSeeds(TITLE, byTier(1, 10), async (seed) => {
+/** @param stop Stops a node, while four clients run transactions. */
+async function restartInTurn(
+  seed: number,
+  stop: (cluster: SimulatedCluster, node: number) => Promise<void>,
+): Promise<void> {
   await withCluster({ ...WIDE, seed }, async (cluster) => {
     const failures: string[] = []
     let [isOver, done] = [false, 0]
@@ -33,7 +38,7 @@ testSeeds(TITLE, byTier(1, 10), async (seed) => {
     const working = Promise.all([...clients].map(work))
     for (const node of [0, 1, 2, 0, 1, 2]) {
       await cluster.advance(500)
-      await cluster.run(cluster.node(node).close())
+      await stop(cluster, node)
       await cluster.run(cluster.restart(node))
     }
     isOver = true
@@ -41,7 +46,22 @@ testSeeds(TITLE, byTier(1, 10), async (seed) => {
     expect(failures).toEqual([])
     expect(done).toBeGreaterThan(20)
   })
-})
+}
+
+testSeeds(TITLE, byTier(1, 10), (seed) =>
+  restartInTurn(seed, (cluster, node) => cluster.run(cluster.node(node).close())),
+)
+
+deepTest('stop: forwarded transactions are delayed on their way: they are answered', () =>
+  restartInTurn(1, async (cluster, node) => {
+    const delayFromWest = (latencyMinMs: number, latencyMaxMs: number) =>
+      cluster.simulation.setLink({ latencyMinMs, latencyMaxMs }, 'node-2', `node-${node}`)
+    delayFromWest(150, 150)
+    await cluster.advance(40)
+    await cluster.run(cluster.node(node).close())
+    delayFromWest(0.1, 2)
+  }),
+)
 
 test('stop: the only node that an idle client knows is drained: the client finds the new one', () =>
   withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
