@@ -205,7 +205,9 @@ export class WatchedReplicas {
       if (partition < this.first || partition >= this.end) continue
       const factor = factorOf(this.view, row, this.level)
       const ids = this.countedIn(row).filter((id) => !gone.has(id))
-      if (ids.length >= quorum(factor)) byName.set(`${factor} of ${ids}`, { ids, factor })
+      // Half of the holders can end Paxos rounds: see `paxos/proposer/round-quorum.ts`.
+      const least = row.move?.stage === 'joining' ? Math.ceil(factor / 2) : quorum(factor)
+      if (ids.length >= least) byName.set(`${factor} of ${ids}`, { ids, factor })
     }
     this.past = { epoch, sets: rows && [...byName.values()] }
     return this.past.sets
