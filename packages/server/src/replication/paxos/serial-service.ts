@@ -84,6 +84,8 @@ export interface OperationOptions {
 const FINISH_MS = 5_000
 /** At most this many abandoned rounds are finished at a time. */
 const FINISHED_MAX = 32
+/** While a removed replica is being replaced, rounds count as abandoned this many times sooner. */
+const URGENCY = 10
 /** The buffer for `newToken`. A token has the form of a stamp, whose counter stays 0. */
 const TOKEN = Buffer.alloc(STAMP_BYTES)
 /** The size of a hash table that marks keys whose last operation found nothing to change. */
@@ -750,10 +752,13 @@ export class SerialService {
 
   /** How long to wait before finishing a round. It varies by replica, to avoid collisions. */
   private patienceMs(view: ClusterView, { partition }: OpenPromise): number {
-    const { holders, scheme } = view.rowOf(partition)
+    const { holders, scheme, move } = view.rowOf(partition)
     const inHome = holders.filter((seat) => isHomeIn(scheme, view.datacenterOf(seat)))
-    const turn = inHome.indexOf(view.ownIndex)
-    return this.tuning.promiseAgeMs * (1 + Math.max(0, turn))
+    const members = inHome.filter((seat) => view.memberAt(seat) !== undefined)
+    const turn = members.indexOf(view.ownIndex)
+    // The promise may refuse the copies of a move that replaces a removed replica.
+    const isUrgent = move?.stage === 'joining' && members.length < inHome.length
+    return (this.tuning.promiseAgeMs / (isUrgent ? URGENCY : 1)) * (1 + Math.max(0, turn))
   }
 }
 

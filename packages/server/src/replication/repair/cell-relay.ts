@@ -10,7 +10,6 @@ import {
   type RepairRelay,
   type RepairSend,
   type RepairSent,
-  reconcile,
   totalLength,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -250,10 +249,7 @@ export class CellRelay implements RelayPeer {
         if (applied > 0) taken.push(cell)
       } catch (error) {
         if ((error as CassioError).code !== 'CASSIO_OVERLOADED') throw error
-        // A key with frequent atomic operations always has a Paxos promise. The replica then
-        // refuses even a cell that it holds already, which is no failure.
         const [held] = (await own.fetch({ epoch, partition, keys: [cellKey(cell, 0)] })).cells
-        if (held !== undefined && reconcile(held, 0, cell, 0) >= 0) return
         const isHidden = held !== undefined && isSerial(cell, 0) && hides(cell, 0, held, 0)
         if (isHidden && isHomeLost(view(), view().rowOf(partition))) {
           // The atomic `cell` would hide the plain write `held`. The home is lost, so no Paxos

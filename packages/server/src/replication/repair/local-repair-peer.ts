@@ -41,6 +41,7 @@ import {
   type RepairSummed,
   type RepairSums,
   ReplicaOutcome,
+  reconcile,
   stampMs,
   WriteMode,
 } from '@cassiopeia/protocol'
@@ -441,8 +442,9 @@ export class LocalRepairPeer implements RepairPeer {
   private async write(partition: number, cell: Buffer): Promise<boolean> {
     const { local, counters } = this.parts
     const hash = this.admit(partition, cell)
-    const outcome = await outcomeOf((sink) =>
-      local.write(WriteMode.repair, cell, 0, partition, hash, sink, 0),
+    const outcome = await outcomeOf(
+      (sink) => local.write(WriteMode.repair, cell, 0, partition, hash, sink, 0),
+      () => this.holdsAlready(partition, cell),
     )
     if (outcome !== ReplicaOutcome.proven) return outcome === ReplicaOutcome.applied
     if (await this.lives(partition, cell)) {
@@ -452,6 +454,14 @@ export class LocalRepairPeer implements RepairPeer {
     // The sender holds a cell that all replicas had agreed does not exist.
     counters.lateArrivals += 1
     return false
+  }
+
+  /** Whether this replica durably has the cell, or a newer one. */
+  private async holdsAlready(partition: number, cell: Buffer): Promise<boolean> {
+    const held = await this.read(partition, cellKey(cell, 0))
+    if (held === undefined || reconcile(held, 0, cell, 0) < 0) return false
+    await this.parts.store.sync()
+    return true
   }
 
   /** Whether `tombstone` has replaced an expired value, and this replica still has that value. */
@@ -465,20 +475,25 @@ export class LocalRepairPeer implements RepairPeer {
 
 /**
  * Passes a cell to this node's replica. @returns `applied`, `dominated`, or `proven`.
+ * @param isHeld Asked if a Paxos promise refuses the cell. A key with frequent atomic operations
+ * always has a promise, which refuses even a cell that the replica has. That is no failure.
  * @throws CassioError CASSIO_OVERLOADED for every other refusal, and the store's errors.
  */
-function outcomeOf(give: (sink: WriteSink) => ReplicaOutcome | undefined): Promise<ReplicaOutcome> {
-  return new Promise((resolve, reject) => {
-    const outcome = give({
-      onWritten: (_token, newest) =>
-        resolve(newest === undefined ? ReplicaOutcome.applied : ReplicaOutcome.dominated),
+async function outcomeOf(
+  give: (sink: WriteSink) => ReplicaOutcome | undefined,
+  isHeld?: () => Promise<boolean>,
+): Promise<ReplicaOutcome> {
+  const { applied, dominated, promised, proven } = ReplicaOutcome
+  const outcome = await new Promise<ReplicaOutcome>((resolve, reject) => {
+    const refusal = give({
+      onWritten: (_token, newest) => resolve(newest === undefined ? applied : dominated),
       onWriteFailed: (_token, error) => reject(error),
     })
-    if (outcome === ReplicaOutcome.proven) resolve(outcome)
-    else if (outcome !== undefined) {
-      reject(new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'))
-    }
+    if (refusal !== undefined) resolve(refusal)
   })
+  if (outcome === applied || outcome === dominated || outcome === proven) return outcome
+  if (outcome === promised && (await isHeld?.())) return dominated
+  throw new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do')
 }
 
 function isDamage(error: unknown): boolean {

@@ -1,5 +1,5 @@
-import { isLost } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
+import { isHomeLost } from './decided-cells'
 
 /**
  * Whether a partition's home has lost more than half of its replicas, and another datacenter is
@@ -10,6 +10,5 @@ import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
  * replicas are gone, nothing is given up, and rounds go on: see `paxos/proposer/round-quorum.ts`.
  */
 export function isStranded(view: ClusterView, row: Row): boolean {
-  if (row.move?.stage !== 'joining' || row.scheme === undefined) return false
-  return isLost(row, (seat) => view.memberAt(seat) === undefined, row.sites?.of)
+  return row.move?.stage === 'joining' && row.scheme !== undefined && isHomeLost(view, row)
 }

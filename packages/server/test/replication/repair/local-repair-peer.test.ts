@@ -1,6 +1,6 @@
 import { Simulation } from '@cassiopeia/env'
 import { partitionOf } from '@cassiopeia/placement'
-import { keyHash } from '@cassiopeia/protocol'
+import { CELL_STAMP_AT, keyHash } from '@cassiopeia/protocol'
 import { type CellStore, openCellStore } from '@cassiopeia/storage'
 import { Counters } from '../../../src/base/common/counters'
 import { BulkWrites } from '../../../src/replication/repair/bulk-writes'
@@ -9,6 +9,7 @@ import {
   LocalRepairPeer,
 } from '../../../src/replication/repair/local-repair-peer'
 import { LocalReplica } from '../../../src/replication/replica/local-replica'
+import { copyOfStamp } from '../../../src/replication/replica/promises'
 import { CutoffVerdict, RepairCutoffs } from '../../../src/replication/replica/repair-cutoffs'
 import { makeCell } from './cells'
 
@@ -83,5 +84,19 @@ test('repair: many cells at once: one that was proven to be gone does not come b
     jest.spyOn(parts.local.cutoffs, 'verdictOn').mockReturnValue(CutoffVerdict.free)
     await writing
     expect([valueIn(store), counters.lateArrivals]).toEqual(['', 1])
+  })
+})
+
+test('repair: a key has a promise: only a cell that the replica lacks is refused', async () => {
+  await withStore(async (store, parts) => {
+    const peer = new LocalRepairPeer({ ...parts, store } as unknown as LocalRepairParts)
+    const apply = (ms: number) =>
+      peer.apply({ epoch: 1, partition: PARTITION, cells: [makeCell('key', { ms, value: 'v' })] })
+    await apply(5)
+    const ballot = copyOfStamp(makeCell('key', { ms: 9 }), CELL_STAMP_AT)
+    parts.local.promises.add({ partition: PARTITION, hash: HASH, key: KEY, ballot, madeMs: 0 })
+
+    expect([await apply(4), await apply(5)]).toEqual([{ applied: 0 }, { applied: 0 }])
+    await expect(apply(6)).rejects.toMatchObject({ code: 'CASSIO_OVERLOADED' })
   })
 })

@@ -1,10 +1,11 @@
-/** Two of four replicas are removed during a round. Its result must not undo what a read saw. */
-import { CELL_STAMP_AT, STAMP_BYTES } from '@cassiopeia/protocol'
+/** Two of four replicas are removed, and Paxos rounds go on while their partitions move. */
+import { CELL_STAMP_AT, ConsistencyLevel, STAMP_BYTES } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { type Step, StepKind } from '../../../src/replication/paxos/steps/step'
 import { RowComparer } from '../../../src/replication/streaming/row-comparer'
+import { WatchedReplicas } from '../../../src/replication/watch/watched-replicas'
 import { withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { cellOf, Door, keysOf } from '../coordinator/two-sites'
@@ -40,6 +41,17 @@ class HeldSteps {
   release(): void {
     for (const run of this.held.splice(0)) run()
   }
+}
+
+/** Keeps the keys' moves in the stage 'joining'. @returns a function that lets them go on. */
+function holdJoining(keys: readonly string[]): () => void {
+  const held = new Set(keys.map(partitionOf))
+  const comparer = RowComparer.prototype as Internal
+  const { othersOf } = comparer
+  jest.spyOn(comparer, 'othersOf').mockImplementation(function (this: unknown, ...all: Internal) {
+    return held.has(all[1].partition) ? undefined : othersOf.apply(this, all)
+  })
+  return () => held.clear()
 }
 
 function keysOn(cluster: SimulatedCluster, nodes: readonly number[]): string[] {
@@ -99,13 +111,7 @@ deepTest('half removed: they still serve a member with an old map: its round is 
     const [gone, drained] = REMOVED as [number, number]
     const late = 4
     const keys = keysOn(cluster, REMOVED)
-    // The partitions of these keys stay in the stage 'joining'.
-    const stuck = new Set(keys.map(partitionOf))
-    const comparer = RowComparer.prototype as Internal
-    const { othersOf } = comparer
-    jest.spyOn(comparer, 'othersOf').mockImplementation(function (this: unknown, ...all: Internal) {
-      return stuck.has(all[1].partition) ? undefined : othersOf.apply(this, all)
-    })
+    holdJoining(keys)
     const viaLate = await RespClient.dial(cluster, late, 'late')
     const first = await RespClient.dial(cluster, 0, 'first')
     await cluster.run(Promise.all(keys.map((key) => first.ask('INCRBY', key, 1))))
@@ -148,5 +154,57 @@ deepTest('half removed: they still serve a member with an old map: its round is 
 
     const [{ value }, sum] = await cluster.run(Promise.all([reading, incrementing]))
     expect([value, sum]).toEqual(['101', 101])
+  }),
+)
+
+deepTest('half removed: counters are busy: the moves end, and no increment is lost', () =>
+  withCluster(LAYOUT, async (cluster) => {
+    const keys = keysOn(cluster, REMOVED).slice(0, 3)
+    const redis = await RespClient.dial(cluster, 0)
+    for (const node of REMOVED) cluster.kill(node)
+    await cluster.advance(5_000)
+    const release = holdJoining(keys)
+    await cluster.run(cluster.members.begin(removalOf(cluster)), 60_000)
+    while (!keys.every((key) => rowOf(cluster, key).move?.stage === 'joining')) {
+      await cluster.advance(50)
+    }
+    const clients: RespClient[] = []
+    for (const key of keys) clients.push(await RespClient.dial(cluster, 0, key))
+    let isOver = false
+    const count = async (key: string, at: number) => {
+      let sum = 0
+      while (!isOver) expect(await clients[at]!.ask('INCR', key)).toBe(++sum)
+      return String(sum)
+    }
+    const counting = Promise.all(keys.map(count))
+    await cluster.advance(500)
+    release()
+    await cluster.advance(3_000)
+    const isHalved = (key: string) =>
+      REMOVED.every((node) => holdersOf(cluster, key).includes(node))
+    const halved = keys.filter(isHalved)
+    isOver = true
+
+    const sums = await cluster.run(counting)
+    expect(halved).toEqual([])
+    expect(await cluster.run(redis.ask('MGET', ...keys))).toEqual(sums)
+  }),
+)
+
+deepTest('half removed: a watch that has missed the move counts the others as former holders', () =>
+  withCluster(LAYOUT, async (cluster) => {
+    const key = keysOn(cluster, REMOVED)[0]!
+    holdJoining([key])
+    await cluster.advance(3_000)
+    for (const node of REMOVED) cluster.kill(node)
+    await cluster.advance(5_000)
+    await cluster.run(cluster.members.begin(removalOf(cluster)), 60_000)
+    while (rowOf(cluster, key).move?.stage !== 'joining') await cluster.advance(50)
+
+    const { view } = cluster.node(0).context
+    const watched = WatchedReplicas.of(view, { key: Buffer.from(key) }, ConsistencyLevel.QUORUM)
+    const row = view.map.rows.get(partitionOf(key))!
+    const sets = watched.holdersSince(view.map.epoch, () => [[partitionOf(key), row]])
+    expect(sets!.map(({ ids }) => ids.length)).toEqual([2])
   }),
 )

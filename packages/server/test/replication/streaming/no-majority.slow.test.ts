@@ -55,7 +55,7 @@ test.each(LOSSES)('lost: %s: an open promise does not stop the move', (_, layout
     await cluster.advance(5_000)
 
     const change = changeOf(lost.map((node) => cluster.contactPoints[node]!))
-    await cluster.run(cluster.members.change({ ...change, acceptLoss: true }), 120_000)
+    await cluster.run(cluster.members.change({ ...change, acceptLoss: true }), 20_000)
     const survivor = await connectClient(cluster, {
       name: 'survivor',
       contactPoints: [cluster.contactPoints[ahead]!],

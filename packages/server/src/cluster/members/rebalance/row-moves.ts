@@ -100,7 +100,7 @@ export function hasMajority(
 
 /** Whether so many holders are gone for good that acknowledged writes may be lost. */
 export function isLost(
-  row: MovingRow,
+  row: ReplicaRow,
   isGone: (seat: number) => boolean,
   siteOf?: SiteOf,
 ): boolean {
