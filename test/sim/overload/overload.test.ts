@@ -101,7 +101,7 @@ describe('overload', () => {
       expect([load.with('failed').length, door.refusedByNodes]).toEqual([0, 0])
       expect(load.goodput(startMs, load.nowMs) / maximum).toBeGreaterThan(0.8)
       expect(other.with('ok').length).toBe(40)
-      // The pipelines hold ten seconds of work. Eight seeds gave 370 to 890 ms.
+      // The pipelines hold ten seconds of work. 24 seeds gave 320 to 740 ms.
       expect(timeOf(other.calls, 0.9)).toBeLessThan(1_000)
     },
   )

@@ -54,8 +54,12 @@ export class ConcurrencyLimit {
     const share = Math.min(1, count * NEWEST_SHARE)
     this.usualMs += share * (tookMs - this.usualMs)
     if (inProgress > FEW) this.crowdedAtMs = nowMs
-    if (tookMs < this.baseMs || startedMs > this.crowdedAtMs) {
-      this.baseMs += share * (tookMs - this.baseMs)
+    if (tookMs < this.baseMs) this.baseMs += share * (tookMs - this.baseMs)
+    else if (startedMs > this.crowdedAtMs) {
+      // After an overload, few requests may still queue behind those of other nodes. Tolerating
+      // twice that time would slow those nodes down in turn, so it counts half.
+      const seenMs = this.value < this.resting ? Math.max(this.baseMs, tookMs / 2) : tookMs
+      this.baseMs += share * (seenMs - this.baseMs)
     }
     if (tookMs <= this.quickMs) {
       this.quickAtMs = nowMs
