@@ -122,7 +122,7 @@ function namesIn(values: Readonly<Record<string, unknown>>, order: string): stri
     .join(', ')
 }
 
-test(
+deepTest(
   'benchmarks: storage: prints the figures of the chosen stores as a table',
   () => {
     const output = run(

@@ -42,7 +42,7 @@ async function ask(...commands: readonly Words[]): Promise<string> {
 describe('budgets: without a login:', () => {
   useNode(SECRET)
 
-  test.each(['https', ...deepOnly('http')])(
+  deepTest.each(['https', 'http'])(
     'unread pages by HTTP/2 (%s): the oldest are reset',
     async (scheme) => {
       const caller = await Http2Caller.dial(node, { isReading: false, scheme })
@@ -58,7 +58,7 @@ describe('budgets: without a login:', () => {
     await expectCost(20)
   })
 
-  test('300 connections of HTTP/2 for health checks: the oldest are closed', async () => {
+  deepTest('300 connections of HTTP/2 for health checks: the oldest are closed', async () => {
     const callers: Http2Caller[] = []
     for (let i = 0; i < 300; i += 1) {
       const caller = await Http2Caller.dial(node)

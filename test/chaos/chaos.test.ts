@@ -99,7 +99,7 @@ describe('chaos: real processes', () => {
     RUN_TIMEOUT_MS,
   )
 
-  test('called wrongly: says how, and exits with 2', async () => {
+  deepTest('called wrongly: says how, and exits with 2', async () => {
     const rig = await Rig.start('--nodes', '1')
     expect(await rig.exited).toBe(2)
     expect(rig.stderr).toContain('--nodes is a whole number from 3 to 9, not 1')

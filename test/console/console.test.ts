@@ -611,7 +611,7 @@ describeWithChromium('console', () => {
     expect(texts[0]).toContain('The node was too slow.')
   })
 
-  test("console: a node is stopped: the other nodes' pages and its own report it", async () => {
+  deepTest("console: a node is stopped: the other nodes' pages and its own report it", async () => {
     await logIn()
     await cluster.stop(2)
     await page.getByRole('heading', { name: '1 of 3 nodes does not answer' }).waitFor()

@@ -257,43 +257,46 @@ describeWithChromium('console: data', () => {
     expect(await redis.xrange('events', '1-4', '+')).toEqual([[expect.any(String), ['n', 'five']]])
   })
 
-  test('console: folders: are opened, filtered and measured, with SQL and services apart', async () => {
-    const own = ['shop/a', 'shop/b:1', 'shop/b:2', `${MARKUP}/1`, 'single']
-    await client.setMany([...own, 'sql/t/1', 'services/web/1'].map((key) => [key, 'x']))
-    await redis.hset('shop/c:1', 'photo', 'x'.repeat(200_000))
-    await redis.set(Buffer.from('\xff/1', 'latin1'), 'x')
-    await page.goto(`${origin}/#keys`)
-    await see('3 folders, 1 key')
-    expect(await namesIn('keys')).toEqual([`${MARKUP}/`, 'shop/', 'single', '\\xFF/'])
-    await press('\\xFF/')
-    await table('keys').getByText('\\xFF/1').waitFor()
-    await press('All keys')
-    await press('sql/')
-    await table('keys').getByText('sql/t/').waitFor()
-    await press('All keys')
-    await press('shop/')
-    await see('2 folders, 1 key')
-    await page.getByLabel('Type').selectOption('Hash')
-    await page.getByText('1 folder', { exact: true }).waitFor()
-    expect(await namesIn('keys')).toEqual(['shop/c:'])
-    await page.getByLabel('Type').selectOption('Any')
-    await page.getByLabel('Layout').selectOption('Sizes')
-    await see('in 4 keys, counted once')
-    expect(await namesIn('sizes')).toEqual(
-      ['shop/c:', 'shop/b:', 'shop/a'].map(expect.stringContaining),
-    )
-    expect(await cellsIn('sizes', 'shop/c:')).toEqual(['shop/c:', '1', '195 KiB', '100 %'])
-    await expectAccessible()
+  deepTest(
+    'console: folders: are opened, filtered and measured, with SQL and services apart',
+    async () => {
+      const own = ['shop/a', 'shop/b:1', 'shop/b:2', `${MARKUP}/1`, 'single']
+      await client.setMany([...own, 'sql/t/1', 'services/web/1'].map((key) => [key, 'x']))
+      await redis.hset('shop/c:1', 'photo', 'x'.repeat(200_000))
+      await redis.set(Buffer.from('\xff/1', 'latin1'), 'x')
+      await page.goto(`${origin}/#keys`)
+      await see('3 folders, 1 key')
+      expect(await namesIn('keys')).toEqual([`${MARKUP}/`, 'shop/', 'single', '\\xFF/'])
+      await press('\\xFF/')
+      await table('keys').getByText('\\xFF/1').waitFor()
+      await press('All keys')
+      await press('sql/')
+      await table('keys').getByText('sql/t/').waitFor()
+      await press('All keys')
+      await press('shop/')
+      await see('2 folders, 1 key')
+      await page.getByLabel('Type').selectOption('Hash')
+      await page.getByText('1 folder', { exact: true }).waitFor()
+      expect(await namesIn('keys')).toEqual(['shop/c:'])
+      await page.getByLabel('Type').selectOption('Any')
+      await page.getByLabel('Layout').selectOption('Sizes')
+      await see('in 4 keys, counted once')
+      expect(await namesIn('sizes')).toEqual(
+        ['shop/c:', 'shop/b:', 'shop/a'].map(expect.stringContaining),
+      )
+      expect(await cellsIn('sizes', 'shop/c:')).toEqual(['shop/c:', '1', '195 KiB', '100 %'])
+      await expectAccessible()
 
-    await page.getByLabel('Layout').selectOption('List by key')
-    await fill('Begin with', 's')
-    await press('Show')
-    await page.getByText('5 keys', { exact: true }).waitFor()
-    await press('Delete these keys…')
-    await press('Delete 5 keys')
-    await page.getByText('5 keys deleted.', { exact: true }).waitFor()
-    expect((await redis.keys('s*')).sort()).toEqual(['services/web/1', 'sql/t/1'])
-  })
+      await page.getByLabel('Layout').selectOption('List by key')
+      await fill('Begin with', 's')
+      await press('Show')
+      await page.getByText('5 keys', { exact: true }).waitFor()
+      await press('Delete these keys…')
+      await press('Delete 5 keys')
+      await page.getByText('5 keys deleted.', { exact: true }).waitFor()
+      expect((await redis.keys('s*')).sort()).toEqual(['services/web/1', 'sql/t/1'])
+    },
+  )
 
   deepTest('console: many keys: a search and a delete show their progress, and stop', async () => {
     await client.setMany(Array.from({ length: 2_500 }, (_, i) => [`many/${i}`, i]))

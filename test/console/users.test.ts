@@ -13,7 +13,7 @@ import {
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
 import type { Browser, Page } from 'playwright-core'
 import { DEADLINE_MS } from '../integration/world'
-import { byTier } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { describeWithChromium, startChromium } from './chromium'
 
 const { buildConsole } = require('../../scripts/console') as { buildConsole(): unknown }
@@ -130,7 +130,7 @@ describeWithChromium('console: users', () => {
     expect(await page.evaluate('axe.run().then((found) => found.violations)')).toEqual([])
   }
 
-  test('console: header: all views and a login at 1,280 pixels: one row', async () => {
+  deepTest('console: header: all views and a login at 1,280 pixels: one row', async () => {
     const rowsOf = async (page: Page) => {
       await page.setViewportSize({ width: 1_280, height: 720 })
       const parts = await page.getByRole('banner').locator('a, select, button, span.quiet').all()
@@ -186,7 +186,7 @@ describeWithChromium('console: users', () => {
     await page.close()
   })
 
-  test('console: over https: a Secure cookie, and when the certificate expires', async () => {
+  deepTest('console: over https: a Secure cookie, and when the certificate expires', async () => {
     await addUser('ops', { kind: 'metrics' })
     const page = await logIn('ops', PASSWORD, secureOrigin)
     expect(await page.context().cookies()).toMatchObject([{ secure: true, httpOnly: true }])

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { isRunning, pidsIn, placeForCluster } from '../integration/local-clusters'
 import { cassio } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
+import { deepTest } from '../tiers'
 
 const { killLocalClusters } = require('./leftovers')
 const { Pass } = require('./pass')
@@ -85,7 +86,7 @@ test('deep: a job is stopped after a failure: the failure counts, and its worker
   await until('the worker has ended', () => !isRunning(Number(failures[0].replay)))
 })
 
-test('deep: a job of Jest: its tests are counted', async () => {
+deepTest('deep: a job of Jest: its tests are counted', async () => {
   const job = jobsOf(STAGES).find(({ id }: { id: string }) => /^seeds .*values\/json-text/.test(id))
   // A random job would be repeated until the time is over.
   const once = { ...job, isRandom: false }

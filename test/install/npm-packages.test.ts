@@ -281,7 +281,7 @@ describe('npm packages', () => {
     expect(await run(directory, join(directory, 'bin', 'cassio'), [])).toBe('built\n')
   })
 
-  test('npx in a clone: runs the command without another build', async () => {
+  deepTest('npx in a clone: runs the command without another build', async () => {
     const clone = await smallRepository()
     await run(clone, 'npm', ['ci', '--offline', '--no-audit'])
     await writeFile(join(clone, 'scripts', 'changed-since.js'), '')

@@ -217,18 +217,21 @@ describe('processes: strangers on the port', () => {
     await expectUndisturbed(STRANGERS_BYTES_MAX)
   })
 
-  test('node: a client that requests much and reads nothing: dropped, others undisturbed', async () => {
-    const { target, client, expectUndisturbed } = await busyCluster()
-    await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))
-    const deaf = await WireClient.open(target.address)
-    deaf.connection.socket.pause()
-    for (let i = 0; i < BURST; i += 1) deaf.askFor('large')
-    deaf.flush()
-    await until('the deaf client is dropped', async () => {
-      return (await client.status(target.address)).clients === 1
-    })
-    await expectUndisturbed(READER_BYTES_MAX)
-  })
+  deepTest(
+    'node: a client that requests much and reads nothing: dropped, others undisturbed',
+    async () => {
+      const { target, client, expectUndisturbed } = await busyCluster()
+      await client.set('large', Buffer.alloc(VALUE_BYTES, 'x'))
+      const deaf = await WireClient.open(target.address)
+      deaf.connection.socket.pause()
+      for (let i = 0; i < BURST; i += 1) deaf.askFor('large')
+      deaf.flush()
+      await until('the deaf client is dropped', async () => {
+        return (await client.status(target.address)).clients === 1
+      })
+      await expectUndisturbed(READER_BYTES_MAX)
+    },
+  )
 
   deepTest(
     'node: a client that keeps sending and reads late: gets every answer, others undisturbed',

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { deepTest } from '../tiers'
 import { Cluster, cassio } from './processes'
 import { Cleanup, until } from './world'
 
@@ -7,7 +8,7 @@ const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
 describe('processes: coordination by the command', () => {
-  test('incr, conditions, lock, once, workers: as docs/guides/locks.md says', async () => {
+  deepTest('incr, conditions, lock, once, workers: as docs/guides/locks.md says', async () => {
     const cluster = await Cluster.start(cleanup)
     const directory = await cleanup.directory()
     const contact = ['--contact', cluster.addresses.join()]

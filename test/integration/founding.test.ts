@@ -16,57 +16,60 @@ const errorOf = (call: Promise<unknown>): Promise<CassioError> =>
   )
 
 describe('processes: founding and identity', () => {
-  test('founding: one of three is missing: requests name it; it comes, and the cluster serves', async () => {
-    const cluster = await Cluster.plan(cleanup)
-    const [first, second, late] = cluster.nodes
-    first!.start()
-    second!.start()
-    await Promise.all([first!.untilSaid('listening'), second!.untilSaid('listening')])
+  deepTest(
+    'founding: one of three is missing: requests name it; it comes, and the cluster serves',
+    async () => {
+      const cluster = await Cluster.plan(cleanup)
+      const [first, second, late] = cluster.nodes
+      first!.start()
+      second!.start()
+      await Promise.all([first!.untilSaid('listening'), second!.untilSaid('listening')])
 
-    const contactPoints = [first!.address, second!.address]
-    const observer = cluster.newClient({ contactPoints })
-    observer.connect().catch(() => {})
-    // Until both are connected to each other, each of them misses the other one too.
-    for (const address of contactPoints) {
-      const status = await until('only one is missing', async () => {
-        const { missing, members, clusterId } = await observer.status(address)
-        return missing.length === 1 && { missing, members, clusterId }
-      })
-      expect(status).toEqual({ missing: [late!.address], members: [], clusterId: '' })
-    }
-    await observer.disconnect()
+      const contactPoints = [first!.address, second!.address]
+      const observer = cluster.newClient({ contactPoints })
+      observer.connect().catch(() => {})
+      // Until both are connected to each other, each of them misses the other one too.
+      for (const address of contactPoints) {
+        const status = await until('only one is missing', async () => {
+          const { missing, members, clusterId } = await observer.status(address)
+          return missing.length === 1 && { missing, members, clusterId }
+        })
+        expect(status).toEqual({ missing: [late!.address], members: [], clusterId: '' })
+      }
+      await observer.disconnect()
 
-    const timeoutMs = FAILING_DEADLINE_MS
-    // The calls must fail with `connect`. With its deadline, a stall could let theirs pass first.
-    const early = cluster.newClient({ contactPoints, connectTimeoutMs: timeoutMs })
-    const connecting = errorOf(early.connect())
-    const get = ['get', 'key', '--contact', first!.address, '--timeout-ms', String(timeoutMs)]
-    const command = cassio(get, cleanup)
-    const calls = [early.get('key'), early.set('key', 1), early.del('key')]
-    for (const error of await Promise.all(calls.map(errorOf))) {
-      expect(error.code).toBe('CASSIO_UNAVAILABLE')
-      expect(error.message).toContain(late!.address)
-      expect(error.causes.map(({ node }) => node)).toContain(late!.address)
-      expect(error.applied).toBe('none')
-    }
-    const failure = await connecting
-    expect(failure.code).toBe('CASSIO_UNAVAILABLE')
-    expect(failure.message).toContain(late!.address)
-    const { code, stdout, stderr } = await command
-    expect([code, stdout]).toEqual([2, ''])
-    expect(stderr).toContain('CASSIO_UNAVAILABLE')
-    expect(stderr).toContain(late!.address)
-    expect(first!.hasSaid('formed')).toBe(false)
+      const timeoutMs = FAILING_DEADLINE_MS
+      // The calls must fail with `connect`. With its deadline, a stall could let theirs pass first.
+      const early = cluster.newClient({ contactPoints, connectTimeoutMs: timeoutMs })
+      const connecting = errorOf(early.connect())
+      const get = ['get', 'key', '--contact', first!.address, '--timeout-ms', String(timeoutMs)]
+      const command = cassio(get, cleanup)
+      const calls = [early.get('key'), early.set('key', 1), early.del('key')]
+      for (const error of await Promise.all(calls.map(errorOf))) {
+        expect(error.code).toBe('CASSIO_UNAVAILABLE')
+        expect(error.message).toContain(late!.address)
+        expect(error.causes.map(({ node }) => node)).toContain(late!.address)
+        expect(error.applied).toBe('none')
+      }
+      const failure = await connecting
+      expect(failure.code).toBe('CASSIO_UNAVAILABLE')
+      expect(failure.message).toContain(late!.address)
+      const { code, stdout, stderr } = await command
+      expect([code, stdout]).toEqual([2, ''])
+      expect(stderr).toContain('CASSIO_UNAVAILABLE')
+      expect(stderr).toContain(late!.address)
+      expect(first!.hasSaid('formed')).toBe(false)
 
-    // A client that is patient is there when the cluster is.
-    const patient = cluster.newClient({ contactPoints: [first!.address] })
-    const connected = patient.connect()
-    late!.start()
-    await connected
-    await cluster.untilWhole()
-    await patient.set('key', 'value', { consistency: 'ALL' })
-    expect(await patient.get('key')).toBe('value')
-  })
+      // A client that is patient is there when the cluster is.
+      const patient = cluster.newClient({ contactPoints: [first!.address] })
+      const connected = patient.connect()
+      late!.start()
+      await connected
+      await cluster.untilWhole()
+      await patient.set('key', 'value', { consistency: 'ALL' })
+      expect(await patient.get('key')).toBe('value')
+    },
+  )
 
   deepTest(
     'founding: all restarted from disk, one after the other: same cluster, same data (any order)',

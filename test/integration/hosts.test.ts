@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { main } from '../../packages/cli/src/main'
 import { fakeIo } from '../../packages/cli/test/fake-io'
+import { deepTest } from '../tiers'
 import { cassio, startNode } from './hosts'
 import { Cleanup, LOCAL_HOST, until } from './world'
 
@@ -25,31 +26,34 @@ function service(line: string, ...command: string[]) {
   return cassio(cleanup, ['service', ...line.split(' '), ...place, ...contact, '--', ...command])
 }
 
-test('service: a program reports, and gets a signal: it drains first; its exit code', async () => {
-  const follower = cassio(cleanup, ['services', 'web', '--follow', '--all', '--json', ...contact])
-  await follower.says('"ready"')
-  // The program ends only when 'draining' was seen: a stalled follower may skip a brief status.
-  const seen = join(await cleanup.directory(), 'seen')
-  const program = `
+deepTest(
+  'service: a program reports, and gets a signal: it drains first; its exit code',
+  async () => {
+    const follower = cassio(cleanup, ['services', 'web', '--follow', '--all', '--json', ...contact])
+    await follower.says('"ready"')
+    // The program ends only when 'draining' was seen: a stalled follower may skip a brief status.
+    const seen = join(await cleanup.directory(), 'seen')
+    const program = `
     const endIfSeen = () => fs.existsSync(${JSON.stringify(seen)}) && process.exit(7)
     process.on('SIGTERM', () => setInterval(endIfSeen, 10))
     fetch(process.env.CASSIO_CHECK_URL + '/pass', { method: 'PUT' })
     setTimeout(() => {}, 120_000)`
-  const flags = 'web --port 80 --tag v2 --check ttl:2m --check run:true --drain 100ms'
-  const web = service(flags, process.execPath, '-e', program)
-  await follower.says('"passing"')
-  expect((await run('services')).out).toMatch(/web +h1 +web-80 +127.0.0.1:80 +passing +v2/)
-  expect((await run('service --maintenance on web new disk --host h1')).code).toBe(0)
-  await follower.says('"reason":"new disk"')
-  expect(await run('services web --json')).toMatchObject({ code: 1, out: '' })
-  const ended = web.stop('SIGTERM')
-  await follower.says('"draining"')
-  writeFileSync(seen, '')
-  expect(await ended).toBe(7)
-  await follower.says('"delete"')
-  expect(follower.said).toMatch(/"set".*"draining"\}\n\{"event":"delete".*\n$/)
-  expect(await follower.stop('SIGINT')).toBe(0)
-})
+    const flags = 'web --port 80 --tag v2 --check ttl:2m --check run:true --drain 100ms'
+    const web = service(flags, process.execPath, '-e', program)
+    await follower.says('"passing"')
+    expect((await run('services')).out).toMatch(/web +h1 +web-80 +127.0.0.1:80 +passing +v2/)
+    expect((await run('service --maintenance on web new disk --host h1')).code).toBe(0)
+    await follower.says('"reason":"new disk"')
+    expect(await run('services web --json')).toMatchObject({ code: 1, out: '' })
+    const ended = web.stop('SIGTERM')
+    await follower.says('"draining"')
+    writeFileSync(seen, '')
+    expect(await ended).toBe(7)
+    await follower.says('"delete"')
+    expect(follower.said).toMatch(/"set".*"draining"\}\n\{"event":"delete".*\n$/)
+    expect(await follower.stop('SIGINT')).toBe(0)
+  },
+)
 
 test('service: a program ends, is killed, or is missing: the exit code says so', async () => {
   const all = [

@@ -13,45 +13,53 @@ const LINES = 'set ryan jiang\nget ryan\ndel ryan\nget ryan\n'
 const portsFree = (base: number) => Promise.all([0, 1, 2].map((i) => isFree(base + i)))
 
 describe('processes: the cluster of the command', () => {
-  test('cluster start --shell: lines from a pipe: exactly their answers, nothing left running', async () => {
-    const { data, base, flags } = await placeForCluster(cleanup)
-    // As for one node of another cluster: addresses and data are not for this one.
-    const settings = join(await cleanup.directory(), 'node.yaml')
-    await writeFile(settings, 'listen: 0.0.0.0:9000\nadvertise: 10.0.0.1:9000\nrf: 2\ndata: /no\n')
-    const args = ['cluster', 'start', '--nodes', '3', ...flags, '--config', settings, '--shell']
-    const started = startCassio(args, cleanup, { input: LINES })
-    const pids = await until('nodes run', async () => {
-      const found = await pidsIn(data)
-      return (found.length === 3 || started.exit !== undefined) && found
-    })
-    const { code, stdout, stderr } = await started.exited
-    expect(stdout).toBe('OK\n"jiang"\nOK\n(not found)\n')
-    expect(code).toBe(0)
-    expect(stderr).toContain('stopped 3 nodes')
-    expect(pids.filter(isRunning)).toEqual([])
-    expect(await pidsIn(data)).toEqual([])
-    expect(await portsFree(base)).toEqual([true, true, true])
-    const state = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8')) as object
-    expect(state).toMatchObject({ replicationFactor: 2 })
+  deepTest(
+    'cluster start --shell: lines from a pipe: exactly their answers, nothing left running',
+    async () => {
+      const { data, base, flags } = await placeForCluster(cleanup)
+      // As for one node of another cluster: addresses and data are not for this one.
+      const settings = join(await cleanup.directory(), 'node.yaml')
+      await writeFile(
+        settings,
+        'listen: 0.0.0.0:9000\nadvertise: 10.0.0.1:9000\nrf: 2\ndata: /no\n',
+      )
+      const args = ['cluster', 'start', '--nodes', '3', ...flags, '--config', settings, '--shell']
+      const started = startCassio(args, cleanup, { input: LINES })
+      const pids = await until('nodes run', async () => {
+        const found = await pidsIn(data)
+        return (found.length === 3 || started.exit !== undefined) && found
+      })
+      const { code, stdout, stderr } = await started.exited
+      expect(stdout).toBe('OK\n"jiang"\nOK\n(not found)\n')
+      expect(code).toBe(0)
+      expect(stderr).toContain('stopped 3 nodes')
+      expect(pids.filter(isRunning)).toEqual([])
+      expect(await pidsIn(data)).toEqual([])
+      expect(await portsFree(base)).toEqual([true, true, true])
+      const state = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8')) as object
+      expect(state).toMatchObject({ replicationFactor: 2 })
 
-    // The same directory again, without saying what it holds.
-    const again = await cassio(['cluster', 'start', '--data', data, '--shell'], cleanup, {
-      input: 'get ryan\nset kept yes\nnonsense\nget kept\n',
-    })
-    expect(again).toEqual({
-      code: 2,
-      signal: null,
-      stdout: '(not found)\nOK\n"yes"\n',
-      stderr: expect.stringContaining('nonsense'),
-    })
-    expect(await portsFree(base)).toEqual([true, true, true])
-    // Nodes that know their cluster from disk: ready still means that it can be asked at once.
-    for (let turn = 0; turn < byTier(1, 3); turn += 1) {
-      const input = 'get kept\n'
-      const more = await cassio(['cluster', 'start', '--data', data, '--shell'], cleanup, { input })
-      expect(more).toMatchObject({ code: 0, stdout: '"yes"\n' })
-    }
-  })
+      // The same directory again, without saying what it holds.
+      const again = await cassio(['cluster', 'start', '--data', data, '--shell'], cleanup, {
+        input: 'get ryan\nset kept yes\nnonsense\nget kept\n',
+      })
+      expect(again).toEqual({
+        code: 2,
+        signal: null,
+        stdout: '(not found)\nOK\n"yes"\n',
+        stderr: expect.stringContaining('nonsense'),
+      })
+      expect(await portsFree(base)).toEqual([true, true, true])
+      // Nodes that know their cluster from disk: ready still means that it can be asked at once.
+      for (let turn = 0; turn < byTier(1, 3); turn += 1) {
+        const input = 'get kept\n'
+        const more = await cassio(['cluster', 'start', '--data', data, '--shell'], cleanup, {
+          input,
+        })
+        expect(more).toMatchObject({ code: 0, stdout: '"yes"\n' })
+      }
+    },
+  )
 
   test('cluster start --detach, status, verbs, stop: exit codes and JSON', async () => {
     const { data, base, flags } = await placeForCluster(cleanup)

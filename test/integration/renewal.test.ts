@@ -153,28 +153,31 @@ deepConcurrentTest('renewal: three new tokens and two new certificates: no error
   }
 })
 
-test.concurrent('renewal: the file is renewed too late: the commands say why, and go on', async () => {
-  const { write, root, flags } = await startSecureNode(CASSIO)
-  const issue = async () => (await root.access.issueToken({ user: 'web', ttlMs: DAY_MS })).token
-  const first = await issue()
-  const login = [...flags, '--token-file', write('token', first)]
-  const agent = cassio(cleanup, ['agent', ...LISTEN, ...PLACE, '--ttl', '1s', ...login])
-  const watch = cassio(cleanup, ['watch', '--key', 'motd', ...login])
-  await until('the host is listed', () => root.has('hosts/h1'))
-  await until('the watch has begun', async () => {
-    await root.set('motd', 'before')
-    return watch.said.includes('before')
-  })
-  write('token', '')
-  await root.access.revokeToken(first)
-  for (const each of [agent, watch]) await each.says('the token was revoked; no new credentials')
-  await root.set('motd', 'meanwhile')
-  await until('the host is gone', async () => !(await root.has('hosts/h1')))
-  write('token', await issue())
-  await watch.says('meanwhile')
-  await agent.says('logged in again')
-  await until('the host is back', () => root.has('hosts/h1'))
-})
+deepConcurrentTest(
+  'renewal: the file is renewed too late: the commands say why, and go on',
+  async () => {
+    const { write, root, flags } = await startSecureNode(CASSIO)
+    const issue = async () => (await root.access.issueToken({ user: 'web', ttlMs: DAY_MS })).token
+    const first = await issue()
+    const login = [...flags, '--token-file', write('token', first)]
+    const agent = cassio(cleanup, ['agent', ...LISTEN, ...PLACE, '--ttl', '1s', ...login])
+    const watch = cassio(cleanup, ['watch', '--key', 'motd', ...login])
+    await until('the host is listed', () => root.has('hosts/h1'))
+    await until('the watch has begun', async () => {
+      await root.set('motd', 'before')
+      return watch.said.includes('before')
+    })
+    write('token', '')
+    await root.access.revokeToken(first)
+    for (const each of [agent, watch]) await each.says('the token was revoked; no new credentials')
+    await root.set('motd', 'meanwhile')
+    await until('the host is gone', async () => !(await root.has('hosts/h1')))
+    write('token', await issue())
+    await watch.says('meanwhile')
+    await agent.says('logged in again')
+    await until('the host is back', () => root.has('hosts/h1'))
+  },
+)
 
 deepConcurrentTest(
   'renewal: a node of 0.2.0: a token is replaced before it ends, and one after',

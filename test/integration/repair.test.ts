@@ -1,3 +1,4 @@
+import { deepTest } from '../tiers'
 import { Cluster, cassio, explainFully, PARTITION_BITS } from './processes'
 import { Cleanup } from './world'
 
@@ -72,7 +73,7 @@ describe('processes: cassio repair', () => {
     expect(await client.get(KEYS[0]!)).toBeUndefined()
   })
 
-  test('interrupted: the nodes stop', async () => {
+  deepTest('interrupted: the nodes stop', async () => {
     const cluster = await Cluster.start(cleanup, { flags: FLAGS })
     const client = await cluster.client()
     // Asleep it holds up the others until they give it up.

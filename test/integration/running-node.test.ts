@@ -36,7 +36,7 @@ describe('processes: a running node', () => {
     },
   )
 
-  test('log-level and profile: a node obeys, and an earlier one is named', async () => {
+  deepTest('log-level and profile: a node obeys, and an earlier one is named', async () => {
     const directory = await cleanup.directory()
     const cluster = await Cluster.plan(cleanup, { nodes: 2, rf: 1 })
     const [node, earlier] = cluster.nodes

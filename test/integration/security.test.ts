@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { CassioError } from '@cassiopeia/client'
+import { deepTest } from '../tiers'
 import { Cluster, cassio } from './processes'
 import { RecordingProxy } from './sockets'
 import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
@@ -103,7 +104,7 @@ describe('processes: the shared secret', () => {
     }
   })
 
-  test('node with another secret, or none: does not join, and both sides say why', async () => {
+  deepTest('node with another secret, or none: does not join, and both sides say why', async () => {
     const secret = await newSecret()
     const wrong = await newSecret()
     const cluster = await Cluster.plan(cleanup, { nodes: 2, rf: 2 }, secret)

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { chmod, mkdir, readdir, readFile, rename, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { deepTest } from '../tiers'
 import { CASSIO, Child, cassio, startCassio } from './processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from './world'
 
@@ -44,34 +45,37 @@ async function openToOthers(directory: string): Promise<string[]> {
 }
 
 describe('processes: a node as a service', () => {
-  test('a failed start: exit code 2 if it needs an operator, 3 if a retry may succeed', async () => {
-    const { data, args } = await placeForNode()
-    const exitCode = async (...more: string[]) => {
-      const { code, stderr } = await cassio([...args, ...more], cleanup)
-      expect(stderr).not.toBe('')
-      return code
-    }
-    const file = join(data, '..', 'file')
-    await writeFile(file, '')
-    expect(await exitCode('--unknown')).toBe(2)
-    expect(await exitCode('--sync', 'never')).toBe(2)
-    expect(await exitCode('--log-format', 'xml')).toBe(2)
-    expect(await exitCode('--log-file', join(file, 'node.log'))).toBe(2)
-    expect(await exitCode('--secret-file', join(data, 'missing'))).toBe(2)
-    expect(await exitCode('--data', join(file, 'data'))).toBe(2)
+  deepTest(
+    'a failed start: exit code 2 if it needs an operator, 3 if a retry may succeed',
+    async () => {
+      const { data, args } = await placeForNode()
+      const exitCode = async (...more: string[]) => {
+        const { code, stderr } = await cassio([...args, ...more], cleanup)
+        expect(stderr).not.toBe('')
+        return code
+      }
+      const file = join(data, '..', 'file')
+      await writeFile(file, '')
+      expect(await exitCode('--unknown')).toBe(2)
+      expect(await exitCode('--sync', 'never')).toBe(2)
+      expect(await exitCode('--log-format', 'xml')).toBe(2)
+      expect(await exitCode('--log-file', join(file, 'node.log'))).toBe(2)
+      expect(await exitCode('--secret-file', join(data, 'missing'))).toBe(2)
+      expect(await exitCode('--data', join(file, 'data'))).toBe(2)
 
-    const node = startCassio(args, cleanup)
-    await untilFormed(node)
-    // The data is in use; the port would be the next obstacle.
-    expect(await exitCode()).toBe(3)
-    node.signal('SIGTERM')
-    expect((await node.exited).code).toBe(0)
+      const node = startCassio(args, cleanup)
+      await untilFormed(node)
+      // The data is in use; the port would be the next obstacle.
+      expect(await exitCode()).toBe(3)
+      node.signal('SIGTERM')
+      expect((await node.exited).code).toBe(0)
 
-    expect(await exitCode('--partition-bits', '5')).toBe(2)
-    const [manifest] = (await readdir(data)).filter((name) => /manifest/i.test(name))
-    await writeFile(join(data, manifest!), 'no manifest')
-    expect(await exitCode()).toBe(2)
-  })
+      expect(await exitCode('--partition-bits', '5')).toBe(2)
+      const [manifest] = (await readdir(data)).filter((name) => /manifest/i.test(name))
+      await writeFile(join(data, manifest!), 'no manifest')
+      expect(await exitCode()).toBe(2)
+    },
+  )
 
   onUnix('SIGHUP reopens the log file; that and other signals do not end the node', async () => {
     const { data, args } = await placeForNode()

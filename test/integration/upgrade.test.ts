@@ -207,53 +207,56 @@ describe('processes: upgrade of a released cluster', () => {
     },
   )
 
-  test('data of released nodes, one of them killed: is complete, and all calls of an old SDK work', async () => {
-    // Small files, so that there are tables, and what a node missed comes by hints alone.
-    const flags = ['--anti-entropy', 'false', '--memtable-bytes', '16KiB']
-    const mixed = await startMixedCluster(cleanup, 3, { flags })
-    const { cluster } = mixed
-    await expectUpgradeIsAdvised(await cluster.client())
-    const before = await releasedClient(mixed, cleanup)
-    const expected = new Map<string, unknown>(VALUES)
-    for (let i = 0; i < 200; i += 1) expected.set(`many-${i}`, `${i} `.repeat(100))
-    await before.setMany(expected, { consistency: 'ALL' })
-    await before.set('expires', 'later', { consistency: 'ALL', ttlMs: 3_600_000 })
-    await before.set('expired', 'at once', { consistency: 'ALL', ttlMs: 1 })
+  deepTest(
+    'data of released nodes, one of them killed: is complete, and all calls of an old SDK work',
+    async () => {
+      // Small files, so that there are tables, and what a node missed comes by hints alone.
+      const flags = ['--anti-entropy', 'false', '--memtable-bytes', '16KiB']
+      const mixed = await startMixedCluster(cleanup, 3, { flags })
+      const { cluster } = mixed
+      await expectUpgradeIsAdvised(await cluster.client())
+      const before = await releasedClient(mixed, cleanup)
+      const expected = new Map<string, unknown>(VALUES)
+      for (let i = 0; i < 200; i += 1) expected.set(`many-${i}`, `${i} `.repeat(100))
+      await before.setMany(expected, { consistency: 'ALL' })
+      await before.set('expires', 'later', { consistency: 'ALL', ttlMs: 3_600_000 })
+      await before.set('expired', 'at once', { consistency: 'ALL', ttlMs: 1 })
 
-    const [first, ...others] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    for (const { directory } of cluster.nodes) {
-      await until(`${directory} has tables`, async () => {
-        const files = await readdir(directory, { recursive: true })
-        return files.some((name) => name.endsWith('.table'))
+      const [first, ...others] = cluster.nodes as [NodeProcess, NodeProcess, NodeProcess]
+      for (const { directory } of cluster.nodes) {
+        await until(`${directory} has tables`, async () => {
+          const files = await readdir(directory, { recursive: true })
+          return files.some((name) => name.endsWith('.table'))
+        })
+      }
+      await first.kill()
+      const deleted = Array.from({ length: 60 }, (_, i) => `many-${i}`)
+      const changed = Array.from(
+        { length: 60 },
+        (_, i) => [`many-${i + 60}`, `changed ${i}`] as const,
+      )
+      await Promise.all([before.delMany(deleted), before.setMany(changed)])
+      for (const key of deleted) expected.delete(key)
+      for (const [key, value] of changed) expected.set(key, value)
+      // Hints may be lost with a process that is killed within milliseconds.
+      for (const { code } of await Promise.all(others.map((node) => node.stop())))
+        expect(code).toBe(0)
+      for (const node of cluster.nodes) node.program = CASSIO
+      await cluster.startAll()
+      const present = await cluster.client()
+      await untilHintsAreDelivered(present, cluster)
+      await expectEverywhere(present, expected)
+      const complaints = cluster.nodes.flatMap(({ log }) => {
+        return log.filter(({ level, event }) => level !== 'info' && !TIMING_EVENTS.includes(event))
       })
-    }
-    await first.kill()
-    const deleted = Array.from({ length: 60 }, (_, i) => `many-${i}`)
-    const changed = Array.from(
-      { length: 60 },
-      (_, i) => [`many-${i + 60}`, `changed ${i}`] as const,
-    )
-    await Promise.all([before.delMany(deleted), before.setMany(changed)])
-    for (const key of deleted) expected.delete(key)
-    for (const [key, value] of changed) expected.set(key, value)
-    // Hints may be lost with a process that is killed within milliseconds.
-    for (const { code } of await Promise.all(others.map((node) => node.stop())))
-      expect(code).toBe(0)
-    for (const node of cluster.nodes) node.program = CASSIO
-    await cluster.startAll()
-    const present = await cluster.client()
-    await untilHintsAreDelivered(present, cluster)
-    await expectEverywhere(present, expected)
-    const complaints = cluster.nodes.flatMap(({ log }) => {
-      return log.filter(({ level, event }) => level !== 'info' && !TIMING_EVENTS.includes(event))
-    })
-    expect(complaints).toEqual([])
-    const after = await releasedClient(mixed, cleanup)
-    expect(await after.getMany(expected.keys())).toEqual([...expected.values()])
-    expect(await after.getMany([...deleted, 'expired'])).toEqual(Array(61).fill(undefined))
-    expect(await after.ttl('expires')).toBeGreaterThan(3_000_000)
-    await expectEachCallWorks(after, cluster)
-  })
+      expect(complaints).toEqual([])
+      const after = await releasedClient(mixed, cleanup)
+      expect(await after.getMany(expected.keys())).toEqual([...expected.values()])
+      expect(await after.getMany([...deleted, 'expired'])).toEqual(Array(61).fill(undefined))
+      expect(await after.ttl('expires')).toBeGreaterThan(3_000_000)
+      await expectEachCallWorks(after, cluster)
+    },
+  )
 
   deepTest('repair between both versions: each gives the other what it missed', async () => {
     const flags = ['--anti-entropy', 'false', '--hint-bytes-max', '0', '--repair-lag-ms', '10']

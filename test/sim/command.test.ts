@@ -35,7 +35,7 @@ deepTest(
   TIMEOUT_MS,
 )
 
-test(
+deepTest(
   'simulate: one plan: exit code 0, its history as JSON lines',
   () => {
     const repro = join(__dirname, 'regressions/partition-and-restart.json')

@@ -1,7 +1,7 @@
 import { LockRule } from '../../packages/agent/src/locks/lock-rule'
 import { Sessions } from '../../packages/agent/src/locks/sessions'
 import { testSeeds } from '../seed'
-import { byTier, deepTestSeeds } from '../tiers'
+import { byTier, deepTest, deepTestSeeds } from '../tiers'
 import type { CheckerName } from './consul-locks/checkers'
 import { LOCK } from './consul-locks/program'
 import { type Plan, runLocks } from './consul-locks/world'
@@ -56,15 +56,18 @@ const BUGS: readonly [string, CheckerName, Partial<Plan>, () => () => void][] = 
   ],
 ]
 
-test.each(BUGS)("consul's locks: planted bug: %s: found by %s", async (_, name, plan, plant) => {
-  const remove = plant()
-  try {
-    for (let seed = 1; seed <= 20; seed += 1) {
-      const { violations } = await runLocks(seed, plan)
-      if (violations.some(({ checker }) => checker === name)) return
+deepTest.each(BUGS)(
+  "consul's locks: planted bug: %s: found by %s",
+  async (_, name, plan, plant) => {
+    const remove = plant()
+    try {
+      for (let seed = 1; seed <= 20; seed += 1) {
+        const { violations } = await runLocks(seed, plan)
+        if (violations.some(({ checker }) => checker === name)) return
+      }
+    } finally {
+      remove()
     }
-  } finally {
-    remove()
-  }
-  throw new Error('no seed has shown the bug')
-})
+    throw new Error('no seed has shown the bug')
+  },
+)

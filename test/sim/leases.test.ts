@@ -28,14 +28,17 @@ describe('leases: programs, nodes, links, clocks and disks fail', () => {
     600_000,
   )
 
-  test.each(Object.entries(PLANTED_BUGS))('leases: planted bug: %s: found', async (_what, bug) => {
-    let violations: readonly unknown[] = []
-    // Some bugs show only if two timers fire in a certain order.
-    for (let seed = 1; seed <= PLANTED_SEEDS_MAX && violations.length === 0; seed += 1) {
-      const remove = bug.plant()
-      const history = await runLeaseWorld(planOf(bug, seed)).finally(remove)
-      violations = CHECKERS[bug.foundBy](history)
-    }
-    expect(violations).not.toEqual([])
-  })
+  deepTest.each(Object.entries(PLANTED_BUGS))(
+    'leases: planted bug: %s: found',
+    async (_what, bug) => {
+      let violations: readonly unknown[] = []
+      // Some bugs show only if two timers fire in a certain order.
+      for (let seed = 1; seed <= PLANTED_SEEDS_MAX && violations.length === 0; seed += 1) {
+        const remove = bug.plant()
+        const history = await runLeaseWorld(planOf(bug, seed)).finally(remove)
+        violations = CHECKERS[bug.foundBy](history)
+      }
+      expect(violations).not.toEqual([])
+    },
+  )
 })

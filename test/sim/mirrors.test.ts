@@ -43,7 +43,7 @@ describe('simulation: mirrors', () => {
     600_000,
   )
 
-  test.each(MIRROR_BUGS)('mirrors: planted bug: %s: found', async (_name, plant) => {
+  deepTest.each(MIRROR_BUGS)('mirrors: planted bug: %s: found', async (_name, plant) => {
     expect(await isFound(plant, MODEL_SEEDS_MAX, runModelWorld)).toBe(true)
   })
 

@@ -18,6 +18,8 @@ const COSTLY = [
   'what a node held of a partition stays when it leaves and joins',
   'writes with the same timestamp share their stamp',
   'a script that fails within a transaction keeps its messages',
+  'the end of a lease deletes keys that others have created anew',
+  'tables: an old timestamp overwrites its shape under a new stamp',
 ]
 
 /** Limits the search for a bug to small plans with at most one workload, under a light load. */

@@ -1,5 +1,5 @@
 import { seeds } from '../seed'
-import { byTier, deepTest, IS_DEEP } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { runClusterWorld } from './sql/cluster-world'
 import { TRANSFERS } from './sql/judge'
 import { runModelWorld } from './sql/model-world'
@@ -10,15 +10,10 @@ import { UNIQUE } from './sql/unique-judge'
 const replay = (seed: number) => `CASSIO_TEST_SEED=${seed} npx jest test/sim/sql`
 
 const PLANTED_SEEDS_MAX = 20
-/** These bugs take several seeds to find, so the gate leaves them to the search. */
-const COSTLY = [
-  'a later write does not wait for an earlier one of the same row',
-  'a commit does not raise the sequence',
-]
 const BUGS = [
   ...SQL_BUGS.map((bug) => [...bug, TRANSFERS] as const),
   ...UNIQUE_BUGS.map((bug) => [...bug, UNIQUE] as const),
-].filter(([name]) => IS_DEEP || !COSTLY.includes(name))
+]
 
 describe('simulation: SQL', () => {
   test.each(seeds(byTier(1, 2)))(
@@ -57,7 +52,7 @@ describe('simulation: SQL', () => {
     },
   )
 
-  test.each(BUGS)(
+  deepTest.each(BUGS)(
     'sql: planted bug: %s: found',
     async (_name, fault, plant, scenario: Scenario<Checker>) => {
       const takeOut = plant()

@@ -8,7 +8,7 @@ import { replace } from './planted/planted-bug'
 import { faultsOf, runWatchWorld } from './watch-world'
 
 const PLANTED_SEEDS_MAX = 10
-/** The gate's runs are short. This is the first whose faults show the bugs planted at the end. */
+/** The gate's runs are short. This is the first whose faults would show the bugs planted below. */
 const GATE_SEED = 4
 
 describe('watches: nodes crash, are cut off and pause', () => {
@@ -72,8 +72,8 @@ describe('watches: nodes crash, are cut off and pause', () => {
     },
   )
 
-  test.each<[string, () => { mockRestore(): void }]>([
-    ...deepOnly<[string, () => { mockRestore(): void }]>([
+  deepTest.each<[string, () => { mockRestore(): void }]>([
+    [
       'a change is told as soon as one replica shows it',
       () => {
         const { add } = ChangeVotes.prototype
@@ -86,7 +86,7 @@ describe('watches: nodes crash, are cut off and pause', () => {
           return add.call(this, change, { ...replicas, factor: 1 }, nowMs)
         })
       },
-    ]),
+    ],
     [
       'a watch that goes on through another node begins anew',
       () => {
@@ -103,11 +103,7 @@ describe('watches: nodes crash, are cut off and pause', () => {
     const planted = plant()
     try {
       let faults: readonly string[] = []
-      for (
-        let seed = byTier(GATE_SEED, 1);
-        seed <= byTier(PLANTED_SEEDS_MAX, 1) && faults.length === 0;
-        seed += 1
-      ) {
+      for (let seed = 1; seed <= PLANTED_SEEDS_MAX && faults.length === 0; seed += 1) {
         faults = faultsOf(await runWatchWorld(seed))
       }
       expect(faults).not.toEqual([])

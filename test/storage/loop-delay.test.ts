@@ -1,8 +1,9 @@
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
+import { deepTest } from '../tiers'
 
 /** How long a turn takes is for a quiet machine to say; here only that the figures come. */
-test('loop delay: small: prints percentiles of turns and the longest of them', () => {
+deepTest('loop delay: small: prints percentiles of turns and the longest of them', () => {
   const args = ['--seconds', '1', '--flushes', '1', '--keys', '20000', '--memory', '4']
   const output = execFileSync(process.execPath, [join(__dirname, 'loop-delay.js'), ...args], {
     encoding: 'utf8',

@@ -1,11 +1,11 @@
 import { Cleanup } from '../integration/world'
-import { byTier, IS_DEEP } from '../tiers'
+import { deepTest } from '../tiers'
 import { startScript } from './children'
 import type { MemoryPlan, MemoryReport } from './memory-plan'
 
 const MIB = 1024 * 1024
 const BUDGET_BYTES = 16 * MIB
-const BUDGETS = byTier(2, 20)
+const BUDGETS = 20
 const LOAD_BYTES = BUDGETS * BUDGET_BYTES
 const KEYS = BUDGETS * 20_000
 
@@ -22,35 +22,39 @@ const DRIFT_BYTES = 96 * MIB
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-test(`store: loaded with ${BUDGETS} times its memory budget: stays within it, and has all data`, async () => {
-  const plan: MemoryPlan = {
-    directory: `${await cleanup.directory()}/store`,
-    memoryBytesMax: BUDGET_BYTES,
-    loadBytes: LOAD_BYTES,
-    keys: KEYS,
-    seed: '1',
-  }
-  const child = startScript('memory-child.js', plan, cleanup)
-  const { code, stdout, stderr } = await child.exited
-  expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
-  const report = JSON.parse(stdout) as MemoryReport
-  const { base, half, max, storeMax, samples, store } = report
-  const inMib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
-  process.stderr.write(
-    `rss ${inMib(base.rss)}, ${inMib(half.rss)} half-way, at most ${inMib(max.rss)}; ` +
-      `the store's own account at most ${inMib(storeMax.memoryBytes!)}; ` +
-      `${Math.round(report.loadMs)} ms\n`,
-  )
-  expect(report.given).toBeGreaterThanOrEqual(LOAD_BYTES)
-  expect(samples).toBeGreaterThan(5 * BUDGETS)
-  expect(report.scanned).toBeGreaterThan(0)
-  expect(store.flushes).toBeGreaterThan(BUDGETS)
-  // Whether a compaction ends within a short load depends on the schedule.
-  if (IS_DEEP) expect(store.compactions).toBeGreaterThan(2)
+deepTest(
+  `store: loaded with ${BUDGETS} times its memory budget: stays within it, and has all data`,
+  async () => {
+    const plan: MemoryPlan = {
+      directory: `${await cleanup.directory()}/store`,
+      memoryBytesMax: BUDGET_BYTES,
+      loadBytes: LOAD_BYTES,
+      keys: KEYS,
+      seed: '1',
+    }
+    const child = startScript('memory-child.js', plan, cleanup)
+    const { code, stdout, stderr } = await child.exited
+    expect({ code, stderr }).toEqual({ code: 0, stderr: '' })
+    const report = JSON.parse(stdout) as MemoryReport
+    const { base, half, max, storeMax, samples, store } = report
+    const inMib = (bytes: number) => `${Math.round(bytes / MIB)} MiB`
+    process.stderr.write(
+      `rss ${inMib(base.rss)}, ${inMib(half.rss)} half-way, at most ${inMib(max.rss)}; ` +
+        `the store's own account at most ${inMib(storeMax.memoryBytes!)}; ` +
+        `${Math.round(report.loadMs)} ms\n`,
+    )
+    expect(report.given).toBeGreaterThanOrEqual(LOAD_BYTES)
+    expect(samples).toBeGreaterThan(5 * BUDGETS)
+    expect(report.scanned).toBeGreaterThan(0)
+    expect(store.flushes).toBeGreaterThan(BUDGETS)
+    // Whether a compaction ends within a short load depends on the schedule.
+    expect(store.compactions).toBeGreaterThan(2)
 
-  expect(report.wrong).toBe(0)
-  expect(report.found).toBe(report.expected)
-  expect({ overBudget: report.overBudget, storeMax }).toEqual({ overBudget: 0, storeMax })
-  expect(max.rss - base.rss).toBeLessThan(BUDGET_BYTES + BESIDE_BYTES)
-  expect(max.rss - half.rss).toBeLessThan(DRIFT_BYTES)
-}, 300_000)
+    expect(report.wrong).toBe(0)
+    expect(report.found).toBe(report.expected)
+    expect({ overBudget: report.overBudget, storeMax }).toEqual({ overBudget: 0, storeMax })
+    expect(max.rss - base.rss).toBeLessThan(BUDGET_BYTES + BESIDE_BYTES)
+    expect(max.rss - half.rss).toBeLessThan(DRIFT_BYTES)
+  },
+  300_000,
+)

@@ -71,7 +71,7 @@ deepTest('store: threads: compaction leaves the main thread free', async () => {
   expect(mainSeconds).toBeLessThan(allSeconds! * MAIN_SHARE_MAX)
 })
 
-test('store: open and idle: takes next to no processor time', async () => {
+deepTest('store: open and idle: takes next to no processor time', async () => {
   const { allSeconds } = await run('idle')
   process.stderr.write(`idle: ${allSeconds} s in ${IDLE_SECONDS} s\n`)
   expect(allSeconds).toBeLessThan(IDLE_SECONDS * IDLE_SHARE_MAX)

@@ -1,5 +1,5 @@
 import { leastProcessorMs } from '../../../test/processor-time'
-import { byTier, deepOnly } from '../../../test/tiers'
+import { byTier, deepOnly, deepTest } from '../../../test/tiers'
 import {
   balance,
   minimumMovement,
@@ -226,7 +226,7 @@ test('placement: partition bits other than the table has: refused', () => {
   )
 })
 
-test('placement: one join at a time to 20 nodes at 2^16 partitions: balanced', () => {
+deepTest('placement: one join at a time to 20 nodes at 2^16 partitions: balanced', () => {
   const options = { ...OPTIONS, partitionBits: 16 }
   const changes = joins(membersOf(nodeIds(20)), byTier(19, 18), 20)
   for (const preview of previewMembership(undefined, changes, options)) {

@@ -1,5 +1,5 @@
 import { replayCommand, seeds } from '../../seed'
-import { byTier, HAS_ALL_SEEDS } from '../../tiers'
+import { deepTest, HAS_ALL_SEEDS } from '../../tiers'
 import { runAccessWorld } from './run'
 
 /** Without these, a run has proven little. */
@@ -15,14 +15,18 @@ const EXPECTED = [
 ]
 
 describe('access: users change while nodes fail', () => {
-  test('access: seeds: each answer follows from a map that its node had', async () => {
-    const seen = new Set<string>()
-    for (const seed of seeds(byTier(1, 2))) {
-      const { violations, counts } = await runAccessWorld(seed)
-      const replay = replayCommand(seed)
-      expect([replay, violations.slice(0, 5)]).toEqual([replay, []])
-      for (const what of counts.keys()) seen.add(what)
-    }
-    if (HAS_ALL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
-  }, 7_200_000)
+  deepTest(
+    'access: seeds: each answer follows from a map that its node had',
+    async () => {
+      const seen = new Set<string>()
+      for (const seed of seeds(2)) {
+        const { violations, counts } = await runAccessWorld(seed)
+        const replay = replayCommand(seed)
+        expect([replay, violations.slice(0, 5)]).toEqual([replay, []])
+        for (const what of counts.keys()) seen.add(what)
+      }
+      if (HAS_ALL_SEEDS) expect(EXPECTED.filter((what) => !seen.has(what))).toEqual([])
+    },
+    7_200_000,
+  )
 })

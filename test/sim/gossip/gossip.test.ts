@@ -2,7 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import { FeatureLevel, onBrokenInvariant } from '@cassiopeia/protocol'
 import { startCluster } from '@cassiopeia/server'
 import { testSeeds } from '../../seed'
-import { byTier, IS_DEEP } from '../../tiers'
+import { byTier, deepTest } from '../../tiers'
 import { GOSSIP_WORLD_BUGS } from '../planted/gossip'
 import { FAULTS, join, rise } from './faults'
 import { GossipWorld, IDLE_MS, NODES, SECRET } from './world'
@@ -58,10 +58,7 @@ describe('gossip and resting links under faults', () => {
       }),
   )
 
-  // The gate plants every second bug.
-  const bugs = GOSSIP_WORLD_BUGS.filter((_, index) => IS_DEEP || index % 2 === 1)
-
-  test.each(bugs)('gossip: planted: $name: found by $rule', async (bug) => {
+  deepTest.each(GOSSIP_WORLD_BUGS)('gossip: planted: $name: found by $rule', async (bug) => {
     const takeOut = bug.plant()
     try {
       // The node that a fault hits may be one whose links hide the bug. The search ends at

@@ -84,6 +84,7 @@ export const CONTENTION_BUGS: readonly PlantedBug[] = [
     name: 'a command whose answer cannot be passed back is reported as not applied',
     suites: ['packages/server/test/protocols/redis/forwarding'],
     tests: 'no script that counts',
+    seedsFactor: 1,
     plant: () =>
       replace(
         Forwarder,

@@ -42,6 +42,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     name: 'empty founders do not listen for a cluster that exists',
     suites: ['test/sim/scenarios/lost-founders'],
     tests: 'never a second cluster',
+    seedsFactor: 1,
     plant: () => replaceGetter(FoundingGuard, 'mayFound', () => () => true),
   },
   {
@@ -49,6 +50,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     name: 'an empty founder that has seen a cluster founds another one later',
     suites: ['test/sim/scenarios/lost-volumes'],
     tests: 'three founders of five',
+    seedsFactor: 1,
     plant: () => replace(FoundingGuard, 'forbid', () => () => {}),
   },
   {
@@ -56,6 +58,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
     name: 'a removed node deletes its data while the cluster rebuilds it',
     suites: ['test/sim/scenarios/rejoin'],
     tests: 'removed as dead',
+    seedsFactor: 1,
     plant: () =>
       replace(
         Joining,

@@ -106,11 +106,15 @@ async function clustersAfterLoss(seed: number): Promise<number> {
 const THREE_OF_FIVE = { founders: 3, joiners: 2, mayJoin: false, isLoopback: true }
 
 describe('founders without their disks', () => {
-  test(`other members still run: there is never a second cluster (${SEEDS.length} seeds)`, async () => {
-    for (const seed of SEEDS) {
-      expect(`seed ${seed}: ${await clustersAfterLoss(seed)}`).toBe(`seed ${seed}: 1`)
-    }
-  }, 300_000)
+  deepTest(
+    `other members still run: there is never a second cluster (${SEEDS.length} seeds)`,
+    async () => {
+      for (const seed of SEEDS) {
+        expect(`seed ${seed}: ${await clustersAfterLoss(seed)}`).toBe(`seed ${seed}: 1`)
+      }
+    },
+    300_000,
+  )
 
   deepTest(
     'a founder is contacted: it says why it waits, and founds a cluster once the others are gone',

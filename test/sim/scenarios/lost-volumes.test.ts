@@ -62,32 +62,35 @@ describe(`lost volumes (seed ${SEED})`, () => {
     },
   )
 
-  test('three founders of five: no second cluster under partitions and restarts, and --recover refills them', async () => {
-    const pods = await Pods.install(SEED, 5)
-    const { simulation } = pods
-    for (const index of FOUNDERS) pods.loseVolume(index)
-    // One founder sees the cluster for a moment. The others start late, and never do.
-    pods.start(0)
-    await simulation.advance(4_000)
-    simulation.partition([
-      ['pod-0', 'pod-1', 'pod-2'],
-      ['pod-3', 'pod-4'],
-    ])
-    for (const index of [1, 2]) pods.start(index)
-    await simulation.advance(15_000)
-    pods.machines[0]!.powerCut()
-    for (const index of FOUNDERS) pods.start(index)
-    await simulation.advance(15_000)
-    expect([pods.clusterIds.size, FOUNDERS.some((index) => pods.isReady(index))]).toEqual([
-      1,
-      false,
-    ])
+  deepTest(
+    'three founders of five: no second cluster under partitions and restarts, and --recover refills them',
+    async () => {
+      const pods = await Pods.install(SEED, 5)
+      const { simulation } = pods
+      for (const index of FOUNDERS) pods.loseVolume(index)
+      // One founder sees the cluster for a moment. The others start late, and never do.
+      pods.start(0)
+      await simulation.advance(4_000)
+      simulation.partition([
+        ['pod-0', 'pod-1', 'pod-2'],
+        ['pod-3', 'pod-4'],
+      ])
+      for (const index of [1, 2]) pods.start(index)
+      await simulation.advance(15_000)
+      pods.machines[0]!.powerCut()
+      for (const index of FOUNDERS) pods.start(index)
+      await simulation.advance(15_000)
+      expect([pods.clusterIds.size, FOUNDERS.some((index) => pods.isReady(index))]).toEqual([
+        1,
+        false,
+      ])
 
-    simulation.heal()
-    pods.start(3, { recover: true })
-    await untilJoined(pods, FOUNDERS)
-    await pods.change({ add: FOUNDERS.map((index) => pods.idOf(index)), acceptLoss: true })
-    await untilRefilled(pods, FOUNDERS)
-    expect(pods.clusterIds.size).toBe(1)
-  })
+      simulation.heal()
+      pods.start(3, { recover: true })
+      await untilJoined(pods, FOUNDERS)
+      await pods.change({ add: FOUNDERS.map((index) => pods.idOf(index)), acceptLoss: true })
+      await untilRefilled(pods, FOUNDERS)
+      expect(pods.clusterIds.size).toBe(1)
+    },
+  )
 })

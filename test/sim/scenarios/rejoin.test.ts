@@ -2,7 +2,7 @@ import type { SimProcess } from '@cassiopeia/env'
 import { parseNodeOptions } from '../../../packages/server/src/base/common/options'
 import { eraseIfLeft } from '../../../packages/server/src/node/rejoin'
 import { seeds } from '../../seed'
-import { deepOnly, deepTest } from '../../tiers'
+import { deepTest } from '../../tiers'
 import { Pods } from './pods'
 
 const [SEED] = seeds(1) as [number]
@@ -21,7 +21,7 @@ describe(`rejoin (seed ${SEED})`, () => {
   deepTest(
     'pods are drained, a founder among them: they join as new nodes, and can be added',
     async () => {
-      const drained = [2, ...deepOnly(4)]
+      const drained = [2, 4]
       const pods = await Pods.install(SEED, 3 + drained.length)
       const olds = drained.map((index) => pods.idOf(index))
       await pods.change({ drain: olds })
@@ -32,23 +32,26 @@ describe(`rejoin (seed ${SEED})`, () => {
     },
   )
 
-  test('a pod was removed as dead: it keeps its data until its replicas are rebuilt', async () => {
-    // Five voters keep a leader while two are away.
-    const pods = await Pods.install(SEED, 5)
-    const old = pods.idOf(3)
-    const identity = () => pods.machines[3]!.disk.peek('/data/identity').includes(old)
-    pods.kill(3)
-    await pods.change({ remove: [old] })
-    pods.kill(2)
-    pods.start(3)
-    await pods.simulation.advance(10_000)
-    expect(identity()).toBe(true)
-    const reasons = pods.machines[3]!.logLines().map(({ fields }) => fields.reason)
-    expect(reasons).toContain('the cluster has not rebuilt the replicas of this node yet')
-    pods.start(2)
-    await untilRejoined(pods, 3, old)
-    expect([identity(), await pods.lostKeys()]).toEqual([false, []])
-  })
+  deepTest(
+    'a pod was removed as dead: it keeps its data until its replicas are rebuilt',
+    async () => {
+      // Five voters keep a leader while two are away.
+      const pods = await Pods.install(SEED, 5)
+      const old = pods.idOf(3)
+      const identity = () => pods.machines[3]!.disk.peek('/data/identity').includes(old)
+      pods.kill(3)
+      await pods.change({ remove: [old] })
+      pods.kill(2)
+      pods.start(3)
+      await pods.simulation.advance(10_000)
+      expect(identity()).toBe(true)
+      const reasons = pods.machines[3]!.logLines().map(({ fields }) => fields.reason)
+      expect(reasons).toContain('the cluster has not rebuilt the replicas of this node yet')
+      pods.start(2)
+      await untilRejoined(pods, 3, old)
+      expect([identity(), await pods.lostKeys()]).toEqual([false, []])
+    },
+  )
 
   deepTest('a pod was removed with an accepted loss: it keeps its data, and says why', async () => {
     const pods = await Pods.install(SEED, 5)

@@ -30,7 +30,7 @@ async function expectRight(plan: Plan): Promise<RunResult> {
 }
 
 describe('simulation: tables', () => {
-  test(
+  deepTest(
     'rows, turns and changes of the schema: all rules hold, and the sweep works',
     async () => {
       const { counters } = await expectRight(smallPlan(['rows', 'turns', 'schemas']))

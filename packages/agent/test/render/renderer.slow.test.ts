@@ -1,4 +1,4 @@
-import { byTier, deepOnly } from '../../../../test/tiers'
+import { byTier, deepOnly, deepTest } from '../../../../test/tiers'
 import { Template } from '../../src/render/template'
 import { FILE, type Host, World } from './world'
 
@@ -294,7 +294,7 @@ describe('render', () => {
     expect(host.loaded).toEqual([`a:${ALL}`, `b:${ALL}`])
   })
 
-  test('the program rewrites its file at each reload: the reloads become rare', async () => {
+  deepTest('the program rewrites its file at each reload: the reloads become rare', async () => {
     const [world, host] = await settled()
     host.appendix = ' # mine'
     await host.edit('x')

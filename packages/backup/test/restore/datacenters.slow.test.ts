@@ -1,4 +1,5 @@
 import { storedList } from '@cassiopeia/collections'
+import { deepTest } from '../../../../test/tiers'
 import { LeaseGuard } from '../../src/restore/lease-guard'
 import { dataType, fill, prove, SECRET, Site, textsIn } from './world'
 
@@ -64,38 +65,45 @@ test('datacenters: a file from outside the home: is saved from there, and read b
   expect((await site.run(read)).equals(content)).toBe(true)
 })
 
-test('datacenters: a restore: sets back a keyspace outside its home, with all types', async () => {
-  await using site = await Site.start(20, NEAR)
-  await site.run(site.client.keyspaces.create('shop', { level: 'LOCAL_QUORUM', ttlMs: 1e6 }))
-  const east = (await site.clientIn('east')).keyspace('shop')
-  const west = (await site.clientIn('west')).keyspace('shop')
-  await site.run(async () => {
-    await east.set('plain', 'p')
-    await east.set('fenced', 'f', { fence: 7n })
-    const staged = east.stage('list')
-    for (let page = 0; page < 5; page += 1) await staged.append(dataType(storedList(PAGE)))
-    await staged.commit()
-  })
-  await site.backUp()
-  for (const onlyMissing of [true, false]) {
-    const keys = ['plain', 'fenced', ...(onlyMissing ? [] : ['list'])]
-    for (const key of keys) await site.run(west.del(key))
-    await site.run(west.set('later', 'l'))
-    expect((await site.restore({ onlyMissing })).changes.keys.added).toBe(keys.length)
-  }
-
-  site.cluster.cutDatacenter('west')
-
-  expect(await site.run(west.getMany(['plain', 'fenced', 'later']))).toEqual(['p', 'f', undefined])
-  const count = async () => {
-    let items = 0
-    for await (const page of west.itemPages('list', { consistency: 'LOCAL_ONE' })) {
-      items += page.items.length
+deepTest(
+  'datacenters: a restore: sets back a keyspace outside its home, with all types',
+  async () => {
+    await using site = await Site.start(20, NEAR)
+    await site.run(site.client.keyspaces.create('shop', { level: 'LOCAL_QUORUM', ttlMs: 1e6 }))
+    const east = (await site.clientIn('east')).keyspace('shop')
+    const west = (await site.clientIn('west')).keyspace('shop')
+    await site.run(async () => {
+      await east.set('plain', 'p')
+      await east.set('fenced', 'f', { fence: 7n })
+      const staged = east.stage('list')
+      for (let page = 0; page < 5; page += 1) await staged.append(dataType(storedList(PAGE)))
+      await staged.commit()
+    })
+    await site.backUp()
+    for (const onlyMissing of [true, false]) {
+      const keys = ['plain', 'fenced', ...(onlyMissing ? [] : ['list'])]
+      for (const key of keys) await site.run(west.del(key))
+      await site.run(west.set('later', 'l'))
+      expect((await site.restore({ onlyMissing })).changes.keys.added).toBe(keys.length)
     }
-    return items
-  }
-  expect(await site.run(count)).toBe(100)
-})
+
+    site.cluster.cutDatacenter('west')
+
+    expect(await site.run(west.getMany(['plain', 'fenced', 'later']))).toEqual([
+      'p',
+      'f',
+      undefined,
+    ])
+    const count = async () => {
+      let items = 0
+      for await (const page of west.itemPages('list', { consistency: 'LOCAL_ONE' })) {
+        items += page.items.length
+      }
+      return items
+    }
+    expect(await site.run(count)).toBe(100)
+  },
+)
 
 test('datacenters: one is away: a restore advises --home-only, which works', async () => {
   await using site = await Site.start(21, NEAR)

@@ -123,16 +123,19 @@ test('keyspaces: created, dropped, purged and reused within a chain: points are 
   expect(await textsIn(to, 'reused')).toEqual({ k0: 'new' })
 })
 
-test('keyspaces: idle while backups run: its proof advances, so increments are empty', async () => {
-  await using site = await Site.start(5, { nodes: 3, node: { ...NODE, repairIntervalMs: 2_000 } })
-  await site.run(site.client.keyspaces.create('idle'))
-  await fill(site, 'idle', 20, 'x')
-  await site.backUp()
-  await site.cluster.advance(8_000)
-  await site.backUp()
+deepTest(
+  'keyspaces: idle while backups run: its proof advances, so increments are empty',
+  async () => {
+    await using site = await Site.start(5, { nodes: 3, node: { ...NODE, repairIntervalMs: 2_000 } })
+    await site.run(site.client.keyspaces.create('idle'))
+    await fill(site, 'idle', 20, 'x')
+    await site.backUp()
+    await site.cluster.advance(8_000)
+    await site.backUp()
 
-  expect(wholeIn(await site.backUp())).toEqual({ idle: false })
-})
+    expect(wholeIn(await site.backUp())).toEqual({ idle: false })
+  },
+)
 
 test('keyspaces: one alone, under another name, interrupted: nothing else changes', async () => {
   await using site = await Site.start(6, { node: NODE })

@@ -28,5 +28,6 @@ deepTest('restore: large files at 500 kB/s: it gives up', async () => {
   })
 })
 
-test('restore: large files at 500 kB/s, with a long timeout: it ends', () =>
-  restoreOver({ bytesPerMs: 500 }, files, 60_000))
+deepTest('restore: large files at 500 kB/s, with a long timeout: it ends', () =>
+  restoreOver({ bytesPerMs: 500 }, files, 60_000),
+)

@@ -5,7 +5,7 @@ import { sleep } from '@cassiopeia/env'
 import { chunkKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { CassioError } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../test/seed'
-import { byTier, deepOnly } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
 import { connectClient, failure } from '../../../server/test/node/support'
 import { RespClient } from '../../../server/test/protocols/redis/resp-client'
 import type { SavedPoint } from '../../src'
@@ -154,7 +154,7 @@ describe(`restore (seed ${SEED})`, () => {
     expect(again.changes.keys).toMatchObject({ added: 0, changed: 0, deleted: 0 })
   })
 
-  test.each(['an empty cluster', ...deepOnly('a cluster with other data')])(
+  deepTest.each(['an empty cluster', 'a cluster with other data'])(
     'killed at every step, into %s: the next run continues, and status knows',
     async (kind) => {
       await using old = await smallSite()

@@ -1,4 +1,5 @@
 import { CassioError } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
 import type { SavedPoint } from '../../src'
 import { SECRET, Site } from './world'
 
@@ -25,7 +26,7 @@ async function restoreFiles(count: number, size: number, read: Read): Promise<nu
   return durationMs
 }
 
-test('restore: the bucket takes 2 to 4 s for each file: many are read at a time', async () => {
+deepTest('restore: the bucket takes 2 to 4 s for each file: many are read at a time', async () => {
   let reads = 0
   const durationMs = await restoreFiles(40, 300_000, async function* (chunks, { cluster }) {
     await cluster.simulation.sleep(2_000 + ((++reads * 773) % 2_000))

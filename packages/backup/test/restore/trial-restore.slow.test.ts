@@ -3,6 +3,7 @@ import { CassioClient } from '@cassiopeia/client'
 import { copyKey, decodeFile, fileKey } from '@cassiopeia/files'
 import { CassioError, sha256Hex } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../../test/seed'
+import { deepTest } from '../../../../test/tiers'
 import type { Internal } from '../../../server/test/replication/transactions/internals'
 import {
   checkPoints,
@@ -59,7 +60,7 @@ async function deleteFile(site: Site): Promise<void> {
   await site.cluster.advance(PASSES_MS)
 }
 
-test.each([
+deepTest.each([
   ['copied', false],
   ['left in place', true],
 ])('restore: a file in a bucket, %s: trials do not harm the original', async (_, isInPlace) => {

@@ -6,7 +6,7 @@ import { cellKey, cellValue, isTombstone, sha256Of, unpackCells } from '@cassiop
 import { startCluster, startNode } from '@cassiopeia/server'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../../../../test/integration/world'
 import { chooseSeed } from '../../../../test/seed'
-import { byTier } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
 import { ClientCluster, openPoint, Repository, Runner, type SavedBackup, Scratch } from '../../src'
 import { all, joined, KEY } from './world'
 
@@ -14,68 +14,71 @@ const KEYS = 2_000
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
 
-test('runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %', async () => {
-  const secret = 'known to the nodes and to root'
-  const node = { secret, repairLagMs: 1_000, partitionBits: byTier(10, 12) }
-  const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
-  const { contactPoints, simulation } = cluster
-  const s3 = new SimS3(simulation)
-  const random = simulation.random('values')
-  const tls = { ca: await cluster.ca() }
-  await cluster.run(async () => {
-    const root = new CassioClient({ contactPoints, secret, ports: cluster.clientPorts('root') })
-    await root.connect()
-    const { password } = await root.access.addUser('saver', { grants: [{ kind: 'backup' }] })
-    const expected = new Map<string, string>()
-    const write = (count: number) => {
-      for (let i = 0; i < count; i++) expected.set(`key/${i}`, random.bytes(100).toString('hex'))
-      return root.setMany([...expected].slice(0, count))
-    }
-    await write(KEYS)
-    const content = random.bytes(700_000)
-    await root.files.put(content)
-    await simulation.sleep(2_000)
-    await root.repair()
+deepTest(
+  'runner: simulated nodes, two users with only the grant backup: they take turns, and 1 % of changes store under 3 %',
+  async () => {
+    const secret = 'known to the nodes and to root'
+    const node = { secret, repairLagMs: 1_000, partitionBits: byTier(10, 12) }
+    const cluster = await startCluster({ simulated: true, nodes: 3, seed: chooseSeed(), node })
+    const { contactPoints, simulation } = cluster
+    const s3 = new SimS3(simulation)
+    const random = simulation.random('values')
+    const tls = { ca: await cluster.ca() }
+    await cluster.run(async () => {
+      const root = new CassioClient({ contactPoints, secret, ports: cluster.clientPorts('root') })
+      await root.connect()
+      const { password } = await root.access.addUser('saver', { grants: [{ kind: 'backup' }] })
+      const expected = new Map<string, string>()
+      const write = (count: number) => {
+        for (let i = 0; i < count; i++) expected.set(`key/${i}`, random.bytes(100).toString('hex'))
+        return root.setMany([...expected].slice(0, count))
+      }
+      await write(KEYS)
+      const content = random.bytes(700_000)
+      await root.files.put(content)
+      await simulation.sleep(2_000)
+      await root.repair()
 
-    const waits: string[] = []
-    const [first, second] = ['first', 'second'].map((name) => {
-      const ports = cluster.clientPorts(name)
-      const client = new CassioClient({ contactPoints, user: 'saver', password, tls, ports })
-      const repository = new Repository(openBucket('s3://acme', ports, s3), ports.random, {
-        key: KEY,
+      const waits: string[] = []
+      const [first, second] = ['first', 'second'].map((name) => {
+        const ports = cluster.clientPorts(name)
+        const client = new CassioClient({ contactPoints, user: 'saver', password, tls, ports })
+        const repository = new Repository(openBucket('s3://acme', ports, s3), ports.random, {
+          key: KEY,
+        })
+        const onWait = () => void waits.push(name)
+        const runner = new Runner(new ClientCluster(client, ports), repository, ports, { onWait })
+        return { ports, client, repository, runner }
       })
-      const onWait = () => void waits.push(name)
-      const runner = new Runner(new ClientCluster(client, ports), repository, ports, { onWait })
-      return { ports, client, repository, runner }
-    })
-    let waiting: Promise<SavedBackup> | undefined
-    s3.onRequest = async ({ method }) => {
-      if (method !== 'PUT' || waiting !== undefined) return
-      waiting = second!.runner.backUp()
-      await write(KEYS / 100)
-      await root.del('key/999')
-      expected.delete('key/999')
-      await simulation.sleep(3_000)
-    }
-    const full = await first!.runner.backUp()
-    const { point, packBytes, fullBecause, copiedFileBytes, reportProblem } = await waiting!
-    expect([waits, fullBecause, reportProblem]).toEqual([['second'], undefined, undefined])
-    expect([full.copiedFileBytes, copiedFileBytes]).toEqual([content.length, 0])
-    expect(full.manifest.cellBytes).toBeLessThan(content.length)
-    expect(packBytes / full.packBytes).toBeLessThan(0.03)
-    await expect(first!.client.lease('other')).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN' })
+      let waiting: Promise<SavedBackup> | undefined
+      s3.onRequest = async ({ method }) => {
+        if (method !== 'PUT' || waiting !== undefined) return
+        waiting = second!.runner.backUp()
+        await write(KEYS / 100)
+        await root.del('key/999')
+        expected.delete('key/999')
+        await simulation.sleep(3_000)
+      }
+      const full = await first!.runner.backUp()
+      const { point, packBytes, fullBecause, copiedFileBytes, reportProblem } = await waiting!
+      expect([waits, fullBecause, reportProblem]).toEqual([['second'], undefined, undefined])
+      expect([full.copiedFileBytes, copiedFileBytes]).toEqual([content.length, 0])
+      expect(full.manifest.cellBytes).toBeLessThan(content.length)
+      expect(packBytes / full.packBytes).toBeLessThan(0.03)
+      await expect(first!.client.lease('other')).rejects.toMatchObject({ code: 'CASSIO_FORBIDDEN' })
 
-    const saved = await openPoint(first!.repository, point, new Scratch(first!.ports, '/'))
-    const cells = unpackCells(await joined(saved.cells())).filter((cell) => !isTombstone(cell, 0))
-    const found = cells.map((cell) => [`${cellKey(cell, 0)}`, `${cellValue(cell, 0)}`] as const)
-    expect(new Map(found.filter(([key]) => key.startsWith('key/')))).toEqual(expected)
-    const record = await root.get<Buffer>(fileKey(sha256Of(content)))
-    const chunks = await all(saved.chunksOf(decodeFile(record!).upload))
-    expect(Buffer.concat(chunks).equals(content)).toBe(true)
-    await Promise.all([root, first!.client, second!.client].map((each) => each.disconnect()))
-  })
-  await cluster.close()
-})
+      const saved = await openPoint(first!.repository, point, new Scratch(first!.ports, '/'))
+      const cells = unpackCells(await joined(saved.cells())).filter((cell) => !isTombstone(cell, 0))
+      const found = cells.map((cell) => [`${cellKey(cell, 0)}`, `${cellValue(cell, 0)}`] as const)
+      expect(new Map(found.filter(([key]) => key.startsWith('key/')))).toEqual(expected)
+      const record = await root.get<Buffer>(fileKey(sha256Of(content)))
+      const chunks = await all(saved.chunksOf(decodeFile(record!).upload))
+      expect(Buffer.concat(chunks).equals(content)).toBe(true)
+      await Promise.all([root, first!.client, second!.client].map((each) => each.disconnect()))
+    })
+    await cluster.close()
+  },
+)
 
 test('runner: simulated nodes, a file with lists of hashes that is deleted after the cut: is read from the pins', async () => {
   const node = { repairLagMs: 100, valueBytesMax: 8_192 }

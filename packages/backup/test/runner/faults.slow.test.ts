@@ -1,6 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
-import { byTier } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
 import type { SavedBackup } from '../../src/runner/runner'
 import { runSchedule } from '../../src/runner/schedule'
 import { HOUR_MS, World } from './world'
@@ -43,48 +43,51 @@ test('runner: killed at every request: listed points are complete, and the next 
   expect(kills).toBeGreaterThan(20)
 })
 
-test('runner: paused for hours at every request, while another one goes on: it does no harm', async () => {
-  let pauses = 0
-  for (let wasPaused = true; wasPaused; pauses += byTier(3, 1)) {
-    const world = new World()
-    const { cluster, s3, simulation } = world
-    const options = { keepMs: 1, isFull: pauses % 2 === 0, packBytes: 4_000 }
-    world.putFile()
-    world.change(3)
-    await world.backUp(options)
-    world.putFile()
-    world.change(3)
-    const { process, runner } = world.start(options)
-    let requests = 0
-    let resume = () => {}
-    s3.onRequest = () => {
-      if (requests++ !== pauses >> 1) return undefined
-      process.pause()
-      return new Promise((resolve) => (resume = resolve))
-    }
-    let stale: Promise<unknown>
-    await world.run(async () => {
-      stale = runner.backUp(options).catch((error: CassioError) => error.code)
-      await simulation.sleep(60_000)
-    })
-    wasPaused = process.paused || pauses % 2 === 1
-    s3.onRequest = undefined
-    cluster.expireLock()
-    let latest: SavedBackup
-    for (const isFull of [true, true, false]) {
+deepTest(
+  'runner: paused for hours at every request, while another one goes on: it does no harm',
+  async () => {
+    let pauses = 0
+    for (let wasPaused = true; wasPaused; pauses += byTier(3, 1)) {
+      const world = new World()
+      const { cluster, s3, simulation } = world
+      const options = { keepMs: 1, isFull: pauses % 2 === 0, packBytes: 4_000 }
       world.putFile()
-      latest = await world.backUp({ ...options, isFull })
-      await simulation.advance(2 * HOUR_MS)
+      world.change(3)
+      await world.backUp(options)
+      world.putFile()
+      world.change(3)
+      const { process, runner } = world.start(options)
+      let requests = 0
+      let resume = () => {}
+      s3.onRequest = () => {
+        if (requests++ !== pauses >> 1) return undefined
+        process.pause()
+        return new Promise((resolve) => (resume = resolve))
+      }
+      let stale: Promise<unknown>
+      await world.run(async () => {
+        stale = runner.backUp(options).catch((error: CassioError) => error.code)
+        await simulation.sleep(60_000)
+      })
+      wasPaused = process.paused || pauses % 2 === 1
+      s3.onRequest = undefined
+      cluster.expireLock()
+      let latest: SavedBackup
+      for (const isFull of [true, true, false]) {
+        world.putFile()
+        latest = await world.backUp({ ...options, isFull })
+        await simulation.advance(2 * HOUR_MS)
+      }
+      await world.run(() => {
+        resume()
+        if (process.paused) process.resume()
+        return stale
+      })
+      expect((await world.expectAllRestore()).at(-1)).toEqual(latest!.point)
     }
-    await world.run(() => {
-      resume()
-      if (process.paused) process.resume()
-      return stale
-    })
-    expect((await world.expectAllRestore()).at(-1)).toEqual(latest!.point)
-  }
-  expect(pauses).toBeGreaterThan(20)
-})
+    expect(pauses).toBeGreaterThan(20)
+  },
+)
 
 /** Runs schedules in several processes while the data changes. @returns what they have logged. */
 async function schedules(world: World, runners: number, minutes: number, each = (_: number) => {}) {

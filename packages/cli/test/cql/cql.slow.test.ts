@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
 import { type LoopbackCluster, startCluster } from '@cassiopeia/server'
+import { deepTest } from '../../../../test/tiers'
 import { main } from '../../src/main'
 import { makeIo } from '../../src/process/io'
 
@@ -97,7 +98,7 @@ test('cassio cql: a prompt takes statements of several lines', async () => {
   expect([code, out]).toEqual([0, expect.stringMatching(/big\n -5\nLOCAL_QUORUM\n/)])
 })
 
-test('cassio import: from CQL with TLS and a password, which no message shows', async () => {
+deepTest('cassio import: from CQL with TLS and a password, which no message shows', async () => {
   const ca = fileOf('ca.crt', await cluster.ca())
   const from = (password: string) => [
     ...['import', '--from', `cassandras://default:${password}@${cluster.contactPoints[0]}/shop`],

@@ -141,10 +141,13 @@ describe.each(SEEDS)('scaler, seed %i', (seed) => {
     },
   )
 
-  test('three nodes with one replica shrink to one: the voters keep their majority', async () => {
-    const set = await installed(seed, 3, 1)
-    set.setReplicas(1)
-    await set.settle()
-    await expectNoLoss(set)
-  })
+  deepTest(
+    'three nodes with one replica shrink to one: the voters keep their majority',
+    async () => {
+      const set = await installed(seed, 3, 1)
+      set.setReplicas(1)
+      await set.settle()
+      await expectNoLoss(set)
+    },
+  )
 })

@@ -366,7 +366,7 @@ describe('cassio sql --batches', () => {
     await run(`sql --import ${file('t.csv', `a,b,n\n${rows}`)}`)
   }
 
-  test('more rows than one write takes: each is changed once', async () => {
+  deepTest('more rows than one write takes: each is changed once', async () => {
     await fillTable()
     const update = '"UPDATE t AS x SET n = n + ? WHERE x.n >= ? OR n = 0" 10000 200'
     await expect(run(`sql ${update}`)).rejects.toMatchObject({

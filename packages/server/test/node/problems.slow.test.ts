@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { connectClient, withCluster } from './support'
 
@@ -40,25 +41,28 @@ describe('node', () => {
     })
   })
 
-  test('node: problems: a slow disk and a wrong clock are known to the other nodes, too', async () => {
-    await withCluster({ seed: 'slow-disk' }, async (cluster) => {
-      const client = await connectClient(cluster)
-      const { disk } = cluster.machine(2)
-      disk.faults.slowFactor = 20_000
-      cluster.skewClock(1, 60_000)
-      await cluster.run(client.set('key', 'value'))
-      await cluster.advance(10_000)
-      const [, second, third] = cluster.contactPoints
-      expect((await problemsAt(cluster, 0)).sort()).toEqual([
-        ['clock', second],
-        ['disk-slow', third],
-      ])
-      disk.faults.slowFactor = 1
-      cluster.skewClock(1, -60_000)
-      // The last slow write must end first, and is then remembered for a minute.
-      await cluster.advance(150_000)
-      expect(await problemsAt(cluster, 0)).toEqual([])
-      await cluster.run(client.disconnect())
-    })
-  })
+  deepTest(
+    'node: problems: a slow disk and a wrong clock are known to the other nodes, too',
+    async () => {
+      await withCluster({ seed: 'slow-disk' }, async (cluster) => {
+        const client = await connectClient(cluster)
+        const { disk } = cluster.machine(2)
+        disk.faults.slowFactor = 20_000
+        cluster.skewClock(1, 60_000)
+        await cluster.run(client.set('key', 'value'))
+        await cluster.advance(10_000)
+        const [, second, third] = cluster.contactPoints
+        expect((await problemsAt(cluster, 0)).sort()).toEqual([
+          ['clock', second],
+          ['disk-slow', third],
+        ])
+        disk.faults.slowFactor = 1
+        cluster.skewClock(1, -60_000)
+        // The last slow write must end first, and is then remembered for a minute.
+        await cluster.advance(150_000)
+        expect(await problemsAt(cluster, 0)).toEqual([])
+        await cluster.run(client.disconnect())
+      })
+    },
+  )
 })

@@ -1,5 +1,7 @@
 /** Nodes that lack a drop must not acknowledge writes for a new table of the same name. */
+
 import { CqlLevel } from '@cassiopeia/cql'
+import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { editKeyspace } from '../protocols/keyspace-support'
 import { codeNameOf, type TableWorld, withTables } from './cluster'
@@ -104,7 +106,7 @@ test('drop witnesses: a quorum is cut off: statements that replace no table succ
   })
 })
 
-test('drop witnesses: a removed node still runs: it is no witness', () =>
+deepTest('drop witnesses: a removed node still runs: it is no witness', () =>
   withTables({ nodes: 5, schema: [keyspaceOf(3), CREATE] }, async (world, cluster) => {
     const { run, cut, cutAtProposal, far } = stage(world, cluster)
     const removed = far[1]!
@@ -115,7 +117,8 @@ test('drop witnesses: a removed node still runs: it is no witness', () =>
     // A removal may change the voters, and with them the leader.
     await cluster.advance(15_000)
     expect(await run(DROP)).toBe('unavailable')
-  }))
+  }),
+)
 
 test('drop witnesses: the leader is cut off for a moment: CREATE waits and succeeds', () =>
   withTables({ nodes: 5, schema: [keyspaceOf(3)] }, async (world, cluster) => {

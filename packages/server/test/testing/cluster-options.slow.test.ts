@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../test/tiers'
 import { startCluster } from '../../src'
 
 describe('test clusters: ignored options', () => {
@@ -38,7 +39,7 @@ describe('test clusters: ignored options', () => {
     expect(warnings()).toEqual([])
   })
 
-  test('restart and add: an option that the cluster sets itself: a warning each', async () => {
+  deepTest('restart and add: an option that the cluster sets itself: a warning each', async () => {
     const simulated = await startCluster({ simulated: true, nodes: 1 })
     await simulated.run(simulated.restart(0, { listen: 'a:1' } as object))
     await simulated.run(simulated.add({ onFatal: () => {} } as object))

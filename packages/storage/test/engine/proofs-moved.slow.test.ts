@@ -1,4 +1,5 @@
 import { keyHash, STAMP_BYTES, STAMP_COUNTER_MAX, writeStamp } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
 import type { CellStore, TombstoneProof } from '../../src'
 import {
   makeCell,
@@ -124,18 +125,21 @@ describe('advancing proofs', () => {
     })
   })
 
-  test('reads and deletes go on during the merge: the purge comes before the next', async () => {
-    const slowMerges = { compactionBytesPerSecondMax: 50_000, compressBottomRun: false }
-    await withPile(slowMerges, async ({ store, client, pass }) => {
-      await store.flush()
-      for (let i = 0; i < 6; i += 1) {
-        await pass(400)
-        await client.write(makeCell({ key: `other-${i}`, ms: 4, tombstone: true }))
+  deepTest(
+    'reads and deletes go on during the merge: the purge comes before the next',
+    async () => {
+      const slowMerges = { compactionBytesPerSecondMax: 50_000, compressBottomRun: false }
+      await withPile(slowMerges, async ({ store, client, pass }) => {
         await store.flush()
-      }
-      expect(store.stats().tombstonesForgotten).toBe(PILE)
-    })
-  })
+        for (let i = 0; i < 6; i += 1) {
+          await pass(400)
+          await client.write(makeCell({ key: `other-${i}`, ms: 4, tombstone: true }))
+          await store.flush()
+        }
+        expect(store.stats().tombstonesForgotten).toBe(PILE)
+      })
+    },
+  )
 
   test('proofs moved: while all of them are zero: no table is read in vain', async () => {
     const { sim, node } = simulate(1)

@@ -1,6 +1,7 @@
 import { KeyedRandom } from '@cassiopeia/env'
 import { keyHash } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
+import { deepTest } from '../../../../test/tiers'
 import { DigestBuilder } from '../../src/digest/digest-builder'
 import type { DigestJob, DigestResult, TableRef } from '../../src/jobs/job'
 import { BlockReader } from '../../src/table/block'
@@ -136,44 +137,47 @@ describe('digest job', () => {
     })
   })
 
-  test('digest job: each block of a table damaged in turn: reports the partitions with cells in it', async () => {
-    const world = new JobWorld(1)
-    await world.sim.run(async () => {
-      // Some partitions share a block, some fill several, and one ends exactly at the end of a
-      // block.
-      const sizes = [3, 30, 2, 1, 4, 9, 1, 1, 40, 2]
-      const cells = sizes.flatMap((count, i) => values(i * 3, count, 90))
-      const others = range(0, 30).flatMap((partition) => values(partition, 2, 10, 2))
-      const other = await world.writeTable(TableKind.data, others)
-      const asked = range(0, 30)
-      const right = expected([cells, others], asked)
-      const table = await world.writeTable(TableKind.data, cells)
-      const blocks = await blocksOf(world, table)
-      expect(blocks.length).toBeGreaterThan(10)
-      // Checks that one partition really ends at the end of a block.
-      expect(
-        blocks.some(
-          ({ partitions }, i) => i > 0 && isDisjoint(partitions, blocks[i - 1]!.partitions),
-        ),
-      ).toBe(true)
-      for (const { at, bytes, partitions } of blocks) {
-        await world.flipByte(table.info.number, at + 40)
-        const { digests, damages } = await world.run<DigestResult>(job([table, other], asked))
-        expect(damages).toMatchObject([{ table: table.info.number, at, bytes }])
-        for (const [i, digest] of digests.entries()) {
-          const { partition, damaged, leaves } = digest
-          if (partitions.has(partition)) expect([partition, damaged]).toEqual([partition, true])
-          // A partition without cells in the table may be reported as damaged or not.
-          else if (sizes[partition / 3] !== undefined) expect(damaged).toBe(false)
-          if (damaged) expect(leaves).toBeUndefined()
-          else expect(digest).toEqual(right[i])
+  deepTest(
+    'digest job: each block of a table damaged in turn: reports the partitions with cells in it',
+    async () => {
+      const world = new JobWorld(1)
+      await world.sim.run(async () => {
+        // Some partitions share a block, some fill several, and one ends exactly at the end of a
+        // block.
+        const sizes = [3, 30, 2, 1, 4, 9, 1, 1, 40, 2]
+        const cells = sizes.flatMap((count, i) => values(i * 3, count, 90))
+        const others = range(0, 30).flatMap((partition) => values(partition, 2, 10, 2))
+        const other = await world.writeTable(TableKind.data, others)
+        const asked = range(0, 30)
+        const right = expected([cells, others], asked)
+        const table = await world.writeTable(TableKind.data, cells)
+        const blocks = await blocksOf(world, table)
+        expect(blocks.length).toBeGreaterThan(10)
+        // Checks that one partition really ends at the end of a block.
+        expect(
+          blocks.some(
+            ({ partitions }, i) => i > 0 && isDisjoint(partitions, blocks[i - 1]!.partitions),
+          ),
+        ).toBe(true)
+        for (const { at, bytes, partitions } of blocks) {
+          await world.flipByte(table.info.number, at + 40)
+          const { digests, damages } = await world.run<DigestResult>(job([table, other], asked))
+          expect(damages).toMatchObject([{ table: table.info.number, at, bytes }])
+          for (const [i, digest] of digests.entries()) {
+            const { partition, damaged, leaves } = digest
+            if (partitions.has(partition)) expect([partition, damaged]).toEqual([partition, true])
+            // A partition without cells in the table may be reported as damaged or not.
+            else if (sizes[partition / 3] !== undefined) expect(damaged).toBe(false)
+            if (damaged) expect(leaves).toBeUndefined()
+            else expect(digest).toEqual(right[i])
+          }
+          await world.flipByte(table.info.number, at + 40)
         }
-        await world.flipByte(table.info.number, at + 40)
-      }
-      const sound = await world.run<DigestResult>(job([table, other], asked))
-      expect(sound).toEqual({ digests: right, damages: [] })
-    })
-  })
+        const sound = await world.run<DigestResult>(job([table, other], asked))
+        expect(sound).toEqual({ digests: right, damages: [] })
+      })
+    },
+  )
 
   test('digest job: a table is lost: all partitions between its ends, no others', async () => {
     const world = new JobWorld(1)

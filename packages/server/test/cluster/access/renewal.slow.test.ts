@@ -50,7 +50,7 @@ describe('a login ends, and the credentials are fixed', () => {
 })
 
 describe('credentials come from functions', () => {
-  test('renewal: tokens of 6 s, one after the other: nothing notices', () =>
+  deepTest('renewal: tokens of 6 s, one after the other: nothing notices', () =>
     withStage(async (stage) => {
       const token = jest.fn(async () => `${stage.issue(6_000)}\n`)
       const client = await stage.connect({ token })
@@ -65,7 +65,8 @@ describe('credentials come from functions', () => {
       expect([all.watched, all.latest()]).toEqual([numbers, Array(4).fill(last)])
       expect(token.mock.calls.length).toBeGreaterThan(last / 2)
       expect(token.mock.calls.length).toBeLessThan(last + 2)
-    }))
+    }),
+  )
 
   test('renewal: tokens are replaced and revoked at once: no call fails', () =>
     withStage(async (stage) => {

@@ -46,46 +46,51 @@ describe('members by datacenter', () => {
     },
   )
 
-  it('the home is lost with most voters: a survivor takes over, and its nodes rejoin', async () => {
-    const datacenters = { east: 3, west: 3 }
-    await withCluster({ datacenters, latencyMs: 40, seed: 1, node }, async (cluster) => {
-      const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[5]!] })
-      await cluster.run(client.set('key', 'value', { consistency: 'ALL' }))
-      await cluster.advance(2_000)
-      const [first, ...others] = cluster.nodesIn('east')
-      for (const index of others) cluster.kill(index)
-      const ask = (change: object) => cluster.run(client.members({ action: 'change', change }))
-      await cluster.advance(10_000)
-      expect((await failure(ask(LOST))).message).toContain('east still answers')
-      cluster.kill(first!)
-      await cluster.advance(20_000)
-      const { problems } = await cluster.run(client.status(cluster.contactPoints[5]))
-      expect(problems!.map(({ advice }) => advice.split('type: ')[1])).toEqual(
-        Array(4).fill('cassio members --lost east --home west --accept-loss'),
-      )
-      expect((await failure(ask({ lost: ['esat'] }))).message).toContain('Datacenters: east, west')
-      const unaccepted = await failure(ask({ ...LOST, acceptLoss: false }))
-      expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01]s/)
+  deepTest(
+    'the home is lost with most voters: a survivor takes over, and its nodes rejoin',
+    async () => {
+      const datacenters = { east: 3, west: 3 }
+      await withCluster({ datacenters, latencyMs: 40, seed: 1, node }, async (cluster) => {
+        const client = await connectClient(cluster, { contactPoints: [cluster.contactPoints[5]!] })
+        await cluster.run(client.set('key', 'value', { consistency: 'ALL' }))
+        await cluster.advance(2_000)
+        const [first, ...others] = cluster.nodesIn('east')
+        for (const index of others) cluster.kill(index)
+        const ask = (change: object) => cluster.run(client.members({ action: 'change', change }))
+        await cluster.advance(10_000)
+        expect((await failure(ask(LOST))).message).toContain('east still answers')
+        cluster.kill(first!)
+        await cluster.advance(20_000)
+        const { problems } = await cluster.run(client.status(cluster.contactPoints[5]))
+        expect(problems!.map(({ advice }) => advice.split('type: ')[1])).toEqual(
+          Array(4).fill('cassio members --lost east --home west --accept-loss'),
+        )
+        expect((await failure(ask({ lost: ['esat'] }))).message).toContain(
+          'Datacenters: east, west',
+        )
+        const unaccepted = await failure(ask({ ...LOST, acceptLoss: false }))
+        expect(unaccepted.message).toMatch(/nothing has arrived from east for 2[01]s/)
 
-      await ask(LOST)
-      await cluster.advance(5_000)
-      expect(describeScheme(mapOf(cluster, 5).scheme!)).toBe('west=3 (home)')
-      expect(votingDatacenters(cluster, 5)).toEqual(['west', 'west', 'west'])
-      await cluster.run(client.members({ action: 'change', change: LOST, isRepeat: true }))
+        await ask(LOST)
+        await cluster.advance(5_000)
+        expect(describeScheme(mapOf(cluster, 5).scheme!)).toBe('west=3 (home)')
+        expect(votingDatacenters(cluster, 5)).toEqual(['west', 'west', 'west'])
+        await cluster.run(client.members({ action: 'change', change: LOST, isRepeat: true }))
 
-      // The old voters return together, and learn that they were removed.
-      const rejoin = { rejoin: true, join: [cluster.contactPoints[5]!] }
-      const restartEast = () =>
-        Promise.all([0, 1, 2].map((index) => cluster.restart(index, rejoin)))
-      await cluster.run(restartEast())
-      await cluster.advance(3_000)
-      expect([0, 1, 2].filter((index) => cluster.isRunning(index))).toEqual([])
-      await cluster.run(restartEast())
-      expect(cluster.node(0).context.view.ownIndex).toBeGreaterThan(5)
-      await ask({ add: ['east'], factors: { east: 3 } })
-      expect(await cluster.run(client.get('key'))).toBe('value')
-    })
-  })
+        // The old voters return together, and learn that they were removed.
+        const rejoin = { rejoin: true, join: [cluster.contactPoints[5]!] }
+        const restartEast = () =>
+          Promise.all([0, 1, 2].map((index) => cluster.restart(index, rejoin)))
+        await cluster.run(restartEast())
+        await cluster.advance(3_000)
+        expect([0, 1, 2].filter((index) => cluster.isRunning(index))).toEqual([])
+        await cluster.run(restartEast())
+        expect(cluster.node(0).context.view.ownIndex).toBeGreaterThan(5)
+        await ask({ add: ['east'], factors: { east: 3 } })
+        expect(await cluster.run(client.get('key'))).toBe('value')
+      })
+    },
+  )
 
   deepTest(
     'the successor dies before others know of its map: no second node takes over',

@@ -149,7 +149,7 @@ test('leader calls: a removal with loss ends a tombstone hold: earlier plans are
     { nodes: 4, node: { replicationFactor: 1 } },
   ))
 
-test('leader calls: refused edits keep the leader busy: the feature level still rises', () => {
+deepTest('leader calls: refused edits keep the leader busy: the feature level still rises', () => {
   const node = { secret: SECRET, partitionBits: 10, featureLevelMax: 6 }
   const datacenters = { a: 1, b: 1, c: 1 }
   return withCluster({ datacenters, latencyMs: 40, node }, async (cluster) => {

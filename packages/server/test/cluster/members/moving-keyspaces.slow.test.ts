@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { begin, PARTITIONS, upgraded, withKeyspace } from './plan/plan-support'
 import { RebalancerWorld } from './rebalance/rebalancer-world'
@@ -12,7 +13,7 @@ function growing(keyspaces: number): RebalancerWorld {
 }
 
 describe('keyspaces that move', () => {
-  it('eight times as many rows: need fewer than four times as many maps', () => {
+  deepTest('eight times as many rows: need fewer than four times as many maps', () => {
     expect(growing(7).run()).toBeLessThan(4 * growing(0).run())
   })
 

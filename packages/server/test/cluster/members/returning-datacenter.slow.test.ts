@@ -41,7 +41,7 @@ function afterLoss(body: (cluster: SimulatedCluster, west: Operator) => Promise<
 }
 
 describe('a lost datacenter', () => {
-  test('another takes its place: the status names the keyspace that is left behind', () =>
+  deepTest('another takes its place: the status names the keyspace that is left behind', () =>
     afterLoss(async (cluster, west) => {
       await cluster.run(cluster.startNewcomer({ datacenter: 'north' }))
       await west.begin({ add: ['north'], factors: { north: 0 }, acceptLoss: true })
@@ -51,7 +51,8 @@ describe('a lost datacenter', () => {
       expect(problems).toMatchObject([
         { kind: 'lost-replicas', advice: expect.stringContaining('keyspace shop --rf north=1') },
       ])
-    }))
+    }),
+  )
 
   deepTest.each(['after a restart', 'during the move'])(
     'it is taken back %s: its keyspace outlives the loss of the other',

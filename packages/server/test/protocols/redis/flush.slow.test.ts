@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import { connectClient, withCluster } from '../../node/support'
 import { encodeRequest, errorText, RespClient } from './resp-client'
 
@@ -28,21 +29,24 @@ describe('resp flush', () => {
     })
   })
 
-  test('resp: FLUSHDB while too few replicas answer: an error that says how much is done', async () => {
-    const node = { respTimeoutMs: 500 }
-    await withCluster({ nodes: 3, seed: 2, node }, async (cluster) => {
-      const client = await RespClient.dial(cluster)
-      const names = Array.from({ length: 20_000 }, (_, i) => `key ${i}`)
-      await cluster.run(client.ask('MSET', ...names.flatMap((name) => [name, 'v'])))
-      const answer = client.ask('FLUSHDB')
-      await cluster.simulation.runUntil(() => cluster.node(0).counters.writes > 20_500)
-      cluster.pause(1)
-      cluster.pause(2)
-      expect(errorText(await cluster.run(answer))).toMatch(
-        /^ERR CASSIO_TIMEOUT [1-9]\d* keys were deleted, then: /,
-      )
-      cluster.resume(1)
-      cluster.resume(2)
-    })
-  })
+  deepTest(
+    'resp: FLUSHDB while too few replicas answer: an error that says how much is done',
+    async () => {
+      const node = { respTimeoutMs: 500 }
+      await withCluster({ nodes: 3, seed: 2, node }, async (cluster) => {
+        const client = await RespClient.dial(cluster)
+        const names = Array.from({ length: 20_000 }, (_, i) => `key ${i}`)
+        await cluster.run(client.ask('MSET', ...names.flatMap((name) => [name, 'v'])))
+        const answer = client.ask('FLUSHDB')
+        await cluster.simulation.runUntil(() => cluster.node(0).counters.writes > 20_500)
+        cluster.pause(1)
+        cluster.pause(2)
+        expect(errorText(await cluster.run(answer))).toMatch(
+          /^ERR CASSIO_TIMEOUT [1-9]\d* keys were deleted, then: /,
+        )
+        cluster.resume(1)
+        cluster.resume(2)
+      })
+    },
+  )
 })

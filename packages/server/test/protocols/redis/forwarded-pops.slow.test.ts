@@ -1,4 +1,4 @@
-import { deepOnly } from '../../../../../test/tiers'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { Forwarder } from '../../../src/replication/paxos/forwarder'
 import { withCluster } from '../../node/support'
@@ -48,37 +48,37 @@ test('resp: workers outside the home: each job comes once, without an error', ()
     }
   }))
 
-test.each([['above the quota', 1] as const, ...deepOnly(['without a quota', 0])])(
-  'resp: workers outside the home go while others pop, %s: no job is lost',
-  (_, quotaBytes) =>
-    withScene(async (scene, cluster) => {
-      await createKeyspaces(cluster, 'shop')
-      const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
-      for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
-      for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
-      const east = await scene.redis('east')
-      await east('SELECT', 'shop')
-      for (const worker of [...steady, ...leaving]) await cluster.run(worker.ask('SELECT', 'shop'))
-      await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
-      if (quotaBytes > 0)
-        await editKeyspace(cluster, { action: 'change', name: 'shop', quotaBytes })
-      await cluster.advance(5_000)
-      expect(String(await east('SET', 'new', 1))).toMatch(quotaBytes > 0 ? /OOM/ : /OK/)
-      let [taken, isOver] = [0, false]
-      const work = async (worker: RespClient) => {
-        for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
-          if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
-        }
+deepTest.each([
+  ['above the quota', 1],
+  ['without a quota', 0],
+])('resp: workers outside the home go while others pop, %s: no job is lost', (_, quotaBytes) =>
+  withScene(async (scene, cluster) => {
+    await createKeyspaces(cluster, 'shop')
+    const [steady, leaving] = [[] as RespClient[], [] as RespClient[]]
+    for (let i = 0; i < 6; i += 1) steady.push(await scene.dial('east', i % 3))
+    for (let i = 0; i < 6; i += 1) leaving.push(await scene.dial('west', i % 3))
+    const east = await scene.redis('east')
+    await east('SELECT', 'shop')
+    for (const worker of [...steady, ...leaving]) await cluster.run(worker.ask('SELECT', 'shop'))
+    await east('RPUSH', 'low', ...Array.from({ length: 1_500 }, (_, i) => i))
+    if (quotaBytes > 0) await editKeyspace(cluster, { action: 'change', name: 'shop', quotaBytes })
+    await cluster.advance(5_000)
+    expect(String(await east('SET', 'new', 1))).toMatch(quotaBytes > 0 ? /OOM/ : /OK/)
+    let [taken, isOver] = [0, false]
+    const work = async (worker: RespClient) => {
+      for (; !isOver; await worker.ask('BLPOP', 'none', 0.03)) {
+        if (Array.isArray(await worker.ask('BRPOP', 'low', 0.5))) taken += 1
       }
-      const working = Promise.all(steady.map(work))
-      for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
-      await cluster.advance(20)
-      for (const worker of leaving) worker.destroy()
-      await cluster.advance(4_000)
-      isOver = true
-      await cluster.run(working)
-      expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
-    }),
+    }
+    const working = Promise.all(steady.map(work))
+    for (const worker of leaving) worker.write(encodeRequest(['BRPOP', 'low', 0]))
+    await cluster.advance(20)
+    for (const worker of leaving) worker.destroy()
+    await cluster.advance(4_000)
+    isOver = true
+    await cluster.run(working)
+    expect(taken + Number(await east('LLEN', 'low'))).toBe(1_500)
+  }),
 )
 
 test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first', () =>

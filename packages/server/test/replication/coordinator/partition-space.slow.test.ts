@@ -1,4 +1,4 @@
-import { deepOnly, deepTest } from '../../../../../test/tiers'
+import { deepTest } from '../../../../../test/tiers'
 import type { Node } from '../../../src/node/node'
 import { LocalRepairPeer } from '../../../src/replication/repair/local-repair-peer'
 import { withCluster } from '../../node/support'
@@ -17,7 +17,7 @@ function statsOf(node: Node) {
   return node.coordinator.shared.store.stats()
 }
 
-it.each([1, ...deepOnly(3)])(
+deepTest.each([1, 3])(
   'partitions: a queue on %i nodes: its tombstones are purged',
   async (nodes) => {
     const node = { ...SMALL_STORE, repairIntervalMs: 8_000, repairLagMs: 1_000 }

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import { type Job, KeyQueue } from '../../../src/replication/paxos/proposer/key-queue'
 import { PromiseLog } from '../../../src/replication/replica/promise-log'
 import { Promises } from '../../../src/replication/replica/promises'
@@ -44,7 +45,7 @@ const MUTANTS: readonly (readonly [string, object, string, unknown])[] = [
   ],
 ]
 
-test.each(MUTANTS)('%s: found', async (_name, on, method, mutant) => {
+deepTest.each(MUTANTS)('%s: found', async (_name, on, method, mutant) => {
   const methods = on as Methods
   const original = methods[method]!
   methods[method] = mutant

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 
@@ -7,7 +8,7 @@ function count(cluster: SimulatedCluster, counter: 'repairSessions' | 'requests'
   return [0, 1, 2].reduce((sum, i) => sum + cluster.node(i).counters[counter], 0)
 }
 
-test.each([false, true])(
+deepTest.each([false, true])(
   'repair: busy nodes that have verified nothing yet: %s: sessions wait until they are idle',
   async (isBusy) => {
     await withCluster({ nodes: 3, seed: 21, node }, async (cluster) => {

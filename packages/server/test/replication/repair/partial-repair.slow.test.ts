@@ -1,5 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { NodeOptions, SimulatedCluster } from '../../../src'
 import type { NodeParts } from '../../../src/node/node-parts'
 import { BulkWrites } from '../../../src/replication/repair/bulk-writes'
@@ -95,7 +96,7 @@ test('repair: 1 % of new data: it reads at most a twentieth of the data, and flu
     expect(repair).toMatchObject({ comparisons: { partial: repair.leads, full: repair.leads } })
   }))
 
-test('repair: 5,000 overwrites a second, in few partitions and small pages: it ends', () =>
+deepTest('repair: 5,000 overwrites a second, in few partitions and small pages: it ends', () =>
   withNodes(
     { ...MANUAL, repairLagMs: 20 },
     async (cluster, client) => {
@@ -125,7 +126,8 @@ test('repair: 5,000 overwrites a second, in few partitions and small pages: it e
       expect(sum((i) => cluster.node(i).counters.keysOvertaken)).toBeGreaterThan(0)
     },
     { 'repair.page-cells': 30 },
-  ))
+  ),
+)
 
 test('repair: a replica has lost proven cells: only a full comparison brings them back', () =>
   withNodes(MANUAL, async (cluster, client) => {
@@ -268,7 +270,7 @@ test('repair: one clock was set back, or a disk was replaced: the next compariso
     expect([await fullOf(nodes), await fullOf(nodes)]).toEqual([PARTITIONS, 0])
   }))
 
-test('repair: the feature level rises meanwhile: comparisons go on, and become partial', () =>
+deepTest('repair: the feature level rises meanwhile: comparisons go on, and become partial', () =>
   withNodes({ ...AUTOMATIC, featureLevelMax: FeatureLevel.baseline }, async (cluster, client) => {
     await fill(cluster, client, 20)
     await cluster.advance(5_000)
@@ -286,4 +288,5 @@ test('repair: the feature level rises meanwhile: comparisons go on, and become p
       ...VERIFIED,
       cells: 0,
     })
-  }))
+  }),
+)

@@ -227,39 +227,42 @@ describe('watches in datacenters', () => {
     })
   })
 
-  test('a node with a LOCAL level: notifications, present values and SQL outlast a cut', async () => {
-    await withSites({ node: { defaultLevel: 'LOCAL_QUORUM' } }, async (sites) => {
-      const { cluster, west } = sites
-      const node = cluster.nodesIn('west')[0]!
-      const schema = 'CREATE TABLE items (id INTEGER PRIMARY KEY) STRICT'
-      const ids = async () => (await west.sql.query('SELECT id FROM items')).length
-      await cluster.run(async () => {
-        await west.sql.applySchema(schema)
-        for (let id = 1; id <= 3; id += 1) {
-          await west.sql.write(`INSERT INTO items VALUES (${id})`)
-          expect(await ids()).toBe(id)
-        }
+  deepTest(
+    'a node with a LOCAL level: notifications, present values and SQL outlast a cut',
+    async () => {
+      await withSites({ node: { defaultLevel: 'LOCAL_QUORUM' } }, async (sites) => {
+        const { cluster, west } = sites
+        const node = cluster.nodesIn('west')[0]!
+        const schema = 'CREATE TABLE items (id INTEGER PRIMARY KEY) STRICT'
+        const ids = async () => (await west.sql.query('SELECT id FROM items')).length
+        await cluster.run(async () => {
+          await west.sql.applySchema(schema)
+          for (let id = 1; id <= 3; id += 1) {
+            await west.sql.write(`INSERT INTO items VALUES (${id})`)
+            expect(await ids()).toBe(id)
+          }
+        })
+        const subscriber = await RespClient.dial(cluster, node)
+        await cluster.run(subscriber.ask('SUBSCRIBE', '__keyevent@0__:set'))
+        cluster.cutDatacenter('west')
+        await cluster.advance(15_000)
+        await cluster.run(west.set('w', 1, LOCAL))
+        expect(await cluster.run(subscriber.next())).toEqual(['message', '__keyevent@0__:set', 'w'])
+        const { staleMs } = await cluster.run(west.sql.queryValues('SELECT id FROM items'))
+        expect(staleMs).toBeLessThan(8_000)
+        await cluster.run(failure(west.sql.write('INSERT INTO items VALUES (4)')))
+        const watch = (query: string) =>
+          ask(cluster, 'GET', `/v1/watch?timeout=1s&${query}`, { node })
+        expect(linesOf(await watch('values=present&prefix=w'))).toContainEqual(
+          expect.objectContaining({ key: 'w', value: 1 }),
+        )
+        const queries = ['consistency=LOCAL_QUORUM', 'prefix=w', 'consistency=ONE']
+        const statuses: number[] = []
+        for (const query of queries) statuses.push((await watch(query)).status)
+        expect(statuses).toEqual([200, 503, 400])
       })
-      const subscriber = await RespClient.dial(cluster, node)
-      await cluster.run(subscriber.ask('SUBSCRIBE', '__keyevent@0__:set'))
-      cluster.cutDatacenter('west')
-      await cluster.advance(15_000)
-      await cluster.run(west.set('w', 1, LOCAL))
-      expect(await cluster.run(subscriber.next())).toEqual(['message', '__keyevent@0__:set', 'w'])
-      const { staleMs } = await cluster.run(west.sql.queryValues('SELECT id FROM items'))
-      expect(staleMs).toBeLessThan(8_000)
-      await cluster.run(failure(west.sql.write('INSERT INTO items VALUES (4)')))
-      const watch = (query: string) =>
-        ask(cluster, 'GET', `/v1/watch?timeout=1s&${query}`, { node })
-      expect(linesOf(await watch('values=present&prefix=w'))).toContainEqual(
-        expect.objectContaining({ key: 'w', value: 1 }),
-      )
-      const queries = ['consistency=LOCAL_QUORUM', 'prefix=w', 'consistency=ONE']
-      const statuses: number[] = []
-      for (const query of queries) statuses.push((await watch(query)).status)
-      expect(statuses).toEqual([200, 503, 400])
-    })
-  })
+    },
+  )
 
   test('levels: others are refused, and those of the client or keyspace reach only mirrors', async () => {
     await withSites({ datacenters: { east: 1, west: 1 } }, async (sites) => {

@@ -1,4 +1,5 @@
 import { httpCall } from '../../../../../test/sim/files/http-call'
+import { deepTest } from '../../../../../test/tiers'
 import { collect, failure } from '../../node/support'
 import { ask } from '../../protocols/http/http-client'
 import { CONTENT, FILES, hashOf, KEY, withWorld } from './bucket-world'
@@ -33,7 +34,7 @@ describe('files in a bucket', () => {
     })
   })
 
-  test('files in a bucket: flags that differ or are dropped: the setting stays', async () => {
+  deepTest('files in a bucket: flags that differ or are dropped: the setting stays', async () => {
     await withWorld(2, async (world) => {
       const { cluster, s3 } = world
       await world.moveOut()

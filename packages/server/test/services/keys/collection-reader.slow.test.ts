@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type CassioClient, StoredValue } from '@cassiopeia/client'
 import { omittedValue } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { KeyService } from '../../../src/services/keys/key-service'
 import { collect, connectClient, failure, withCluster } from '../../node/support'
@@ -288,7 +289,7 @@ describe('large collections as values', () => {
     })
   })
 
-  test('collections: mirrors and readers of a busy key: take turns, and rest', async () => {
+  deepTest('collections: mirrors and readers of a busy key: take turns, and rest', async () => {
     await withWorld(3, async ({ cluster, fill }) => {
       const hash = hashOf(20, 10_000)
       await fill('h', hash)

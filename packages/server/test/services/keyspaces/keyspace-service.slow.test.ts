@@ -9,6 +9,7 @@ import {
   type PageParams,
   unpackCells,
 } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import { PeerCalls } from '../../../src/base/transport/peer-calls'
 import { collect, connectClient } from '../../node/support'
 import { BLOCK, startWorld, type World } from './support'
@@ -154,22 +155,25 @@ it('keyspaces: above its quota: takes no page of a large collection', async () =
   )
 })
 
-it('keyspaces: the factor changes while it serves: its data moves, and no other', async () => {
-  const { cluster, client, run, create, stored } = world
-  const key = await create('moving', { replicationFactor: 1 })
-  const keys = Array.from({ length: 30 }, (_, i) => key(`k${i}`))
-  await run(client.setMany(keys.slice(0, 20).map((each) => [each, 1] as const)))
-  const { keyspace } = await run(client.keyspaces.change('moving', { replicationFactor: 2 }))
-  expect(keyspace!.movingPartitions).toBe(BLOCK)
-  expect(cluster.node(0).context.view.map.rows.size).toBe(BLOCK)
-  for (const each of keys.slice(20)) await run(client.set(each, 1))
-  await run(client.keyspaces.drop('moving'))
-  while ((await run(client.members())).move !== null) await cluster.advance(1_000)
-  await run(client.keyspaces.undrop('moving'))
-  const copies = [0, 1, 2].map((node) => () => stored(node, keyspace!.number))
-  expect([await copies[0]!(), await copies[1]!(), await copies[2]!()].flat()).toHaveLength(60)
-  expect(await run(client.getMany(keys))).toEqual(keys.map(() => 1))
-})
+deepTest(
+  'keyspaces: the factor changes while it serves: its data moves, and no other',
+  async () => {
+    const { cluster, client, run, create, stored } = world
+    const key = await create('moving', { replicationFactor: 1 })
+    const keys = Array.from({ length: 30 }, (_, i) => key(`k${i}`))
+    await run(client.setMany(keys.slice(0, 20).map((each) => [each, 1] as const)))
+    const { keyspace } = await run(client.keyspaces.change('moving', { replicationFactor: 2 }))
+    expect(keyspace!.movingPartitions).toBe(BLOCK)
+    expect(cluster.node(0).context.view.map.rows.size).toBe(BLOCK)
+    for (const each of keys.slice(20)) await run(client.set(each, 1))
+    await run(client.keyspaces.drop('moving'))
+    while ((await run(client.members())).move !== null) await cluster.advance(1_000)
+    await run(client.keyspaces.undrop('moving'))
+    const copies = [0, 1, 2].map((node) => () => stored(node, keyspace!.number))
+    expect([await copies[0]!(), await copies[1]!(), await copies[2]!()].flat()).toHaveLength(60)
+    expect(await run(client.getMany(keys))).toEqual(keys.map(() => 1))
+  },
+)
 
 it.each([4, 8])('keyspaces: a scan of a hash tag among %d nodes: 6 messages', async (nodes) => {
   const { cluster, client, run, create, close } = await startWorld(nodes)

@@ -175,24 +175,29 @@ describe('leases: datacenters', () => {
     expect(near.signal.aborted).toBe(false)
   })
 
-  test('leases: a keyspace is lost with its home: later leases still end after a restart', async () => {
-    await start({ datacenters: { east: 1, west: 1 } }, 'west')
-    await cluster.run(admin.keyspaces.create('shop', { factors: { east: 1, west: 0 } }))
-    const shop = (await connect(cluster, 'program', { datacenter: 'west' })).keyspace('shop')
-    const before = await cluster.run(shop.lease('a', { ttlMs: 2_000 }))
-    await pass(2_000)
-    cluster.kill(0)
-    await pass(5_000)
-    await cluster.run(cluster.members.change({ lost: ['east'], home: ['west'], acceptLoss: true }))
-    const after = await cluster.run(shop.lease('a', { ttlMs: 2_000 }))
-    expect([before.signal.aborted, after.fence > before.fence]).toEqual([true, true])
-    await cluster.run(after.set('a', 1))
-    kill(cluster, 'program')
-    cluster.kill(1)
-    await cluster.run(cluster.restart(1))
-    await pass(17_000)
-    expect(await keysIn(cluster, admin.keyspace('shop'))).toEqual([])
-  })
+  deepTest(
+    'leases: a keyspace is lost with its home: later leases still end after a restart',
+    async () => {
+      await start({ datacenters: { east: 1, west: 1 } }, 'west')
+      await cluster.run(admin.keyspaces.create('shop', { factors: { east: 1, west: 0 } }))
+      const shop = (await connect(cluster, 'program', { datacenter: 'west' })).keyspace('shop')
+      const before = await cluster.run(shop.lease('a', { ttlMs: 2_000 }))
+      await pass(2_000)
+      cluster.kill(0)
+      await pass(5_000)
+      await cluster.run(
+        cluster.members.change({ lost: ['east'], home: ['west'], acceptLoss: true }),
+      )
+      const after = await cluster.run(shop.lease('a', { ttlMs: 2_000 }))
+      expect([before.signal.aborted, after.fence > before.fence]).toEqual([true, true])
+      await cluster.run(after.set('a', 1))
+      kill(cluster, 'program')
+      cluster.kill(1)
+      await cluster.run(cluster.restart(1))
+      await pass(17_000)
+      expect(await keysIn(cluster, admin.keyspace('shop'))).toEqual([])
+    },
+  )
 
   deepTest.each(seeds(3))(
     'leases: a home that spans datacenters restarts: a replaced session loses its key in time, seed %d',
@@ -225,22 +230,25 @@ describe('leases: datacenters', () => {
     120_000,
   )
 
-  test('leases: the home moves: the keepers follow it, and holders notice nothing', async () => {
-    await start({ datacenters: { east: 1, west: 1 }, latencyMs: 40 }, 'west')
-    const program = await connect(cluster, 'program', { datacenter: 'west' })
-    const lease = await cluster.run(program.lease('a', { ttlMs: 5_000 }))
-    await cluster.run(lease.set('a', 1))
-    await pass(4_000)
-    expect(leaderOf(cluster)).toBe(0)
-    await cluster.run(cluster.members.change({ home: ['west'] }))
-    await pass(10_000)
-    expect(leaderOf(cluster)).toBe(1)
-    expect(lease.signal.aborted).toBe(false)
-    cluster.cutDatacenter('east')
-    kill(cluster, 'program')
-    await pass(12_000)
-    expect(await keysIn(cluster, admin)).toEqual([])
-  })
+  deepTest(
+    'leases: the home moves: the keepers follow it, and holders notice nothing',
+    async () => {
+      await start({ datacenters: { east: 1, west: 1 }, latencyMs: 40 }, 'west')
+      const program = await connect(cluster, 'program', { datacenter: 'west' })
+      const lease = await cluster.run(program.lease('a', { ttlMs: 5_000 }))
+      await cluster.run(lease.set('a', 1))
+      await pass(4_000)
+      expect(leaderOf(cluster)).toBe(0)
+      await cluster.run(cluster.members.change({ home: ['west'] }))
+      await pass(10_000)
+      expect(leaderOf(cluster)).toBe(1)
+      expect(lease.signal.aborted).toBe(false)
+      cluster.cutDatacenter('east')
+      kill(cluster, 'program')
+      await pass(12_000)
+      expect(await keysIn(cluster, admin)).toEqual([])
+    },
+  )
 
   test('leases: a release overtakes a local set of its key: the value stays', async () => {
     const unrepaired = { ...node, hintBytesMax: 0, antiEntropy: false }

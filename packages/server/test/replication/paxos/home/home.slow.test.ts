@@ -466,20 +466,23 @@ deepTest('home: it moves while both sides count: no number is lost or given twic
   )
 })
 
-test('home: many operations wait in a cut that is not noticed: local requests go on', async () => {
-  await withScene(async (scene, cluster) => {
-    const [busy, local] = [await scene.dial('west'), await scene.dial('west')]
-    const sdk = await scene.sdk('west')
-    await cluster.run(sdk.increment('n'))
-    cluster.cutDatacenter('west')
-    const counting = Array.from({ length: 900 }, (_, i) => sdk.increment(`n${i}`))
-    const ended = Promise.allSettled(counting)
-    for (let i = 0; i < 300; i += 1) void busy.ask('EVAL', 'return 1', 1, `script${i}`)
-    await cluster.advance(100)
-    expect(partsOf(cluster, 3).serial.home.waiting).toBeGreaterThan(300)
-    expect(await scene.trips(() => local.ask('SET', 'key', 1))).toEqual(['OK', 0])
-    cluster.heal()
-    await cluster.run(ended)
-    await cluster.run(sdk.disconnect())
-  })
-})
+deepTest(
+  'home: many operations wait in a cut that is not noticed: local requests go on',
+  async () => {
+    await withScene(async (scene, cluster) => {
+      const [busy, local] = [await scene.dial('west'), await scene.dial('west')]
+      const sdk = await scene.sdk('west')
+      await cluster.run(sdk.increment('n'))
+      cluster.cutDatacenter('west')
+      const counting = Array.from({ length: 900 }, (_, i) => sdk.increment(`n${i}`))
+      const ended = Promise.allSettled(counting)
+      for (let i = 0; i < 300; i += 1) void busy.ask('EVAL', 'return 1', 1, `script${i}`)
+      await cluster.advance(100)
+      expect(partsOf(cluster, 3).serial.home.waiting).toBeGreaterThan(300)
+      expect(await scene.trips(() => local.ask('SET', 'key', 1))).toEqual(['OK', 0])
+      cluster.heal()
+      await cluster.run(ended)
+      await cluster.run(sdk.disconnect())
+    })
+  },
+)

@@ -3,7 +3,7 @@ import { storedSortedSet } from '@cassiopeia/collections'
 import { KeyedRandom } from '@cassiopeia/env'
 import { DataType } from '@cassiopeia/protocol'
 import { seeds, testSeeds } from '../../../../../../../test/seed'
-import { byTier, deepOnly } from '../../../../../../../test/tiers'
+import { byTier, deepOnly, deepTest } from '../../../../../../../test/tiers'
 import { SORTED_SET_FORM } from '../../../../../../collections/src/large/sorted-set/form'
 import { summaryOf } from '../../../../../../collections/src/large/sorted-set/summary'
 import { ScoredItems } from '../../../../../../collections/src/scored-items'
@@ -273,7 +273,7 @@ describe('large sorted sets', () => {
     expect(Math.abs(picked.filter((each) => each >= 5_000).length - 4_500)).toBeLessThan(100)
   })
 
-  test('a long ZADD without guesses: the missing pages of a level share a slice', async () => {
+  deepTest('a long ZADD without guesses: the missing pages of a level share a slice', async () => {
     const options: { guesses: 'sole' | 'none' } = { guesses: 'sole' }
     const keys = new Keys(options)
     await keys.load('z', 8_000, (i) => `${i}`.padEnd(400, '.'))
@@ -314,7 +314,7 @@ describe('large sorted sets', () => {
     },
   )
 
-  test('more than a command may read: the refusal names an alternative', async () => {
+  deepTest('more than a command may read: the refusal names an alternative', async () => {
     const keys = new Keys()
     for (let i = 0; i < 9; i += 1) await keys.run('ZADD', 'z', i, `${i}`.repeat(2_000_000))
     expect(await keys.text('ZRANGE', 'z', 0, -1)).toMatch(/ask for a shorter range/)
