@@ -139,10 +139,7 @@ export class SerialService {
   private timer: Timer | undefined
   private finishing = 0
   private awaiting = 0
-  /**
-   * For each Paxos promise: when this node last tried to finish the promised round. The node waits
-   * before it tries again, so that rounds that cannot be finished do not starve the others.
-   */
+  /** For each Paxos promise: when this node last tried to finish the promised round. */
   private readonly triedMs = new WeakMap<OpenPromise, number>()
   private closed = false
   private closing: Promise<void> | undefined
@@ -736,6 +733,8 @@ export class SerialService {
       const sinceMs = this.triedMs.get(promise) ?? promise.madeMs
       if (nowMs - sinceMs < this.patienceMs(view, promise)) continue
       this.triedMs.set(promise, nowMs)
+      // Rounds that cannot be finished must not starve the others.
+      local.promises.moveToEnd(promise)
       this.finishing += 1
       const untilMs = time.nowMs + FINISH_MS
       // `comesBack: false`: do not promise a next ballot, whose round would be abandoned too.

@@ -77,6 +77,14 @@ export class Promises {
     for (const promise of this.all()) if (partitions.has(promise.partition)) this.lift(promise)
   }
 
+  /** Makes `all` list this promise last. */
+  moveToEnd({ hash }: OpenPromise): void {
+    const known = this.byHash.get(hash | 0)
+    if (known === undefined) return
+    this.byHash.delete(hash | 0)
+    this.byHash.set(hash | 0, known)
+  }
+
   *all(): Generator<OpenPromise> {
     for (const promises of [...this.byHash.values()]) yield* promises
   }
