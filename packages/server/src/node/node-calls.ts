@@ -96,7 +96,13 @@ export interface NodeCallsParts {
 
 /** How long this node waits for a cluster map that another node already has. */
 const CATCH_UP_MS = 2_000
-const FORWARDED_ONCE: ReadonlySet<string> = new Set(['transaction', 'at-home', 'resp'])
+/** Forwarded calls whose sender cannot repeat them if the answer is lost. */
+const FORWARDED_ONCE: ReadonlySet<string> = new Set([
+  'transaction',
+  'at-home',
+  'resp',
+  'table-condition',
+])
 /** The audit log truncates longer descriptions of a change of members. */
 const DESCRIPTION_LENGTH_MAX = 4_096
 
