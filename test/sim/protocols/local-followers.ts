@@ -85,6 +85,11 @@ export class LocalFollowers {
     const all = followers.flatMap(({ watch, mirror }) => [watch, mirror])
     await untilCurrent(scene, 'a local follower', () => Math.max(...all.map((it) => it.staleMs)))
     this.checkBounds()
+    // Hints promise nothing, so without anti-entropy an operator must start the repair.
+    if (!scene.plan.node.antiEntropy) {
+      const operator = await scene.sdk(0)
+      await scene.persist(() => operator.repair())
+    }
     const missing = () => writes.find(({ key }) => followers.some((it) => !it.mirror.has(key)))
     const untilMs = scene.nowMs + ARRIVAL_MS_MAX
     while (missing() !== undefined && scene.nowMs < untilMs) await scene.sleep(1_000)
