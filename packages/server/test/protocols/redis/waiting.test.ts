@@ -16,6 +16,8 @@ async function countLate(
   fromMs: number,
 ): Promise<number> {
   const [worker, source] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+  // A packet that the simulated network delays by up to 100 ms would look like a missed change.
+  cluster.simulation.setLink({ tailProbability: 0 })
   const { clock } = cluster.machine(0).ports
   let late = 0
   for (let i = 0; i < 12; i += 1) {
@@ -32,7 +34,7 @@ async function countLate(
 }
 
 describe('resp: waiting', () => {
-  // The simulated network and disks delay a few requests.
+  // The simulated disks delay a few requests.
   test.each([
     ['BRPOP q other-1 other-2 other-3 0', 'RPUSH q job'],
     ['XREAD BLOCK 0 STREAMS q other-1 other-2 other-3 0 0 0 0', 'XADD q * job 1'],
