@@ -60,6 +60,10 @@ import { invariant, KeyMap, NO_STAMP, quorum, type StampText } from '@cassiopeia
  *
  * Rejected: having coordinators announce their decisions. That costs a message for each round, and
  * a coordinator that is lost after its answer would take the decision with it.
+ *
+ * Rejected: rules 6 and 7 for plain writes. They would hide the first copy of a write that its
+ * coordinator restamps. But while a replica is silent, that copy looks like a write that the silent
+ * replica has acknowledged. So each race of two writers would stall its key, and end in a gap.
  */
 
 /** A new version of a key. */
