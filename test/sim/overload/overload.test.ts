@@ -39,7 +39,6 @@ const CASES: readonly (readonly [door: string, times: number, seeds?: number])[]
   ...deepOnly(['reads of the SDK', 10], ['increments of the SDK', 10]),
   ['Redis', 2],
   ...deepOnly(['Redis', 10]),
-  // With the second seed, one node does little but store the writes of the others.
   ['HTTP', 10, byTier(1, 6)],
   ...deepOnly(['HTTP', 2]),
 ]

@@ -99,11 +99,11 @@ export const OVERLOAD_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    ...OVERLOAD,
+    // Few seeds of an overloaded cluster leave one node with little but the others' writes.
+    rig: 'tests',
     name: "a node's work as a replica permits no refusals",
-    tests: 'HTTP at 10',
-    // Only the second seed shows it, which the gate leaves out.
-    seedsFactor: 1,
+    suites: ['packages/server/test/replication/coordinator/request-gate'],
+    tests: 'works as a replica',
     plant: () => replace(RequestGate, 'countCells', () => () => undefined),
   },
   {
