@@ -17,7 +17,7 @@ describe('processes: the cluster of the command', () => {
     'cluster start --shell: lines from a pipe: exactly their answers, nothing left running',
     async () => {
       const { data, base, flags } = await placeForCluster(cleanup)
-      // As for one node of another cluster: addresses and data are not for this one.
+      // The settings of another cluster's node. This cluster must ignore their addresses and data.
       const settings = join(await cleanup.directory(), 'node.yaml')
       await writeFile(
         settings,

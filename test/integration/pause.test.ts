@@ -68,7 +68,7 @@ describe('processes: SIGSTOP of one of three', () => {
       )
       frozen!.pause()
       time.hold()
-      // These reach the stopped node's socket and nothing else. Nobody knows what will become of them.
+      // These writes wait in the stopped node's socket, so their outcome is unknown.
       const late = keys.map((key) => {
         const value = `${key}-late`
         return trapped.set(key, value, { timeoutMs: 400 }).then(

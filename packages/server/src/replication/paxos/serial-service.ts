@@ -139,7 +139,7 @@ export class SerialService {
   private timer: Timer | undefined
   private finishing = 0
   private awaiting = 0
-  /** For each Paxos promise: when this node last tried to finish the promised round. */
+  /** When this node last tried to finish the round of each promise. */
   private readonly triedMs = new WeakMap<OpenPromise, number>()
   private closed = false
   private closing: Promise<void> | undefined
