@@ -78,7 +78,7 @@ describe('budgets: with a login:', () => {
 
   deepTest('texts of script errors: only short first words are counted', async () => {
     const script = 'return {err = ARGV[1] .. " " .. string.rep("x", 2^20)}'
-    await ask(...times(byTier(24, 100), () => ['EVAL', script, 0, unique(20)]))
+    await ask(...times(100, () => ['EVAL', script, 0, unique(20)]))
     await ask(...times(200, () => ['EVAL', 'return {err = ARGV[1] .. " x"}', 0, unique(8)]))
     await expectCost(16, 500)
   })
@@ -113,14 +113,19 @@ describe('budgets: with a login:', () => {
     expect(await caller.exchange([['EXEC']], '\r\n')).toContain('EXECABORT')
   })
 
-  test('large MULTIs of many connections: refused above the budget, small ones go on', async () => {
-    const queue = [['MULTI'], ...times(15, () => ['SET', 'k', unique(MIB)])]
-    let answer = ''
-    for (let i = 0; i < 10; i += 1) answer = await (await RedisCaller.dial(node)).queue(queue)
-    await expectCost(2 * SHARE_MIB_MAX)
-    expect(answer).toContain("may take 67108864 bytes; split the transaction, or raise the node's")
-    expect(await ask(['MULTI'], ['INCR', 'small'], ['EXEC'])).toContain('*1\r\n:1\r\n')
-  })
+  deepTest(
+    'large MULTIs of many connections: refused above the budget, small ones go on',
+    async () => {
+      const queue = [['MULTI'], ...times(15, () => ['SET', 'k', unique(MIB)])]
+      let answer = ''
+      for (let i = 0; i < 10; i += 1) answer = await (await RedisCaller.dial(node)).queue(queue)
+      await expectCost(2 * SHARE_MIB_MAX)
+      expect(answer).toContain(
+        "may take 67108864 bytes; split the transaction, or raise the node's",
+      )
+      expect(await ask(['MULTI'], ['INCR', 'small'], ['EXEC'])).toContain('*1\r\n:1\r\n')
+    },
+  )
 
   deepTest('a subscriber of 60,000 channels leaves: short turns', async () => {
     const caller = await RedisCaller.dial(node)
@@ -132,7 +137,7 @@ describe('budgets: with a login:', () => {
     while ((await ask(['PUBSUB', 'CHANNELS'])).includes('__keyspace')) await node.settle()
   })
 
-  test('subscribers that do not read: the slowest are disconnected', async () => {
+  deepTest('subscribers that do not read: the slowest are disconnected', async () => {
     const channels = times(8, () => unique(8))
     for (const channel of channels) {
       const caller = await RedisCaller.dial(node)

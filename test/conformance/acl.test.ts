@@ -9,6 +9,7 @@ import { createClient } from 'redis'
 import { ON_KEYS, withKeys } from '../../packages/server/test/protocols/redis/permissions/examples'
 import { Cluster } from '../integration/processes'
 import { Cleanup } from '../integration/world'
+import { deepTest } from '../tiers'
 import { RawRedis, run, startRedis, testWith } from './redis-tools'
 
 const cleanup = new Cleanup()
@@ -126,7 +127,7 @@ describe('conformance: users', () => {
     expect(output.startsWith('[') ? JSON.parse(output) : output).toEqual([found, found])
   })
 
-  test('conformance: BullMQ as a user with one prefix: works', async () => {
+  deepTest('conformance: BullMQ as a user with one prefix: works', async () => {
     const url = await addUser('bullmq', '~bull:conformance:* +@all -@dangerous')
     const output = await run(process.execPath, [join(__dirname, 'software.mjs'), url, 'bullmq'])
     expect(output.trim()).toBe('["bullmq",[2,4,6,3]]')

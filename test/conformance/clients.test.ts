@@ -5,7 +5,7 @@ import { Redis } from 'ioredis'
 import { createClient } from 'redis'
 import { Cluster } from '../integration/processes'
 import { Cleanup, until } from '../integration/world'
-import { byTier } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -160,7 +160,7 @@ describe('conformance: clients of Redis', () => {
     },
   )
 
-  test.each(CLIENTS)('%s: by password: served with the right one only', async (_, connect) => {
+  deepTest.each(CLIENTS)('%s: by password: served with the right one only', async (_, connect) => {
     const [address] = guarded.addresses
     const client = await connect(address!, { password: guarded.secret! })
     expect(await client.call('SET', 'a', 'b')).toBe('OK')

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type Child, Cluster, cassio, startCassio } from '../integration/processes'
 import { Cleanup, freePorts, LOCAL_HOST, until } from '../integration/world'
+import { deepTest } from '../tiers'
 
 const cleanup = new Cleanup()
 afterEach(() => cleanup.run())
@@ -132,31 +133,34 @@ describe('conformance: rendered files', () => {
     await servedBy('123')
   })
 
-  test('a process killed in a check: leaves the good file, with its mode and link', async () => {
-    const { client, path, contact, read } = await setUp()
-    await client.set('config/motd', '$(exit 1) é')
-    const template = Buffer.from('\ufeff{{ keys["config/motd"] }}\r\n', 'utf16le')
-    writeFileSync(path('t'), template)
-    writeFileSync(path('real file'), 'good')
-    chmodSync(path('real file'), 0o664)
-    symlinkSync('real file', path('link'))
-    const args = ['render', path('t'), path('link'), '--once', ...contact]
-    // It ends with the renderer, when its output has no reader.
-    const check = `touch ${path('checking')}; while echo; do sleep 0.1; done`
-    const render = startCassio([...args, '--check', check], cleanup)
-    await until('the check runs', () => existsSync(path('checking')))
-    expect(read('link')).toBe('$(exit 1) é\n')
-    await render.kill()
-    await until('the good file is back', () => read('link') === 'good')
+  deepTest(
+    'a process killed in a check: leaves the good file, with its mode and link',
+    async () => {
+      const { client, path, contact, read } = await setUp()
+      await client.set('config/motd', '$(exit 1) é')
+      const template = Buffer.from('\ufeff{{ keys["config/motd"] }}\r\n', 'utf16le')
+      writeFileSync(path('t'), template)
+      writeFileSync(path('real file'), 'good')
+      chmodSync(path('real file'), 0o664)
+      symlinkSync('real file', path('link'))
+      const args = ['render', path('t'), path('link'), '--once', ...contact]
+      // It ends with the renderer, when its output has no reader.
+      const check = `touch ${path('checking')}; while echo; do sleep 0.1; done`
+      const render = startCassio([...args, '--check', check], cleanup)
+      await until('the check runs', () => existsSync(path('checking')))
+      expect(read('link')).toBe('$(exit 1) é\n')
+      await render.kill()
+      await until('the good file is back', () => read('link') === 'good')
 
-    const refused = await cassio([...args, '--json', '--check', 'cat "$FILE"; exit 5'], cleanup)
-    expect([refused.code, read('link')]).toEqual([1, 'good'])
-    expect(JSON.parse(refused.stdout)).toMatchObject({ type: 'kept', kind: 'check', exitCode: 5 })
-    const done = await cassio([...args, '--run', `cp "$FILE" ${path('loaded')}`], cleanup)
-    expect([done.code, read('real file')]).toEqual([0, '$(exit 1) é\n'])
-    expect(read('loaded')).toBe(read('link'))
-    expect(statSync(path('link')).mode & 0o777).toBe(0o664)
-  })
+      const refused = await cassio([...args, '--json', '--check', 'cat "$FILE"; exit 5'], cleanup)
+      expect([refused.code, read('link')]).toEqual([1, 'good'])
+      expect(JSON.parse(refused.stdout)).toMatchObject({ type: 'kept', kind: 'check', exitCode: 5 })
+      const done = await cassio([...args, '--run', `cp "$FILE" ${path('loaded')}`], cleanup)
+      expect([done.code, read('real file')]).toEqual([0, '$(exit 1) é\n'])
+      expect(read('loaded')).toBe(read('link'))
+      expect(statSync(path('link')).mode & 0o777).toBe(0o664)
+    },
+  )
 
   test('a query: the file follows its rows, in their order', async () => {
     const { client, path, contact, read } = await setUp()

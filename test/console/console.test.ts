@@ -227,7 +227,7 @@ describeWithChromium('console', () => {
     },
   )
 
-  test('console: a key is changed concurrently: nothing is overwritten unnoticed', async () => {
+  deepTest('console: a key is changed concurrently: nothing is overwritten unnoticed', async () => {
     await client.set('shared', 'first')
     await logIn()
     await openKey('shared')
@@ -270,7 +270,7 @@ describeWithChromium('console', () => {
     },
   )
 
-  test('console: many keys: paging forwards and back', async () => {
+  deepTest('console: many keys: paging forwards and back', async () => {
     const names = Array.from({ length: 120 }, (_, i) => `page/${String(i).padStart(3, '0')}`)
     await Promise.all(names.map((name) => client.set(name, name)))
     await logIn()
@@ -352,7 +352,7 @@ describeWithChromium('console', () => {
     expect(await rows.count()).toBe(4)
   })
 
-  test('console: by keyboard alone: a key is made, opened and left again', async () => {
+  deepTest('console: by keyboard alone: a key is made, opened and left again', async () => {
     await logIn()
     const { keyboard } = page
     await page.evaluate('document.activeElement.blur()')
@@ -376,7 +376,7 @@ describeWithChromium('console', () => {
     await page.getByRole('dialog').waitFor({ state: 'detached' })
   })
 
-  test('console: with a token for reading: nothing offers to write', async () => {
+  deepTest('console: with a token for reading: nothing offers to write', async () => {
     await client.set('ryan', 'jiang')
     await logIn(makeToken(SECRET, 'read', Date.now() + HOUR_MS))
     await openKey('ryan')
@@ -516,7 +516,7 @@ describeWithChromium('console', () => {
     await row.waitFor({ state: 'detached' })
   })
 
-  test('console: files: uploaded, opened as what they are, and deleted', async () => {
+  deepTest('console: files: uploaded, opened as what they are, and deleted', async () => {
     await logIn()
     await page.getByRole('link', { name: 'Files' }).click()
     await page.getByText('There are no files yet.').waitFor()

@@ -242,20 +242,25 @@ describeWithChromium('console: data', () => {
     },
   )
 
-  test('console: a stream with a group: has its true length, its groups, and can be changed', async () => {
-    for (let i = 1; i <= 4; i += 1) await redis.xadd('events', `1-${i}`, 'n', MARKUP)
-    await redis.xgroup('CREATE', 'events', MARKUP, 0)
-    await redis.xreadgroup('GROUP', MARKUP, 'w1', 'COUNT', 3, 'STREAMS', 'events', '>')
-    await openKey('events')
-    expect(await table('keys').innerText()).toContain('4 items')
-    expect(await cellsIn('groups', MARKUP)).toEqual([MARKUP, '1', '3', '1', '1-3'])
-    await expectAccessible()
-    await page.getByLabel('Newest first').check()
-    await table('items').getByRole('rowheader').first().getByText('1-4').waitFor()
-    await change('Remove 1-4')
-    await change('Add entry…', { 'Field 1': 'n', 'Value 1': 'five' })
-    expect(await redis.xrange('events', '1-4', '+')).toEqual([[expect.any(String), ['n', 'five']]])
-  })
+  deepTest(
+    'console: a stream with a group: has its true length, its groups, and can be changed',
+    async () => {
+      for (let i = 1; i <= 4; i += 1) await redis.xadd('events', `1-${i}`, 'n', MARKUP)
+      await redis.xgroup('CREATE', 'events', MARKUP, 0)
+      await redis.xreadgroup('GROUP', MARKUP, 'w1', 'COUNT', 3, 'STREAMS', 'events', '>')
+      await openKey('events')
+      expect(await table('keys').innerText()).toContain('4 items')
+      expect(await cellsIn('groups', MARKUP)).toEqual([MARKUP, '1', '3', '1', '1-3'])
+      await expectAccessible()
+      await page.getByLabel('Newest first').check()
+      await table('items').getByRole('rowheader').first().getByText('1-4').waitFor()
+      await change('Remove 1-4')
+      await change('Add entry…', { 'Field 1': 'n', 'Value 1': 'five' })
+      expect(await redis.xrange('events', '1-4', '+')).toEqual([
+        [expect.any(String), ['n', 'five']],
+      ])
+    },
+  )
 
   deepTest(
     'console: folders: are opened, filtered and measured, with SQL and services apart',
@@ -324,7 +329,7 @@ describeWithChromium('console: data', () => {
     expect(await redis.dbsize()).toBe(2_500 - deleted)
   })
 
-  test('console: a keyspace: has its own locks, leases and changes', async () => {
+  deepTest('console: a keyspace: has its own locks, leases and changes', async () => {
     await client.keyspaces.create('shop')
     const shop = client.keyspace('shop')
     await using _leader = await shop.coordination.lead('boss', MARKUP)

@@ -322,24 +322,21 @@ describe('npm packages', () => {
     },
   )
 
-  test.each(['esm', ...deepOnly('cjs')] as const)(
-    '%s: the packages work in a bundle',
-    async (format) => {
-      const directory = await emptyProject()
-      const outfile = join(directory, format === 'esm' ? 'bundle.mjs' : 'bundle.cjs')
-      await writeFile(join(project, 'program.mts'), await readFile(PROGRAM))
-      const entryPoints = [join(project, 'program.mts')]
-      await build({
-        entryPoints,
-        outfile,
-        format,
-        bundle: true,
-        platform: 'node',
-        logLevel: 'error',
-      })
-      await expectAnswers(directory, outfile)
-    },
-  )
+  deepTest.each(['esm', 'cjs'] as const)('%s: the packages work in a bundle', async (format) => {
+    const directory = await emptyProject()
+    const outfile = join(directory, format === 'esm' ? 'bundle.mjs' : 'bundle.cjs')
+    await writeFile(join(project, 'program.mts'), await readFile(PROGRAM))
+    const entryPoints = [join(project, 'program.mts')]
+    await build({
+      entryPoints,
+      outfile,
+      format,
+      bundle: true,
+      platform: 'node',
+      logLevel: 'error',
+    })
+    await expectAnswers(directory, outfile)
+  })
 
   test.each([false, ...deepOnly(true)])(
     'strict types, all checked; with those of Node: %s',

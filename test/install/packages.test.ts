@@ -80,42 +80,45 @@ async function bareMachine() {
   return { root, listen, setUp }
 }
 
-testUnless(noRoot)('deb: a bare machine is set up, upgraded with its data, and left', async () => {
-  const { root, listen, setUp } = await bareMachine()
+testUnless(noRoot, deepTest)(
+  'deb: a bare machine is set up, upgraded with its data, and left',
+  async () => {
+    const { root, listen, setUp } = await bareMachine()
 
-  const { stdout } = await root.run(...setUp)
-  // What it says is what a person does.
-  const [, start, set, get] = /leave it running:\n +(.*)\n\nThen try:\n +(.*)\n +(.*)\n$/.exec(
-    stdout,
-  )!
-  const node = new InstalledNode(root, start!)
-  await node.start()
-  expect(await root.run('sh', '-c', set!)).toMatchObject({ stdout: 'OK\n', stderr: '' })
-  expect((await root.run(...setUp)).stdout).not.toMatch(/^running:/m)
-  await expect(root.run(...setUp, '--members', `${listen},a:1`)).rejects.toThrow(
-    'whose members are changed by: cassio members',
-  )
+    const { stdout } = await root.run(...setUp)
+    // What it says is what a person does.
+    const [, start, set, get] = /leave it running:\n +(.*)\n\nThen try:\n +(.*)\n +(.*)\n$/.exec(
+      stdout,
+    )!
+    const node = new InstalledNode(root, start!)
+    await node.start()
+    expect(await root.run('sh', '-c', set!)).toMatchObject({ stdout: 'OK\n', stderr: '' })
+    expect((await root.run(...setUp)).stdout).not.toMatch(/^running:/m)
+    await expect(root.run(...setUp, '--members', `${listen},a:1`)).rejects.toThrow(
+      'whose members are changed by: cassio members',
+    )
 
-  const secret = readFileSync(root.path('etc/cassiopeia/secret'), 'utf8')
-  expect(statSync(root.path('etc/cassiopeia/secret')).mode & 0o777).toBe(0o640)
-  expect(statSync(root.path('var/lib/cassiopeia')).mode & 0o777).toBe(0o700)
+    const secret = readFileSync(root.path('etc/cassiopeia/secret'), 'utf8')
+    expect(statSync(root.path('etc/cassiopeia/secret')).mode & 0o777).toBe(0o640)
+    expect(statSync(root.path('var/lib/cassiopeia')).mode & 0o777).toBe(0o700)
 
-  cpSync(await pack('deb', '0.2.0'), root.path('next.deb'))
-  await root.run('dpkg', '--install', '/next.deb')
-  await node.stop()
-  await node.start()
-  expect((await root.run('sh', '-c', get!)).stdout).toBe('"jiang"\n')
-  expect(readFileSync(root.path('etc/cassiopeia/secret'), 'utf8')).toBe(secret)
-  await node.stop()
+    cpSync(await pack('deb', '0.2.0'), root.path('next.deb'))
+    await root.run('dpkg', '--install', '/next.deb')
+    await node.stop()
+    await node.start()
+    expect((await root.run('sh', '-c', get!)).stdout).toBe('"jiang"\n')
+    expect(readFileSync(root.path('etc/cassiopeia/secret'), 'utf8')).toBe(secret)
+    await node.stop()
 
-  await root.run('dpkg', '--remove', 'cassiopeia')
-  expect(existsSync(root.path('usr/bin/cassio'))).toBe(false)
-  expect(readFileSync(root.path(SETTINGS), 'utf8')).toContain(listen)
-  const purged = await root.run('dpkg', '--purge', 'cassiopeia')
-  expect(purged.stdout).toContain('Data is left in /var/lib/cassiopeia')
-  expect(existsSync(root.path('etc/cassiopeia'))).toBe(false)
-  expect(readdirSync(root.path('var/lib/cassiopeia'))).not.toEqual([])
-})
+    await root.run('dpkg', '--remove', 'cassiopeia')
+    expect(existsSync(root.path('usr/bin/cassio'))).toBe(false)
+    expect(readFileSync(root.path(SETTINGS), 'utf8')).toContain(listen)
+    const purged = await root.run('dpkg', '--purge', 'cassiopeia')
+    expect(purged.stdout).toContain('Data is left in /var/lib/cassiopeia')
+    expect(existsSync(root.path('etc/cassiopeia'))).toBe(false)
+    expect(readdirSync(root.path('var/lib/cassiopeia'))).not.toEqual([])
+  },
+)
 
 testUnless(noRoot, deepTest)('deb: a bare machine joins a cluster that runs', async () => {
   const { root, listen, setUp } = await bareMachine()

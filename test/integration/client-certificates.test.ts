@@ -14,7 +14,7 @@ import {
   NODE,
   Openssl,
 } from '../../packages/env/test/node/tls/openssl'
-import { deepOnly } from '../tiers'
+import { deepTest } from '../tiers'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup, DEADLINE_MS, until } from './world'
 
@@ -86,18 +86,14 @@ describeWithOpenssl('client certificates', () => {
     return { ...world, callers }
   }
 
-  test.each<[string, string, RegExp]>([
+  deepTest.each<[string, string, RegExp]>([
     ['it expires', 'leaf', /client certificate has expired.*: it was valid until 2/],
     [
       'its intermediate CA expires',
       'middle',
       /has expired.*its CA \W*CN=middle\W* was valid until/,
     ],
-    ...deepOnly<[string, string, RegExp]>([
-      'its root CA expires',
-      'top',
-      /has expired.*its CA \W*CN=top\W* was valid until/,
-    ]),
+    ['its root CA expires', 'top', /has expired.*its CA \W*CN=top\W* was valid until/],
     [
       'its CA is withdrawn',
       '',

@@ -11,6 +11,7 @@ import {
 import { join } from 'node:path'
 import { CassioClient } from '@cassiopeia/client'
 import { identityOf, isRunning } from '../../packages/env/src/node/process/process-identity'
+import { deepTest } from '../tiers'
 import { CASSIO, Program, startNode } from './hosts'
 import { CLIENT_DEADLINES, Cleanup, LOCAL_HOST, until } from './world'
 
@@ -43,28 +44,31 @@ function testIf(isPossible: boolean, why: string): jest.It {
   return isPossible ? test : test.skip
 }
 
-test('render: the file is deleted or edited, and SIGHUP comes: it follows the template', async () => {
-  mkdirSync(path('d'))
-  writeFileSync(path('t'), 'one')
-  writeFileSync(path('d/out'), 'old')
-  chmodSync(path('d/out'), 0o640)
-  const render = start('render t d/out')
-  await render.says('wrote')
-  writeFileSync(path('d/out'), 'two')
-  await until('it has written twice', () => render.said.split('wrote').length === 3)
-  expect(read('d/out')).toBe('one')
-  rmSync(path('d'), { recursive: true })
-  mkdirSync(path('d'))
-  await has('d/out', 'one')
-  expect(statSync(path('d/out')).mode & 0o777).toBe(0o640)
-  writeFileSync(path('t'), '{% if')
-  void render.stop('SIGHUP')
-  await render.says('the old template stays in use')
-  writeFileSync(path('t'), 'three')
-  void render.stop('SIGHUP')
-  await has('d/out', 'three')
-  expect(await render.stop('SIGTERM')).toBe(0)
-})
+deepTest(
+  'render: the file is deleted or edited, and SIGHUP comes: it follows the template',
+  async () => {
+    mkdirSync(path('d'))
+    writeFileSync(path('t'), 'one')
+    writeFileSync(path('d/out'), 'old')
+    chmodSync(path('d/out'), 0o640)
+    const render = start('render t d/out')
+    await render.says('wrote')
+    writeFileSync(path('d/out'), 'two')
+    await until('it has written twice', () => render.said.split('wrote').length === 3)
+    expect(read('d/out')).toBe('one')
+    rmSync(path('d'), { recursive: true })
+    mkdirSync(path('d'))
+    await has('d/out', 'one')
+    expect(statSync(path('d/out')).mode & 0o777).toBe(0o640)
+    writeFileSync(path('t'), '{% if')
+    void render.stop('SIGHUP')
+    await render.says('the old template stays in use')
+    writeFileSync(path('t'), 'three')
+    void render.stop('SIGHUP')
+    await has('d/out', 'three')
+    expect(await render.stop('SIGTERM')).toBe(0)
+  },
+)
 
 test('render: --run starts a server: it outlives the renderer, and can print', async () => {
   writeFileSync(path('t'), 'text')
@@ -94,7 +98,7 @@ testIf(canMount, 'this user cannot mount')(
   },
 )
 
-test('render: whole numbers beyond 2^53 in keys and SQL: all digits stay', async () => {
+deepTest('render: whole numbers beyond 2^53 in keys and SQL: all digits stay', async () => {
   const client = new CassioClient({ contactPoints: [contact], ...CLIENT_DEADLINES })
   cleanup.add(() => client.disconnect())
   await client.connect()
@@ -116,7 +120,7 @@ async function stubbornProcess() {
   return () => until('the program has ended', () => !isRunning(identity))
 }
 
-test.each([
+deepTest.each([
   [`service web --address ${LOCAL_HOST} --drain 0s`, ['--', 'sh', '-c', STUBBORN], 143],
   ['lock a', [STUBBORN], 143],
   ['workers b', [`exec ${STUBBORN}`], 143],

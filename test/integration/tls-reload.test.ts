@@ -9,6 +9,7 @@ import {
   NODE,
   Openssl,
 } from '../../packages/env/test/node/tls/openssl'
+import { deepTest } from '../tiers'
 import { SECRET, startWithFiles } from './certificate-world'
 import { Cleanup } from './world'
 
@@ -53,7 +54,7 @@ describeWithOpenssl('tls reload', () => {
   }
   let offers: ReturnType<typeof issueOffers> | undefined
 
-  test.each([
+  deepTest.each([
     ['peers check it', true, 'certificate'],
     ['only clients check it', true, 'secret'],
     ['the node has no CAs', false, 'secret'],

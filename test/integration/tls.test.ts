@@ -12,6 +12,7 @@ import { createAuthority, createClientCertificate, createNodeCertificate } from 
 import { parseAddress } from '@cassiopeia/protocol'
 import { type NodeOptions, startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
+import { deepTest } from '../tiers'
 import { RawConnection } from './sockets'
 import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS, LOCAL_HOST, until } from './world'
 
@@ -208,25 +209,28 @@ describe('tls: connections', () => {
     expect(socket.alpnProtocol).toBe('h2')
   })
 
-  test('tls: a slow reader while its value is overwritten: every answer is one whole value', async () => {
-    const { client, socket } = await start(1, { memoryBytesMax: 32 << 20 })
-    const writer = await client({ secret })
-    const redis = socket()
-    const set = (fill: number) =>
-      `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${MB}\r\n${String(fill % 10).repeat(MB)}\r\n`
-    const count = 40
-    redis.write(`AUTH ${secret}\r\n${set(0)}${'GET k\r\n'.repeat(count)}QUIT\r\n`)
-    await until('the value is there', () => writer.get('k'))
-    const other = socket().resume()
-    other.end(`AUTH ${secret}\r\n${Array.from({ length: 20 }, (_, fill) => set(fill)).join('')}`)
-    await once(other, 'close')
-    const answers = Buffer.concat(await redis.toArray())
-      .toString('latin1')
-      .split(`$${MB}\r\n`)
-      .slice(1)
-    const areWhole = answers.map((answer) => answer.startsWith(`${answer[0]!.repeat(MB)}\r\n`))
-    expect(areWhole).toEqual(Array(count).fill(true))
-  })
+  deepTest(
+    'tls: a slow reader while its value is overwritten: every answer is one whole value',
+    async () => {
+      const { client, socket } = await start(1, { memoryBytesMax: 32 << 20 })
+      const writer = await client({ secret })
+      const redis = socket()
+      const set = (fill: number) =>
+        `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${MB}\r\n${String(fill % 10).repeat(MB)}\r\n`
+      const count = 40
+      redis.write(`AUTH ${secret}\r\n${set(0)}${'GET k\r\n'.repeat(count)}QUIT\r\n`)
+      await until('the value is there', () => writer.get('k'))
+      const other = socket().resume()
+      other.end(`AUTH ${secret}\r\n${Array.from({ length: 20 }, (_, fill) => set(fill)).join('')}`)
+      await once(other, 'close')
+      const answers = Buffer.concat(await redis.toArray())
+        .toString('latin1')
+        .split(`$${MB}\r\n`)
+        .slice(1)
+      const areWhole = answers.map((answer) => answer.startsWith(`${answer[0]!.repeat(MB)}\r\n`))
+      expect(areWhole).toEqual(Array(count).fill(true))
+    },
+  )
 
   test('tls: an end in the middle of a command: the command has no effect', async () => {
     const { cluster, client, socket } = await start()
@@ -249,18 +253,21 @@ describe('tls: connections', () => {
     expect(raw.received).toHaveLength(0)
   })
 
-  test('tls: more connections than allowed: the others are served, and all are released', async () => {
-    const { cluster, socket } = await start(1, { connectionsMax: 100 })
-    const ask = async (each: ReturnType<typeof socket>) => {
-      each.write(`AUTH ${secret}\r\n`)
-      return String((await once(each, 'data'))[0])
-    }
-    const sockets = Array.from({ length: 100 }, socket)
-    expect(new Set(await Promise.all(sockets.map(ask)))).toEqual(new Set(['+OK\r\n']))
-    expect(await ask(socket())).toContain('max number of clients')
-    for (const each of sockets) each.destroy()
-    await until('all have closed', () => cluster.node(0).reports.status().clients === 0)
-  })
+  deepTest(
+    'tls: more connections than allowed: the others are served, and all are released',
+    async () => {
+      const { cluster, socket } = await start(1, { connectionsMax: 100 })
+      const ask = async (each: ReturnType<typeof socket>) => {
+        each.write(`AUTH ${secret}\r\n`)
+        return String((await once(each, 'data'))[0])
+      }
+      const sockets = Array.from({ length: 100 }, socket)
+      expect(new Set(await Promise.all(sockets.map(ask)))).toEqual(new Set(['+OK\r\n']))
+      expect(await ask(socket())).toContain('max number of clients')
+      for (const each of sockets) each.destroy()
+      await until('all have closed', () => cluster.node(0).reports.status().clients === 0)
+    },
+  )
 
   test('tls: own files behind a link that is swapped: new ones serve, open connections stay', async () => {
     const directory = await cleanup.directory()

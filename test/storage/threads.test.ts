@@ -1,5 +1,5 @@
 import { Cleanup, PATIENCE_MS } from '../integration/world'
-import { byTier, deepOnly, deepTest } from '../tiers'
+import { byTier, deepTest } from '../tiers'
 import { startScript } from './children'
 
 /** A worker for flushes and one for compaction. */
@@ -53,9 +53,10 @@ test('store: threads: flushes and compactions run in threads, which end with it'
   expect(report.compactions).toBeGreaterThan(0)
 })
 
-test.each([
+deepTest.each([
   'flush under way',
-  ...deepOnly('compaction under way', 'verification and snapshot under way'),
+  'compaction under way',
+  'verification and snapshot under way',
   'writes under way',
 ])('store: close with a %s: threads end, and the process by itself', async (mode) => {
   const { started, ended } = await run(mode)

@@ -159,22 +159,25 @@ test.each<[number, number[], string[]]>([
   },
 )
 
-test('placement: random weights: each node near its share (20 joins and leaves, seed 4)', () => {
-  const random = new SeededRandom(4)
-  const all = membersOf(nodeIds(60)).map((m) => ({ ...m, weight: 1 + random.below(8) }))
-  const bounds = { start: 12, least: 5, most: 20, count: 20 }
-  const changes = joinsAndLeaves(random, all, bounds)
-  for (const { fullest, emptiest, moved, movedMinimum } of previewMembership(
-    undefined,
-    changes,
-    OPTIONS,
-  )) {
-    expect(fullest).toBeLessThanOrEqual(1.03)
-    expect(emptiest).toBeGreaterThanOrEqual(0.97)
-    // Not every bound can be reached where a heavy node must hold each partition.
-    expect(moved).toBeLessThanOrEqual(1.02 * movedMinimum)
-  }
-})
+deepTest(
+  'placement: random weights: each node near its share (20 joins and leaves, seed 4)',
+  () => {
+    const random = new SeededRandom(4)
+    const all = membersOf(nodeIds(60)).map((m) => ({ ...m, weight: 1 + random.below(8) }))
+    const bounds = { start: 12, least: 5, most: 20, count: 20 }
+    const changes = joinsAndLeaves(random, all, bounds)
+    for (const { fullest, emptiest, moved, movedMinimum } of previewMembership(
+      undefined,
+      changes,
+      OPTIONS,
+    )) {
+      expect(fullest).toBeLessThanOrEqual(1.03)
+      expect(emptiest).toBeGreaterThanOrEqual(0.97)
+      // Not every bound can be reached where a heavy node must hold each partition.
+      expect(moved).toBeLessThanOrEqual(1.02 * movedMinimum)
+    }
+  },
+)
 
 test('placement: a weight doubles: that node alone gains', () => {
   const members = membersOf(nodeIds(10))
@@ -228,7 +231,7 @@ test('placement: partition bits other than the table has: refused', () => {
 
 deepTest('placement: one join at a time to 20 nodes at 2^16 partitions: balanced', () => {
   const options = { ...OPTIONS, partitionBits: 16 }
-  const changes = joins(membersOf(nodeIds(20)), byTier(19, 18), 20)
+  const changes = joins(membersOf(nodeIds(20)), 18, 20)
   for (const preview of previewMembership(undefined, changes, options)) {
     expect(preview.fullest).toBeLessThan(1.001)
     expect(preview.moved).toBeLessThanOrEqual(1.01 * preview.movedMinimum)

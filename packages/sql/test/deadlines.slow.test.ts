@@ -1,6 +1,7 @@
 import { KeyedRandom, readSqliteBinary } from '@cassiopeia/env'
 import type { SqlValue } from '@cassiopeia/protocol'
 import { chooseSeed } from '../../../test/seed'
+import { deepTest } from '../../../test/tiers'
 import type { Guard } from '../src/database'
 import { sqliteOpener } from '../src/sqlite/sqlite-database'
 import { failure, inWorld, type World } from './world'
@@ -43,7 +44,7 @@ async function refills(world: World, run: () => Promise<void>): Promise<boolean>
 }
 
 describe('deadlines', () => {
-  test('sql: one slow call of a function: stopped, and the view keeps its rows', () =>
+  deepTest('sql: one slow call of a function: stopped, and the view keeps its rows', () =>
     inWorld(async (world) => {
       const run = async () => {
         for (const [call, ...params] of SLOW_CALLS) {
@@ -52,7 +53,8 @@ describe('deadlines', () => {
         }
       }
       expect(await refills(world, run)).toBe(false)
-    }))
+    }),
+  )
 
   test('sql: a slow call in a write: stopped, and nothing is written', () =>
     inWorld(async (world) => {
@@ -77,7 +79,7 @@ describe('deadlines', () => {
       expect(await refills(world, run)).toBe(false)
     }))
 
-  test.each([
+  deepTest.each([
     ['many calls for one row', `SELECT ${new Array(500).fill('length(?1)').join()}`],
     ['many paths in one call', `SELECT json_extract(?1, ${new Array(900).fill("'$.z'").join()})`],
   ])('sql: %s: ended by force, and the view is filled again', (_, sql) =>

@@ -1,10 +1,11 @@
+import { deepTest } from '../../../test/tiers'
 import { failure, inWorld, Replay, SHOP } from './world'
 
 const table = (columns: string) => `CREATE TABLE t (${columns}) STRICT`
 const withColumn = (column: string) => SHOP.replace('name TEXT', `${column}, name TEXT`)
 
 describe('sql: schemas', () => {
-  test('sql: a schema that the cluster cannot uphold: refused with its line and advice', () =>
+  deepTest('sql: a schema that the cluster cannot uphold: refused with its line and advice', () =>
     inWorld(async (world) => {
       for (const [sql, expected] of [
         [table('id INTEGER'), 'no primary key'],
@@ -36,7 +37,8 @@ describe('sql: schemas', () => {
         expect([sql, answer]).toEqual([sql, expect.stringMatching(`^CASSIO_INVALID.*${expected}`)])
       }
       expect(world.stored('sql/.schema')).toBe(SHOP)
-    }))
+    }),
+  )
 
   test('sql: new tables, columns and indexes: all views have them, without a write or a scan', () =>
     inWorld(async (world) => {
@@ -98,25 +100,30 @@ describe('sql: schemas', () => {
       expect(world.stored('sql/apps/a')).toBeUndefined()
     }))
 
-  test('sql: a new column or index that the rows do not fit: refused, and no row vanishes', () =>
-    inWorld(async (world) => {
-      const apply = (sql: string) => failure(world.sql.applySchema({ sql, drop: true }))
-      await apply(withColumn('age TEXT'))
-      await world.write("INSERT INTO users (name, age) VALUES ('a', 'old')")
-      await apply(SHOP)
-      for (const [sql, expected] of [
-        [withColumn('age INTEGER'), 'the column age is not of the type INTEGER'],
-        [withColumn("age TEXT CHECK (age <> 'old')"), 'CHECK constraint failed'],
-        [withColumn('rank INT DEFAULT 0 CHECK (rank > 0)'), 'CHECK constraint failed'],
-        [`${SHOP} CREATE INDEX i ON users (name ->> 'a')`, 'malformed JSON'],
-      ] as const) {
-        expect(await apply(sql)).toMatch(new RegExp(`^CASSIO_INVALID: rows of users.*${expected}`))
-        expect(await failure(world.sql.planSchema({ sql }))).toMatch(expected)
-        expect(await world.rows('SELECT * FROM users')).toEqual([[1, 'a', 0]])
-      }
-      expect(await apply(withColumn('age TEXT'))).toBe('no error')
-      expect(await world.rows('SELECT age FROM users')).toEqual([['old']])
-    }))
+  deepTest(
+    'sql: a new column or index that the rows do not fit: refused, and no row vanishes',
+    () =>
+      inWorld(async (world) => {
+        const apply = (sql: string) => failure(world.sql.applySchema({ sql, drop: true }))
+        await apply(withColumn('age TEXT'))
+        await world.write("INSERT INTO users (name, age) VALUES ('a', 'old')")
+        await apply(SHOP)
+        for (const [sql, expected] of [
+          [withColumn('age INTEGER'), 'the column age is not of the type INTEGER'],
+          [withColumn("age TEXT CHECK (age <> 'old')"), 'CHECK constraint failed'],
+          [withColumn('rank INT DEFAULT 0 CHECK (rank > 0)'), 'CHECK constraint failed'],
+          [`${SHOP} CREATE INDEX i ON users (name ->> 'a')`, 'malformed JSON'],
+        ] as const) {
+          expect(await apply(sql)).toMatch(
+            new RegExp(`^CASSIO_INVALID: rows of users.*${expected}`),
+          )
+          expect(await failure(world.sql.planSchema({ sql }))).toMatch(expected)
+          expect(await world.rows('SELECT * FROM users')).toEqual([[1, 'a', 0]])
+        }
+        expect(await apply(withColumn('age TEXT'))).toBe('no error')
+        expect(await world.rows('SELECT age FROM users')).toEqual([['old']])
+      }),
+  )
 
   test('sql: a stored value that is not a schema: reported, and can be replaced', () =>
     inWorld(async (world) => {

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../test/tiers'
 import { failure, inWorld } from './world'
 
 const many = (count: number) =>
@@ -75,7 +76,7 @@ describe('sql: writes', () => {
       expect((await world.sql.query(params)).rows).toEqual([[10]])
     }))
 
-  test.each([
+  deepTest.each([
     ['DELETE FROM users WHERE id = 2', 1],
     ['UPDATE users SET score = 5 WHERE id = 1', 1],
     ['UPDATE users SET score = 5 WHERE id = 1 AND score = 1', 1],

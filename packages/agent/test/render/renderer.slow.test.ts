@@ -71,19 +71,22 @@ describe('render', () => {
     expect(other.renderer.status.obstacle?.message).toContain('at most 16 prefixes')
   })
 
-  test('a mass failure: is refused, also after a restart, until it has lasted long enough', async () => {
-    const [world, host] = await settled()
-    await world.fail('s1', 's2', 's3')
-    await world.advance(5_000)
-    await host.restart()
-    await world.advance(290_000)
-    expect(await host.text()).toBe(`a:${ALL}`)
-    expect(host.events.at(-1)).toMatchObject({ message: expect.stringContaining('from 4 to 1') })
-    await world.advance(20_000)
-    expect(await host.text()).toBe('a: s4')
-  })
+  deepTest(
+    'a mass failure: is refused, also after a restart, until it has lasted long enough',
+    async () => {
+      const [world, host] = await settled()
+      await world.fail('s1', 's2', 's3')
+      await world.advance(5_000)
+      await host.restart()
+      await world.advance(290_000)
+      expect(await host.text()).toBe(`a:${ALL}`)
+      expect(host.events.at(-1)).toMatchObject({ message: expect.stringContaining('from 4 to 1') })
+      await world.advance(20_000)
+      expect(await host.text()).toBe('a: s4')
+    },
+  )
 
-  test('one service has shrunk: the servers of other services are still updated', async () => {
+  deepTest('one service has shrunk: the servers of other services are still updated', async () => {
     const world = await World.start()
     const db = { id: 'db', name: 'db', host: 'd1', address: 'd1', port: 1, status: 'passing' }
     await world.set('services/db/d1/db', db)
@@ -125,17 +128,20 @@ describe('render', () => {
     expect(await host.text()).toBe('a: s2 s3 s4')
   })
 
-  test.each(['clash', 'hang'])('a reload fails by a %s: the old file is restored', async (mode) => {
-    const [world, host] = await settled({ 'command-timeout': '1s' })
-    await world.set('config/mode', mode)
-    await world.advance(3_000)
-    expect([await host.text(), host.obstacle]).toEqual([`a:${ALL}`, 'reload'])
-    await world.advance(120_000)
-    expect(host.renderer.status.failed).toBeLessThan(7)
-    await world.set('config/mode', 'b')
-    await world.advance(2_000)
-    expect([host.loaded.at(-1), host.obstacle]).toEqual([`b:${ALL}`, undefined])
-  })
+  deepTest.each(['clash', 'hang'])(
+    'a reload fails by a %s: the old file is restored',
+    async (mode) => {
+      const [world, host] = await settled({ 'command-timeout': '1s' })
+      await world.set('config/mode', mode)
+      await world.advance(3_000)
+      expect([await host.text(), host.obstacle]).toEqual([`a:${ALL}`, 'reload'])
+      await world.advance(120_000)
+      expect(host.renderer.status.failed).toBeLessThan(7)
+      await world.set('config/mode', 'b')
+      await world.advance(2_000)
+      expect([host.loaded.at(-1), host.obstacle]).toEqual([`b:${ALL}`, undefined])
+    },
+  )
 
   test('the first reload fails: the file stays, so that the program can start', async () => {
     const [world, host] = await settled({}, 'clash')

@@ -51,19 +51,22 @@ test('datacenters: a keyspace with another home: is saved, or the point says tha
   expect(await textsIn(small, 'far')).toEqual({ k0: 'far' })
 })
 
-test('datacenters: a file from outside the home: is saved from there, and read back', async () => {
-  await using site = await Site.start(11, { ...SITES, datacenters: { east: 2, west: 2 } })
-  const west = await site.clientIn('west')
-  const content = Buffer.alloc(700_000, 'abc')
-  const { key } = await site.run(west.files.put(content))
-  await site.backUp({}, west)
-  await site.run(west.files.delete(key))
+deepTest(
+  'datacenters: a file from outside the home: is saved from there, and read back',
+  async () => {
+    await using site = await Site.start(11, { ...SITES, datacenters: { east: 2, west: 2 } })
+    const west = await site.clientIn('west')
+    const content = Buffer.alloc(700_000, 'abc')
+    const { key } = await site.run(west.files.put(content))
+    await site.backUp({}, west)
+    await site.run(west.files.delete(key))
 
-  await site.restore()
+    await site.restore()
 
-  const read = async () => Buffer.concat(await (await west.files.get(key))!.content.toArray())
-  expect((await site.run(read)).equals(content)).toBe(true)
-})
+    const read = async () => Buffer.concat(await (await west.files.get(key))!.content.toArray())
+    expect((await site.run(read)).equals(content)).toBe(true)
+  },
+)
 
 deepTest(
   'datacenters: a restore: sets back a keyspace outside its home, with all types',
@@ -138,7 +141,7 @@ test('datacenters: one goes while a restore writes: it advises --home-only', asy
   })
 })
 
-test.each([
+deepTest.each([
   ['before a restore', undefined],
   ['while it writes, and its lease lapses', 'write'],
 ])('datacenters: most voters go %s: it does not advise --home-only', async (_, pass) => {

@@ -93,35 +93,38 @@ test('keyspaces: into a new cluster: keys, settings and grants follow the new id
   expect((await to.restore()).changes.keys).toMatchObject({ added: 1, unchanged: 4 })
 })
 
-test('keyspaces: created, dropped, purged and reused within a chain: points are exact', async () => {
-  await using site = await Site.start(3, { node: NODE })
-  const { keyspaces } = site.client
-  for (const name of ['idle', 'away', 'reused']) {
-    await site.run(keyspaces.create(name))
-    await fill(site, name, 3, name)
-  }
-  await prove(site)
-  await site.backUp()
-  await site.run(keyspaces.drop('away'))
-  await site.run(keyspaces.drop('reused', { purge: true }))
-  await site.run(keyspaces.create('reused'))
-  await fill(site, 'reused', 1, 'new')
-  await site.run(site.client.keyspace('idle').del('k0'))
-  const second = await site.backUp()
-  expect(second.point.number).toBe(1)
-  expect(wholeIn(second)).toEqual({ idle: false, reused: true })
-  await site.run(keyspaces.undrop('away', { as: 'back' }))
-  await site.run(site.client.keyspace('back').del('k1'))
-  await prove(site)
-  expect(wholeIn(await site.backUp())).toMatchObject({ idle: false, back: true })
+deepTest(
+  'keyspaces: created, dropped, purged and reused within a chain: points are exact',
+  async () => {
+    await using site = await Site.start(3, { node: NODE })
+    const { keyspaces } = site.client
+    for (const name of ['idle', 'away', 'reused']) {
+      await site.run(keyspaces.create(name))
+      await fill(site, name, 3, name)
+    }
+    await prove(site)
+    await site.backUp()
+    await site.run(keyspaces.drop('away'))
+    await site.run(keyspaces.drop('reused', { purge: true }))
+    await site.run(keyspaces.create('reused'))
+    await fill(site, 'reused', 1, 'new')
+    await site.run(site.client.keyspace('idle').del('k0'))
+    const second = await site.backUp()
+    expect(second.point.number).toBe(1)
+    expect(wholeIn(second)).toEqual({ idle: false, reused: true })
+    await site.run(keyspaces.undrop('away', { as: 'back' }))
+    await site.run(site.client.keyspace('back').del('k1'))
+    await prove(site)
+    expect(wholeIn(await site.backUp())).toMatchObject({ idle: false, back: true })
 
-  await using to = await Site.start(4, { node: NODE }, site)
-  await to.restore()
+    await using to = await Site.start(4, { node: NODE }, site)
+    await to.restore()
 
-  expect(await textsIn(to, 'idle')).toEqual({ k1: 'idle', k2: 'idle' })
-  expect(await textsIn(to, 'back')).toEqual({ k0: 'away', k2: 'away' })
-  expect(await textsIn(to, 'reused')).toEqual({ k0: 'new' })
-})
+    expect(await textsIn(to, 'idle')).toEqual({ k1: 'idle', k2: 'idle' })
+    expect(await textsIn(to, 'back')).toEqual({ k0: 'away', k2: 'away' })
+    expect(await textsIn(to, 'reused')).toEqual({ k0: 'new' })
+  },
+)
 
 deepTest(
   'keyspaces: idle while backups run: its proof advances, so increments are empty',
@@ -234,34 +237,37 @@ test('keyspaces: keys of leases: are not restored, and present ones are not dele
   expect(await site.run(shop.getMany(['earlier', 'later']))).toEqual([undefined, 'up'])
 })
 
-test('keyspaces: saved alone: the chain has nothing else, and restores nothing else', async () => {
-  await using site = await Site.start(18, { node: NODE })
-  const { client } = site
-  const only = { only: 'shop' }
-  for (const name of ['shop', 'next']) {
-    await site.run(client.keyspaces.create(name))
-    await fill(site, name, 3, name)
-  }
-  await site.run(client.access.addUser('ann', { grants: [] }))
-  await site.run(client.transaction(async (all) => ['a', 'b'].map((key) => all.set(key, 'x'))))
-  await prove(site)
-  const { manifest } = await site.backUp(only)
-  expect(manifest).toMatchObject({ cellCount: 3, access: undefined, packs: { records: [] } })
-  await site.run(client.keyspace('shop').del('k0'))
-  expect(wholeIn(await site.backUp(only))).toEqual({ shop: false })
-  await site.restore({ keyspace: 'shop', as: 'copy' })
-  expect(await textsIn(site, 'copy')).toEqual({ k1: 'shop', k2: 'shop' })
-  for (const name of ['shop', 'next']) await site.run(client.keyspaces.drop(name))
-  await expect(site.backUp(only)).rejects.toMatchObject({ code: 'CASSIO_NO_KEYSPACE' })
-  // The previous point has a proof of this one, but none of its cells.
-  await site.run(client.keyspaces.undrop('next', { as: 'shop' }))
-  expect(wholeIn(await site.backUp(only))).toEqual({ shop: true })
+deepTest(
+  'keyspaces: saved alone: the chain has nothing else, and restores nothing else',
+  async () => {
+    await using site = await Site.start(18, { node: NODE })
+    const { client } = site
+    const only = { only: 'shop' }
+    for (const name of ['shop', 'next']) {
+      await site.run(client.keyspaces.create(name))
+      await fill(site, name, 3, name)
+    }
+    await site.run(client.access.addUser('ann', { grants: [] }))
+    await site.run(client.transaction(async (all) => ['a', 'b'].map((key) => all.set(key, 'x'))))
+    await prove(site)
+    const { manifest } = await site.backUp(only)
+    expect(manifest).toMatchObject({ cellCount: 3, access: undefined, packs: { records: [] } })
+    await site.run(client.keyspace('shop').del('k0'))
+    expect(wholeIn(await site.backUp(only))).toEqual({ shop: false })
+    await site.restore({ keyspace: 'shop', as: 'copy' })
+    expect(await textsIn(site, 'copy')).toEqual({ k1: 'shop', k2: 'shop' })
+    for (const name of ['shop', 'next']) await site.run(client.keyspaces.drop(name))
+    await expect(site.backUp(only)).rejects.toMatchObject({ code: 'CASSIO_NO_KEYSPACE' })
+    // The previous point has a proof of this one, but none of its cells.
+    await site.run(client.keyspaces.undrop('next', { as: 'shop' }))
+    expect(wholeIn(await site.backUp(only))).toEqual({ shop: true })
 
-  await expect(site.backUp()).rejects.toThrow('have only the keyspace shop')
-  for (const options of [{}, { keyspace: 'default' }, { prefix: Buffer.from('a') }]) {
-    await expect(site.restore(options)).rejects.toThrow('has only the keyspace shop')
-  }
-})
+    await expect(site.backUp()).rejects.toThrow('have only the keyspace shop')
+    for (const options of [{}, { keyspace: 'default' }, { prefix: Buffer.from('a') }]) {
+      await expect(site.restore(options)).rejects.toThrow('has only the keyspace shop')
+    }
+  },
+)
 
 test('keyspaces: a runner that would leave them out: is refused', async () => {
   await using site = await Site.start(17, { node: NODE })
@@ -295,51 +301,54 @@ test('keyspaces: purged and its number reused under a cut: the cut keeps its key
   expect(values).toEqual(Array(50).fill('old'))
 })
 
-test('keyspaces: transfers between two: every cut has each completely or not at all', async () => {
-  await using site = await Site.start(12, { nodes: 3, node: NODE })
-  const { client } = site
-  const ports = site.cluster.clientPorts()
-  for (const name of ['a', 'b']) await site.run(client.keyspaces.create(name))
-  let [moved, locks] = [0, 0]
-  const transfer = () =>
-    client.transaction(async (transaction) => {
-      moved += 1
-      transaction.keyspace('a').set('n', `${-moved}`)
-      transaction.keyspace('b').set('n', `${moved}`)
-    })
-  await site.run(transfer())
-  const sumOfCut = async (afterMs: number) => {
-    await sleep(ports.timers, afterMs)
-    const cut = await takeCut(client, ports)
-    for await (const { cells } of cut.cells()) {
-      locks += unpackCells(cells).filter((cell) => isLocked(cell, 0)).length
-    }
-    let sum = 0
-    for await (const part of readContents(cut, new Scratch(ports, '/'), { nowMs: 0 })) {
-      if (part.type === 'keys') for (const { value } of part.keys) sum += Number(`${value.bytes}`)
-    }
-    // The same, with only the records that a backup of each keyspace alone has.
-    let sumAlone = 0
-    for (const { id } of cut.keyspaces!) {
-      const { partitionBits } = cut
-      const records = () => recordsFor(id, cut.records(), partitionBits)
-      const alone = { ...keyspaceCells(cut, id), records }
-      for await (const part of readContents(alone, new Scratch(ports, '/'), { nowMs: 0 })) {
-        if (part.type === 'keys') sumAlone += Number(`${part.keys[0]?.value.bytes ?? 0}`)
+deepTest(
+  'keyspaces: transfers between two: every cut has each completely or not at all',
+  async () => {
+    await using site = await Site.start(12, { nodes: 3, node: NODE })
+    const { client } = site
+    const ports = site.cluster.clientPorts()
+    for (const name of ['a', 'b']) await site.run(client.keyspaces.create(name))
+    let [moved, locks] = [0, 0]
+    const transfer = () =>
+      client.transaction(async (transaction) => {
+        moved += 1
+        transaction.keyspace('a').set('n', `${-moved}`)
+        transaction.keyspace('b').set('n', `${moved}`)
+      })
+    await site.run(transfer())
+    const sumOfCut = async (afterMs: number) => {
+      await sleep(ports.timers, afterMs)
+      const cut = await takeCut(client, ports)
+      for await (const { cells } of cut.cells()) {
+        locks += unpackCells(cells).filter((cell) => isLocked(cell, 0)).length
       }
+      let sum = 0
+      for await (const part of readContents(cut, new Scratch(ports, '/'), { nowMs: 0 })) {
+        if (part.type === 'keys') for (const { value } of part.keys) sum += Number(`${value.bytes}`)
+      }
+      // The same, with only the records that a backup of each keyspace alone has.
+      let sumAlone = 0
+      for (const { id } of cut.keyspaces!) {
+        const { partitionBits } = cut
+        const records = () => recordsFor(id, cut.records(), partitionBits)
+        const alone = { ...keyspaceCells(cut, id), records }
+        for await (const part of readContents(alone, new Scratch(ports, '/'), { nowMs: 0 })) {
+          if (part.type === 'keys') sumAlone += Number(`${part.keys[0]?.value.bytes ?? 0}`)
+        }
+      }
+      expect(sumAlone).toBe(0)
+      await cut.close()
+      return sum
     }
-    expect(sumAlone).toBe(0)
-    await cut.close()
-    return sum
-  }
 
-  for (let ms = 0; ms < 8; ms += 1) {
-    const transfers = async () => [await transfer(), await transfer(), await transfer()]
-    expect((await site.run(Promise.all([sumOfCut(ms), transfers()])))[0]).toBe(0)
-  }
+    for (let ms = 0; ms < 8; ms += 1) {
+      const transfers = async () => [await transfer(), await transfer(), await transfer()]
+      expect((await site.run(Promise.all([sumOfCut(ms), transfers()])))[0]).toBe(0)
+    }
 
-  expect(locks).toBeGreaterThan(0)
-})
+    expect(locks).toBeGreaterThan(0)
+  },
+)
 
 deepTest('a restore gives 400 grants, and the node restarts after 300: it ends', async () => {
   await using site = await Site.start(1, { node: { secret: SECRET } })

@@ -1,6 +1,7 @@
 import type { Lease } from '@cassiopeia/client'
 import { storedList } from '@cassiopeia/collections'
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
 import { SavedCollection } from '../../src/contents/saved-collection'
 import { StagedWrite } from '../../src/copy/collection-pages'
 import { LeaseGuard } from '../../src/restore/lease-guard'
@@ -115,7 +116,7 @@ test('restore: a client has taken a listed key from its lease: it counts as data
   expect(await site.run(client.getMany(['saved', 'later', 'unlisted']))).toEqual([1, undefined, 1])
 })
 
-test.each([
+deepTest.each([
   ['root', FeatureLevel.leaseOwners],
   ['root', FeatureLevel.leaseOwners - 1],
   ['ryan', FeatureLevel.leaseOwners],

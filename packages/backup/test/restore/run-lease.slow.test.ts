@@ -130,7 +130,7 @@ describe.each(Object.keys(STALLS) as (keyof typeof STALLS)[])('restore: the run 
     async (method) => expect(await writesLate(stall, at(method))).toBe(false),
   )
 
-  test('and its lease never ends: this planted bug is found', async () => {
+  deepTest('and its lease never ends: this planted bug is found', async () => {
     plantEndlessLease()
     expect(await writesLate(stall, at('plain'))).toBe(true)
   })
@@ -178,7 +178,7 @@ describe.each(['access', 'keyspaces'])(
 
 describe('restore: a run with a long timeout is cut off: later changes stay', () => {
   const restore = (site: Site, options = {}) => site.restore(options)
-  test.each([
+  deepTest.each([
     ['a cancel', undefined, cancel],
     ['a takeover', undefined, restore],
     ['an interrupted cancel, and its repeat', cancel, cancel],

@@ -1,41 +1,44 @@
 import { MemoryBucket } from '@cassiopeia/bucket'
-import { byTier } from '../../../../test/tiers'
+import { byTier, deepTest } from '../../../../test/tiers'
 import { ClientCluster, isComplete, Repository, type RestorePlan, Runner, takeCut } from '../../src'
 import { controlOf } from '../../src/common/control'
 import { fill, prove, SECRET, Site, textsIn } from '../restore/world'
 
 const NODE = { secret: SECRET, repairLagMs: 100 }
 
-test('twins: the home that was given up runs again: the restore shows both, and proposes the survivor', async () => {
-  await using site = await Site.start(1, { datacenters: { east: 1, west: 1 }, latencyMs: 20 })
-  const { cluster } = site
-  const west = await site.clientIn('west')
-  await site.run(west.set('k0', 'before the loss', { consistency: 'EACH_QUORUM' }))
-  await site.backUp({}, west)
-  await cluster.advance(1_000)
-  cluster.powerCut(0)
-  cluster.cutDatacenter('east')
-  await cluster.advance(30_000)
-  const change = { lost: ['east'], home: ['west'], acceptLoss: true }
-  await site.run(west.members({ action: 'change', change }))
-  do await cluster.advance(1_000)
-  while ((await site.run(west.members())).move !== null)
-  await site.run(west.set('k0', 'after the loss'))
-  const survivor = await site.backUp({}, west)
-  await site.run(cluster.restart(0))
-  await cluster.advance(20_000)
-  const east = await site.clientIn('east')
-  const stale = [await site.backUp({}, east), await site.backUp({}, east)]
-  expect(survivor.twin).toBeUndefined()
-  expect(stale.map(({ point }) => point.line)).toEqual(Array(2).fill(`${survivor.point.line}.2`))
+deepTest(
+  'twins: the home that was given up runs again: the restore shows both, and proposes the survivor',
+  async () => {
+    await using site = await Site.start(1, { datacenters: { east: 1, west: 1 }, latencyMs: 20 })
+    const { cluster } = site
+    const west = await site.clientIn('west')
+    await site.run(west.set('k0', 'before the loss', { consistency: 'EACH_QUORUM' }))
+    await site.backUp({}, west)
+    await cluster.advance(1_000)
+    cluster.powerCut(0)
+    cluster.cutDatacenter('east')
+    await cluster.advance(30_000)
+    const change = { lost: ['east'], home: ['west'], acceptLoss: true }
+    await site.run(west.members({ action: 'change', change }))
+    do await cluster.advance(1_000)
+    while ((await site.run(west.members())).move !== null)
+    await site.run(west.set('k0', 'after the loss'))
+    const survivor = await site.backUp({}, west)
+    await site.run(cluster.restart(0))
+    await cluster.advance(20_000)
+    const east = await site.clientIn('east')
+    const stale = [await site.backUp({}, east), await site.backUp({}, east)]
+    expect(survivor.twin).toBeUndefined()
+    expect(stale.map(({ point }) => point.line)).toEqual(Array(2).fill(`${survivor.point.line}.2`))
 
-  await using fresh = await Site.start(2, {}, site)
-  const plans: RestorePlan[] = []
-  await fresh.restore({ confirm: async (plan) => plans.push(plan) > 0 })
+    await using fresh = await Site.start(2, {}, site)
+    const plans: RestorePlan[] = []
+    await fresh.restore({ confirm: async (plan) => plans.push(plan) > 0 })
 
-  expect(plans).toMatchObject([{ proposals: [{ about: 'line', lines: [{}, {}] }] }])
-  expect(await textsIn(fresh, 'default')).toEqual({ k0: 'after the loss' })
-})
+    expect(plans).toMatchObject([{ proposals: [{ about: 'line', lines: [{}, {}] }] }])
+    expect(await textsIn(fresh, 'default')).toEqual({ k0: 'after the loss' })
+  },
+)
 
 test.each(byTier([-3_600_000], [-3_600_000, 365 * 86_400_000]))(
   'clocks: the node that is asked is %d ms off: the cut has the time of the others',

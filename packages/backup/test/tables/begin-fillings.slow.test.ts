@@ -1,5 +1,7 @@
 /** The calls that begin and end the fillings of a restore, if answers are lost or late. */
+
 import { CqlLevel } from '@cassiopeia/cql'
+import { deepTest } from '../../../../test/tiers'
 import { SchemaService } from '../../../server/src/services/tables/schema/schema-service'
 import { TableWorld } from '../../../server/test/tables/cluster'
 import { SECRET, Site } from '../restore/world'
@@ -119,7 +121,7 @@ test.each(['arrives', 'is lost'])(
     }),
 )
 
-test('restore, tables: a quorum misses the switch: the restore ends only when it is back', () =>
+deepTest('restore, tables: a quorum misses the switch: the restore ends only when it is back', () =>
   withTable(5, async (site, run) => {
     const { cluster } = site
     await site.backUp()
@@ -148,4 +150,5 @@ test('restore, tables: a quorum misses the switch: the restore ends only when it
     expect(edits.mock.calls.length).toBeLessThan(20)
     await cluster.advance(15_000)
     expect(await run('SELECT k FROM shop.t')).toEqual([{ k: 1 }])
-  }))
+  }),
+)

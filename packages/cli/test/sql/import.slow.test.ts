@@ -198,7 +198,7 @@ describe('cassio sql --import: SQLite', () => {
     expect(tables).toMatchObject([{ name: 'docs_content' }, { name: 'docs_stat' }])
   })
 
-  test.each([
+  deepTest.each([
     ['LF', (text: string) => text],
     ['CRLF', (text: string) => text.replaceAll('\n', '\r\n')],
   ])('a dump with %s, as Python writes it: values keep their line ends', async (_, saved) => {
@@ -311,13 +311,9 @@ describe('cassio sql --import: CSV', () => {
     },
   )
 
-  test.each([
+  deepTest.each([
     ['numbers', 'id INTEGER PRIMARY KEY AUTOINCREMENT', '--resume'],
-    ...deepOnly<[string, string, string]>([
-      'random keys',
-      'id TEXT PRIMARY KEY DEFAULT (hex(randomblob(8)))',
-      '',
-    ]),
+    ['random keys', 'id TEXT PRIMARY KEY DEFAULT (hex(randomblob(8)))', ''],
   ])(
     'equal rows that get %s; answers are lost, then it stops: each is there once',
     async (_, id, flags) => {
@@ -387,18 +383,21 @@ describe('cassio sql --batches', () => {
     await expect(client.sql.writeInBatches('UPDATE t SET m = 1')).rejects.toThrow('no such column')
   })
 
-  test('keys that their column takes for equal, in two batches: each is changed once', async () => {
-    const table = 'CREATE TABLE c (a TEXT COLLATE NOCASE, n, PRIMARY KEY (a COLLATE BINARY))'
-    await client.sql.applySchema(table, { drop: true })
-    await client.sql.write("INSERT INTO c VALUES ('a', 0), ('A', 0)")
-    const write = client.sql.write.bind(client.sql)
-    jest.spyOn(client.sql, 'write').mockImplementation(async (...given) => {
-      if (!JSON.stringify(given).includes('(?),(?)')) return write(...given)
-      throw new CassioError('CASSIO_REFUSED', 'too large')
-    })
-    await client.sql.writeInBatches('UPDATE c SET n = n + 1')
-    expect(await rowsOf('SELECT n FROM c')).toEqual([[1], [1]])
-  })
+  deepTest(
+    'keys that their column takes for equal, in two batches: each is changed once',
+    async () => {
+      const table = 'CREATE TABLE c (a TEXT COLLATE NOCASE, n, PRIMARY KEY (a COLLATE BINARY))'
+      await client.sql.applySchema(table, { drop: true })
+      await client.sql.write("INSERT INTO c VALUES ('a', 0), ('A', 0)")
+      const write = client.sql.write.bind(client.sql)
+      jest.spyOn(client.sql, 'write').mockImplementation(async (...given) => {
+        if (!JSON.stringify(given).includes('(?),(?)')) return write(...given)
+        throw new CassioError('CASSIO_REFUSED', 'too large')
+      })
+      await client.sql.writeInBatches('UPDATE c SET n = n + 1')
+      expect(await rowsOf('SELECT n FROM c')).toEqual([[1], [1]])
+    },
+  )
 
   deepTest(
     'a row stops matching meanwhile: it stays; an answer is lost: nothing is repeated',

@@ -1,4 +1,5 @@
 import type { CellStore } from '@cassiopeia/storage'
+import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { RespClient } from '../protocols/redis/resp-client'
 import { connectClient, withCluster } from './support'
@@ -37,25 +38,28 @@ describe('expired values in a cluster', () => {
     })
   })
 
-  test('expired values: a replica was down, and has older ones: these do not come back', async () => {
-    await withCluster({ nodes: 3, seed: 2, node }, async (cluster) => {
-      const client = await connectClient(cluster)
-      const setAll = (options: object) =>
-        cluster.run(Promise.all(KEYS.map((key) => client.set(key, 1, options))))
-      await setAll({ consistency: 'ALL' })
-      cluster.kill(2)
-      await cluster.advance(3_000)
-      await setAll({ ttlMs: 2_000 })
-      await flush(cluster, [0, 1])
-      await cluster.advance(6_000)
-      expect(statsOf(cluster, 0)).toMatchObject({ tombstones: KEYS.length, tombstonesPurged: 0 })
-      await cluster.run(cluster.restart(2))
-      await cluster.advance(6_000)
-      const read = KEYS.map((key) => client.get(key, { consistency: 'ALL' }))
-      expect(await cluster.run(Promise.all(read))).toEqual(KEYS.map(() => undefined))
-      await cluster.run(client.disconnect())
-    })
-  })
+  deepTest(
+    'expired values: a replica was down, and has older ones: these do not come back',
+    async () => {
+      await withCluster({ nodes: 3, seed: 2, node }, async (cluster) => {
+        const client = await connectClient(cluster)
+        const setAll = (options: object) =>
+          cluster.run(Promise.all(KEYS.map((key) => client.set(key, 1, options))))
+        await setAll({ consistency: 'ALL' })
+        cluster.kill(2)
+        await cluster.advance(3_000)
+        await setAll({ ttlMs: 2_000 })
+        await flush(cluster, [0, 1])
+        await cluster.advance(6_000)
+        expect(statsOf(cluster, 0)).toMatchObject({ tombstones: KEYS.length, tombstonesPurged: 0 })
+        await cluster.run(cluster.restart(2))
+        await cluster.advance(6_000)
+        const read = KEYS.map((key) => client.get(key, { consistency: 'ALL' }))
+        expect(await cluster.run(Promise.all(read))).toEqual(KEYS.map(() => undefined))
+        await cluster.run(client.disconnect())
+      })
+    },
+  )
 
   test('expired values: a merge comes before the watch: a subscriber still gets the event', async () => {
     await withCluster({ nodes: 1, seed: 3, node }, async (cluster) => {

@@ -1,4 +1,5 @@
 import { FEATURE_LEVEL_MAX } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
 import { PeerCalls } from '../../src/base/transport/peer-calls'
 import { RespClient } from '../protocols/redis/resp-client'
@@ -52,7 +53,7 @@ describe('fan-out', () => {
     },
   )
 
-  test('fan-out: 1,000 idle watches: one poll for each pair of nodes', async () => {
+  deepTest('fan-out: 1,000 idle watches: one poll for each pair of nodes', async () => {
     await withCluster({ nodes: 4, node }, async (cluster) => {
       const open = (_: unknown, i: number) =>
         cluster.node(i % 4).watches.open({ prefix: Buffer.from(`${i}/`) })

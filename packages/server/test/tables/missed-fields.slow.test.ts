@@ -1,5 +1,7 @@
 /** Changes of the schema that a node has missed, and that `missed-schema` does not cover. */
+
 import { CqlLevel } from '@cassiopeia/cql'
+import { deepTest } from '../../../../test/tiers'
 import { codeNameOf, followerOf, withTables } from './cluster'
 
 const QUORUM = { level: CqlLevel.QUORUM }
@@ -80,7 +82,7 @@ test('tables, schema: a paused node misses a field: filters and subtraction stil
   })
 })
 
-test.each([
+deepTest.each([
   ['a table', ['CREATE TABLE t (k int PRIMARY KEY)'], 'DROP TABLE t'],
   ['a keyspace', [CREATE_OTHER, 'CREATE TABLE other.t (k int PRIMARY KEY)'], 'DROP TABLE other.t'],
   ['a keyspace', [CREATE_OTHER, 'CREATE TABLE other.t (k int PRIMARY KEY)'], 'DROP KEYSPACE other'],

@@ -162,7 +162,7 @@ test('sweep: deleted, dropped and expired values: they leave the disk', async ()
   })
 })
 
-test('sweep: TRUNCATE on a full disk: the space returns without repair', async () => {
+deepTest('sweep: TRUNCATE on a full disk: the space returns without repair', async () => {
   const node = { ...SMALL_STORE, antiEntropy: false, diskReserveBytes: 8 * MIB }
   await withSweep({ nodes: 1, node }, async (world, cluster) => {
     const { disk } = cluster.machine(0)

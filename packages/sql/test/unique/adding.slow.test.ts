@@ -154,7 +154,7 @@ describe('sql: adding and dropping a UNIQUE', () => {
       expect(world.stored('sql/.schema.checking')).toBeUndefined()
     }, PLAIN))
 
-  test.each([false, true])(
+  deepTest.each([false, true])(
     'sql: two programs apply the same schema, duplicate %s: same answer',
     (hasDuplicate) =>
       withTwoViews(async (world, other) => {

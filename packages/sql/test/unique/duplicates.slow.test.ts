@@ -1,4 +1,5 @@
 import { seeds } from '../../../../test/seed'
+import { deepTest } from '../../../../test/tiers'
 import { failure, inWorld, Replay, unordered } from '../world'
 import { withTwoViews, writeDuring } from './support'
 
@@ -58,7 +59,7 @@ describe('sql: rows with equal unique values in a view', () => {
       expect((await world.rows(ALL)).join(' ')).toBe('1,c 2,a')
     }))
 
-  test.each(seeds(2))('sql: any rows in any order: views agree with a model: seed %i', (seed) =>
+  deepTest.each(seeds(2))('sql: any rows in any order: views agree with a model: seed %i', (seed) =>
     inWorld(
       async (world) => {
         const { random, store } = world

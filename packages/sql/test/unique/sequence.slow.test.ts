@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../test/tiers'
 import { failure } from '../world'
 import { withTwoViews, writeAt } from './support'
 
@@ -5,21 +6,24 @@ const SCHEMA = 'CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)
 const INSERT = 'INSERT INTO t DEFAULT VALUES RETURNING id'
 
 describe('sql: AUTOINCREMENT', () => {
-  test('sql: many writers that delete their rows: no number is used twice, also by a new view', () =>
-    withTwoViews(async (world, other) => {
-      const ids: unknown[] = []
-      const work = async (engine = world.sql) => {
-        const [id] = (await writeAt(engine, INSERT)).results[0]!.rows[0]!
-        ids.push(id)
-        await writeAt(engine, `DELETE FROM t WHERE id = ${id}`)
-      }
-      await Promise.all(Array.from({ length: 12 }, (_, i) => work(i % 2 ? other : world.sql)))
-      await world.sleep(61_000)
-      await work(world.open())
-      await world.sql.applySchema({ sql: SCHEMA.replace('name TEXT', '$&, more TEXT') })
-      await work()
-      expect([new Set(ids).size, ...ids.slice(-2)]).toEqual([14, 13, 14])
-    }, SCHEMA))
+  deepTest(
+    'sql: many writers that delete their rows: no number is used twice, also by a new view',
+    () =>
+      withTwoViews(async (world, other) => {
+        const ids: unknown[] = []
+        const work = async (engine = world.sql) => {
+          const [id] = (await writeAt(engine, INSERT)).results[0]!.rows[0]!
+          ids.push(id)
+          await writeAt(engine, `DELETE FROM t WHERE id = ${id}`)
+        }
+        await Promise.all(Array.from({ length: 12 }, (_, i) => work(i % 2 ? other : world.sql)))
+        await world.sleep(61_000)
+        await work(world.open())
+        await world.sql.applySchema({ sql: SCHEMA.replace('name TEXT', '$&, more TEXT') })
+        await work()
+        expect([new Set(ids).size, ...ids.slice(-2)]).toEqual([14, 13, 14])
+      }, SCHEMA),
+  )
 
   test('sql: many inserts wait in one view: each runs twice, and numbers follow their order', () =>
     withTwoViews(async (world) => {

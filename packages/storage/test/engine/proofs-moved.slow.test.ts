@@ -110,7 +110,7 @@ describe('advancing proofs', () => {
     })
   })
 
-  test('reads pass tombstones in memory, or without a proof: no merge is wasted', async () => {
+  deepTest('reads pass tombstones in memory, or without a proof: no merge is wasted', async () => {
     await withPile({}, async ({ store, proof, pass }) => {
       proof.provenMs = 1
       const { compactions } = store.stats()
@@ -156,7 +156,7 @@ describe('advancing proofs', () => {
     })
   })
 
-  test('proofs moved: while a purge job is in progress: it is done again', async () => {
+  deepTest('proofs moved: while a purge job is in progress: it is done again', async () => {
     for (let waitMs = 0.01; waitMs < 3; waitMs += 0.1) {
       const { sim, node } = simulate(1)
       await sim.run(async () => {

@@ -1,5 +1,5 @@
 import { cellKey, isTombstone, keyHash } from '@cassiopeia/protocol'
-import { deepOnly } from '../../../../test/tiers'
+import { deepTest } from '../../../../test/tiers'
 import { openDamaged, type TableParts, tablesOf } from '../damage-world'
 import { request } from '../digest/digest-support'
 import { MemoryDisk } from '../memory-disk'
@@ -114,7 +114,7 @@ async function expectRepaired(
 }
 
 describe('damaged partitions', () => {
-  test.each([0, ...deepOnly(2)])(
+  deepTest.each([0, 2])(
     'damaged partitions: damage anywhere in a table: is reported, and gone after a drop (level %d)',
     async (level) => {
       const world = await makeWorld(level)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { CassioClient, type ClientOptions, StoredValue } from '@cassiopeia/client'
 import { startCluster, storedList } from '@cassiopeia/server'
 import { CLIENT_DEADLINES } from '../../../../../test/integration/world'
+import { deepTest } from '../../../../../test/tiers'
 import { runLine } from './run-line'
 
 const FIXTURE = join(__dirname, '../../../../../test/formats/export-fences.jsonl')
@@ -79,7 +80,7 @@ describe('export: one moment', () => {
     expect(said).toMatchObject({ exported: 50, snapshot: true })
   })
 
-  test('import: keys that a lock has guarded: its former holder stays refused', async () => {
+  deepTest('import: keys that a lock has guarded: its former holder stays refused', async () => {
     const former = await client.coordination.lock('lock')
     await former.release()
     const held = await client.coordination.lock('lock')

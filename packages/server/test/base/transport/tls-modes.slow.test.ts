@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import { parseNodeOptions } from '../../../src/base/common/options'
 import { SECRET, withAccess } from '../../cluster/access/support'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -152,37 +153,40 @@ describe('tls: required', () => {
     )
   })
 
-  test('tls: becomes required: open plain connections get their answers, then end', async () => {
-    await withAccess(async (world, cluster) => {
-      const client = await connectClient(cluster, { secret, tls: false })
-      const [idle, busy] = [
-        await RespClient.dial(cluster),
-        await RespClient.dial(cluster, 0, 'busy'),
-      ]
-      for (const redis of [idle, busy]) await cluster.run(redis.ask('AUTH', secret))
-      const released = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, {
-        secret,
+  deepTest(
+    'tls: becomes required: open plain connections get their answers, then end',
+    async () => {
+      await withAccess(async (world, cluster) => {
+        const client = await connectClient(cluster, { secret, tls: false })
+        const [idle, busy] = [
+          await RespClient.dial(cluster),
+          await RespClient.dial(cluster, 0, 'busy'),
+        ]
+        for (const redis of [idle, busy]) await cluster.run(redis.ask('AUTH', secret))
+        const released = await WireClient.connect(cluster.simulation, cluster.contactPoints[0]!, {
+          secret,
+        })
+        const count = async () => {
+          let answered = 0
+          while (typeof (await busy.ask('INCR', 'count')) === 'number') answered += 1
+          return answered
+        }
+        const [answered] = await cluster.run(
+          Promise.all([count(), world.start('access', { do: 'tls', mode: 'required' })]),
+        )
+        const encrypted = await connectClient(cluster, { secret, name: 'encrypted' })
+        expect(answered).toBeGreaterThan(0)
+        expect(String(await cluster.run(encrypted.get('count')))).toBe(String(answered))
+        await cluster.advance(4_000)
+        expect(tlsOf(cluster).plain).toEqual(NONE)
+        expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
+        expect((await cluster.run(failure(client.get('k')))).code).toBe('CASSIO_TLS_REQUIRED')
+        await world.edit({ do: 'tls', mode: 'optional' })
+        await cluster.advance(3_000)
+        await cluster.run(client.set('k', 1))
       })
-      const count = async () => {
-        let answered = 0
-        while (typeof (await busy.ask('INCR', 'count')) === 'number') answered += 1
-        return answered
-      }
-      const [answered] = await cluster.run(
-        Promise.all([count(), world.start('access', { do: 'tls', mode: 'required' })]),
-      )
-      const encrypted = await connectClient(cluster, { secret, name: 'encrypted' })
-      expect(answered).toBeGreaterThan(0)
-      expect(String(await cluster.run(encrypted.get('count')))).toBe(String(answered))
-      await cluster.advance(4_000)
-      expect(tlsOf(cluster).plain).toEqual(NONE)
-      expect(released.farewell).toMatch(/CASSIO_UNAUTHORIZED/)
-      expect((await cluster.run(failure(client.get('k')))).code).toBe('CASSIO_TLS_REQUIRED')
-      await world.edit({ do: 'tls', mode: 'optional' })
-      await cluster.advance(3_000)
-      await cluster.run(client.set('k', 1))
-    })
-  })
+    },
+  )
 
   test('tls: required while a member has it off: its links end, and it says why', async () => {
     await withAccess(
@@ -202,7 +206,7 @@ describe('tls: required', () => {
 })
 
 describe('tls: secrets', () => {
-  test('tls: the secret is changed node by node under load: no request fails', async () => {
+  deepTest('tls: the secret is changed node by node under load: no request fails', async () => {
     const next = 'another secret that is long enough'
     await withAccess(async (_, cluster) => {
       await underLoad(cluster, await connectClient(cluster, { secret }), async () => {

@@ -1,5 +1,5 @@
 import { encodeCall, MessageType } from '@cassiopeia/protocol'
-import { deepOnly } from '../../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { PAGE_BYTES_MAX } from '../../../src/replication/replica/page-reader'
 import { connectClient, withCluster } from '../../node/support'
@@ -95,7 +95,7 @@ describe.each([1, 3])('unread answers, %d nodes', (nodes) => {
   })
 
   // A page takes its room while it is read: one client had up to 256 of them at a time.
-  test.each(['scan', 'scan-by-key'] as const)(
+  deepTest.each(['scan', 'scan-by-key'] as const)(
     'many concurrent pages, %s: only as many are read as fit the budget',
     async (method) => {
       await withCluster({ nodes, seed: 25, node }, async (cluster) => {

@@ -1,6 +1,6 @@
 import { CassioClient } from '@cassiopeia/client'
 import { seeds } from '../../../../../test/seed'
-import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../../test/tiers'
 import { certified, FILES, OWN_CA, underLoad, writeFiles } from '../../base/transport/tls-support'
 import { failure } from '../../node/support'
 import { type Stage, startEverything, withStage } from './renewal-support'
@@ -55,7 +55,7 @@ describe('credentials come from functions', () => {
       const token = jest.fn(async () => `${stage.issue(6_000)}\n`)
       const client = await stage.connect({ token })
       const all = await startEverything(stage, client)
-      const last = byTier(4, 10)
+      const last = 10
       const numbers = Array.from({ length: last }, (_, index) => index + 1)
       for (const number of numbers) {
         await busy(stage, client, 2_500)
@@ -68,10 +68,10 @@ describe('credentials come from functions', () => {
     }),
   )
 
-  test('renewal: tokens are replaced and revoked at once: no call fails', () =>
+  deepTest('renewal: tokens are replaced and revoked at once: no call fails', () =>
     withStage(async (stage) => {
       const { cluster, root } = stage
-      const rounds = byTier(2, 3)
+      const rounds = 3
       let token = stage.issue()
       const client = await stage.connect({ token: () => token })
       const all = await startEverything(stage, client)
@@ -88,18 +88,17 @@ describe('credentials come from functions', () => {
       await stage.change(1)
       expect(all.reporters('')).toEqual(['nodeLost'])
       expect([all.latest(), await cluster.run(root.get('count'))]).toEqual([[1, 1, 1, 1], rounds])
-    }))
+    }),
+  )
 
   type Failing = [how: string, token: (old: string) => string | Promise<string>, text: string]
 
-  test.each<Failing>([
+  deepTest.each<Failing>([
     ['returns the old token', (old) => old, 'expired'],
     ['throws', () => Promise.reject(new Error('the vault is sealed')), 'the vault is sealed'],
-    ...deepOnly<Failing>(
-      ['hangs', () => NEVER, 'no result'],
-      ['returns nothing', () => undefined as never, 'non-empty text'],
-      ['returns half a token', (old) => old.slice(0, 50), 'cut off'],
-    ),
+    ['hangs', () => NEVER, 'no result'],
+    ['returns nothing', () => undefined as never, 'non-empty text'],
+    ['returns half a token', (old) => old.slice(0, 50), 'cut off'],
   ])('renewal: the function %s for a minute: all report it, and go on later', (_, bad, text) =>
     withStage(async (stage) => {
       const { cluster, root } = stage
@@ -143,7 +142,7 @@ describe('credentials come from functions', () => {
           return latest
         }
         const all = await startEverything(stage, await stage.connect({ token }))
-        const last = byTier(4, 8)
+        const last = 8
         const numbers = Array.from({ length: last }, (_, index) => index + 1)
         for (const number of numbers) {
           if (random.chance(0.4)) await stage.revoke(latest)

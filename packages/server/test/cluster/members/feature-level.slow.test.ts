@@ -1,5 +1,6 @@
 import { Simulation } from '@cassiopeia/env'
 import { FEATURE_LEVEL_MAX, FeatureLevel } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import { type SimulatedCluster, startNode } from '../../../src'
 import { connectClient, failure, withCluster } from '../../node/support'
 
@@ -106,25 +107,28 @@ describe('feature level', () => {
     })
   })
 
-  test('feature level: a member cannot store it: it waits, and the leader says why', async () => {
-    await withCluster({ nodes: 3, node: HELD }, async (cluster) => {
-      await restart(cluster, [0, 1])
-      await cluster.advance(RISE_MS)
-      const full = cluster.node(0).leadsVoters ? 1 : 0
-      const { disk } = cluster.machine(full)
-      disk.faults.quotaBytes = 0
-      await restart(cluster, [2])
-      await cluster.advance(2 * RISE_MS)
-      expect(levels(cluster)).toEqual([0, 0, 0])
-      expect((await failure(requireLevel(cluster))).code).toBe('CASSIO_UNAVAILABLE')
-      const lines = [0, 1, 2].flatMap((index) => cluster.machine(index).logLines())
-      const warnings = lines.filter(({ event }) => event.includes('has not stored'))
-      expect(warnings.map(({ fields }) => fields.peer)).toEqual([cluster.contactPoints[full]])
-      disk.faults.clear()
-      await cluster.advance(RISE_MS)
-      expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
-    })
-  })
+  deepTest(
+    'feature level: a member cannot store it: it waits, and the leader says why',
+    async () => {
+      await withCluster({ nodes: 3, node: HELD }, async (cluster) => {
+        await restart(cluster, [0, 1])
+        await cluster.advance(RISE_MS)
+        const full = cluster.node(0).leadsVoters ? 1 : 0
+        const { disk } = cluster.machine(full)
+        disk.faults.quotaBytes = 0
+        await restart(cluster, [2])
+        await cluster.advance(2 * RISE_MS)
+        expect(levels(cluster)).toEqual([0, 0, 0])
+        expect((await failure(requireLevel(cluster))).code).toBe('CASSIO_UNAVAILABLE')
+        const lines = [0, 1, 2].flatMap((index) => cluster.machine(index).logLines())
+        const warnings = lines.filter(({ event }) => event.includes('has not stored'))
+        expect(warnings.map(({ fields }) => fields.peer)).toEqual([cluster.contactPoints[full]])
+        disk.faults.clear()
+        await cluster.advance(RISE_MS)
+        expect(levels(cluster)).toEqual(Array(3).fill(FEATURE_LEVEL_MAX))
+      })
+    },
+  )
 
   test('feature level: a node joins: refused below it, and bound by it afterwards', async () => {
     await withCluster({ nodes: 1, node: { partitionBits: 10 } }, async (cluster) => {

@@ -4,6 +4,7 @@ import {
   type KeyspaceEdit,
   keyspaceNumber,
 } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { editKeyspaces } from '../../../src/cluster/members/edit-keyspaces'
 import { reusedNames } from '../../../src/cluster/topology/freed-names'
@@ -37,7 +38,7 @@ function whileCut(before: KeyspaceEdit[], body: (cluster: SimulatedCluster) => P
   })
 }
 
-test.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
+deepTest.each<[string, KeyspaceEdit[], KeyspaceEdit]>([
   ['a drop', [DROP], CREATE],
   ['a purge', [PURGE], CREATE],
   ['undrop --as', [DROP, { action: 'undrop', name: 's', as: 'old' }], CREATE],

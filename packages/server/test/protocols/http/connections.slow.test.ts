@@ -115,24 +115,27 @@ describe('http: connections', () => {
     })
   })
 
-  test('http: a list that is cut off: an error also for callers of HTTP/1.0, which know no chunks', async () => {
-    await withCluster(three, async (cluster) => {
-      const body = Buffer.alloc(900_000, 'a')
-      for (let i = 0; i < 12; i += 1) await ask(cluster, 'PUT', `/v1/keys/${i}`, { body })
-      const wire = await dial(cluster, 'GET /v1/keys?timeout=200ms HTTP/1.0\r\n\r\n')
-      await cluster.simulation.runUntil(() => wire.text.length > 0, 5_000)
-      wire.pause()
-      cluster.pause(1)
-      cluster.pause(2)
-      await cluster.advance(1_000)
-      wire.resume()
-      await wire.untilClosed(10_000)
-      cluster.resume(1)
-      cluster.resume(2)
-      expect(wire.text).toMatch(/^HTTP\/1\.1 200/)
-      expect(wire.error).toMatchObject({ code: 'ECONNRESET' })
-    })
-  })
+  deepTest(
+    'http: a list that is cut off: an error also for callers of HTTP/1.0, which know no chunks',
+    async () => {
+      await withCluster(three, async (cluster) => {
+        const body = Buffer.alloc(900_000, 'a')
+        for (let i = 0; i < 12; i += 1) await ask(cluster, 'PUT', `/v1/keys/${i}`, { body })
+        const wire = await dial(cluster, 'GET /v1/keys?timeout=200ms HTTP/1.0\r\n\r\n')
+        await cluster.simulation.runUntil(() => wire.text.length > 0, 5_000)
+        wire.pause()
+        cluster.pause(1)
+        cluster.pause(2)
+        await cluster.advance(1_000)
+        wire.resume()
+        await wire.untilClosed(10_000)
+        cluster.resume(1)
+        cluster.resume(2)
+        expect(wire.text).toMatch(/^HTTP\/1\.1 200/)
+        expect(wire.error).toMatchObject({ code: 'ECONNRESET' })
+      })
+    },
+  )
 
   test('http: a body that stops midway: an error, and nothing is stored', async () => {
     await withCluster(one, async (cluster) => {

@@ -129,7 +129,7 @@ describe('http: watch', () => {
   })
 
   deepTest('http: a client that does not read: memory is bounded, and it gets a gap', async () => {
-    const options = { ...three, nodes: byTier(1, 3), node: { valueBytesMax: 1024 * 1024 } }
+    const options = { ...three, nodes: 3, node: { valueBytesMax: 1024 * 1024 } }
     await withCluster(options, async (cluster) => {
       const wire = await WireClient.dial(cluster.simulation, cluster.contactPoints[0]!)
       wire.write(Buffer.from('GET /v1/watch HTTP/1.1\r\nHost: localhost\r\n\r\n'))
@@ -145,7 +145,7 @@ describe('http: watch', () => {
     })
   })
 
-  test.each([2, 3])(
+  deepTest.each([2, 3])(
     'http: one of %i nodes returns and catches up: no change is reported twice',
     async (nodes) => {
       await withCluster({ ...three, nodes }, async (cluster) => {

@@ -25,7 +25,7 @@ async function drain(cluster: SimulatedCluster, workers: RespClient[], pop: stri
   expect(taken.sort()).toEqual(jobs)
 }
 
-test.each(['BRPOP low 0.01', 'BRPOP high low 0.01'])(
+deepTest.each(['BRPOP low 0.01', 'BRPOP high low 0.01'])(
   'resp: %s of many workers on three nodes: each job comes once, without an error',
   (pop) =>
     withCluster({ nodes: 3, seed: 2, node: { partitionBits: 10 } }, async (cluster) => {

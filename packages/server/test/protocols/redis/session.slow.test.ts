@@ -1,4 +1,4 @@
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import type { Answer } from './reply-parser'
@@ -48,7 +48,7 @@ describe('resp session', () => {
   })
 
   // They were refused with CASSIO_OVERLOADED, which stops redis-benchmark.
-  test.each([
+  deepTest.each([
     ['SET', []],
     ['SET', ['EX', 100]],
     ['MSET', []],

@@ -104,7 +104,7 @@ test('remote writes: the receiver refuses the write: each answer counts for its 
   expect((await copiesOf(cluster, 'key'))[second!]).toBe('b')
 })
 
-test.each(['dies', 'hangs', 'reaches no neighbour'])(
+deepTest.each(['dies', 'hangs', 'reaches no neighbour'])(
   'remote writes: the receiver %s: a write at QUORUM goes past it',
   async (fault) => {
     cluster = await startSites()
@@ -137,56 +137,62 @@ test('remote writes: the receiver hangs, and a replica has no space: a write goe
   expect(tookMs).toBeLessThan(400)
 })
 
-test('hints: a datacenter was cut off: one hint crosses the link, at the limited rate', async () => {
-  cluster = await startSites(40, { remoteBytesPerSecondMax: 100_000 })
-  const keys = keysOf(400)
-  const value = 'v'.repeat(1_000)
-  const { counters, reports } = cluster.node(WEST)
-  cluster.cutDatacenter('east')
-  await cluster.advance(12_000)
-  await setAll(new Door(cluster, WEST), keys, value)
-  await cluster.advance(100)
-  expect(counters.hintsKept).toBe(400)
-  expect(reports.status().hints.peers).toMatchObject([{ address: 'datacenter east' }])
-  cluster.kill(EAST)
-  const before = cluster.bytesBetween('west', 'east')
-  cluster.heal()
-  await cluster.simulation.runUntil(() => counters.hintsReplayed > 0, 60_000)
-  await cluster.advance(2_000)
-  expect(counters.hintsReplayed).toBeLessThan(250)
-  await cluster.simulation.runUntil(() => counters.hintsReplayed === 400, 10_000)
-  expect(cluster.bytesBetween('west', 'east') - before).toBeLessThan(400 * 1_300)
-  // The replica that was down has got hints of its own.
-  await cluster.run(() => cluster.restart(EAST))
-  await untilHintsAreDelivered(WEST)
-  expect(await copiesOf(cluster, keys[399]!)).toEqual(Array(6).fill(value))
-})
+deepTest(
+  'hints: a datacenter was cut off: one hint crosses the link, at the limited rate',
+  async () => {
+    cluster = await startSites(40, { remoteBytesPerSecondMax: 100_000 })
+    const keys = keysOf(400)
+    const value = 'v'.repeat(1_000)
+    const { counters, reports } = cluster.node(WEST)
+    cluster.cutDatacenter('east')
+    await cluster.advance(12_000)
+    await setAll(new Door(cluster, WEST), keys, value)
+    await cluster.advance(100)
+    expect(counters.hintsKept).toBe(400)
+    expect(reports.status().hints.peers).toMatchObject([{ address: 'datacenter east' }])
+    cluster.kill(EAST)
+    const before = cluster.bytesBetween('west', 'east')
+    cluster.heal()
+    await cluster.simulation.runUntil(() => counters.hintsReplayed > 0, 60_000)
+    await cluster.advance(2_000)
+    expect(counters.hintsReplayed).toBeLessThan(250)
+    await cluster.simulation.runUntil(() => counters.hintsReplayed === 400, 10_000)
+    expect(cluster.bytesBetween('west', 'east') - before).toBeLessThan(400 * 1_300)
+    // The replica that was down has got hints of its own.
+    await cluster.run(() => cluster.restart(EAST))
+    await untilHintsAreDelivered(WEST)
+    expect(await copiesOf(cluster, keys[399]!)).toEqual(Array(6).fill(value))
+  },
+)
 
-test('remote writes: an unnoticed cut under load: local requests keep their slots and hints', async () => {
-  const limits = { operationsMax: 200, hintBytesMax: 100_000, hintAgeMaxMs: 5_000 }
-  cluster = await startSites(40, limits)
-  const { counters, coordinator } = cluster.node(WEST)
-  const door = new Door(cluster, WEST, 5_000)
-  cluster.cutDatacenter('west')
-  const far: Promise<unknown>[] = []
-  for (let round = 0; round < 30; round += 1) {
-    for (const key of keysOf(10, 'far'))
-      far.push(door.set(key, '', 'QUORUM'), door.get(key, 'QUORUM'))
-    await setAll(door, keysOf(20), 'v'.repeat(500))
-    await cluster.advance(250)
-    expect(coordinator.size).toBeLessThan(150)
-  }
-  await cluster.run(Promise.all(far))
-  expect(counters.overloads).toBe(0)
-  expect(counters.hintsDropped).toBeGreaterThan(0)
-  await setAll(door, keysOf(100), 'v'.repeat(1_000))
-  cluster.kill(WEST + 1)
-  await setAll(door, ['near'], 'value')
-  await cluster.run(() => cluster.restart(WEST + 1))
-  await cluster.advance(2_000)
-  expect((await copiesOf(cluster, 'near')).slice(WEST)).toEqual(Array(3).fill('value'))
-  expect([coordinator.size, coordinator.shared.stalled]).toEqual([0, 0])
-})
+deepTest(
+  'remote writes: an unnoticed cut under load: local requests keep their slots and hints',
+  async () => {
+    const limits = { operationsMax: 200, hintBytesMax: 100_000, hintAgeMaxMs: 5_000 }
+    cluster = await startSites(40, limits)
+    const { counters, coordinator } = cluster.node(WEST)
+    const door = new Door(cluster, WEST, 5_000)
+    cluster.cutDatacenter('west')
+    const far: Promise<unknown>[] = []
+    for (let round = 0; round < 30; round += 1) {
+      for (const key of keysOf(10, 'far'))
+        far.push(door.set(key, '', 'QUORUM'), door.get(key, 'QUORUM'))
+      await setAll(door, keysOf(20), 'v'.repeat(500))
+      await cluster.advance(250)
+      expect(coordinator.size).toBeLessThan(150)
+    }
+    await cluster.run(Promise.all(far))
+    expect(counters.overloads).toBe(0)
+    expect(counters.hintsDropped).toBeGreaterThan(0)
+    await setAll(door, keysOf(100), 'v'.repeat(1_000))
+    cluster.kill(WEST + 1)
+    await setAll(door, ['near'], 'value')
+    await cluster.run(() => cluster.restart(WEST + 1))
+    await cluster.advance(2_000)
+    expect((await copiesOf(cluster, 'near')).slice(WEST)).toEqual(Array(3).fill('value'))
+    expect([coordinator.size, coordinator.shared.stalled]).toEqual([0, 0])
+  },
+)
 
 deepTest(
   'remote writes: the link is too slow: little is sent twice, and hints bring the rest',

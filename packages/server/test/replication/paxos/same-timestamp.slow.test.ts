@@ -10,6 +10,7 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
@@ -149,7 +150,7 @@ describe('same stamp, from an earlier version', () => {
     },
   )
 
-  test('replicas differ only in the expiry: repair makes them equal', async () => {
+  deepTest('replicas differ only in the expiry: repair makes them equal', async () => {
     await withClient(3, async (client, timestamp, cluster) => {
       await storeOld(cluster, [0, 1, 2], timestamp, 'a', timestamp + DAY_MS)
       await storeOld(cluster, [2], timestamp, 'a', timestamp + 2 * DAY_MS)

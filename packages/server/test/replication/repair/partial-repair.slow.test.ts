@@ -198,7 +198,7 @@ test('repair: proven cells were missed below feature level 2: the next compariso
     expect(summary).toMatchObject({ verified: 1, cells: 1 })
   }))
 
-test('repair: a quiet cluster: the space of deleted values is freed', () =>
+deepTest('repair: a quiet cluster: the space of deleted values is freed', () =>
   withNodes({ ...MANUAL, memtableBytes: 256 * 1_024 }, async (cluster, client) => {
     const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`)
     const value = Buffer.alloc(20_000, 1)
@@ -209,7 +209,8 @@ test('repair: a quiet cluster: the space of deleted values is freed', () =>
     await cluster.run(client.repair({ partitions: keys.map(partitionOfKey) }))
     await cluster.advance(65_000)
     expect(sum((i) => storeOf(cluster, i).stats().cells)).toBe(0)
-  }))
+  }),
+)
 
 test('repair: a full comparison is blocked: it is repeated, after a restart too', () =>
   withNodes(MANUAL, async (cluster, client) => {
@@ -229,7 +230,7 @@ test('repair: a full comparison is blocked: it is repeated, after a restart too'
     expect(comparisons(cluster)).toEqual({ partial: PARTITIONS - 1, full: 1 })
   }))
 
-test('repair: the interval of full comparisons passes: each partition has had one', () =>
+deepTest('repair: the interval of full comparisons passes: each partition has had one', () =>
   withNodes({ ...AUTOMATIC, repairFullIntervalMs: 10_000 }, async (cluster, client) => {
     await fill(cluster, client, 20)
     await cluster.advance(3_000)
@@ -240,7 +241,8 @@ test('repair: the interval of full comparisons passes: each partition has had on
     const after = comparisons(cluster)
     expect(after.full - before.full).toBeGreaterThanOrEqual(PARTITIONS)
     expect(after.partial - before.partial).toBeGreaterThan(3 * PARTITIONS)
-  }))
+  }),
+)
 
 test('repair: one clock was set back, or a disk was replaced: the next comparison is full', () =>
   withNodes(MANUAL, async (cluster, client) => {

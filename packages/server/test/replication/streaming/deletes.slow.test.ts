@@ -1,6 +1,6 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { isTombstone, unpackCells } from '@cassiopeia/protocol'
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { AntiEntropy } from '../../../src/replication/repair/anti-entropy'
@@ -108,7 +108,7 @@ describe('a node comes back to a partition that it gave away', () => {
   /** Both tests share the run without a bug. */
   const comeBackOnce = () => (sound ??= comeBack())
 
-  test('it was emptied: keys that were deleted meanwhile stay deleted', async () => {
+  deepTest('it was emptied: keys that were deleted meanwhile stay deleted', async () => {
     expect((await comeBackOnce()).deleted).toEqual({ onNode: undefined, read: undefined })
     const neverEmptied = ({ cluster }: Story) => {
       for (const node of NODES) storeOf(cluster, node).drop = async () => {}
@@ -116,7 +116,7 @@ describe('a node comes back to a partition that it gave away', () => {
     expect((await comeBack(neverEmptied)).deleted).toMatchObject({ onNode: 'old' })
   })
 
-  test('it has forgotten its proofs: it still gets cells as old as those', async () => {
+  deepTest('it has forgotten its proofs: it still gets cells as old as those', async () => {
     expect((await comeBackOnce()).kept).toEqual({ onNode: 'old', read: 'old' })
     const ending = await planting(
       RepairCutoffs.prototype,

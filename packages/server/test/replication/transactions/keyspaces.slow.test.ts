@@ -1,5 +1,6 @@
 import { keyspacePrefix, ValueKind } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
+import { deepTest } from '../../../../../test/tiers'
 import type { TransactionView } from '../../../src/replication/transactions/transaction-view'
 import { TwoPhaseCommit } from '../../../src/replication/transactions/two-phase-commit'
 import type { RespClient } from '../../protocols/redis/resp-client'
@@ -13,40 +14,43 @@ function multi(client: RespClient, ...commands: string[]): Promise<unknown> {
   return client.ask('EXEC')
 }
 
-test('transactions: keyspaces with different homes: each needs only the homes of its keys', async () => {
-  await withScene(async (scene, cluster) => {
-    const sdk = await scene.sdk('east')
-    await cluster.run(
-      sdk.keyspaces.create('near', { factors: { east: 3, west: 3 }, home: ['west'] }),
-    )
-    await cluster.run(sdk.disconnect())
-    await cluster.advance(1_000)
-    // The meeting node forwards no contended transaction. The next test takes another node.
-    const east = await scene.dial('east', meetingNodeIn(cluster))
-    const west = await scene.dial('west')
-    const both = (client: RespClient) => multi(client, 'INCR a', 'SELECT 1', 'INCR a', 'SELECT 0')
-    await cluster.run(west.ask('SET', 'a', 10))
-    expect(await cluster.run(both(west))).toEqual([11, 'OK', 1, 'OK'])
-    expect(await cluster.run(both(east))).toEqual([12, 'OK', 2, 'OK'])
-    const answers = (await cluster.run(Promise.all([both(east), both(west)]))) as number[][]
-    expect(answers.map(([first, , second]) => first! - second!)).toEqual([10, 10])
+deepTest(
+  'transactions: keyspaces with different homes: each needs only the homes of its keys',
+  async () => {
+    await withScene(async (scene, cluster) => {
+      const sdk = await scene.sdk('east')
+      await cluster.run(
+        sdk.keyspaces.create('near', { factors: { east: 3, west: 3 }, home: ['west'] }),
+      )
+      await cluster.run(sdk.disconnect())
+      await cluster.advance(1_000)
+      // The meeting node forwards no contended transaction. The next test takes another node.
+      const east = await scene.dial('east', meetingNodeIn(cluster))
+      const west = await scene.dial('west')
+      const both = (client: RespClient) => multi(client, 'INCR a', 'SELECT 1', 'INCR a', 'SELECT 0')
+      await cluster.run(west.ask('SET', 'a', 10))
+      expect(await cluster.run(both(west))).toEqual([11, 'OK', 1, 'OK'])
+      expect(await cluster.run(both(east))).toEqual([12, 'OK', 2, 'OK'])
+      const answers = (await cluster.run(Promise.all([both(east), both(west)]))) as number[][]
+      expect(answers.map(([first, , second]) => first! - second!)).toEqual([10, 10])
 
-    // A script without declared keys, on a node in the home of keyspace 0.
-    loseDecided(cluster)
-    await cluster.run(east.ask('SELECT', 1))
-    await cluster.run(east.ask('EVAL', "redis.call('SET', 'undeclared', 1)", 0))
-    expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('1')
-    await cluster.run(east.ask('SELECT', 0))
-    await cluster.run(multi(east, 'INCR a', 'SELECT 1', "EVAL redis.call('INCR','undeclared') 0"))
-    expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('2')
+      // A script without declared keys, on a node in the home of keyspace 0.
+      loseDecided(cluster)
+      await cluster.run(east.ask('SELECT', 1))
+      await cluster.run(east.ask('EVAL', "redis.call('SET', 'undeclared', 1)", 0))
+      expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('1')
+      await cluster.run(east.ask('SELECT', 0))
+      await cluster.run(multi(east, 'INCR a', 'SELECT 1', "EVAL redis.call('INCR','undeclared') 0"))
+      expect(await cluster.run(east.ask('GET', 'undeclared'))).toBe('2')
 
-    cluster.cutDatacenter('west')
-    await cluster.run(west.ask('SELECT', 1))
-    const script = () => west.ask('EVAL', "return redis.call('INCR', 'undeclared')", 0)
-    expect(await scene.trips(script)).toEqual([3, 0])
-    expect(await scene.trips(() => multi(west, 'INCR a', 'INCR b'))).toEqual([[5, 1], 0])
-  })
-})
+      cluster.cutDatacenter('west')
+      await cluster.run(west.ask('SELECT', 1))
+      const script = () => west.ask('EVAL', "return redis.call('INCR', 'undeclared')", 0)
+      expect(await scene.trips(script)).toEqual([3, 0])
+      expect(await scene.trips(() => multi(west, 'INCR a', 'INCR b'))).toEqual([[5, 1], 0])
+    })
+  },
+)
 
 testSeeds(
   'transactions: forwarded within the home, with an undeclared key of another home: a local read sees it',

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import { connectClient, withCluster } from '../../node/support'
 import { errorText, expectAnswers, RespClient } from '../../protocols/redis/resp-client'
 import { type Internal, partsOf } from './internals'
@@ -83,23 +84,28 @@ test('a transaction whose caller has been answered: is not run again', async () 
   })
 })
 
-test('a script that asks for a key of 70,000 bytes: does not affect other scripts', async () => {
-  await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
-    const clients = await Promise.all([0, 1].map((node) => RespClient.dial(cluster, node)))
-    for (const client of clients) {
-      await cluster.run(client.ask('EVAL', "return redis.call('get', string.rep('x', 70000))", '0'))
-    }
-    const answers = [
-      await cluster.run(clients[0]!.ask('INCR', 'n')),
-      await cluster.run(clients[1]!.ask('INCR', 'n')),
-    ]
-    await cluster.advance(60_000)
-    answers.push(await cluster.run(clients[1]!.ask('INCR', 'n')))
-    expect(answers.map(text)).toEqual([1, 2, 3])
-  })
-})
+deepTest(
+  'a script that asks for a key of 70,000 bytes: does not affect other scripts',
+  async () => {
+    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+      const clients = await Promise.all([0, 1].map((node) => RespClient.dial(cluster, node)))
+      for (const client of clients) {
+        await cluster.run(
+          client.ask('EVAL', "return redis.call('get', string.rep('x', 70000))", '0'),
+        )
+      }
+      const answers = [
+        await cluster.run(clients[0]!.ask('INCR', 'n')),
+        await cluster.run(clients[1]!.ask('INCR', 'n')),
+      ]
+      await cluster.advance(60_000)
+      answers.push(await cluster.run(clients[1]!.ask('INCR', 'n')))
+      expect(answers.map(text)).toEqual([1, 2, 3])
+    })
+  },
+)
 
-test('10,000 transactions on one key in one turn: the queue is searched once', async () => {
+deepTest('10,000 transactions on one key in one turn: the queue is searched once', async () => {
   await withCluster({ nodes: 1, seed: 1 }, async (cluster) => {
     const parts = partsOf(cluster, 0)
     const { batches } = parts.transactions

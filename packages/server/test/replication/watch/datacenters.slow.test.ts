@@ -62,7 +62,7 @@ function withSites(options: Partial<SimulatedClusterOptions>, body: (s: Sites) =
 }
 
 describe('watches in datacenters', () => {
-  test('a cut: QUORUM grows stale, LOCAL_QUORUM goes on, and both catch up', async () => {
+  deepTest('a cut: QUORUM grows stale, LOCAL_QUORUM goes on, and both catch up', async () => {
     await withSites({}, ({ cluster, east, west, sleep }) =>
       cluster.run(async () => {
         const [far, near] = [await Follower.of(west), await Follower.of(west, LOCAL)]
@@ -101,7 +101,7 @@ describe('watches in datacenters', () => {
     )
   })
 
-  test('repair copies from another datacenter: a gap, and a mirror has the keys', async () => {
+  deepTest('repair copies from another datacenter: a gap, and a mirror has the keys', async () => {
     await withSites({ node: { hintBytesMax: 0 } }, ({ cluster, east, west, sleep }) =>
       cluster.run(async () => {
         const [near, home] = [await Follower.of(west, LOCAL), await Follower.of(east)]

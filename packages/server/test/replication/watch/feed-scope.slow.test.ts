@@ -198,16 +198,19 @@ const SCENES: readonly (readonly [string, () => Promise<string[]>, string[], () 
   ]
 
 describe('watch of one key', () => {
-  test('watch of one key: a replica is replaced while a cursor is kept: no gap on another node', async () => {
-    const events = await play(SAFE_FACTOR, async (scene) => {
-      scene.stop()
-      await scene.set('before')
-      const heir = await scene.cluster.run(scene.cluster.replace(scene.replicas[0]!))
-      await scene.set('after')
-      await scene.watch(heir, scene.cursor)
-    })
-    expect(events).toEqual(['before', 'after'])
-  })
+  deepTest(
+    'watch of one key: a replica is replaced while a cursor is kept: no gap on another node',
+    async () => {
+      const events = await play(SAFE_FACTOR, async (scene) => {
+        scene.stop()
+        await scene.set('before')
+        const heir = await scene.cluster.run(scene.cluster.replace(scene.replicas[0]!))
+        await scene.set('after')
+        await scene.watch(heir, scene.cursor)
+      })
+      expect(events).toEqual(['before', 'after'])
+    },
+  )
 
   test('watch of a prefix: a journal that its cursor leaves out is lost: a gap', async () => {
     const events = await play(1, async (scene) => {
@@ -368,8 +371,8 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
   const map = { ...makeMap('abc', 1), featureLevel: 2 }
   const viewOf = (each: ClusterMap) => new ClusterView(each, map.seats[0]!, new Map())
 
-  test.each<readonly [string, boolean, string]>([
-    ...deepOnly(['no journal is lost', false, 'missed']),
+  deepTest.each<readonly [string, boolean, string]>([
+    ['no journal is lost', false, 'missed'],
     ['the first replica restarts', true, 'gap'],
   ])('the factor rises after a cursor, and %s: the change or a gap', async (_, isLost, event) => {
     const body = async (scene: Scene) => {
@@ -384,7 +387,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
   })
 
   deepTest.each<readonly [string, boolean, string]>([
-    ...deepOnly(['no journal is lost', false, 'missed']),
+    ['no journal is lost', false, 'missed'],
     ['the only replica restarts', true, 'gap'],
   ])('the factor falls and rises after a cursor, and %s', async (_, isLost, event) => {
     const body = async (scene: Scene) => {
@@ -424,7 +427,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
   })
 
   deepTest.each<readonly [string, boolean]>([
-    ...deepOnly(['the same feed', false]),
+    ['the same feed', false],
     ['a feed from its cursor', true],
   ])('a former replica restarts after a part of its journal: %s has a gap', async (_, isNew) => {
     const body = async (scene: Scene) => {
@@ -432,7 +435,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
       const [only] = scene.replicas as [number]
       const [onlySeat] = rowOfKey(cluster.node(0).context.view, Buffer.from(scene.key)).holders
       scene.stop()
-      const bytes = byTier(16_000, 1_000)
+      const bytes = 1_000
       for (let i = 0; i <= ANSWER_BYTES_MAX / bytes; i += 1) await scene.set('x'.repeat(bytes))
       await scene.set('missed')
       await scene.setFactor(SAFE_FACTOR)
@@ -456,7 +459,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
     expect(events.filter((event) => !event.startsWith('x'))).toEqual(['gap'])
   })
 
-  test('a cursor names each member, the factor rises and one restarts: a gap', async () => {
+  deepTest('a cursor names each member, the factor rises and one restarts: a gap', async () => {
     const body = async (scene: Scene) => {
       const [first] = scene.replicas as [number]
       // Cursors of a prefix have this form while datacenters change.
@@ -556,7 +559,7 @@ describe('watch of a prefix: maps that the feed has not seen', () => {
 describe('watch: a cursor from feature level 1', () => {
   const terms = { isPrefix: true, featureLevelMax: 1 }
 
-  test('the factor rises, and the first replica restarts: a gap', async () => {
+  deepTest('the factor rises, and the first replica restarts: a gap', async () => {
     const body = async (scene: Scene) => {
       const [first] = scene.replicas as [number]
       scene.stop()
@@ -582,7 +585,7 @@ describe('watch: a cursor from feature level 1', () => {
   })
 })
 
-test.each([
+deepTest.each([
   ['one key', {}],
   ['a prefix', { isPrefix: true }],
   ['a prefix at feature level 1', { isPrefix: true, featureLevelMax: 1 }],

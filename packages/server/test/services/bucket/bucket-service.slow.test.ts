@@ -92,7 +92,7 @@ describe('files in a bucket', () => {
     })
   })
 
-  test('files in a bucket: archived objects: the other files still return', async () => {
+  deepTest('files in a bucket: archived objects: the other files still return', async () => {
     await withWorld(1, async (world) => {
       const { cluster, client, s3 } = world
       await world.moveOut()

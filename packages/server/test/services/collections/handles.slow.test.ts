@@ -1,6 +1,6 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import { collect, connectClient, failure, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 
@@ -204,26 +204,29 @@ describe('handles', () => {
     })
   })
 
-  test('handles: a long scan while Redis clients of all nodes change the key: it succeeds', async () => {
-    await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
-      const list = (await connectClient(cluster)).listAt('list')
-      await cluster.run(list.push(texts(3_000)))
-      let isDone = false
-      const pushers: Promise<void>[] = []
-      for (const node of [0, 1, 2]) {
-        const redis = await RespClient.dial(cluster, node, `redis-${node}`)
-        const push = async () => {
-          while (!isDone) await redis.ask('RPUSH', 'list', 'more')
+  deepTest(
+    'handles: a long scan while Redis clients of all nodes change the key: it succeeds',
+    async () => {
+      await withCluster({ nodes: 3, seed: 1 }, async (cluster) => {
+        const list = (await connectClient(cluster)).listAt('list')
+        await cluster.run(list.push(texts(3_000)))
+        let isDone = false
+        const pushers: Promise<void>[] = []
+        for (const node of [0, 1, 2]) {
+          const redis = await RespClient.dial(cluster, node, `redis-${node}`)
+          const push = async () => {
+            while (!isDone) await redis.ask('RPUSH', 'list', 'more')
+          }
+          pushers.push(push())
         }
-        pushers.push(push())
-      }
-      const removed = list.del('item-2999').finally(() => {
-        isDone = true
+        const removed = list.del('item-2999').finally(() => {
+          isDone = true
+        })
+        expect(await cluster.run(removed)).toBe(1)
+        await cluster.run(Promise.all(pushers))
       })
-      expect(await cluster.run(removed)).toBe(1)
-      await cluster.run(Promise.all(pushers))
-    })
-  })
+    },
+  )
 
   testSeeds(
     'handles: lost connections and killed nodes: no push is applied twice',

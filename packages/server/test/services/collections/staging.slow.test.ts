@@ -1,5 +1,6 @@
 import { StoredValue } from '@cassiopeia/client'
 import { partitionOfKey } from '@cassiopeia/placement'
+import { deepTest } from '../../../../../test/tiers'
 import { storedList, storedSet } from '../../../src'
 import { Staging } from '../../../src/services/collections/staging'
 import { connectClient, withCluster } from '../../node/support'
@@ -65,49 +66,56 @@ describe('staging', () => {
       await cluster.run(sdk.disconnect())
     }))
 
-  test.each([1, 3])('%i nodes: COPY of many pages: an independent copy with the expiry', (nodes) =>
-    withCluster({ nodes, seed: 3, node: QUICK }, async (cluster) => {
-      const ask = await askerOf(cluster)
-      await ask('RPUSH', 'a', ...numbered(1_100))
-      await ask('EXPIRE', 'a', 900)
-      await ask('SET', 'b', 'old')
-      expect([await ask('COPY', 'a', 'b'), await ask('COPY', 'a', 'b', 'REPLACE')]).toEqual([0, 1])
-      expect(await ask('PEXPIRETIME', 'b')).toBe(await ask('PEXPIRETIME', 'a'))
-      expect(await ask('EVAL', "return redis.call('copy', 'b', 'c')", 0)).toBe(1)
-      await ask('DEL', 'a', 'b')
-      await expectCells(cluster, 1_101)
-      expect(await ask('LRANGE', 'c', 0, -1)).toEqual(numbered(1_100))
-    }),
+  deepTest.each([1, 3])(
+    '%i nodes: COPY of many pages: an independent copy with the expiry',
+    (nodes) =>
+      withCluster({ nodes, seed: 3, node: QUICK }, async (cluster) => {
+        const ask = await askerOf(cluster)
+        await ask('RPUSH', 'a', ...numbered(1_100))
+        await ask('EXPIRE', 'a', 900)
+        await ask('SET', 'b', 'old')
+        expect([await ask('COPY', 'a', 'b'), await ask('COPY', 'a', 'b', 'REPLACE')]).toEqual([
+          0, 1,
+        ])
+        expect(await ask('PEXPIRETIME', 'b')).toBe(await ask('PEXPIRETIME', 'a'))
+        expect(await ask('EVAL', "return redis.call('copy', 'b', 'c')", 0)).toBe(1)
+        await ask('DEL', 'a', 'b')
+        await expectCells(cluster, 1_101)
+        expect(await ask('LRANGE', 'c', 0, -1)).toEqual(numbered(1_100))
+      }),
   )
 
-  test('COPY of more than a transaction takes: refused there, and if the source never rests', () =>
-    withCluster({ nodes: 1, seed: 4, node: QUICK }, async (cluster) => {
-      const ask = await askerOf(cluster)
-      const writer = await RespClient.dial(cluster)
-      for (let i = 0; i < 9; i += 1) await ask('RPUSH', 'a', Buffer.alloc(1_000_000, 97 + i))
-      await ask('RPUSH', 'small', ...numbered(1_100))
-      expect(await ask('EVAL', "return redis.call('copy', 'a', 'b')", 0)).toMatch(
-        /can copy about 8388608 bytes of a collection; send COPY as a command of its own/,
-      )
-      const { append } = Staging.prototype
-      let [source, changes] = ['a', 0]
-      const spy = jest.spyOn(Staging.prototype, 'append')
-      spy.mockImplementation(async function (this: Staging, ...given) {
-        if (given[0] === 0 && changes-- > 0) await writer.ask('LPUSH', source, 'new')
-        return append.apply(this, given)
-      })
-      try {
-        changes = 3
-        expect(await ask('COPY', 'a', 'b')).toMatch(/the source has changed during each attempt/)
-        expect(await ask('EXISTS', 'b')).toBe(0)
-        changes = 2
-        expect([await ask('COPY', 'a', 'b'), await ask('LLEN', 'b')]).toEqual([1, 14])
-        ;[source, changes] = ['small', 3]
-        expect([await ask('COPY', 'small', 'c'), await ask('LLEN', 'c')]).toEqual([1, 1_103])
-      } finally {
-        spy.mockRestore()
-      }
-      await ask('FLUSHALL')
-      await expectCells(cluster, 0)
-    }))
+  deepTest(
+    'COPY of more than a transaction takes: refused there, and if the source never rests',
+    () =>
+      withCluster({ nodes: 1, seed: 4, node: QUICK }, async (cluster) => {
+        const ask = await askerOf(cluster)
+        const writer = await RespClient.dial(cluster)
+        for (let i = 0; i < 9; i += 1) await ask('RPUSH', 'a', Buffer.alloc(1_000_000, 97 + i))
+        await ask('RPUSH', 'small', ...numbered(1_100))
+        expect(await ask('EVAL', "return redis.call('copy', 'a', 'b')", 0)).toMatch(
+          /can copy about 8388608 bytes of a collection; send COPY as a command of its own/,
+        )
+        const { append } = Staging.prototype
+        let [source, changes] = ['a', 0]
+        const spy = jest.spyOn(Staging.prototype, 'append')
+        spy.mockImplementation(async function (this: Staging, ...given) {
+          if (given[0] === 0 && changes-- > 0) await writer.ask('LPUSH', source, 'new')
+          return append.apply(this, given)
+        })
+        try {
+          changes = 3
+          expect(await ask('COPY', 'a', 'b')).toMatch(/the source has changed during each attempt/)
+          expect(await ask('EXISTS', 'b')).toBe(0)
+          changes = 2
+          expect([await ask('COPY', 'a', 'b'), await ask('LLEN', 'b')]).toEqual([1, 14])
+          ;[source, changes] = ['small', 3]
+          expect([await ask('COPY', 'small', 'c'), await ask('LLEN', 'c')]).toEqual([1, 1_103])
+        } finally {
+          spy.mockRestore()
+        }
+        await ask('FLUSHALL')
+        await expectCells(cluster, 0)
+      }),
+  )
 })

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../test/tiers'
 import type { ClusterView } from '../../../src/cluster/topology/cluster-view'
 import { FileSweeper } from '../../../src/services/files/file-sweeper'
 import { connectClient, withCluster } from '../../node/support'
@@ -60,26 +61,29 @@ describe('file sweeper', () => {
     expect(told).toHaveLength(sweeps)
   })
 
-  test('file sweeper: an upload that was idle for a day: removed by the node itself', async () => {
-    const options = { nodes: 1, seed: 'file sweeper', node: { valueBytesMax: 4_096 } }
-    await withCluster(options, async (cluster) => {
-      const headers = { 'Upload-Length': '100000' }
-      const path = (await ask(cluster, 'POST', '/v1/uploads', { headers })).headers.location!
-      const patch = { 'Upload-Offset': '0', 'Content-Type': 'application/offset+octet-stream' }
-      await ask(cluster, 'PATCH', path, { headers: patch, body: 'x'.repeat(50_000) })
-      const client = await connectClient(cluster)
-      const prefix = Buffer.from('\xff\0cassiopeia-files\0', 'latin1')
-      const count = async () => {
-        let found = 0
-        for await (const _ of client.keys({ prefix, keyEncoding: 'buffer' })) found += 1
-        return found
-      }
-      expect(await cluster.run(count())).toBeGreaterThan(12)
-      cluster.skewClock(0, 25 * HOUR_MS)
-      await cluster.advance(11 * MINUTE_MS)
-      expect((await ask(cluster, 'GET', path)).status).toBe(404)
-      // Until the next look finds nothing, there is a mark that there may be uploads.
-      expect(await cluster.run(count())).toBe(1)
-    })
-  })
+  deepTest(
+    'file sweeper: an upload that was idle for a day: removed by the node itself',
+    async () => {
+      const options = { nodes: 1, seed: 'file sweeper', node: { valueBytesMax: 4_096 } }
+      await withCluster(options, async (cluster) => {
+        const headers = { 'Upload-Length': '100000' }
+        const path = (await ask(cluster, 'POST', '/v1/uploads', { headers })).headers.location!
+        const patch = { 'Upload-Offset': '0', 'Content-Type': 'application/offset+octet-stream' }
+        await ask(cluster, 'PATCH', path, { headers: patch, body: 'x'.repeat(50_000) })
+        const client = await connectClient(cluster)
+        const prefix = Buffer.from('\xff\0cassiopeia-files\0', 'latin1')
+        const count = async () => {
+          let found = 0
+          for await (const _ of client.keys({ prefix, keyEncoding: 'buffer' })) found += 1
+          return found
+        }
+        expect(await cluster.run(count())).toBeGreaterThan(12)
+        cluster.skewClock(0, 25 * HOUR_MS)
+        await cluster.advance(11 * MINUTE_MS)
+        expect((await ask(cluster, 'GET', path)).status).toBe(404)
+        // Until the next look finds nothing, there is a mark that there may be uploads.
+        expect(await cluster.run(count())).toBe(1)
+      })
+    },
+  )
 })

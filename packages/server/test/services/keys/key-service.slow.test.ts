@@ -1,5 +1,5 @@
 import { seeds } from '../../../../../test/seed'
-import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
+import { deepOnly, deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { withCluster } from '../../node/support'
 import type { Answer } from '../../protocols/redis/reply-parser'
@@ -56,13 +56,13 @@ async function raceWithChanges(
 }
 
 describe('resp keyspace', () => {
-  test.each(seeds(byTier(1, 3)))(
+  deepTest.each(seeds(3))(
     'resp: EXPIRE, PERSIST and GETEX while the key is set: no acknowledged write vanishes (seed %d)',
     async (seed) => {
       await withCluster({ nodes: 3, seed }, async (cluster) => {
         cluster.skewClock(0, -1_000)
         cluster.skewClock(2, 1_000)
-        const writes = byTier(40, 150)
+        const writes = 150
         const { wrong, changes } = await raceWithChanges(cluster, ['a', 'b'], writes)
         expect(wrong).toEqual([])
         expect(changes).toBeGreaterThan(100)
@@ -70,7 +70,7 @@ describe('resp keyspace', () => {
     },
   )
 
-  deepTest.each(seeds(byTier(1, 6)))(
+  deepTest.each(seeds(6))(
     'resp: the same while links are cut, a node stops for a while, and repairs continue (seed %d)',
     async (seed) => {
       const node = { repairIntervalMs: 5_000, partitionBits: 10, respTimeoutMs: 1_000 }
@@ -78,45 +78,43 @@ describe('resp keyspace', () => {
         const random = cluster.simulation.random('nemesis')
         const { timers } = cluster.clientPorts('nemesis')
         const pause = (ms: number) => new Promise<void>((resolve) => timers.after(ms, resolve))
-        const { wrong, changes } = await raceWithChanges(
-          cluster,
-          ['a'],
-          byTier(50, 100),
-          async (isOver) => {
-            while (!isOver()) {
-              await pause(random.below(1_000))
-              // The writer's own node stays with the majority: it is to get on.
-              const victim = 1 + random.below(2)
-              if (random.chance(0.5)) cluster.partition([[0, 3 - victim], [victim]])
-              else cluster.pause(victim)
-              await pause(random.below(3_000))
-              cluster.heal()
-              for (const paused of [1, 2]) cluster.resume(paused)
-            }
-          },
-        )
+        const { wrong, changes } = await raceWithChanges(cluster, ['a'], 100, async (isOver) => {
+          while (!isOver()) {
+            await pause(random.below(1_000))
+            // The writer's own node stays with the majority: it is to get on.
+            const victim = 1 + random.below(2)
+            if (random.chance(0.5)) cluster.partition([[0, 3 - victim], [victim]])
+            else cluster.pause(victim)
+            await pause(random.below(3_000))
+            cluster.heal()
+            for (const paused of [1, 2]) cluster.resume(paused)
+          }
+        })
         expect(wrong).toEqual([])
         expect(changes).toBeGreaterThan(100)
       })
     },
   )
 
-  test('resp: keys that replicas have agreed on long ago: their expiry can be changed', async () => {
-    const node = { repairIntervalMs: 1_000, repairLagMs: 1_000, partitionBits: 10 }
-    await withCluster({ nodes: 3, seed: 4, node }, async (cluster) => {
-      const client = await RespClient.dial(cluster)
-      await cluster.run(client.ask('MSET', 'a', 1, 'b', 2))
-      await cluster.advance(byTier(10_000, 60_000))
-      const [verified] = [0, 1, 2].map((i) => cluster.node(i).counters.partitionsProven)
-      expect(verified).toBeGreaterThan(0)
-      expect(await cluster.run(client.ask('EXPIRE', 'a', 100))).toBe(1)
-      expect(await cluster.run(client.ask('TTL', 'a'))).toBe(100)
-      expect(await cluster.run(client.ask('GETDEL', 'b'))).toBe('2')
-      expect(await cluster.run(client.ask('GET', 'b'))).toBeNull()
-      expect(await cluster.run(client.ask('SET', 'b', 3))).toBe('OK')
-      expect(await cluster.run(client.ask('GET', 'b'))).toBe('3')
-    })
-  })
+  deepTest(
+    'resp: keys that replicas have agreed on long ago: their expiry can be changed',
+    async () => {
+      const node = { repairIntervalMs: 1_000, repairLagMs: 1_000, partitionBits: 10 }
+      await withCluster({ nodes: 3, seed: 4, node }, async (cluster) => {
+        const client = await RespClient.dial(cluster)
+        await cluster.run(client.ask('MSET', 'a', 1, 'b', 2))
+        await cluster.advance(60_000)
+        const [verified] = [0, 1, 2].map((i) => cluster.node(i).counters.partitionsProven)
+        expect(verified).toBeGreaterThan(0)
+        expect(await cluster.run(client.ask('EXPIRE', 'a', 100))).toBe(1)
+        expect(await cluster.run(client.ask('TTL', 'a'))).toBe(100)
+        expect(await cluster.run(client.ask('GETDEL', 'b'))).toBe('2')
+        expect(await cluster.run(client.ask('GET', 'b'))).toBeNull()
+        expect(await cluster.run(client.ask('SET', 'b', 3))).toBe('OK')
+        expect(await cluster.run(client.ask('GET', 'b'))).toBe('3')
+      })
+    },
+  )
 
   test.each([1, ...deepOnly(2)])(
     'resp: a node is paused for long during EXPIRE: the old value does not overwrite a new one (seed %d)',

@@ -1,7 +1,7 @@
 import type { CassioClient } from '@cassiopeia/client'
 import { inKeyspace, LEASE_KEY_PREFIX, ValueKind } from '@cassiopeia/protocol'
 import { seeds } from '../../../../../test/seed'
-import { deepOnly, deepTest } from '../../../../../test/tiers'
+import { deepTest } from '../../../../../test/tiers'
 import { type SimulatedCluster, startCluster } from '../../../src'
 import { CellSpreader } from '../../../src/replication/paxos/home/cell-spreader'
 import type { SerialService } from '../../../src/replication/paxos/serial-service'
@@ -102,7 +102,7 @@ describe('leases: keyspaces', () => {
     expect(retaking.fence).toBeGreaterThan(fence)
   })
 
-  test.each(['LOCAL_QUORUM', ...deepOnly('ONE')] as const)(
+  deepTest.each(['LOCAL_QUORUM', 'ONE'] as const)(
     'coordination: outside the home of a keyspace at %s with a time to live: all recipes hold',
     async (level) => {
       await start(SITES, 'east')
@@ -132,48 +132,51 @@ describe('leases: keyspaces', () => {
 })
 
 describe('leases: datacenters', () => {
-  test('leases: west is cut off: it keeps those of its own keyspace, and loses the others', async () => {
-    await start(SITES, 'east')
-    await cluster.run(admin.keyspaces.create('west', { home: ['west'] }))
-    const options = { datacenter: 'west', consistency: 'LOCAL_QUORUM' } as const
-    const [client, doomed] = [
-      await connect(cluster, 'w', options),
-      await connect(cluster, 'd', options),
-    ]
-    const brief = await cluster.run(client.lease('brief'))
-    await cluster.run(brief.set('brief', 1))
-    expect(await cluster.run(client.get('brief'))).toBe(1)
-    await cluster.run(brief.release())
-    expect(await cluster.run(client.get('brief'))).toBeUndefined()
+  deepTest(
+    'leases: west is cut off: it keeps those of its own keyspace, and loses the others',
+    async () => {
+      await start(SITES, 'east')
+      await cluster.run(admin.keyspaces.create('west', { home: ['west'] }))
+      const options = { datacenter: 'west', consistency: 'LOCAL_QUORUM' } as const
+      const [client, doomed] = [
+        await connect(cluster, 'w', options),
+        await connect(cluster, 'd', options),
+      ]
+      const brief = await cluster.run(client.lease('brief'))
+      await cluster.run(brief.set('brief', 1))
+      expect(await cluster.run(client.get('brief'))).toBe(1)
+      await cluster.run(brief.release())
+      expect(await cluster.run(client.get('brief'))).toBeUndefined()
 
-    const beganMs = cluster.simulation.nowMs
-    const far = await cluster.run(client.lease('far', { ttlMs: 1_000 }))
-    expect(cluster.simulation.nowMs - beganMs).toBeLessThan(2 * 260)
-    const near = await cluster.run(client.keyspace('west').lease('near', { ttlMs: 2_000 }))
-    const dying = await cluster.run(doomed.keyspace('west').lease('dying', { ttlMs: 2_000 }))
-    await cluster.run(Promise.all([far, near, dying].map((each) => each.set(each.name, 1))))
-    await pass(6_000)
-    expect(far.signal.aborted).toBe(false)
-    const leased = (indexes: number[]) =>
-      indexes.flatMap(
-        (i) =>
-          cluster
-            .node(i)
-            .reports.metrics()
-            .match(/^cassiopeia_leases_held .*/m) ?? [],
-      )
-    expect([leased([0, 1, 2]), leased([3, 4, 5])]).toEqual([[`${HELD} 1`], [`${HELD} 2`]])
+      const beganMs = cluster.simulation.nowMs
+      const far = await cluster.run(client.lease('far', { ttlMs: 1_000 }))
+      expect(cluster.simulation.nowMs - beganMs).toBeLessThan(2 * 260)
+      const near = await cluster.run(client.keyspace('west').lease('near', { ttlMs: 2_000 }))
+      const dying = await cluster.run(doomed.keyspace('west').lease('dying', { ttlMs: 2_000 }))
+      await cluster.run(Promise.all([far, near, dying].map((each) => each.set(each.name, 1))))
+      await pass(6_000)
+      expect(far.signal.aborted).toBe(false)
+      const leased = (indexes: number[]) =>
+        indexes.flatMap(
+          (i) =>
+            cluster
+              .node(i)
+              .reports.metrics()
+              .match(/^cassiopeia_leases_held .*/m) ?? [],
+        )
+      expect([leased([0, 1, 2]), leased([3, 4, 5])]).toEqual([[`${HELD} 1`], [`${HELD} 2`]])
 
-    cluster.cutDatacenter('west')
-    kill(cluster, 'd')
-    await pass(1_000)
-    expect(far.signal.aborted).toBe(true)
-    expect(await keysIn(cluster, admin)).toEqual(['far'])
-    await pass(12_000)
-    expect(await keysIn(cluster, admin)).toEqual([])
-    expect(await keysIn(cluster, client.keyspace('west'))).toEqual(['near'])
-    expect(near.signal.aborted).toBe(false)
-  })
+      cluster.cutDatacenter('west')
+      kill(cluster, 'd')
+      await pass(1_000)
+      expect(far.signal.aborted).toBe(true)
+      expect(await keysIn(cluster, admin)).toEqual(['far'])
+      await pass(12_000)
+      expect(await keysIn(cluster, admin)).toEqual([])
+      expect(await keysIn(cluster, client.keyspace('west'))).toEqual(['near'])
+      expect(near.signal.aborted).toBe(false)
+    },
+  )
 
   deepTest(
     'leases: a keyspace is lost with its home: later leases still end after a restart',

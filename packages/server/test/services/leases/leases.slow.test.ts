@@ -1,6 +1,6 @@
 import type { CassioClient, WatchEvent } from '@cassiopeia/client'
 import { cellKey, LEASE_KEY_PREFIX, ReplicaOutcome } from '@cassiopeia/protocol'
-import { byTier, deepOnly } from '../../../../../test/tiers'
+import { byTier, deepOnly, deepTest } from '../../../../../test/tiers'
 import type { ClusterOptions, SimulatedCluster } from '../../../src'
 import { ABILITIES } from '../../../src/node/compat/abilities'
 import { Node } from '../../../src/node/node'
@@ -197,7 +197,7 @@ describe('leases', () => {
       expect(await keysIn(cluster, client)).toEqual([])
     }))
 
-  test.each(['dies', 'restarts'])(
+  deepTest.each(['dies', 'restarts'])(
     "leases: the leading keeper's node %s: the standby does not restart the countdown",
     (what) =>
       withLeases(async (cluster, client) => {

@@ -125,7 +125,7 @@ describe('sql: through the SDK', () => {
       }),
   )
 
-  test('sql: the node of a subscription dies: only the differences are reported', () =>
+  deepTest('sql: the node of a subscription dies: only the differences are reported', () =>
     withSql(async (client, cluster) => {
       for (const id of [1, 2, 3]) await cluster.run(insert(client, id))
       const keyed = new Reader(client.sql.subscribe(ALL, [], { key: 'id' }))
@@ -141,7 +141,8 @@ describe('sql: through the SDK', () => {
       expect(plain.events.map(({ type }) => type)).toEqual(['rows', 'delete', 'delete', 'insert'])
       expect(plain.rows).toEqual(await cluster.run(other.sql.query(ALL)))
       cluster.resume(0)
-    }))
+    }),
+  )
 
   test.each(seeds(byTier(1, 2)))(
     'sql: seed %i: subscriptions equal their queries after kills',

@@ -237,7 +237,7 @@ describe('the store of rows', () => {
     expect(keep).toHaveBeenCalledTimes(2)
   })
 
-  test('replicas finish a logged batch that has failed, unless it is too old', async () => {
+  deepTest('replicas finish a logged batch that has failed, unless it is too old', async () => {
     await using world = await World.start(3)
     const { cluster } = world
     const failHalfway = async (keys: readonly number[]) => {

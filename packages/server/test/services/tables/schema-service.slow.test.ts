@@ -116,93 +116,96 @@ test('schema service: three nodes: each change is made once, and all live nodes 
   await close()
 })
 
-test('schema service: one node: a drop can be undone, until a new keyspace needs the number', async () => {
-  const { cluster, run, schema, map, warnings, close } = await startWorld({ nodes: 1 })
-  const client = await connectClient(cluster)
-  await run(`create keyspace k ${simple(3)}`)
-  expect(replicasOf(schema(), 'k')).toEqual({ replication_factor: '1' })
-  expect(warnings).toEqual([expect.stringContaining('higher than the number of nodes')])
-  await run('create table k.t (a int primary key)')
-  const { number } = schema().table('k', 't')
-  await run('drop keyspace k')
-  expect([schema().hasKeyspace('k'), schema().isDead(number)]).toEqual([false, false])
-  await cluster.run(client.keyspaces.undrop('k'))
-  expect(schema().table('k', 't').number).toBe(number)
-  await cluster.run(client.keyspaces.drop('k'))
+deepTest(
+  'schema service: one node: a drop can be undone, until a new keyspace needs the number',
+  async () => {
+    const { cluster, run, schema, map, warnings, close } = await startWorld({ nodes: 1 })
+    const client = await connectClient(cluster)
+    await run(`create keyspace k ${simple(3)}`)
+    expect(replicasOf(schema(), 'k')).toEqual({ replication_factor: '1' })
+    expect(warnings).toEqual([expect.stringContaining('higher than the number of nodes')])
+    await run('create table k.t (a int primary key)')
+    const { number } = schema().table('k', 't')
+    await run('drop keyspace k')
+    expect([schema().hasKeyspace('k'), schema().isDead(number)]).toEqual([false, false])
+    await cluster.run(client.keyspaces.undrop('k'))
+    expect(schema().table('k', 't').number).toBe(number)
+    await cluster.run(client.keyspaces.drop('k'))
 
-  // The rest needs no node: each step is what the leader would propose.
-  let current = map()
-  let edits = 0
-  const decide = (text: string, attempt: Partial<EditAttempt> = {}) => {
-    const editId = Buffer.from(String(++edits).padStart(8))
-    const edit = {
-      statement: parsed(text),
-      keyspace: 'k',
-      wallMs: 0,
-      tableId: editId.toString('hex').repeat(2),
+    // The rest needs no node: each step is what the leader would propose.
+    let current = map()
+    let edits = 0
+    const decide = (text: string, attempt: Partial<EditAttempt> = {}) => {
+      const editId = Buffer.from(String(++edits).padStart(8))
+      const edit = {
+        statement: parsed(text),
+        keyspace: 'k',
+        wallMs: 0,
+        tableId: editId.toString('hex').repeat(2),
+      }
+      const call = { editId, sinceEpoch: current.epoch, ...attempt }
+      const { request } = decideEdit(current, edit, call)
+      const witnesses = request && { ...request, missing: [] }
+      const { change, answer } = decideEdit(current, edit, { ...call, witnesses })
+      if (change) current = applyChange(current, decodeMapChange(encodeMapChange(change), current))
+      return answer
     }
-    const call = { editId, sinceEpoch: current.epoch, ...attempt }
-    const { request } = decideEdit(current, edit, call)
-    const witnesses = request && { ...request, missing: [] }
-    const { change, answer } = decideEdit(current, edit, { ...call, witnesses })
-    if (change) current = applyChange(current, decodeMapChange(encodeMapChange(change), current))
-    return answer
-  }
-  const first = { editId: Buffer.from('resent-1'), sinceEpoch: current.epoch }
-  const created = decide(`create keyspace k ${simple(1)}`, first)
-  const refused = { editId: Buffer.from('resent-2') }
-  expect(decide(`create keyspace k ${simple(1)}`, { ...refused, isRepeat: true })).toHaveProperty(
-    'refusal',
-  )
-  expect(decide(`create keyspace k ${simple(1)}`, refused).refusal!.code).toBe(
-    CqlErrorCode.alreadyExists,
-  )
-  decide('create table t (a int primary key)')
-  const second = schemaOf(current).table('k', 't').number
-  decide('drop keyspace k')
-  expect(decide(`create keyspace k ${simple(1)}`, first)).toEqual({ event: created.event })
-  expect(decide(`create keyspace k ${simple(1)}`, refused)).toHaveProperty('refusal')
-  expect(schemaOf(current).hasKeyspace('k')).toBe(false)
-  for (let round = 0; round < KEYSPACES_MAX; round += 1) {
-    expect(decide(`create keyspace k ${simple(1)}`).refusal).toBeUndefined()
+    const first = { editId: Buffer.from('resent-1'), sinceEpoch: current.epoch }
+    const created = decide(`create keyspace k ${simple(1)}`, first)
+    const refused = { editId: Buffer.from('resent-2') }
+    expect(decide(`create keyspace k ${simple(1)}`, { ...refused, isRepeat: true })).toHaveProperty(
+      'refusal',
+    )
+    expect(decide(`create keyspace k ${simple(1)}`, refused).refusal!.code).toBe(
+      CqlErrorCode.alreadyExists,
+    )
+    decide('create table t (a int primary key)')
+    const second = schemaOf(current).table('k', 't').number
     decide('drop keyspace k')
-  }
-  for (let round = 2 * KEYSPACES_MAX; round < SCHEMA_EDITS_KEPT; round += 1) {
-    decide('drop keyspace if exists k', { isRepeat: true })
-  }
-  expect(() => decide(`create keyspace k ${simple(1)}`, first)).toThrow('overtaken')
-  // Only keyspaces that CQL has dropped were purged.
-  expect([number, second].map((each) => schemaOf(current).isDead(each))).toEqual([false, true])
+    expect(decide(`create keyspace k ${simple(1)}`, first)).toEqual({ event: created.event })
+    expect(decide(`create keyspace k ${simple(1)}`, refused)).toHaveProperty('refusal')
+    expect(schemaOf(current).hasKeyspace('k')).toBe(false)
+    for (let round = 0; round < KEYSPACES_MAX; round += 1) {
+      expect(decide(`create keyspace k ${simple(1)}`).refusal).toBeUndefined()
+      decide('drop keyspace k')
+    }
+    for (let round = 2 * KEYSPACES_MAX; round < SCHEMA_EDITS_KEPT; round += 1) {
+      decide('drop keyspace if exists k', { isRepeat: true })
+    }
+    expect(() => decide(`create keyspace k ${simple(1)}`, first)).toThrow('overtaken')
+    // Only keyspaces that CQL has dropped were purged.
+    expect([number, second].map((each) => schemaOf(current).isDead(each))).toEqual([false, true])
 
-  const large = (name: string) =>
-    `create table ${name} (a int primary key) with comment = '${'x'.repeat(150_000)}'`
-  decide(`create keyspace k ${simple(1)}`)
-  decide(large('t'))
-  expect(decide(large('u')).refusal?.message).toContain('256 KiB')
-  decide('drop keyspace k')
-  expect(decide(large('default.u')).event).toMatchObject({ name: 'u' })
+    const large = (name: string) =>
+      `create table ${name} (a int primary key) with comment = '${'x'.repeat(150_000)}'`
+    decide(`create keyspace k ${simple(1)}`)
+    decide(large('t'))
+    expect(decide(large('u')).refusal?.message).toContain('256 KiB')
+    decide('drop keyspace k')
+    expect(decide(large('default.u')).event).toMatchObject({ name: 'u' })
 
-  // Each dropped column leaves a record with all 4,000 fields.
-  const named = (count: number, text: string) =>
-    Array.from({ length: count }, (_, at) => `c${at}${text}`)
-  decide(`create type default.wide (${named(4000, ' timestamp')})`)
-  decide(`create table default.w (k int primary key, ${named(20, ' frozen<wide>')})`)
-  const drop = (columns: string[]) => decide(`alter table default.w drop (${columns})`).refusal
-  expect(drop(named(20, ''))?.message).toContain('Drop fewer columns')
-  expect(drop(['c0', 'c1', 'c2', 'c3'])).toBeUndefined()
-  expect(drop(['c4', 'c5', 'c6', 'c7'])?.message).toContain('256 KiB')
-  expect(decide('drop table default.w').refusal).toBeUndefined()
+    // Each dropped column leaves a record with all 4,000 fields.
+    const named = (count: number, text: string) =>
+      Array.from({ length: count }, (_, at) => `c${at}${text}`)
+    decide(`create type default.wide (${named(4000, ' timestamp')})`)
+    decide(`create table default.w (k int primary key, ${named(20, ' frozen<wide>')})`)
+    const drop = (columns: string[]) => decide(`alter table default.w drop (${columns})`).refusal
+    expect(drop(named(20, ''))?.message).toContain('Drop fewer columns')
+    expect(drop(['c0', 'c1', 'c2', 'c3'])).toBeUndefined()
+    expect(drop(['c4', 'c5', 'c6', 'c7'])?.message).toContain('256 KiB')
+    expect(decide('drop table default.w').refusal).toBeUndefined()
 
-  const copied: ClusterMap = decodeClusterMap(encodeClusterMap(current))
-  expect(copied.cqlSchema).toEqual(current.cqlSchema)
-  expect(decodeClusterMap(encodeMapForClients(current))).not.toHaveProperty('cqlSchema')
-  expect(afterLostVoters(current, { epoch: current.epoch }).cqlSchema).toEqual({
-    ...current.cqlSchema,
-    lastNumber: current.cqlSchema!.lastNumber + 100_000,
-  })
-  await cluster.run(client.disconnect())
-  await close()
-})
+    const copied: ClusterMap = decodeClusterMap(encodeClusterMap(current))
+    expect(copied.cqlSchema).toEqual(current.cqlSchema)
+    expect(decodeClusterMap(encodeMapForClients(current))).not.toHaveProperty('cqlSchema')
+    expect(afterLostVoters(current, { epoch: current.epoch }).cqlSchema).toEqual({
+      ...current.cqlSchema,
+      lastNumber: current.cqlSchema!.lastNumber + 100_000,
+    })
+    await cluster.run(client.disconnect())
+    await close()
+  },
+)
 
 test('schema service: grants: cover one table or a keyspace, and tokens narrow them', async () => {
   const secret = 'a secret that is long enough for a test'

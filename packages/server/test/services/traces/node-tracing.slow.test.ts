@@ -1,5 +1,6 @@
 import type { CassioClient, WriteReceipt } from '@cassiopeia/client'
 import { encodeTrace, MessageType } from '@cassiopeia/protocol'
+import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../../src'
 import { SHORTCUTS } from '../../../src/base/common/shortcuts'
 import { connectClient, failure, withCluster } from '../../node/support'
@@ -272,7 +273,7 @@ describe('traces: requests are served as without them', () => {
     return [...results, await client.getMany(['a', 'n', 'once', 'u', 'x', 'y'])]
   }
 
-  test.each([
+  deepTest.each([
     [1, 'all', undefined],
     [3, 'all', undefined],
     [3, 'no', SHORTCUTS],

@@ -1,7 +1,7 @@
 import { KeyedRandom, type Timers } from '@cassiopeia/env'
 import { cellKey } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../../test/seed'
-import { byTier } from '../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../test/tiers'
 import { MemtableCursor } from '../../../src/engine/scan/memtable-cursor'
 import { ScanSpan } from '../../../src/engine/scan/scan-span'
 import { Arena } from '../../../src/memtable/arena'
@@ -125,34 +125,37 @@ describe('memtable cursor', () => {
     })
   })
 
-  test('memtable cursor: a large partition grows while several scans sort it: none is lost', async () => {
-    const { sim, node } = simulate(1)
-    await sim.run(async () => {
-      let turns = 0
-      const world: World = new World(node.ports.timers, () => {
-        turns += 1
-        world.add(0, `late-${turns}`)
+  deepTest(
+    'memtable cursor: a large partition grows while several scans sort it: none is lost',
+    async () => {
+      const { sim, node } = simulate(1)
+      await sim.run(async () => {
+        let turns = 0
+        const world: World = new World(node.ports.timers, () => {
+          turns += 1
+          world.add(0, `late-${turns}`)
+        })
+        for (let i = 0; i < 13_000; i += 1) world.add(0, `key-${(i * 7_919) % 13_001}`)
+        const before = new Set(world.expected(0, 0).map(keyOf))
+        const scans = await Promise.all(
+          Array.from({ length: 5 }, async (_, i) => {
+            await new Promise<void>((resolve) => node.ports.timers.after(i, resolve))
+            const mine = new Set([...before, ...world.expected(0, 0).map(keyOf)])
+            return { mine, cells: await world.read(0, 0) }
+          }),
+        )
+        expect(turns).toBeGreaterThan(10)
+        for (const { mine, cells } of scans) {
+          const keys = cells.map(keyOf)
+          expect(keys).toEqual([...new Set(keys)].sort())
+          // The scan must return all keys that existed when it began. It may return later ones.
+          const seen = new Set(keys)
+          expect([...mine].filter((key) => !seen.has(key))).toEqual([])
+        }
+        await world.expectSame(0, 0)
       })
-      for (let i = 0; i < 13_000; i += 1) world.add(0, `key-${(i * 7_919) % 13_001}`)
-      const before = new Set(world.expected(0, 0).map(keyOf))
-      const scans = await Promise.all(
-        Array.from({ length: 5 }, async (_, i) => {
-          await new Promise<void>((resolve) => node.ports.timers.after(i, resolve))
-          const mine = new Set([...before, ...world.expected(0, 0).map(keyOf)])
-          return { mine, cells: await world.read(0, 0) }
-        }),
-      )
-      expect(turns).toBeGreaterThan(10)
-      for (const { mine, cells } of scans) {
-        const keys = cells.map(keyOf)
-        expect(keys).toEqual([...new Set(keys)].sort())
-        // The scan must return all keys that existed when it began. It may return later ones.
-        const seen = new Set(keys)
-        expect([...mine].filter((key) => !seen.has(key))).toEqual([])
-      }
-      await world.expectSame(0, 0)
-    })
-  })
+    },
+  )
 
   test('memtable cursor: cells written while it walks: the old or the new, whole, once', async () => {
     const { sim, node } = simulate(1)

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../../test/tiers'
 import { REDIS_NEEDS } from '../../../../src/cluster/access/needs/redis'
 import { COMMANDS } from '../../../../src/protocols/redis/commands'
 import { askInAllWays, fill, keyPositions, ON_KEYS, STORED, versionsOf, withKeys } from './examples'
@@ -96,27 +97,30 @@ describe('resp permissions: every command', () => {
       }
     }))
 
-  test('resp: its own keys: a user runs all; a reader changes nothing; a writer sees no value', () =>
-    withRedisUsers(async ({ root, user }) => {
-      const reader = await user('reader', '%R~my:* +@all')
-      const writer = await user('writer', '%W~my:* +@all')
-      const owner = await user('owner', '~my:* +@all')
-      const requests = ON_KEYS.map((words) => withKeys(words, () => 'my:'))
-      await fill(root, 'my:')
-      const before = await versionsOf(root, 'my:')
-      for (const words of requests) await askInAllWays(reader, words)
-      expect(await versionsOf(root, 'my:')).toEqual(before)
-      for (const words of requests) {
-        const answer = await writer.ask(words)
-        expect([words, JSON.stringify(answer)]).toEqual([
-          words,
-          expect.not.stringContaining(STORED),
-        ])
-        if (!NO_KEYS.test(String(answer))) await fill(root, 'my:')
-      }
-      for (const words of requests) {
-        const refusal = expect.not.stringMatching(/^NOPERM|syntax|wrong number/)
-        expect([words, String(await owner.ask(words))]).toEqual([words, refusal])
-      }
-    }))
+  deepTest(
+    'resp: its own keys: a user runs all; a reader changes nothing; a writer sees no value',
+    () =>
+      withRedisUsers(async ({ root, user }) => {
+        const reader = await user('reader', '%R~my:* +@all')
+        const writer = await user('writer', '%W~my:* +@all')
+        const owner = await user('owner', '~my:* +@all')
+        const requests = ON_KEYS.map((words) => withKeys(words, () => 'my:'))
+        await fill(root, 'my:')
+        const before = await versionsOf(root, 'my:')
+        for (const words of requests) await askInAllWays(reader, words)
+        expect(await versionsOf(root, 'my:')).toEqual(before)
+        for (const words of requests) {
+          const answer = await writer.ask(words)
+          expect([words, JSON.stringify(answer)]).toEqual([
+            words,
+            expect.not.stringContaining(STORED),
+          ])
+          if (!NO_KEYS.test(String(answer))) await fill(root, 'my:')
+        }
+        for (const words of requests) {
+          const refusal = expect.not.stringMatching(/^NOPERM|syntax|wrong number/)
+          expect([words, String(await owner.ask(words))]).toEqual([words, refusal])
+        }
+      }),
+  )
 })

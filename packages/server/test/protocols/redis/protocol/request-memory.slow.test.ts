@@ -1,4 +1,5 @@
 import { KeyedRandom } from '@cassiopeia/env'
+import { deepTest } from '../../../../../../test/tiers'
 import { MemoryPages } from '../../../../src/base/common/memory-pages'
 import { RequestReader } from '../../../../src/protocols/redis/protocol/request-reader'
 import { encodeRequest } from '../resp-client'
@@ -134,7 +135,7 @@ describe('request memory', () => {
     expect(reader.next()).toBe(false)
   })
 
-  test.each([1, 2])('seed %i: connections share pages: no request changes', (seed) => {
+  deepTest.each([1, 2])('seed %i: connections share pages: no request changes', (seed) => {
     const random = new KeyedRandom(seed, 'shared pages')
     const pages = new MemoryPages()
     const noise = random.bytes(301 * KIB)

@@ -1,5 +1,5 @@
 import { type CassioError, type StoredValue, ValueKind } from '@cassiopeia/protocol'
-import { byTier } from '../../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../../src'
 import type { KeyState } from '../../../../src/replication/paxos/operations/advance'
 import { ContendedLockQueue } from '../../../../src/replication/paxos/proposer/contended-lock-queue'
@@ -85,7 +85,7 @@ test('advisory locks: each node runs transactions and single rounds on a key: al
   }, WIDE)
 })
 
-test('advisory locks: a node that has one is lost: the others commit', async () => {
+deepTest('advisory locks: a node that has one is lost: the others commit', async () => {
   await withScene(async (_, cluster) => {
     const lost = NODES.find((node) => node !== giverIn(cluster))!
     const others = NODES.filter((node) => node !== lost)

@@ -3,7 +3,7 @@ import { storedSortedSet } from '@cassiopeia/collections'
 import { KeyedRandom } from '@cassiopeia/env'
 import { DataType } from '@cassiopeia/protocol'
 import { seeds, testSeeds } from '../../../../../../../test/seed'
-import { byTier, deepOnly, deepTest } from '../../../../../../../test/tiers'
+import { byTier, deepTest } from '../../../../../../../test/tiers'
 import { SORTED_SET_FORM } from '../../../../../../collections/src/large/sorted-set/form'
 import { summaryOf } from '../../../../../../collections/src/large/sorted-set/summary'
 import { ScoredItems } from '../../../../../../collections/src/scored-items'
@@ -300,7 +300,7 @@ describe('large sorted sets', () => {
     await expect(keys.page('z', Buffer.of(1), NO_LIMITS)).rejects.toThrow('cursor')
   })
 
-  test.each([1_025, ...deepOnly(2_100), 2_000_000])(
+  deepTest.each([1_025, 2_100, 2_000_000])(
     '4 MiB of members with %d bytes that differ at their end: convert, and keep their order',
     async (length) => {
       const keys = new Keys()

@@ -1,3 +1,4 @@
+import { deepTest } from '../../../../../../../test/tiers'
 import { StreamRunner, type Words } from './stream-runner'
 
 const read = (consumer: string, count: number, id: string | number = '>'): Words => {
@@ -56,46 +57,52 @@ describe.each([100, 20_000])('large streams: %i entries', (size) => {
     ])
   })
 
-  test('one entry stays, and those after it are acknowledged and deleted: reads skip them', async () => {
-    const runner = await backlog(size)
-    await runner.transact([
-      ['XACK', 's', 'g', ...ids(2, size - 11)],
-      ['XDEL', 's', ...ids(2, size - 11)],
-    ])
-    await expectCosts(runner, [
-      [['XPENDING', 's', 'g', '-', '+', 10], 8, 0],
-      [read('ann', 10, 0), 20, 6],
-      [['XAUTOCLAIM', 's', 'g', 'bob', 0, 0], 20, 12],
-      [['XRANGE', 's', '-', '+', 'COUNT', 2], 102, 0],
-      [['XREVRANGE', 's', '+', '-'], 102, 0],
-      [['XDEL', 's', 1], 102, 5],
-    ])
-  })
+  deepTest(
+    'one entry stays, and those after it are acknowledged and deleted: reads skip them',
+    async () => {
+      const runner = await backlog(size)
+      await runner.transact([
+        ['XACK', 's', 'g', ...ids(2, size - 11)],
+        ['XDEL', 's', ...ids(2, size - 11)],
+      ])
+      await expectCosts(runner, [
+        [['XPENDING', 's', 'g', '-', '+', 10], 8, 0],
+        [read('ann', 10, 0), 20, 6],
+        [['XAUTOCLAIM', 's', 'g', 'bob', 0, 0], 20, 12],
+        [['XRANGE', 's', '-', '+', 'COUNT', 2], 102, 0],
+        [['XREVRANGE', 's', '+', '-'], 102, 0],
+        [['XDEL', 's', 1], 102, 5],
+      ])
+    },
+  )
 
-  test('removing a consumer, a group or most entries: one bounded step, and tidy does the rest', async () => {
-    const runner = await backlog(size)
-    await runner.transact([
-      ['XGROUP', 'CREATE', 's', 'h', 0],
-      ['XREADGROUP', 'GROUP', 'h', 'c', 'STREAMS', 's', '>'],
-    ])
-    await expectCosts(runner, [
-      [['XGROUP', 'DELCONSUMER', 's', 'g', 'ann'], 20, 20],
-      [['XGROUP', 'DESTROY', 's', 'h'], 256, 256],
-      [['XTRIM', 's', 'MINID', size / 2 + 5], 320, 256],
-      [['XTRIM', 's', 'MAXLEN', 1], 320, 256],
-    ])
-    expect(await runner.ask('XPENDING', 's', 'g', '-', '+', 1)).toBe('*0\r\n')
-    const { counts } = runner.memory
-    for (let isLeft = true; isLeft; ) {
-      counts.cellsWritten = 0
-      isLeft = await runner.tidy()
-      expect(counts.cellsWritten).toBeLessThanOrEqual(256)
-    }
-    // The entry, the group, and perhaps a node that has the entry's block.
-    expect(runner.memory.liveElements('s')).toBeLessThanOrEqual(3)
-    counts.cellsRead = 0
-    expect([await runner.tidy(), counts.cellsRead]).toEqual([false, 0])
-  })
+  deepTest(
+    'removing a consumer, a group or most entries: one bounded step, and tidy does the rest',
+    async () => {
+      const runner = await backlog(size)
+      await runner.transact([
+        ['XGROUP', 'CREATE', 's', 'h', 0],
+        ['XREADGROUP', 'GROUP', 'h', 'c', 'STREAMS', 's', '>'],
+      ])
+      await expectCosts(runner, [
+        [['XGROUP', 'DELCONSUMER', 's', 'g', 'ann'], 20, 20],
+        [['XGROUP', 'DESTROY', 's', 'h'], 256, 256],
+        [['XTRIM', 's', 'MINID', size / 2 + 5], 320, 256],
+        [['XTRIM', 's', 'MAXLEN', 1], 320, 256],
+      ])
+      expect(await runner.ask('XPENDING', 's', 'g', '-', '+', 1)).toBe('*0\r\n')
+      const { counts } = runner.memory
+      for (let isLeft = true; isLeft; ) {
+        counts.cellsWritten = 0
+        isLeft = await runner.tidy()
+        expect(counts.cellsWritten).toBeLessThanOrEqual(256)
+      }
+      // The entry, the group, and perhaps a node that has the entry's block.
+      expect(runner.memory.liveElements('s')).toBeLessThanOrEqual(3)
+      counts.cellsRead = 0
+      expect([await runner.tidy(), counts.cellsRead]).toEqual([false, 0])
+    },
+  )
 })
 
 test('large streams: XADD with MAXLEN ~ on a full stream: about one read and two writes, and no cells pile up', async () => {
