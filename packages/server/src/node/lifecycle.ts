@@ -231,7 +231,7 @@ interface DrainParts {
   readonly coordinator: Coordinator
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
-  readonly nodeCalls: { readonly servedAtHome: number; readonly forwardedMs: number }
+  readonly nodeCalls: { readonly forwardedInFlight: number; readonly forwardedMs: number }
   readonly sql: { readonly writesInFlight: number } | undefined
   /** The watches, if they are still open for SQL writes. */
   readonly keptWatches: { close(): void } | undefined
@@ -270,7 +270,7 @@ async function drain(parts: DrainParts): Promise<void> {
     const sqlWrites = parts.sql?.writesInFlight ?? 0
     const changes = serial.inFlight + transactions.size + sqlWrites + redis.popsInFlight
     const statements = cql.gateway?.statements ?? 0
-    const forwarded = parts.nodeCalls.servedAtHome
+    const forwarded = parts.nodeCalls.forwardedInFlight
     const requests = coordinator.unanswered + changes + forwarded + http.exchanges + statements
     // Other nodes forward operations until they have learned of the stop.
     const lateMs = startedMs - parts.nodeCalls.forwardedMs < FORWARDING_MS ? LATE_CALL_MS : 0

@@ -108,8 +108,8 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 
 /** Dispatches control calls (named remote calls) of clients and other nodes to the services. */
 export class NodeCalls {
-  /** Forwarded operations in progress. They read replicas before and after their rounds. */
-  servedAtHome = 0
+  /** Forwarded operations in progress. Outside their rounds, they read replicas or await a map. */
+  forwardedInFlight = 0
   /** When another node last forwarded an operation that it cannot repeat elsewhere. */
   forwardedMs = Number.NEGATIVE_INFINITY
   private readonly explainer: Explainer
@@ -300,26 +300,41 @@ export class NodeCalls {
     return answerTransaction({ run }, params, options, elsewhere)
   }
 
+  /** Serves a call of `FORWARDED_ONCE`. A stop waits for its answer. */
+  private async serveForwarded(
+    from: string,
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+  ): Promise<unknown> {
+    const { node, redis, tables } = this.parts
+    this.forwardedMs = node.nowMs()
+    this.forwardedInFlight += 1
+    try {
+      if (method === 'transaction') return await this.transaction(params, deadlineMs, false)
+      if (method === 'at-home') return await this.atHome(from, params, deadlineMs)
+      if (method === 'resp') return await runForwarded(redis, params, deadlineMs)
+      return await tables.load().answerPeer(from, method, params, deadlineMs)
+    } finally {
+      this.forwardedInFlight -= 1
+    }
+  }
+
   /** Serves an atomic operation forwarded from outside the home (the Paxos datacenters). */
-  private async atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
+  private atHome(from: string, params: unknown, deadlineMs: number): Promise<unknown> {
     const { serial } = this.parts
     if (serial.home === undefined) {
       throw new CassioError('CASSIO_UNAVAILABLE', "this node's map has no datacenters yet")
     }
-    this.servedAtHome += 1
-    try {
-      return await serial.home.answer(
-        params,
-        deadlineMs,
-        (method, given) => this.answerPeer(from, method, given, deadlineMs),
-        (keys) =>
-          keys.some((key) => serial.isContended(key))
-            ? serial.forwarder.meetingNodeFor({ keys })
-            : undefined,
-      )
-    } finally {
-      this.servedAtHome -= 1
-    }
+    return serial.home.answer(
+      params,
+      deadlineMs,
+      (method, given) => this.answerPeer(from, method, given, deadlineMs),
+      (keys) =>
+        keys.some((key) => serial.isContended(key))
+          ? serial.forwarder.meetingNodeFor({ keys })
+          : undefined,
+    )
   }
 
   private serialOptionsOf(
@@ -367,9 +382,7 @@ export class NodeCalls {
   ): Promise<unknown> {
     const { store, repair, members, serial, node, redis } = this.parts
     if (method === 'serial') return this.serial(params, deadlineMs, false)
-    if (FORWARDED_ONCE.has(method)) this.forwardedMs = node.nowMs()
-    if (method === 'transaction') return this.transaction(params, deadlineMs, false)
-    if (method === 'at-home') return this.atHome(from, params, deadlineMs)
+    if (FORWARDED_ONCE.has(method)) return this.serveForwarded(from, method, params, deadlineMs)
     const ofContendedLocks = serial.home?.contendedLocks.answer(from, method, params)
     if (ofContendedLocks !== undefined) return ofContendedLocks
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
@@ -390,7 +403,6 @@ export class NodeCalls {
     if (method === 'bucket-probe') return this.parts.bucket.readProbe(from, params)
     if (method === 'sweep-keys') return this.parts.leases.sweep(params)
     if (method === 'lease-at-home') return this.parts.leases.answerForwarded(params, deadlineMs)
-    if (method === 'resp') return runForwarded(redis, params, deadlineMs)
     if (method.startsWith('table-')) {
       const tables = this.parts.tables.load()
       return tables.answerPeer(from, method, params, deadlineMs) ?? unknownMethod(method)
