@@ -31,7 +31,7 @@ export interface OperationRecord {
   outcome: 'ok' | 'fail' | 'unknown'
   /** Of a write that succeeded, or of what was read; as `orderOf` makes them comparable. */
   stamp: string | undefined
-  /** Of an atomic call: what the checker of single keys is told. Other checkers leave it out. */
+  /** Of an atomic call: what the checker of single keys is told. Those of plain calls skip it. */
   atomic?: AtomicPart
   /** Of a call that is judged with others on several keys, likewise: what it has seen and changed. */
   transaction?: TransactionPart

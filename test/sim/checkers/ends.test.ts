@@ -227,6 +227,17 @@ test('checker bounds: a node that holds more than it may: found', () => {
   }
 })
 
+test.each([
+  [28, []],
+  [29, ['bounds']],
+])('checker bounds: ten transactions at once, and %d requests: breaks %j', (inFlight, rules) => {
+  const history = made()
+  for (let i = 0; i < 10; i += 1) history.get(undefined, [0, 1])
+  for (const record of history.records) record.transaction = { reads: {}, writes: {} }
+  history.peaks.push({ node: 0, inFlight, lingeringMutations: 0, memoryBytes: 0, hintBytes: 0 })
+  expect(rulesBroken(check, history)).toEqual(rules)
+})
+
 test('checkers: what went wrong outside of calls is a violation too', () => {
   const history = made()
   expect(check(history)).toEqual([])

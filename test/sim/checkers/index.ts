@@ -38,7 +38,6 @@ const CHECKERS = [
   checkProgress,
   checkLocalProgress,
   checkFinal,
-  checkBounds,
 ]
 
 export function check(history: History): Violation[] {
@@ -50,6 +49,8 @@ export function check(history: History): Violation[] {
   return [
     ...incidents,
     ...CHECKERS.flatMap((checker) => checker(usual)),
+    // Atomic calls and transactions also wait for admission at a node (seed 30936553750).
+    ...checkBounds(history),
     ...checkAtomic(history),
     ...checkTransactions(history),
   ]
