@@ -17,6 +17,10 @@ test('a lost home: a large collection was busy: it is whole, as it was at some m
       await cluster.advance(5_000)
       const lost = cluster.members.change({ lost: ['east'], home: ['west'], acceptLoss: true })
       await cluster.run(lost, 600_000)
+      // Until it has stored the last map, the survivor takes the east for the home.
+      const { epoch } = await cluster.run(cluster.members.ask('progress'))
+      const survivor = cluster.node(cluster.nodesIn('west')[0]!).context
+      await cluster.simulation.runUntil(() => survivor.epoch >= epoch, 1_000)
 
       const count = Number(await west('SCARD', 'set'))
       expect(count).toBeLessThan(300)
