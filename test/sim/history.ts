@@ -31,7 +31,7 @@ export interface OperationRecord {
   outcome: 'ok' | 'fail' | 'unknown'
   /** Of a write that succeeded, or of what was read; as `orderOf` makes them comparable. */
   stamp: string | undefined
-  /** Of an atomic call: what the checker of single keys is told. Those of plain calls skip it. */
+  /** Set for an atomic call. `checkAtomic` reads it; the checkers of plain calls skip the call. */
   atomic?: AtomicPart
   /** Of a call that is judged with others on several keys, likewise: what it has seen and changed. */
   transaction?: TransactionPart
