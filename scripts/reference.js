@@ -5,9 +5,9 @@
 require('../test/sim/load-typescript.js')
 const { writeFileSync } = require('node:fs')
 const { join } = require('node:path')
-const { PAGES } = require('./reference/pages.ts')
+const { renderPages } = require('./reference/pages.ts')
 
-for (const [page, render] of Object.entries(PAGES)) {
-  writeFileSync(join(__dirname, '..', page), render())
+for (const [page, text] of renderPages()) {
+  writeFileSync(join(__dirname, '..', 'docs', 'reference', page), text)
   console.error(page)
 }

@@ -1,19 +1,25 @@
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CLIENT_OPTIONS } from '../packages/client/src/options'
 import { type Item, readApi } from '../scripts/reference/api'
-import { PAGES } from '../scripts/reference/pages'
+import { renderPages } from '../scripts/reference/pages'
 
 /** The generated reference, and the SDK's public types that it is made from. Needs a build. */
 
-const ROOT = join(__dirname, '..')
+const FOLDER = join(__dirname, '..', 'docs', 'reference')
+const pages = renderPages()
 
-test.each(Object.keys(PAGES))('reference: %s: matches the sources', (page) => {
-  const lines = readFileSync(join(ROOT, page), 'utf8').split(/\r?\n/)
-  const wanted = PAGES[page]!().split('\n')
+test.each([...pages.keys()])('reference: %s: matches the sources', (page) => {
+  const lines = readFileSync(join(FOLDER, page), 'utf8').split(/\r?\n/)
+  const wanted = pages.get(page)!.split('\n')
   const at = [...wanted, undefined].findIndex((line, i) => line !== lines[i])
   const stale = `${page}:${at + 1} is out of date. Run: npm run reference`
   expect(at < 0 ? '' : stale).toBe('')
+})
+
+test("reference: the SDK's folder: has only generated pages", () => {
+  const files = readdirSync(join(FOLDER, 'sdk'))
+  expect(files.filter((file) => !pages.has(`sdk/${file}`))).toEqual([])
 })
 
 describe("reference: the SDK's public types", () => {

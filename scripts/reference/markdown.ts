@@ -14,6 +14,16 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   return [head, head.map(() => '---'), ...rows].map(line).join('\n')
 }
 
+/** A longer text is hard to read in a table's cell. */
+const CELL_WORDS_MAX = 39
+
+/** Renders terms and their meanings as a table, or as a list if a meaning is a whole paragraph. */
+export function definitions(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const fits = rows.flat().every((cell) => cell.split(/\s+/).length <= CELL_WORDS_MAX)
+  if (fits) return table(head, rows)
+  return rows.map((cells) => `- ${cells.join('<br>\n').replaceAll(/\n+/g, '\n  ')}`).join('\n')
+}
+
 export function code(text: string): string {
   return `\`${text}\``
 }
@@ -23,13 +33,17 @@ export function fence(text: string, language = ''): string {
   return `\`\`\`${language}\n${text}\n\`\`\``
 }
 
-/** Links to a heading of the same page, by the anchor that GitHub gives it. */
-export function linkTo(heading: string, label: string = heading): string {
-  const anchor = heading
+/** The anchor that GitHub gives a heading. */
+export function anchorOf(heading: string): string {
+  return heading
     .toLowerCase()
     .replaceAll(/[^\w -]/g, '')
     .replaceAll(' ', '-')
-  return `[${label}](#${anchor})`
+}
+
+/** Links to a heading of the same page. */
+export function linkTo(heading: string, label: string = heading): string {
+  return `[${label}](#${anchorOf(heading)})`
 }
 
 /** Escapes plain text, such as that of `--help`. Parts between backticks are code already. */

@@ -38,10 +38,10 @@ variable, and both override the file.
 Sizes take a unit, as in \`256MiB\`. \`cassio node --check-config\` shows each value and where it
 comes from.
 
-In a program, pass the name in the column "option" to [\`startNode\`](sdk.md#startnode), with sizes
-in bytes. A row without an option is a setting of the command alone, and a row without a flag is
-for programs alone. The secret has no flag, because other users can read a process's arguments: use
-\`--secret-file\` or \`CASSIO_SECRET\`.`
+In a program, pass the name in the column "option" to [\`startNode\`](sdk/server.md#startnode), with
+sizes in bytes. A row without an option is a setting of the command alone, and a row without a flag
+is for programs alone. The secret has no flag, because other users can read a process's arguments:
+use \`--secret-file\` or \`CASSIO_SECRET\`.`
 
 interface Setting {
   readonly name: string

@@ -2,9 +2,11 @@ import { renderCli } from './cli'
 import { renderNodeOptions } from './node-options'
 import { renderSdk } from './sdk'
 
-/** The generated pages by their paths, each with the function that returns its text. */
-export const PAGES: Readonly<Record<string, () => string>> = {
-  'docs/reference/sdk.md': renderSdk,
-  'docs/reference/cli.md': renderCli,
-  'docs/reference/node-options.md': renderNodeOptions,
+/** Returns the texts of the generated pages, by their paths in `docs/reference`. */
+export function renderPages(): Map<string, string> {
+  return new Map([
+    ...renderSdk(),
+    ['cli.md', renderCli()],
+    ['node-options.md', renderNodeOptions()],
+  ])
 }

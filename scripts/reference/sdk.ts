@@ -1,13 +1,21 @@
 import { type Doc, type Item, type Member, readApi } from './api'
-import { code, fence, linkTo, page, table } from './markdown'
+import { anchorOf, code, definitions, fence, linkTo, page, table } from './markdown'
 
 /**
- * Makes the SDK's reference. Each section lists its calls, and then the types that they lead to and
- * that no earlier section has. So a new type finds its section by itself.
+ * Makes the SDK's reference: an index, and a page for each section. A section lists its calls, and
+ * then the types that they lead to and that no earlier section has. So a new type finds its page by
+ * itself.
  */
 
-interface Section {
+interface Topic {
   readonly title: string
+  /** The page's name in `docs/reference/sdk`. */
+  readonly file: string
+  /** What a reader can do with the page, in one sentence. */
+  readonly task: string
+}
+
+interface Section extends Topic {
   /** Members of `CassioClient`. A property stands for all calls of its class. */
   readonly calls?: string
   /** Exports that belong here, although no call leads to them or an earlier one does. */
@@ -19,52 +27,131 @@ interface Section {
 const SECTIONS: readonly Section[] = [
   {
     title: 'The client',
+    file: 'client.md',
+    task: 'Create a client, connect it, and listen to its events.',
     calls: 'constructor connect disconnect [Symbol.asyncDispose] on off',
     exports: 'DEFAULT_PORT ConsistencyLevel CONSISTENCY_LEVELS parseConsistencyLevel',
   },
   {
     title: 'Reading and writing',
+    file: 'keys.md',
+    task: 'Set, get and delete keys, one or many at a time.',
     calls: 'get getEntry has ttl set del touch getMany setMany delMany',
     exports: 'StoredValue',
   },
-  { title: 'Atomic operations and transactions', calls: 'increment update transaction outcome' },
-  { title: 'Collections', calls: 'hashAt listAt setAt sortedSetAt items itemPages stage' },
-  { title: 'Scans', calls: 'keys scan deletePrefix deleteAll' },
-  { title: 'Watches and mirrors', calls: 'watch mirror' },
-  { title: 'Locks and coordination', calls: 'coordination' },
-  { title: 'Leases', calls: 'lease leases' },
-  { title: 'Files', calls: 'files' },
-  { title: 'SQL', calls: 'sql' },
-  { title: 'Managing keyspaces', calls: 'keyspaces' },
-  { title: 'Users and tokens', calls: 'access', exports: 'narrowToken inspectToken' },
+  {
+    title: 'Atomic operations and transactions',
+    file: 'transactions.md',
+    task: 'Change keys without losing concurrent updates.',
+    calls: 'increment update transaction outcome',
+  },
+  {
+    title: 'Collections',
+    file: 'collections.md',
+    task: 'Use hashes, lists, sets and sorted sets.',
+    calls: 'hashAt listAt setAt sortedSetAt items itemPages stage',
+  },
+  {
+    title: 'Scans',
+    file: 'scans.md',
+    task: 'List or delete the keys with a prefix.',
+    calls: 'keys scan deletePrefix deleteAll',
+  },
+  {
+    title: 'Watches and mirrors',
+    file: 'watches.md',
+    task: 'Follow changes, or keep a live copy of keys in memory.',
+    calls: 'watch mirror',
+  },
+  {
+    title: 'Locks and coordination',
+    file: 'coordination.md',
+    task: 'Take locks, elect a leader, and run work once.',
+    calls: 'coordination',
+  },
+  {
+    title: 'Leases',
+    file: 'leases.md',
+    task: 'Write keys that live as long as your program.',
+    calls: 'lease leases',
+  },
+  {
+    title: 'Files',
+    file: 'files.md',
+    task: 'Store and read content of any size.',
+    calls: 'files',
+  },
+  {
+    title: 'SQL',
+    file: 'sql.md',
+    task: 'Query and change SQL tables.',
+    calls: 'sql',
+  },
+  {
+    title: 'Managing keyspaces',
+    file: 'keyspaces.md',
+    task: 'Create, change and drop keyspaces.',
+    calls: 'keyspaces',
+  },
+  {
+    title: 'Users and tokens',
+    file: 'access.md',
+    task: 'Manage users, their grants and their tokens.',
+    calls: 'access',
+    exports: 'narrowToken inspectToken',
+  },
   {
     title: 'The cluster',
+    file: 'cluster.md',
+    task: 'Inspect and repair the cluster, and change its members.',
     calls: 'status hotKeys explain where clusterMap repair members logLevel profile',
     exports: 'ClusterMember',
     internals: {
       of: 'ClusterMap',
       sentence:
-        '[The format of the cluster map](../internals/formats/cluster-map.md) describes its ' +
+        '[The format of the cluster map](../../internals/formats/cluster-map.md) describes its ' +
         'further parts, whose types are exported too',
     },
   },
-  { title: 'A prefix for all keys', calls: 'withPrefix' },
-  { title: 'The keys of a keyspace', calls: 'keyspace' },
-  { title: 'Errors', exports: 'CassioError ERROR_CODES ErrorCode NodeCause' },
+  {
+    title: 'A prefix for all keys',
+    file: 'prefixed-client.md',
+    task: 'Make a client that adds a prefix to every key.',
+    calls: 'withPrefix',
+  },
+  {
+    title: 'The keys of a keyspace',
+    file: 'keyspace-client.md',
+    task: 'Make a client for another keyspace.',
+    calls: 'keyspace',
+  },
+  {
+    title: 'Errors',
+    file: 'errors.md',
+    task: 'Find out why a call failed, and whether it took effect.',
+    exports: 'CassioError ERROR_CODES ErrorCode NodeCause',
+  },
   {
     title: 'Ports',
+    file: 'ports.md',
+    task: 'Give a client another clock and network, as in a simulated cluster.',
     exports: 'ClientPorts',
     internals: {
       of: 'ClientPorts',
       sentence:
         'Programs only pass ports on. To write your own, read the comments of these exported ' +
-        'types in your editor, or in [the package `env`](../../packages/env/src)',
+        'types in your editor, or in [the package `env`](../../../packages/env/src)',
     },
   },
 ]
 
-const SERVER_TITLE = 'Nodes and clusters for tests'
-const FORMER_TITLE = 'Former names'
+const SERVER: Topic = {
+  title: 'Nodes and clusters for tests',
+  file: 'server.md',
+  task: 'Start a node or a whole cluster in your own process.',
+}
+
+const SOURCE = 'the comments in the sources'
 
 /** The exports of `@cassiopeia/server` that tests use. */
 const SERVER_EXPORTS =
@@ -82,21 +169,61 @@ const NOT_RUN: readonly (readonly [calls: RegExp, reason: string])[] = [
 
 const INTRODUCTION = `Everything that \`@cassiopeia/client\` exports, and what
 \`@cassiopeia/server\` offers for tests. Editors show the same texts. [The guide](../guides/sdk.md)
-explains the common cases. In the examples, \`client\` is a connected \`CassioClient\`.`
+explains the common cases.`
 
-export function renderSdk(): string {
+const ABOUT_EXAMPLES = `In the examples of the [SDK reference](../sdk.md), \`client\` is a connected
+\`CassioClient\`.`
+
+/** Returns the texts of the index and of all pages, by their paths in `docs/reference`. */
+export function renderSdk(): Map<string, string> {
   const api = readApi('client')
-  const titles = [...SECTIONS.map(({ title }) => title), SERVER_TITLE, FORMER_TITLE]
   const writer = new SdkWriter(api)
-  const sections = SECTIONS.flatMap((section) => writer.section(section))
+  const texts = new Map<string, string>()
+  for (const section of SECTIONS) {
+    const blocks = [`${section.task}\n${ABOUT_EXAMPLES}`, ...writer.section(section)]
+    texts.set(section.file, page(section.title, SOURCE, blocks))
+  }
   writer.checkComplete()
-  return page('The SDK', 'the comments in the sources', [
+  texts.set(SERVER.file, page(SERVER.title, SOURCE, renderServer(readApi('server'))))
+
+  const files = filesByAnchor(texts)
+  const pages = new Map([['sdk.md', renderIndex(api)]])
+  for (const [file, text] of texts) pages.set(`sdk/${file}`, linkAcrossPages(text, file, files))
+  return pages
+}
+
+function renderIndex(api: ReadonlyMap<string, Item>): string {
+  const rows = [...SECTIONS, SERVER].map(({ title, file, task, calls }: Section) => [
+    `[${title}](sdk/${file})`,
+    task,
+    wordsOf(calls).map(code).join(', '),
+  ])
+  return page('The SDK', SOURCE, [
     INTRODUCTION,
-    titles.map((title) => `- ${linkTo(title)}`).join('\n'),
-    ...sections,
-    ...renderServer(readApi('server')),
+    table(['page', 'task', 'members of `CassioClient`'], rows),
     ...renderFormerNames(api),
   ])
+}
+
+/** Maps the anchor of each heading to the file that has the heading. */
+function filesByAnchor(texts: ReadonlyMap<string, string>): Map<string, string> {
+  const files = new Map<string, string>()
+  for (const [file, text] of texts) {
+    for (const [, heading] of text.matchAll(/^#+ (.+)$/gm)) files.set(anchorOf(heading!), file)
+  }
+  return files
+}
+
+/** Adds the file name to each link whose heading is on another page. */
+function linkAcrossPages(
+  text: string,
+  ownFile: string,
+  files: ReadonlyMap<string, string>,
+): string {
+  return text.replaceAll(/\]\(#([\w-]+)\)/g, (link, anchor: string) => {
+    const file = files.get(anchor) ?? ownFile
+    return file === ownFile ? link : `](${file}#${anchor})`
+  })
 }
 
 class SdkWriter {
@@ -112,7 +239,7 @@ class SdkWriter {
   }
 
   section({ title, calls, exports, internals }: Section): string[] {
-    const blocks = [`## ${title}`]
+    const blocks: string[] = []
     const used: string[] = []
     for (const name of wordsOf(calls)) {
       const member = find(this.client.variants[0]!, name)
@@ -143,7 +270,7 @@ class SdkWriter {
   }
 
   /**
-   * Returns these types and all that they lead to, except those that the page has already, and
+   * Returns these types and all that they lead to, except those that a page has already, and
    * records them as written.
    *
    * @param leaf A type whose own types are not followed.
@@ -188,9 +315,9 @@ function usesOf({ name, uses, variants }: Item): string[] {
 function renderServer(api: ReadonlyMap<string, Item>): string[] {
   const items = wordsOf(SERVER_EXPORTS).map((name) => find([...api.values()], name))
   return [
-    `## ${SERVER_TITLE}`,
-    'These are exports of `@cassiopeia/server`. [The guide](../guides/testing.md) shows how to ' +
-      "write a test, and [a node's options](node-options.md) have a page of their own.",
+    SERVER.task,
+    'These are exports of `@cassiopeia/server`. [The guide](../../guides/testing.md) shows how ' +
+      "to write a test, and [a node's options](../node-options.md) have a page of their own.",
     ...items.flatMap((item) => {
       if (item.name !== 'Node') return renderItem(item)
       const members = NODE_MEMBERS.map((name) => find(item.variants[0]!, name))
@@ -206,7 +333,7 @@ function renderFormerNames(api: ReadonlyMap<string, Item>): string[] {
     const former = [item, ...members].filter((each) => !isCurrent(each))
     return former.map(({ name, doc }) => [code(name), doc.deprecated!])
   })
-  return [`## ${FORMER_TITLE}`, 'These still work.', table(['name', 'advice'], rows.sort())]
+  return ['## Former names', 'These still work.', table(['name', 'advice'], rows.sort())]
 }
 
 function headingOf(path: readonly string[]): string {
@@ -216,7 +343,7 @@ function headingOf(path: readonly string[]): string {
 
 function renderCall(heading: string, { signatures, doc }: Member): string[] {
   return [
-    `### ${heading}`,
+    `## ${heading}`,
     fence(signatures.join('\n')),
     doc.text,
     ...tagsOf(doc),
@@ -241,10 +368,10 @@ function renderItem(item: Item): string[] {
     bases.length === 0 ? '' : `Extends ${bases.map(code).join(' and ')}.`,
   ]
   return [
-    `### ${name}`,
+    `## ${name}`,
     [doc.text, ...facts].filter((each) => each !== '').join('\n'),
     links.length === 0 ? '' : `These calls work like those of the client: ${links.join(', ')}.`,
-    ...variants.map((members) => table(['member', 'meaning'], members.map(rowOf))),
+    ...variants.map((members) => definitions(['member', 'meaning'], members.map(rowOf))),
     ...[item, ...variants.flat()].flatMap((each) => renderExamples(name, each.doc)),
   ]
 }
