@@ -1,13 +1,14 @@
 /** `npm run bench`: lists the benchmarks, or builds the packages and runs one of them. */
 const { spawnSync } = require('node:child_process')
-const { readFileSync } = require('node:fs')
+const { existsSync, readFileSync } = require('node:fs')
 const { join } = require('node:path')
 
 const ROOT = join(__dirname, '..')
+const GROUPS = ['requests', 'engine', 'cluster', 'operations', 'redis', 'queries', 'services']
 
 /**
- * The benchmark NAME is `bench/NAME.js`, unless `file` says otherwise. Its help is the comment that
- * opens the file, unless it `printsHelp` itself. `needs` names an npm script to run after the build.
+ * The benchmark NAME is `GROUP/NAME.js` or `GROUP/NAME/main.js`. Its help is the comment that opens
+ * the file, unless it `printsHelp` itself. `needs` names an npm script to run after the build.
  */
 const BENCHMARKS = {
   backlog: { about: 'a million jobs of BullMQ, Celery or Sidekiq while a node is killed' },
@@ -33,7 +34,7 @@ const BENCHMARKS = {
   members: { about: 'adding and replacing a node under load' },
   'moved-cells': { about: 'processor time for each cell that moves to another node' },
   overload: { about: 'twice and ten times the load that three nodes can take' },
-  placement: { about: 'balance and movement of partitions', file: 'placement-balance' },
+  placement: { about: 'balance and movement of partitions' },
   queues: { about: 'BullMQ and Celery beside Redis, and transactions on one hot key' },
   'redis-commands': { about: "Redis' common commands, with and without pipelines, beside Redis" },
   render: { about: 'the delay of rendered files, and how far a bad value spreads' },
@@ -91,8 +92,10 @@ function main(argv) {
     process.stderr.write(`There is no benchmark '${name}'.\n\n${USAGE}`)
     return 2
   }
-  const { file = name, printsHelp = false, needs } = BENCHMARKS[name]
-  const path = join(__dirname, `${file}.js`)
+  const { printsHelp = false, needs } = BENCHMARKS[name]
+  const path = GROUPS.map((group) => join(__dirname, group, name))
+    .flatMap((stem) => [`${stem}.js`, join(stem, 'main.js')])
+    .find(existsSync)
   if (flags.some(isHelp)) {
     if (printsHelp) return runHere(path, ['--help'])
     process.stdout.write(openingComment(path))

@@ -9,8 +9,11 @@ function bench(...args: string[]) {
   return spawnSync(process.execPath, ['bench/run.js', ...args], { cwd: ROOT, encoding: 'utf8' })
 }
 
-const FILES = readdirSync(join(ROOT, 'bench')).filter((file) => /(?<!^run)\.js$/.test(file))
-const nameOf = (file: string) => file.replace(/(-balance)?\.js$/, '')
+const BENCHMARK = /^(?!ceiling|common|peers)\w+\/([\w-]+)(\/main)?\.js$/
+const FILES = readdirSync(join(ROOT, 'bench'), { recursive: true, encoding: 'utf8' }).filter(
+  (file) => BENCHMARK.test(file),
+)
+const nameOf = (file: string) => file.replace(BENCHMARK, '$1')
 
 test('npm run bench: no name: lists every benchmark', () => {
   const listed = bench().stdout.match(/(?<=^ {2})\S+/gm)

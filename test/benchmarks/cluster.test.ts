@@ -18,7 +18,14 @@ function run(...args: string[]): string {
 deepTest(
   'benchmarks: convergence, small: a node catches up by hints, and by comparing replicas',
   () => {
-    const output = run('bench/convergence.js', '--writes', '100', '--value-bytes', '10', '--json')
+    const output = run(
+      'bench/cluster/convergence.js',
+      '--writes',
+      '100',
+      '--value-bytes',
+      '10',
+      '--json',
+    )
     const results = JSON.parse(output) as {
       way: string
       writes: number
@@ -40,7 +47,7 @@ deepTest(
 deepTest(
   'benchmarks: SQL, small: on real threads all rows and events come, and an endless query ends',
   () => {
-    const { results } = JSON.parse(run('bench/sql.js', '--small', '--json')) as {
+    const { results } = JSON.parse(run('bench/queries/sql/main.js', '--small', '--json')) as {
       results: { node: { events: Record<string, { p99: number }> } }[]
     }
     const times = Object.values(results[0]!.node.events)
@@ -52,7 +59,7 @@ deepTest(
 deepTest(
   'benchmarks: SQL inserts, small: all rows are stored, and a claim takes memory',
   () => {
-    const { rowBytes } = JSON.parse(run('bench/sql-inserts.js', '--small', '--json')) as {
+    const { rowBytes } = JSON.parse(run('bench/queries/sql-inserts.js', '--small', '--json')) as {
       rowBytes: Record<'plain' | 'UNIQUE', number>
     }
     expect(rowBytes.UNIQUE).toBeGreaterThan(rowBytes.plain)
@@ -63,7 +70,7 @@ deepTest(
 deepTest(
   'benchmarks: scan, small: every key comes once, before and after a flush',
   () => {
-    const { results } = JSON.parse(run('bench/scan.js', '--small', '--json')) as {
+    const { results } = JSON.parse(run('bench/requests/scan.js', '--small', '--json')) as {
       results: { keys: number; where: string; figures: Record<string, number[]> }[]
     }
     expect(results.map(({ keys, where }) => [keys, where])).toEqual([
@@ -81,7 +88,7 @@ deepTest(
 deepTest(
   'benchmarks: gateway, small: every request is answered',
   () => {
-    const output = run('bench/gateway.js', '--small', '--rounds', '1')
+    const output = run('bench/redis/gateway.js', '--small', '--rounds', '1')
     expect(output).toMatch(/^set, depth 16: \d+ ns .*\nget, depth 16: \d+ ns .*\n$/)
   },
   TIMEOUT_MS,
@@ -90,7 +97,9 @@ deepTest(
 deepTest(
   'benchmarks: transfer, small: a file comes into a cluster, is equal, and comes out of it again',
   () => {
-    const { keys, seconds } = JSON.parse(run('bench/transfer.js', '--small', '--json')) as {
+    const { keys, seconds } = JSON.parse(
+      run('bench/operations/transfer.js', '--small', '--json'),
+    ) as {
       keys: number
       seconds: Readonly<Record<string, number[]>>
     }
@@ -104,7 +113,7 @@ deepTest(
 deepTest(
   'benchmarks: files, small: what comes back is what was sent',
   () => {
-    const { mib, figures } = JSON.parse(run('bench/files.js', '--small', '--json')) as {
+    const { mib, figures } = JSON.parse(run('bench/services/files.js', '--small', '--json')) as {
       mib: number
       figures: Readonly<Record<string, { in: number[]; out: number[] }>>
     }
@@ -121,7 +130,7 @@ deepTest(
 deepTest(
   'benchmarks: hosts, small: changes reach the followers of the nodes and of an agent',
   () => {
-    const { results } = JSON.parse(run('bench/hosts.js', '--small', '--json')) as {
+    const { results } = JSON.parse(run('bench/services/hosts.js', '--small', '--json')) as {
       results: { agent: { residentMib: number }; delayMs: { median: number } }[]
     }
     expect(results).toHaveLength(3)
@@ -134,7 +143,7 @@ deepTest(
 deepTest(
   'benchmarks: idle, small: the cost of a lone node and of one of three, beside Redis if installed',
   () => {
-    const { results } = JSON.parse(run('bench/idle.js', '--small', '--json')) as {
+    const { results } = JSON.parse(run('bench/operations/idle.js', '--small', '--json')) as {
       results: { name: string; nodes: number; percentOfCore: number[]; residentMib: number[] }[]
     }
     const own = results.filter(({ name }) => name === 'cassio')
@@ -155,7 +164,9 @@ deepTest(
   () => {
     const args = ['--small', '--json', '--only', 'bullmq,transactions', '--nodes', '1']
     args.push('--backlog', '10')
-    const { parts } = JSON.parse(run('bench/queues.js', ...args, '--sync', 'periodic')) as {
+    const { parts } = JSON.parse(
+      run('bench/redis/queues/main.js', ...args, '--sync', 'periodic'),
+    ) as {
       parts: { unit: string; figures: { name: string; rates: number[]; failures: string[] }[] }[]
     }
     expect(parts.map(({ unit }) => unit)).toEqual(['job', 'transaction', 'transaction'])
@@ -174,7 +185,7 @@ test(
   'benchmarks: Redis commands, small: a row where Redis is installed, and pipelines on one key',
   () => {
     const args = ['--small', '--json', '--only', 'lpop,one-key', '--depths', '1']
-    const { commands, oneKey } = JSON.parse(run('bench/redis-commands.js', ...args))
+    const { commands, oneKey } = JSON.parse(run('bench/redis/redis-commands/main.js', ...args))
     for (const { micros } of commands) expect(micros.median).toBeGreaterThan(0)
     expect(oneKey['RPUSH to one list'].overSets.median).toBeGreaterThan(0)
   },
@@ -184,7 +195,9 @@ test(
 deepTest(
   'benchmarks: collections, small: each command has a figure for each size, and so has a queue',
   () => {
-    const { commands, queue } = JSON.parse(run('bench/collections.js', '--small', '--json'))
+    const { commands, queue } = JSON.parse(
+      run('bench/redis/collections/main.js', '--small', '--json'),
+    )
     expect(commands.rows).toHaveLength(6)
     for (const { growth } of commands.rows) expect(growth.median).toBeGreaterThan(0)
     expect(queue.rows.at(-1).passed).toBe(1_000)
@@ -195,7 +208,7 @@ deepTest(
 test(
   'benchmarks: streams, small: what an XADD costs',
   () => {
-    const rows = run('bench/streams.js', '--small').trim().split('\n')
+    const rows = run('bench/redis/streams.js', '--small').trim().split('\n')
     expect(rows.at(-1)).toMatch(/^\| 1 \| 0\.0625 \| [\d.]+ \| [\d.]+ \| [\d.]+ \|$/)
   },
   TIMEOUT_MS,
@@ -204,7 +217,7 @@ test(
 deepTest(
   'benchmarks: TLS, small: requests and connections have figures with and without it',
   () => {
-    const rows = run('bench/tls.js', '--small').split('\n')
+    const rows = run('bench/requests/tls.js', '--small').split('\n')
     const measured = rows.filter((row) => /^\| (SDK|a new connection)/.test(row))
     expect(measured).toHaveLength(7)
     for (const row of measured) expect(row).not.toMatch(/NaN|undefined/)
@@ -215,7 +228,7 @@ deepTest(
 deepTest(
   'benchmarks: rendered files, small: a delay is measured, and no host stays broken',
   () => {
-    const output = run('bench/render.js', '--small')
+    const output = run('bench/services/render/main.js', '--small')
     expect(output).toMatch(/\| +3 \| +[\d.,]+ \| +[\d.,]+ \|/)
     expect(output).toMatch(/\| yes +\| +1s \| +[1-3] \| +0 \|/)
   },
@@ -225,7 +238,9 @@ deepTest(
 deepTest(
   'benchmarks: repair-cost, small: every repair ends, and flushes nothing',
   () => {
-    const { repairs, merged } = JSON.parse(run('bench/repair-cost.js', '--small', '--json')) as {
+    const { repairs, merged } = JSON.parse(
+      run('bench/cluster/repair-cost.js', '--small', '--json'),
+    ) as {
       repairs: { verified: number; flushes: number }[]
       merged: { readBytes: number }[]
     }
@@ -238,7 +253,9 @@ deepTest(
 deepTest(
   'benchmarks: backup, small: after all disks are lost, the accounts add up as before',
   () => {
-    const { drill } = JSON.parse(run('bench/backup.js', '--small', '--only', 'drill', '--json'))
+    const { drill } = JSON.parse(
+      run('bench/operations/backup/main.js', '--small', '--only', 'drill', '--json'),
+    )
     expect(drill.sum).toBe(100_000)
     expect(drill.points[0].kind).toBe('full')
     expect(drill.points.at(-1).kind).toBe('increment')
@@ -249,7 +266,7 @@ deepTest(
 deepTest(
   'benchmarks: soak, small: every program is served, and finds its data right',
   () => {
-    const { rows, wrong } = JSON.parse(run('bench/soak.js', '--small', '--json'))
+    const { rows, wrong } = JSON.parse(run('bench/operations/soak/main.js', '--small', '--json'))
     const served = { name: expect.stringMatching(/^p99/), figures: [expect.any(Number)] }
     expect(rows.filter(({ name }: { name: string }) => name.startsWith('p99'))).toEqual(
       Array(6).fill(served),
@@ -261,7 +278,7 @@ deepTest(
 
 deepTest('benchmarks: versions, small: each turn has a figure for both clusters', () => {
   const flags = ['--small', '--nodes', '3', '--turns', '1', '--starts', '2', '--json']
-  const { rows } = JSON.parse(run('bench/versions.js', ...flags))
+  const { rows } = JSON.parse(run('bench/requests/versions/main.js', ...flags))
   const turns = Array(2).fill([expect.any(Number), expect.any(Number)])
   const atomic = ['increment', 'transaction'].flatMap((name) => [name, `${name}, one at a time`])
   const works = [
@@ -274,7 +291,9 @@ deepTest('benchmarks: versions, small: each turn has a figure for both clusters'
 
 deepTest("benchmarks: the SDK's cost, small: each turn has a figure for both programs", () => {
   run('scripts/pack.js', '--folders')
-  const { rows } = JSON.parse(run('bench/sdk-cost.js', '--small', '--starts', '1', '--json'))
+  const { rows } = JSON.parse(
+    run('bench/requests/sdk-cost.js', '--small', '--starts', '1', '--json'),
+  )
   const turns = Array(4).fill([expect.any(Number), expect.any(Number)])
   const ofCommand = (command: string) => Array(3).fill({ command, turns })
   expect(rows).toMatchObject([...ofCommand('get'), ...ofCommand('set')])

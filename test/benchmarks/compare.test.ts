@@ -12,7 +12,7 @@ afterEach(() => cleanup.run())
 
 /** The comparison runs over the build; here only to see that it runs, with the peers that are here. */
 function run(...args: string[]): string {
-  return execFileSync(process.execPath, ['bench/compare.js', ...args], {
+  return execFileSync(process.execPath, ['bench/requests/compare/main.js', ...args], {
     // It blocks this process: jest could not end the test.
     timeout: TIMEOUT_MS,
     cwd: resolve(__dirname, '../..'),
@@ -121,7 +121,7 @@ deepTest(
 test('benchmarks: comparison: --help lists every flag, and a wrong one is refused', () => {
   expect(run('--help')).toContain('--soak-minutes')
   expect(() =>
-    execFileSync(process.execPath, ['bench/compare.js', '--only', 'everything'], {
+    execFileSync(process.execPath, ['bench/requests/compare/main.js', '--only', 'everything'], {
       cwd: resolve(__dirname, '../..'),
       encoding: 'utf8',
       stdio: 'pipe',

@@ -14,13 +14,17 @@ interface Results {
 deepTest(
   'benchmarks: members, small: a node is added, another one replaced, and every replica is whole in the end',
   () => {
-    const output = execFileSync(process.execPath, ['bench/members.js', '--small', '--json'], {
-      // It blocks this process: jest could not end the test.
-      timeout: TIMEOUT_MS,
-      cwd: resolve(__dirname, '../..'),
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
+    const output = execFileSync(
+      process.execPath,
+      ['bench/cluster/members/main.js', '--small', '--json'],
+      {
+        // It blocks this process: jest could not end the test.
+        timeout: TIMEOUT_MS,
+        cwd: resolve(__dirname, '../..'),
+        encoding: 'utf8',
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    )
     const { keys, added, replaced, phases } = JSON.parse(output) as Results
     expect(keys).toBe(976)
     expect(added.leastBytes).toBeGreaterThan(0)
@@ -38,7 +42,7 @@ deepTest(
   () => {
     const output = execFileSync(
       process.execPath,
-      ['bench/moved-cells.js', '--cells', '2000', '--json'],
+      ['bench/cluster/moved-cells.js', '--cells', '2000', '--json'],
       { timeout: TIMEOUT_MS, cwd: resolve(__dirname, '../..'), encoding: 'utf8' },
     )
     const { cells, written, compared } = JSON.parse(output)

@@ -19,13 +19,17 @@ interface Results {
 deepTest(
   'benchmarks: overload, small: every client writes, and the writes of a stall succeed',
   () => {
-    const output = execFileSync(process.execPath, ['bench/overload.js', '--small', '--json'], {
-      // It blocks this process: jest could not end the test.
-      timeout: TIMEOUT_MS,
-      cwd: resolve(__dirname, '../..'),
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'inherit'],
-    })
+    const output = execFileSync(
+      process.execPath,
+      ['bench/requests/overload/main.js', '--small', '--json'],
+      {
+        // It blocks this process: jest could not end the test.
+        timeout: TIMEOUT_MS,
+        cwd: resolve(__dirname, '../..'),
+        encoding: 'utf8',
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    )
     const { loads, stall } = JSON.parse(output) as Results
     expect(loads.map(({ door }) => door)).toEqual(['sdk', 'redis', 'pipelines', 'http'])
     for (const { maximum, ok, offeredPerSecond } of loads) {

@@ -13,10 +13,10 @@ interface Result {
   readonly cpuGain: { readonly median: number }
 }
 
-const { verdictOf } = require('../../bench/shortcuts/verdict') as {
+const { verdictOf } = require('../../bench/requests/shortcuts/verdict') as {
   verdictOf(result: Pick<Result, 'shortcut' | 'cpuGain'>): string
 }
-const { markdownOf } = require('../../bench/shortcuts/report') as {
+const { markdownOf } = require('../../bench/requests/shortcuts/report') as {
   markdownOf(results: readonly Result[]): string
 }
 
@@ -29,7 +29,8 @@ function node(...args: string[]): unknown {
 }
 
 test('benchmarks: shortcuts: each has a workload, a row in the manual, and a saved figure that meets the rule', () => {
-  const names = "JSON.stringify(Object.keys(require('./bench/shortcuts/workloads').WORKLOADS))"
+  const names =
+    "JSON.stringify(Object.keys(require('./bench/requests/shortcuts/workloads').WORKLOADS))"
   const measured = node('--print', names) as string[]
   const ofNodes = measured.filter((name) => !name.startsWith('client.'))
   expect(ofNodes.toSorted()).toEqual(SHORTCUTS.toSorted())
@@ -55,7 +56,7 @@ deepTest(
   'benchmarks: shortcuts, small: work is done with a shortcut and without it',
   () => {
     const only = ['coordinator.single-replica', 'transactions.sole-commit']
-    const args = ['bench/shortcuts.js', '--small', '--json', '--only', only.join()]
+    const args = ['bench/requests/shortcuts/main.js', '--small', '--json', '--only', only.join()]
     const { results } = node(...args) as { results: Result[] }
     expect(results.map(({ shortcut }) => shortcut)).toEqual(only)
     for (const { rateGain } of results) expect(rateGain.median).toBeGreaterThan(0)

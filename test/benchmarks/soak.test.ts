@@ -1,5 +1,5 @@
-const { expiring, TTL_MS } = require('../../bench/soak/expiring')
-const { LIMITS, trendOf } = require('../../bench/soak/trends')
+const { expiring, TTL_MS } = require('../../bench/operations/soak/expiring')
+const { LIMITS, trendOf } = require('../../bench/operations/soak/trends')
 
 test.each([
   ['a low first period', [100, 500, 500, 500, 510, 510], true],

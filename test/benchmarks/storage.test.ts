@@ -92,7 +92,7 @@ function amplification(choice: string): Record<string, string> {
 deepTest(
   'benchmarks: storage, small: has every figure of every store, and ratios',
   () => {
-    const output = run('bench/storage.js', '--small', '--json')
+    const output = run('bench/engine/storage/main.js', '--small', '--json')
     const { stores, figures, ratios, failures } = JSON.parse(output) as StorageResults
     expect(failures).toEqual([])
     expect(Object.keys(stores)).toEqual(['ours', 'classic-level', 'lmdb'])
@@ -126,7 +126,7 @@ deepTest(
   'benchmarks: storage: prints the figures of the chosen stores as a table',
   () => {
     const output = run(
-      ...['bench/storage.js', '--small', '--only', 'batch,missing,scan'],
+      ...['bench/engine/storage/main.js', '--small', '--only', 'batch,missing,scan'],
       ...['--stores', 'classic-level,lmdb'],
     )
     for (const title of ['in batches of 1,000', 'get of missing keys', 'ordered scan']) {
@@ -141,7 +141,7 @@ deepTest(
   'benchmarks: large values, small: has figures of nodes and of the store',
   () => {
     // Our nodes with such values are part of the comparison with peers.
-    const output = run('bench/values.js', '--small', '--json', '--systems', 'ceiling')
+    const output = run('bench/requests/values.js', '--small', '--json', '--systems', 'ceiling')
     const { nodes, store } = JSON.parse(output) as {
       nodes: { settings: { groups: string[] }; failures: unknown[] }
       store: StorageResults
@@ -157,7 +157,7 @@ deepTest(
 )
 
 deepTest('benchmarks: short ranges, small: has a figure for each read and state', () => {
-  const { results } = JSON.parse(run('bench/short-ranges.js', '--small', '--json')) as {
+  const { results } = JSON.parse(run('bench/engine/short-ranges.js', '--small', '--json')) as {
     results: { micros: Record<string, number> }[]
   }
   const figures = results.flatMap(({ micros }) => Object.values(micros))
@@ -167,7 +167,7 @@ deepTest('benchmarks: short ranges, small: has a figure for each read and state'
 deepTest.each(['cold-gets', 'sparse-scans'])(
   'benchmarks: %s, small: counts the bytes read',
   (name) => {
-    const { results } = JSON.parse(run(`bench/${name}.js`, '--small', '--json')) as {
+    const { results } = JSON.parse(run(`bench/engine/${name}.js`, '--small', '--json')) as {
       results: { readBytes: number }[]
     }
     expect(results[0]!.readBytes).toBeGreaterThan(0)
@@ -175,16 +175,16 @@ deepTest.each(['cold-gets', 'sparse-scans'])(
 )
 
 test('benchmarks: store files, small: the store has the files that it should have', () => {
-  const { results } = JSON.parse(run('bench/store-files.js', '--small', '--json')) as {
+  const { results } = JSON.parse(run('bench/engine/store-files.js', '--small', '--json')) as {
     results: { figures: Record<string, number> }[]
   }
   expect(results[0]!.figures).toMatchObject({ tables: 8, 'value files': 20, 'open files': 11 })
 })
 
 test('benchmarks: storage: --help lists every flag, and a wrong one is refused', () => {
-  expect(run('bench/storage.js', '--help')).toContain('--only')
+  expect(run('bench/engine/storage/main.js', '--help')).toContain('--only')
   expect(() =>
-    execFileSync(process.execPath, ['bench/storage.js', '--only', 'everything'], {
+    execFileSync(process.execPath, ['bench/engine/storage/main.js', '--only', 'everything'], {
       cwd: resolve(__dirname, '../..'),
       encoding: 'utf8',
       stdio: 'pipe',
@@ -193,7 +193,7 @@ test('benchmarks: storage: --help lists every flag, and a wrong one is refused',
 })
 
 deepTest('benchmarks: SDK, small: one node and three give a rate of sets and gets', () => {
-  const results = JSON.parse(run('bench/sdk.js', '--small', '--json')) as {
+  const results = JSON.parse(run('bench/requests/sdk.js', '--small', '--json')) as {
     nodes: number
     sets: number[]
     gets: number[]
@@ -205,7 +205,7 @@ deepTest('benchmarks: SDK, small: one node and three give a rate of sets and get
 })
 
 deepTest('benchmarks: placement: prints the table of balance and movement', () => {
-  const output = run('bench/placement-balance.js')
+  const output = run('bench/cluster/placement.js')
   expect(output).toContain('moved/minimum')
   expect(output).toContain('partitionOf')
 })
@@ -213,7 +213,7 @@ deepTest('benchmarks: placement: prints the table of balance and movement', () =
 deepTest(
   'benchmarks: scripts, small: CPU time for a job of BullMQ and for a single command',
   () => {
-    const rows = run('bench/scripts.js', '--small').trim().split('\n').slice(2)
+    const rows = run('bench/redis/scripts.js', '--small').trim().split('\n').slice(2)
     expect(rows).toEqual([
       expect.stringMatching(/^\| three scripts of BullMQ, for one job \| +[\d,.]+ µs \|$/),
       expect.stringMatching(/^\| a script with one INCR +\| +[\d,.]+ µs \|$/),

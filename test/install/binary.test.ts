@@ -110,7 +110,7 @@ testWithOneFile('one file: prints its version and the licenses of what it contai
 byTier(test.skip, testWithOneFile)(
   'benchmarks: start: has each figure of the npm command and of the file',
   () => {
-    const args = ['bench/start.js', '--small', '--json', '--file', oneFile]
+    const args = ['bench/operations/start/main.js', '--small', '--json', '--file', oneFile]
     const { results } = JSON.parse(
       execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' }),
     )

@@ -18,11 +18,15 @@ interface Report {
 
 /** It runs over the built packages, as users run it. */
 deepTest('growth benchmark, small: balanced, and moves at most 1.03 times the minimum', () => {
-  const output = execFileSync(process.execPath, ['bench/growth.js', '--small', '--json'], {
-    cwd: resolve(__dirname, '../../../../..'),
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
+  const output = execFileSync(
+    process.execPath,
+    ['bench/cluster/growth/main.js', '--small', '--json'],
+    {
+      cwd: resolve(__dirname, '../../../../..'),
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'inherit'],
+    },
+  )
   const { joins, atOnce, gossip } = JSON.parse(output) as Report
   expect(joins.map(({ nodes }) => nodes)).toEqual([4, 5, 6, 7, 8])
   expect(atOnce.map(({ nodes }) => nodes)).toEqual([7, 8])
