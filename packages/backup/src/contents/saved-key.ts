@@ -85,7 +85,14 @@ export async function* collectionPart(
   try {
     yield {
       type: 'collection',
-      ...{ ...place, key, keyspaceId, expiresAtMs, fence, stamp, count, bytes },
+      ...place,
+      key,
+      keyspaceId,
+      expiresAtMs,
+      fence,
+      stamp,
+      count,
+      bytes,
       whole: () => collection.whole(),
       pages: () => collection.pages(),
     }

@@ -47,7 +47,14 @@ export async function openPoint(
   const fileOf = (upload: Buffer) => files.get(upload.toString('hex'))
   const hasFile = (upload: Buffer) => (fileOf(upload)?.segments.length ?? 0) > 0
   return {
-    ...{ name, clusterId, takenAtMs, featureLevel, access, partitionBits, keyspaces, only },
+    name,
+    clusterId,
+    takenAtMs,
+    featureLevel,
+    access,
+    partitionBits,
+    keyspaces,
+    only,
     lacking: last.lacking,
     cqlSchemas: last.cqlSchemas,
     clockAheadMs: last.clockAheadMs,

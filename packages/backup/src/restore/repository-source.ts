@@ -170,9 +170,15 @@ export class RepositorySource implements RestoreSource {
     const manifest = await repository.manifest(latest.name).catch(undefinedIfUnreadable)
     const isEmpty = point && (await isPointEmpty(point, scratch).catch(undefinedIfUnreadable))
     return {
-      ...{ line, label, clusterId: parseLineName(line).clusterId },
-      ...{ fromMs: oldest.takenAtMs, untilMs: latest.takenAtMs, hasPoint: name !== undefined },
-      ...{ bytes: point?.bytes, isEmpty: isEmpty === true, lineage: manifest?.lineage },
+      line,
+      label,
+      clusterId: parseLineName(line).clusterId,
+      fromMs: oldest.takenAtMs,
+      untilMs: latest.takenAtMs,
+      hasPoint: name !== undefined,
+      bytes: point?.bytes,
+      isEmpty: isEmpty === true,
+      lineage: manifest?.lineage,
     }
   }
 }

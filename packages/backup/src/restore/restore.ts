@@ -277,8 +277,16 @@ class RestoreRun {
         ? undefined
         : new SavedNames(partitionBits, options.scratch, foundId)
     const parts: PassParts = {
-      ...{ target, point, scratch: options.scratch, prefix, names, keyspaces, withFiles },
-      ...{ withKeys, tables, tableChanges: choice.changes },
+      target,
+      point,
+      scratch: options.scratch,
+      prefix,
+      names,
+      keyspaces,
+      withFiles,
+      withKeys,
+      tables,
+      tableChanges: choice.changes,
       nowMs: await target.passedMs(),
       start: position,
     }

@@ -126,13 +126,21 @@ export class PointWriter {
     const { cellCount, cellBytes, valueBytesMax } = this.survey
     const files = this.files.filter(({ segments }) => segments.length > 0)
     const manifest: Manifest = {
-      ...{ clusterId, takenAtMs, featureLevel, access, partitionBits, next, only },
+      clusterId,
+      takenAtMs,
+      featureLevel,
+      access,
+      partitionBits,
+      next,
+      only,
       ...facts,
       lacking: this.cut.lacking,
       ...(this.cut.cqlSchemas && { cqlSchemas: this.cut.cqlSchemas }),
       damagedFileCount: this.leftOut.damaged.length || undefined,
       ...(this.cut.keyspaces?.length && { keyspaces: this.cut.keyspaces }),
-      ...{ cellCount, cellBytes, valueBytesMax },
+      cellCount,
+      cellBytes,
+      valueBytesMax,
       fileCount: files.length,
       fileBytes: files.reduce((sum, { size }) => sum + size, 0),
       inPlaceCount: this.inPlaceCount,

@@ -261,7 +261,9 @@ export class Runner {
       ? undefined
       : await this.deleteExpired(repository, { newest: point, cutAtMs, segmentsBefore })
     return {
-      ...{ ...written, deleted, reportProblem },
+      ...written,
+      deleted,
+      reportProblem,
       fullBecause: cut.isIncrement
         ? undefined
         : line.twin

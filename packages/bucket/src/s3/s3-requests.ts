@@ -229,7 +229,10 @@ export class S3Requests {
         expectsContinue: route.mayExpect && (body?.length ?? 0) >= EXPECT_BYTES_MIN,
         timeoutMs: this.leftMs(call),
         bytesMax: request.bytesMax + ERROR_BYTES_MAX,
-        ...{ stallMs, ca, proxy, signal },
+        stallMs,
+        ca,
+        proxy,
+        signal,
       })
     } catch (error) {
       return judgeError(error)

@@ -332,7 +332,12 @@ function connectKeyServices(
   const files = new FileSweeper(filesOwner, parts.time.nowMs)
   const leftovers = new LeftoverWatch(
     {
-      ...{ settings, store, calls, repair, keyService, view },
+      settings,
+      store,
+      calls,
+      repair,
+      keyService,
+      view,
       reserved: parts.local.reserved!,
       wallMs: () => clock.wallMs(),
     },
@@ -343,7 +348,12 @@ function connectKeyServices(
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
   const keyspaces = new KeyspaceLoader({
-    ...{ store, calls, ports, membership, members, loads },
+    store,
+    calls,
+    ports,
+    membership,
+    members,
+    loads,
     directory: settings.dataDirectory,
     local: parts.local,
     state: parts.repairState,
@@ -351,7 +361,16 @@ function connectKeyServices(
     rules: coordinator.shared.keyspaces,
   })
   const tables = new TableLoader({
-    ...{ nodeId, ports, calls, stamper, store, serial, repair, membership, members, keyspaces },
+    nodeId,
+    ports,
+    calls,
+    stamper,
+    store,
+    serial,
+    repair,
+    membership,
+    members,
+    keyspaces,
     node: context,
     time: parts.time,
     local: parts.local,
@@ -376,7 +395,13 @@ function connectGenerations(parts: NodeParts, node: NodeContext): GenerationServ
   const { settings, store, local, stamper, counters, serial, time, ports } = parts
   const { coordinator, keyService, transport } = node
   return new GenerationService({
-    ...{ settings, store, local, stamper, counters, serial, keyService },
+    settings,
+    store,
+    local,
+    stamper,
+    counters,
+    serial,
+    keyService,
     headers: serial.headers,
     partitions: coordinator.partitions,
     clock: ports.clock,

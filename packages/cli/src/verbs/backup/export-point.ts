@@ -40,7 +40,10 @@ export async function exportToFile(
   const collections: LeftOutCollection[] = []
   const meter = meterOf(call)
   const { keys, bytes, complete } = await exportPoint(point, await openTarget(path, point, call), {
-    ...{ header, prefix, scratch, signal: request.signal },
+    header,
+    prefix,
+    scratch,
+    signal: request.signal,
     keyspaceId: keyspace?.id,
     checkpoint: undefined,
     onProgress: (progress) => meter.update(progress),

@@ -41,7 +41,9 @@ export function sourceOf(call: VerbCall, parts: SourceParts): RepositorySource {
   const { input } = call
   const { repository, ports, scratch, cluster = input.text('cluster') } = parts
   return new RepositorySource(repository, {
-    ...{ ports, scratch, cluster },
+    ports,
+    scratch,
+    cluster,
     atMs: input.parsed('at', (text) => parseMoment(text, ports.clock.wallMs())),
     choice: JSON.stringify([input.text('cluster'), input.text('at')]),
     // --once restores into a new cluster, which may have saved backups itself. Ignore those.

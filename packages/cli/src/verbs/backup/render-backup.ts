@@ -109,7 +109,9 @@ export function backupToJson(backup: SavedBackup): object {
   return {
     ...pointToJson({ ...point, manifest, packBytes }),
     fullBecause: backup.fullBecause ?? null,
-    ...{ copiedFileBytes, leftOut, deleted: { chains, objects, bytes } },
+    copiedFileBytes,
+    leftOut,
+    deleted: { chains, objects, bytes },
     heldMs: Math.round(backup.heldMs),
     elapsedMs: Math.round(backup.elapsedMs),
     warnings: warningsOf(backup),

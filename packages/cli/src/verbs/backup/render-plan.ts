@@ -59,7 +59,13 @@ export function renderLines(lines: readonly LineFacts[], ownId: string | undefin
 export function lineToJson(line: LineFacts, lines: readonly LineFacts[], ownId?: string): object {
   const { label, clusterId, fromMs, untilMs, bytes = null, isEmpty, lineage } = line
   return {
-    ...{ line: line.line, label, cluster: clusterId, fromMs, untilMs, bytes, isEmpty },
+    line: line.line,
+    label,
+    cluster: clusterId,
+    fromMs,
+    untilMs,
+    bytes,
+    isEmpty,
     nodes: lineage?.nodes.map(([, address]) => address) ?? [],
     isThisCluster: clusterId === ownId,
     isGivenUp: isGivenUp(line, lines),

@@ -53,7 +53,9 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   }
   const cluster = new ClientCluster(client, ports)
   const options = {
-    ...{ everyMs, keepMs, only },
+    everyMs,
+    keepMs,
+    only,
     leavesFilesInPlace: input.flag('files-in-place'),
     onProgress: progressOf(call),
     onWait: () => note(`waiting for another backup to ${repository.address}`),
@@ -71,7 +73,10 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
   }
   note(`saving a point in ${repository.address} every ${formatDuration(everyMs)}`)
   await runSchedule(runner, ports, {
-    ...{ everyMs, isFull, startsOver, signal },
+    everyMs,
+    isFull,
+    startsOver,
+    signal,
     onSaved: show,
     onSkipped: (atMs, nextInMs) =>
       note(

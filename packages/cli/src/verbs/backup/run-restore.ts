@@ -176,7 +176,10 @@ function optionsOf(call: VerbCall, parts: RestoreParts): RestoreOptions {
   const { input, note } = call
   const prefix = input.data('prefix')
   return {
-    ...{ ports, scratch, signal: call.request.signal, timeoutMs: call.request.timeoutMs },
+    ports,
+    scratch,
+    signal: call.request.signal,
+    timeoutMs: call.request.timeoutMs,
     prefix: prefix === undefined ? undefined : Buffer.from(prefix),
     ...choiceOf(input),
     as: input.text('as'),

@@ -130,7 +130,10 @@ async function inTemporaryNode(call: VerbCall, point: SavedPoint, ports: Ports, 
   try {
     await client.connect()
     return await loadTest().testPoint(client, point, {
-      ...{ ports, scratch, signal: call.request.signal, inPlace: inPlaceCheckOf(call, ports) },
+      ports,
+      scratch,
+      signal: call.request.signal,
+      inPlace: inPlaceCheckOf(call, ports),
       onPass: (kind, pass) => progress.follow(kind, pass),
     })
   } catch (error) {
@@ -189,12 +192,20 @@ async function printResult(
     isPassed ? 'passed' : 'failed',
   ]
   await print(lines.join('\n'), {
-    ...{ passed: isPassed, point: name, cluster: clusterId, takenAtMs },
-    ...{ keys: keys.added, files: files.added, users: users.added, bytes, differences },
+    passed: isPassed,
+    point: name,
+    cluster: clusterId,
+    takenAtMs,
+    keys: keys.added,
+    files: files.added,
+    users: users.added,
+    bytes,
+    differences,
     ...(tables && { tables: tables.added }),
     leftOut: restored.leftOut,
     inPlace: { ...inPlace, problem: inPlace.problem?.message ?? null },
-    ...{ restoreMs: Math.round(restoreMs), compareMs: Math.round(compareMs) },
+    restoreMs: Math.round(restoreMs),
+    compareMs: Math.round(compareMs),
     reported: isPassed && reportProblem === undefined,
   })
   for (const remark of remarksOn(restored)) note(remark)

@@ -58,7 +58,11 @@ function statusOf(record: RepositoryRecord, wallMs: number): BackupStatus {
   const ageMs = takenAtMs === null ? null : msSince(takenAtMs, wallMs)
   const isTested = testedAtMs !== undefined && !isInFuture(testedAtMs, wallMs)
   return {
-    ...{ to, takenAtMs, ageMs, everyMs, isLate: isLate(record, wallMs) },
+    to,
+    takenAtMs,
+    ageMs,
+    everyMs,
+    isLate: isLate(record, wallMs),
     ...(gaps && { gaps }),
     ...(isTested && { testAgeMs: msSince(testedAtMs, wallMs), testRestoreMs }),
   }

@@ -158,7 +158,11 @@ export class SerialService {
     const hedges = new Hedges(ports.timers, time)
     this.acceptorSetParts = { sender: this.sender, hints, hedges, tuning }
     this.forwarder = new Forwarder({
-      ...{ stamper, calls, time, ports, hasLeaders: tuning.hasLeaders },
+      stamper,
+      calls,
+      time,
+      ports,
+      hasLeaders: tuning.hasLeaders,
       view: () => this.view,
       home: () => this.home,
       partitionOf: (key) => this.partitionOf(key),

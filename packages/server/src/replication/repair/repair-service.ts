@@ -163,7 +163,10 @@ export class RepairService {
     const { clock } = ports
     const loaded = require('./cell-relay') as typeof import('./cell-relay')
     this.loadedRelay = new loaded.CellRelay({
-      ...{ store, local, calls, clock },
+      store,
+      local,
+      calls,
+      clock,
       own: this.ownSide.peer,
       rate: remoteRate,
       view: () => this.view!,
@@ -196,7 +199,10 @@ export class RepairService {
         .map((seat) => participants[seat]!),
     )
     const plan = {
-      ...{ epoch: view.map.epoch, partitions, others, complete: true },
+      epoch: view.map.epoch,
+      partitions,
+      others,
+      complete: true,
       ...this.cutoffs(),
       paged: { isFullDue: () => true },
       relays: this.relay.relaysIn(view),

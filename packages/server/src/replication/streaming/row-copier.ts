@@ -57,7 +57,8 @@ export class RowCopier {
     const source = sourceOf(view, first)
     const batch: RowTask[] = []
     for (const task of waiting) {
-      if (sourceOf(view, task) === source && batch.push(task) === this.batchMax) break
+      if (sourceOf(view, task) === source) batch.push(task)
+      if (batch.length === this.batchMax) break
     }
     for (const task of batch) this.taken.add(task)
     try {

@@ -273,7 +273,8 @@ export class KeyVersions {
     const { factor } = this.replicas
     const shown = [...this.shown].filter(([id]) => isCounted(this.replicas, id))
     const stamps = shown.map(([, stamp]) => stamp).sort()
-    const witnessed = stamps.at(quorum(factor) - factor - 1) ?? NO_STAMP
+    const overlapsEveryQuorum = factor - quorum(factor) + 1
+    const witnessed = stamps.at(-overlapsEveryQuorum) ?? NO_STAMP
     const lastProven = this.pending.findLast(({ isProven }) => isProven)?.stamp ?? NO_STAMP
     for (let first = this.pending[0]; first !== undefined; first = this.pending[0]) {
       if (needsProof(first)) {

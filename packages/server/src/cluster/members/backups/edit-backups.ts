@@ -177,7 +177,12 @@ function begun(
   if (report.wasUnfinished === true && known?.isEnded === true) throw restoreReplaced()
   const isContinued = known?.isEnded === false && known.request === request
   const record: RestoreRecord = {
-    ...{ run, request, from, point, done, position },
+    run,
+    request,
+    from,
+    point,
+    done,
+    position,
     beganAtMs: isContinued ? known.beganAtMs : nowMs,
     activeAtMs: nowMs,
     isEnded: false,

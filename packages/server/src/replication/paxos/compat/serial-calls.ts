@@ -96,7 +96,10 @@ export async function callFor(
 ): Promise<StepAnswer> {
   const { kind, epoch, partition, key, cell, ballot, parent } = step
   const call: StepCall = withoutUndefined({
-    ...{ epoch, partition, cell, parent },
+    epoch,
+    partition,
+    cell,
+    parent,
     key: cell === undefined ? key : undefined,
     [kind === StepKind.prepare ? 'ballot' : 'next']: ballot,
   })
