@@ -4,10 +4,12 @@ import {
   isColocatedKey,
   isKeyspaceKey,
   KEYSPACE_PREFIX_BYTES,
+  type KeyHash,
   keyHash,
   keyspaceIdOfKey,
   keyspaceNumber,
   mix32,
+  type Partition,
   partitionOfToken,
   tokenOfKey,
 } from '@cassiopeia/protocol'
@@ -74,7 +76,7 @@ export function partitionOf(hash: number, partitionBits: number): number {
  * its grid cell. A colocated key names its cell. Any other key is hashed, without its keyspace
  * prefix. In a keyspace with hash tags, only the key's `{tag}` is hashed, if it has one.
  */
-export function partitionOfKey(key: Uint8Array, partitionBits: number): number {
+export function partitionOfKey(key: Uint8Array, partitionBits: number): Partition {
   return partitionOfKeyAt(key, 0, key.length, keyHash(key, 0, key.length), partitionBits)
 }
 
@@ -83,9 +85,9 @@ export function partitionOfKeyAt(
   bytes: Uint8Array,
   from: number,
   to: number,
-  hash: number,
+  hash: KeyHash,
   partitionBits: number,
-): number {
+): Partition {
   if (bytes[from] !== RESERVED_BYTE) return partitionOf(hash, partitionBits)
   const id = keyspaceIdOfKey(bytes, from, to)
   const block = keyspaceNumber(id) << partitionBits

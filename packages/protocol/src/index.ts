@@ -341,6 +341,7 @@ export {
   stampMs,
   writeStamp,
 } from './cells/stamp'
+export type { CallToken, KeyHash, Offset, Partition } from './cells/units'
 export { VOTE_BYTES, votesAgree, writeVote } from './cells/vote'
 export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cluster/address'
 export {

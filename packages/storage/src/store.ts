@@ -1,4 +1,4 @@
-import type { CassioError } from '@cassiopeia/protocol'
+import type { CallToken, CassioError, KeyHash, Offset, Partition } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from './digest/digest'
 import type { DigestPage, DigestPageRequest } from './digest/digest-page'
 import type { RangeSink, ShortRange } from './engine/range/short-range'
@@ -30,11 +30,11 @@ export interface CellStore {
    */
   write(
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): void
 
   /**
@@ -80,10 +80,10 @@ export interface CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): void
 
   /**
@@ -95,10 +95,10 @@ export interface CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): boolean
 
   /**
@@ -108,7 +108,7 @@ export interface CellStore {
   readonly isBehindWithReads?: boolean
 
   /** Whether a cell with this hash was passed to `write` and is neither visible nor refused yet. */
-  isPending(hash: number): boolean
+  isPending(hash: KeyHash): boolean
 
   /**
    * Resolves when all cells that were passed to `write` before this call are visible or refused.
@@ -142,10 +142,10 @@ export interface CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): void
 
   /**
@@ -156,14 +156,14 @@ export interface CellStore {
    * The page shows the store at one moment between the call and the answer. So it has either all or
    * none of a `group`'s cells in its range. Each page has its own moment.
    */
-  readRange(range: ShortRange, sink: RangeSink, token: number): void
+  readRange(range: ShortRange, sink: RangeSink, token: CallToken): void
 
   /**
    * Like `readRange`, but only when the answer is in memory or the event loop can read it quickly.
    * Then the sink has been called before this returns.
    * @returns false when the sink will not be called; call `readRange` then.
    */
-  readRangeNow(range: ShortRange, sink: RangeSink, token: number): boolean
+  readRangeNow(range: ShortRange, sink: RangeSink, token: CallToken): boolean
 
   /**
    * Visits the newest cell of each key of the partitions `from` to `to`, both included, in order.
@@ -183,7 +183,7 @@ export interface CellStore {
     from: number,
     to: number,
     afterKey: Buffer | undefined,
-    visit: (cell: Buffer, at: number, partition: number, isKept: boolean) => boolean,
+    visit: (cell: Buffer, at: Offset, partition: Partition, isKept: boolean) => boolean,
     keeps?: boolean,
   ): Promise<void>
 
@@ -193,7 +193,7 @@ export interface CellStore {
    */
   scanRange(
     range: ScanRange,
-    visit: (cell: Buffer, at: number, partition: number) => Visit,
+    visit: (cell: Buffer, at: Offset, partition: Partition) => Visit,
   ): Promise<void>
 
   /** The largest stamp of any cell in the store (16 bytes, a copy); undefined in an empty store. */
@@ -321,7 +321,7 @@ export interface StorePin {
   scanRange(
     range: ScanRange,
     aboveMs: number,
-    visit: (cell: Buffer, at: number, partition: number) => Visit,
+    visit: (cell: Buffer, at: Offset, partition: Partition) => Visit,
   ): Promise<void>
 
   /**
@@ -357,23 +357,23 @@ export interface WriteSink {
    * or equal to it. Otherwise the newer cell lies at `newest[newestAt]`, valid during the call
    * only.
    */
-  onWritten(token: number, newest: Buffer | undefined, newestAt: number): void
+  onWritten(token: CallToken, newest: Buffer | undefined, newestAt: Offset): void
   /**
    * CASSIO_OVERLOADED, CASSIO_DISK_FULL and CASSIO_CLOSED: the cell was refused and not written.
    * CASSIO_STORAGE: the store has failed for good; `applied` says whether the cell may be in the
    * log.
    */
-  onWriteFailed(token: number, error: CassioError): void
+  onWriteFailed(token: CallToken, error: CassioError): void
 }
 
 export interface ReadSink {
   /** The cell lies at `cell[at]`, valid during the call only; undefined when the key has none. */
-  onRead(token: number, cell: Buffer | undefined, at: number): void
+  onRead(token: CallToken, cell: Buffer | undefined, at: Offset): void
   /**
    * CASSIO_CORRUPT: the block that may hold the key is damaged. CASSIO_STORAGE: the disk failed.
    * CASSIO_CLOSED.
    */
-  onReadFailed(token: number, error: CassioError): void
+  onReadFailed(token: CallToken, error: CassioError): void
 }
 
 export interface StoreStats {

@@ -276,7 +276,7 @@ export const MEMBER_BUGS: readonly PlantedBug[] = [
 function withStranded(isStranded: boolean): () => void {
   return replace(
     LocalReplica,
-    'take',
+    'checkKey',
     (take) =>
       function (this: LocalReplica, ...args: unknown[]) {
         this.isStranded = () => isStranded

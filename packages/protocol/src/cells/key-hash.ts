@@ -1,3 +1,5 @@
+import type { KeyHash } from './units'
+
 /** 2^32, the weight of the high word of a 52-bit hash. */
 const HIGH_WORD = 0x1_0000_0000
 
@@ -18,7 +20,7 @@ const HIGH_WORD = 0x1_0000_0000
  * @returns 0 to 2^52 − 1.
  * @see draft-eastlake-fnv, sections 2 to 5 (FNV-1a, xor-folding)
  */
-export function keyHash(bytes: Uint8Array, start: number, end: number): number {
+export function keyHash(bytes: Uint8Array, start: number, end: number): KeyHash {
   let low = 0x84222325 | 0
   let high = 0xcbf29ce4 | 0
   for (let i = start; i < end; i++) {

@@ -1,5 +1,6 @@
 import { messageOf } from '@cassiopeia/env'
 import {
+  type CallToken,
   CassioError,
   cellFault,
   cellSize,
@@ -7,6 +8,9 @@ import {
   featureLevelOf,
   invariant,
   isFeatureLevel,
+  type KeyHash,
+  type Offset,
+  type Partition,
 } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
 import { PassedTombstones } from '../delete-log/passed-tombstones'
@@ -63,7 +67,7 @@ export class StoreEngine implements CellStore {
   reads = 0
   readonly lend = ({ buffer }: Buffer): boolean =>
     this.parts.pool.lend(buffer) || this.parts.tables.values.lendable.has(buffer)
-  readonly isPending = (hash: number): boolean => this.committer.isPending(hash)
+  readonly isPending = (hash: KeyHash): boolean => this.committer.isPending(hash)
   readonly settled = (): Promise<void> => this.committer.settled()
   readonly takeBack = (memory: ArrayBufferLike): void => this.parts.pool.takeBack(memory)
   private readonly reader: Reader
@@ -212,11 +216,11 @@ export class StoreEngine implements CellStore {
 
   write(
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): void {
     const size = cellSize(cell, at)
     const fault = cellFault(cell, at, Math.min(at + size, cell.length))
@@ -257,10 +261,10 @@ export class StoreEngine implements CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): void {
     if (this.closing !== undefined) {
       sink.onReadFailed(token, closed())
@@ -274,10 +278,10 @@ export class StoreEngine implements CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): boolean {
     if (this.closing !== undefined) return false
     if (!this.reader.readNow(key, from, to, partition, hash, sink, token)) return false
@@ -297,10 +301,10 @@ export class StoreEngine implements CellStore {
     key: Buffer,
     from: number,
     to: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: ReadSink,
-    token: number,
+    token: CallToken,
   ): void {
     if (this.closing !== undefined) {
       sink.onReadFailed(token, closed())
@@ -310,12 +314,12 @@ export class StoreEngine implements CellStore {
     this.reader.readSync(key, from, to, partition, hash, sink, token)
   }
 
-  readRange(range: ShortRange, sink: RangeSink, token: number): void {
+  readRange(range: ShortRange, sink: RangeSink, token: CallToken): void {
     if (this.closing === undefined) this.ranges.read(range, sink, token)
     else sink.onRangeFailed(token, closed())
   }
 
-  readRangeNow(range: ShortRange, sink: RangeSink, token: number): boolean {
+  readRangeNow(range: ShortRange, sink: RangeSink, token: CallToken): boolean {
     return this.closing === undefined && this.ranges.readNow(range, sink, token)
   }
 

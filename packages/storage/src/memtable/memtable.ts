@@ -6,7 +6,10 @@ import {
   compareStamps,
   invariant,
   isTombstone,
+  type KeyHash,
   mix32,
+  type Offset,
+  type Partition,
   reconcile,
   STAMP_BYTES,
   stampMs,
@@ -118,6 +121,7 @@ export class Memtable {
 
   /** Sets the number of buckets of an empty index: there are no slots to move. */
   private begin(buckets: number): void {
+    invariant(this.keys === 0, 'only an empty index grows without splitting its buckets')
     this.buckets = buckets
     this.bucketMask = Math.max(this.bucketMask, 2 ** Math.ceil(Math.log2(buckets)) - 1)
     while (this.bucketPages.length * PAGE_ENTRIES < buckets)
@@ -130,6 +134,7 @@ export class Memtable {
    * Within each step the loads do not depend on each other, so the processor does them in parallel.
    */
   prefetch(hashes: Float64Array, from: number, to: number): void {
+    invariant(to - from <= PREFETCH_MAX, 'each prefetched key has a link')
     const { prefetchLinks, bucketPages, slotPages } = this
     const { buffers } = this.arena
     let seen = 0
@@ -174,7 +179,7 @@ export class Memtable {
   }
 
   /** @returns the slot of the key `key[from..to)`, or NO_SLOT. */
-  find(hash: number, key: Buffer, from: number, to: number): number {
+  find(hash: KeyHash, key: Buffer, from: number, to: number): number {
     const tag = tagOf(hash)
     const bucket = this.bucketOf(tag)
     let link = this.bucketPages[bucket >>> PAGE_BITS]![bucket & PAGE_MASK]!
@@ -203,8 +208,9 @@ export class Memtable {
    *
    * @returns NO_SLOT when the added cell is now the newest, otherwise the slot of the newer cell.
    */
-  apply(hash: number, partition: number, chunk: number, offset: number): number {
-    const cell = this.arena.buffers[chunk]!
+  apply(hash: KeyHash, partition: Partition, chunk: number, offset: Offset): number {
+    const cell = this.arena.buffers[chunk]
+    invariant(cell !== undefined, 'a cell enters the arena before the index')
     this.noteStamp(cell, chunk, offset)
     const keyAt = offset + CELL_HEADER_BYTES
     const slot = this.find(hash, cell, keyAt, keyAt + cellKeyLength(cell, offset))
@@ -222,6 +228,7 @@ export class Memtable {
     page[at + SLOT_CHUNK] = chunk
     page[at + SLOT_OFFSET] = offset
     this.count(oldCell, oldOffset, -1)
+    invariant(this.cellBytes >= 0 && this.tombstones >= 0, 'a replaced cell was counted')
     this.count(cell, offset, 1)
     return NO_SLOT
   }
@@ -253,7 +260,7 @@ export class Memtable {
   }
 
   /** A link (slot number plus one) to the newest slot of a partition; 0 when it has none. */
-  firstLink(partition: number): number {
+  firstLink(partition: Partition): number {
     return this.partitionHeads[partition] ?? 0
   }
 
@@ -266,6 +273,7 @@ export class Memtable {
    * The pages of the slots and the heads of the partitions' lists. The caller must not change them.
    */
   get pages(): { readonly slots: readonly Uint32Array[]; readonly heads: Uint32Array } {
+    invariant(this.bucketPages.length > 0, 'a released memtable is not read')
     return { slots: this.slotPages, heads: this.partitionHeads }
   }
 
@@ -281,13 +289,13 @@ export class Memtable {
     return new Uint32Array(this.pool.take(PAGE_ENTRIES * 4)).fill(0)
   }
 
-  private stampAt(chunk: number, offset: number): Buffer | undefined {
+  private stampAt(chunk: number, offset: Offset): Buffer | undefined {
     if (this.maxStampMs < 0) return undefined
     const at = offset + CELL_STAMP_AT
     return this.arena.buffers[chunk]!.subarray(at, at + STAMP_BYTES)
   }
 
-  private noteStamp(cell: Buffer, chunk: number, offset: number): void {
+  private noteStamp(cell: Buffer, chunk: number, offset: Offset): void {
     const at = offset + CELL_STAMP_AT
     const ms = stampMs(cell, at)
     const { buffers } = this.arena
@@ -311,12 +319,12 @@ export class Memtable {
     }
   }
 
-  private count(cell: Buffer, offset: number, by: 1 | -1): void {
+  private count(cell: Buffer, offset: Offset, by: 1 | -1): void {
     this.cellBytes += by * cellSize(cell, offset)
     if (isTombstone(cell, offset)) this.tombstones += by
   }
 
-  private insert(tag: number, partition: number, chunk: number, offset: number): void {
+  private insert(tag: number, partition: Partition, chunk: number, offset: Offset): void {
     const slot = this.keys
     if (slot >>> PAGE_BITS === this.slotPages.length) {
       this.slotPages.push(new Uint32Array(this.pool.take(SLOT_WORDS * PAGE_ENTRIES * 4)))
@@ -339,7 +347,7 @@ export class Memtable {
     return bucket < this.buckets ? bucket : bucket & (this.bucketMask >>> 1)
   }
 
-  private linkIntoBucket(slot: number, page: Uint32Array, at: number, bucket: number): void {
+  private linkIntoBucket(slot: number, page: Uint32Array, at: Offset, bucket: number): void {
     const bucketPage = this.bucketPages[bucket >>> PAGE_BITS]!
     page[at + NEXT_IN_BUCKET] = bucketPage[bucket & PAGE_MASK]!
     bucketPage[bucket & PAGE_MASK] = slot + 1
@@ -350,6 +358,7 @@ export class Memtable {
     if (this.buckets > this.bucketMask) this.bucketMask = this.bucketMask * 2 + 1
     const added = this.buckets
     const sibling = added & (this.bucketMask >>> 1)
+    invariant(sibling < added, 'a new bucket takes its slots from an existing one')
     if (added >>> PAGE_BITS === this.bucketPages.length) {
       this.bucketPages.push(this.newBuckets())
     }
@@ -366,7 +375,7 @@ export class Memtable {
     }
   }
 
-  private growPartitions(partition: number): void {
+  private growPartitions(partition: Partition): void {
     invariant(partition < PARTITIONS_MAX, `partition ${partition} is below ${PARTITIONS_MAX}`)
     const heads = new Uint32Array(2 ** Math.ceil(Math.log2(partition + 1)))
     heads.set(this.partitionHeads)
@@ -375,7 +384,7 @@ export class Memtable {
 }
 
 /** Mixes a 52-bit hash into 32 bits. The low bits alone may be weak, as with FNV. */
-function tagOf(hash: number): number {
+function tagOf(hash: KeyHash): number {
   const low = hash | 0
   const high = (hash / 2 ** 32) | 0
   return mix(low ^ Math.imul(high, 0x9e3779b1)) >>> 0

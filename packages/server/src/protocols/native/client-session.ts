@@ -3,6 +3,7 @@ import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   ABSOLUTE_EXPIRY_FLAG,
   Call,
+  type CallToken,
   CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
@@ -29,11 +30,14 @@ import {
   isConsistencyCode,
   isHeaderCell,
   isTombstone,
+  type KeyHash,
   keyHash,
   MessageType,
   NotFound,
   nameOfRepeat,
+  type Offset,
   type PackedScanPage,
+  type Partition,
   RESERVED_BYTE,
   Request,
   readUint32,
@@ -174,7 +178,7 @@ export class ClientSession implements LinkOwner, Requester {
     else if (type !== MessageType.TRACE) this.abandon(`unexpected message ${type}`)
   }
 
-  spanOf(token: number): Span | undefined {
+  spanOf(token: CallToken): Span | undefined {
     return this.link.traces?.spanOf(token)
   }
 
@@ -207,7 +211,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   onWritten(
-    token: number,
+    token: CallToken,
     acknowledged: number,
     required: number,
     superseded: boolean,
@@ -224,7 +228,7 @@ export class ClientSession implements LinkOwner, Requester {
     copyBytes(stamps, stampAt, stampAt + STAMP_BYTES, buffer, at + Written.stamp)
   }
 
-  onFound(token: number, cell: Buffer, cellAt: number): void {
+  onFound(token: CallToken, cell: Buffer, cellAt: Offset): void {
     if (isHeaderCell(cell, cellAt)) {
       void this.assemble(token, Buffer.from(cellKey(cell, cellAt)), headerIn(cell, cellAt))
       return
@@ -245,13 +249,13 @@ export class ClientSession implements LinkOwner, Requester {
     if (!this.knowsDataTypes) withoutDataTypes(buffer, copyAt, copyAt + size)
   }
 
-  onNotFound(token: number): void {
+  onNotFound(token: CallToken): void {
     if (!this.settle(token)) return
     const at = this.link.begin(MessageType.NOT_FOUND, NotFound.bytes)
     writeUint32(this.link.writer.buffer, at + NotFound.id, token)
   }
 
-  onFailed(token: number, error: Error): void {
+  onFailed(token: CallToken, error: Error): void {
     if (!this.settle(token)) return
     this.link.send(MessageType.FAULT, encodeFault(token, error as CassioError))
   }
@@ -423,7 +427,7 @@ export class ClientSession implements LinkOwner, Requester {
    * time that the new stamp must exceed.
    * @returns false if the request has been refused.
    */
-  private fixTimes(id: number, buffer: Buffer, cellAt: number, isAbsolute: boolean): boolean {
+  private fixTimes(id: number, buffer: Buffer, cellAt: Offset, isAbsolute: boolean): boolean {
     const flags = cellFlags(buffer, cellAt)
     if ((flags & CellFlag.expires) !== 0 && !isAbsolute) {
       const expiryMs = this.node.wallMs() + cellExpiryMs(buffer, cellAt)
@@ -486,7 +490,7 @@ export class ClientSession implements LinkOwner, Requester {
     return true
   }
 
-  private partitionOf(bytes: Buffer, from: number, to: number, hash: number): number {
+  private partitionOf(bytes: Buffer, from: number, to: number, hash: KeyHash): Partition {
     const { partitionBits } = this.node.coordinator.shared.view!.table
     return partitionOfKeyAt(bytes, from, to, hash, partitionBits)
   }
@@ -495,7 +499,7 @@ export class ClientSession implements LinkOwner, Requester {
    * Gives a PUT without an expiry the time to live of its keyspace, as if the client had sent it.
    * `ABSOLUTE_EXPIRY_FLAG` without an expiry means that the value must never expire.
    */
-  private addDefaultTtl(cell: Buffer, at: number, keyLength: number): void {
+  private addDefaultTtl(cell: Buffer, at: Offset, keyLength: number): void {
     const flags = cellFlags(cell, at)
     if ((flags & CellFlag.expires) !== 0 || isTombstone(cell, at)) return
     if ((flags & ABSOLUTE_EXPIRY_FLAG) !== 0) {
@@ -620,7 +624,7 @@ export class ClientSession implements LinkOwner, Requester {
   }
 
   /** Returns a request's deadline, capped: clients may send any number, even infinity. */
-  private deadlineOf(bytes: Buffer, at: number): number {
+  private deadlineOf(bytes: Buffer, at: Offset): number {
     return Math.min(bytes.readDoubleBE(at), this.node.nowMs() + REQUEST_MS_MAX)
   }
 
@@ -667,7 +671,7 @@ export class ClientSession implements LinkOwner, Requester {
 }
 
 /** Returns what is wrong if a cell has flags or a value that clients must not set. */
-function clientFault(cell: Buffer, at: number): string | undefined {
+function clientFault(cell: Buffer, at: Offset): string | undefined {
   if ((cellFlags(cell, at) & CellFlag.serial) !== 0) return 'unknown cell flags'
   const kind = cellKind(cell, at)
   return kind < ValueKind.dataType ? undefined : storedKindFault(kind, cellValue(cell, at))
@@ -681,7 +685,7 @@ function withWholeValue(answer: unknown): unknown {
 }
 
 /** Whether a PUT's expiry is absolute. Removes the flag that says so, which is never stored. */
-function takeAbsoluteFlag(buffer: Buffer, cellAt: number): boolean {
+function takeAbsoluteFlag(buffer: Buffer, cellAt: Offset): boolean {
   const flags = cellFlags(buffer, cellAt)
   const isAbsolute = (flags & ABSOLUTE_EXPIRY_FLAG) !== 0 && (flags & CellFlag.expires) !== 0
   if (isAbsolute) setCellFlags(buffer, cellAt, flags & ~ABSOLUTE_EXPIRY_FLAG)

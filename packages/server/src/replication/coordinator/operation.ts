@@ -1,9 +1,13 @@
 import {
+  type CallToken,
   type CassioError,
   CELL_STAMP_AT,
   type ConsistencyCode,
   cellKey,
   copyBytes,
+  type KeyHash,
+  type Offset,
+  type Partition,
   type RowQuorum,
 } from '@cassiopeia/protocol'
 import type { MemoryPage } from '../../base/common/memory-pages'
@@ -29,22 +33,22 @@ export interface Requester {
    * If set, a write that still lacks answers at its deadline goes on waiting for them. The callback
    * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
-  readonly onOverdue?: ((token: number, error: CassioError) => void) | undefined
+  readonly onOverdue?: ((token: CallToken, error: CassioError) => void) | undefined
   /** Returns the span of a request that is traced. */
-  spanOf?(token: number): Span | undefined
+  spanOf?(token: CallToken): Span | undefined
   /** @param stamps Contains the write's stamp at offset `at`. Valid during the call only. */
   onWritten(
-    token: number,
+    token: CallToken,
     acknowledged: number,
     required: number,
     superseded: boolean,
     stamps: Buffer,
-    at: number,
+    at: Offset,
   ): void
   /** @param cell Contains a live cell at offset `at`. Valid during the call only. */
-  onFound(token: number, cell: Buffer, at: number): void
-  onNotFound(token: number): void
-  onFailed(token: number, error: Error): void
+  onFound(token: CallToken, cell: Buffer, at: Offset): void
+  onNotFound(token: CallToken): void
+  onFailed(token: CallToken, error: Error): void
 }
 
 /**
@@ -73,15 +77,15 @@ export abstract class Operation {
   /** Numbers the current round of requests to replicas. Answers to other rounds are ignored. */
   sequence = 0
   requester!: Requester
-  token = 0
+  token: CallToken = 0
   view!: ClusterView
   /** The partition's row of the cluster map. If the row changes, the operation starts again. */
   row!: Row
   level!: ConsistencyCode
   /** Defines how many of `members` must agree. */
   quorum!: RowQuorum
-  partition = 0
-  hash = 0
+  partition: Partition = 0
+  hash: KeyHash = 0
   /** By the node's monotonic clock. */
   startedMs = 0
   deadlineMs = 0
@@ -174,7 +178,7 @@ export class WriteOperation extends Operation {
   route: RemoteRoute | undefined = undefined
   /** The buffer that contains the cell, usually the one in which it arrived. */
   cell!: Buffer
-  cellAt = 0
+  cellAt: Offset = 0
   /** The memory page that holds the cell, if the coordinator has allocated the cell itself. */
   page: MemoryPage | undefined
   rounds = 0

@@ -12,7 +12,7 @@ import {
 import type { WriteSink } from '@cassiopeia/storage'
 import { quorumOf } from '../../cluster/topology/cluster-view'
 import { avoidsHome } from '../../cluster/topology/row-levels'
-import { writeRefusal, writtenOutcome } from '../replica/local-replica'
+import { writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'

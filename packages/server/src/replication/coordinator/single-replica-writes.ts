@@ -1,11 +1,15 @@
 import type { Timer } from '@cassiopeia/env'
 import {
+  type CallToken,
   CassioError,
   CELL_STAMP_AT,
   type ConsistencyCode,
   cellKey,
   cellSize,
   invariant,
+  type KeyHash,
+  type Offset,
+  type Partition,
   type ReplicaOutcome,
   STAMP_BYTES,
   WriteMode,
@@ -13,7 +17,7 @@ import {
 import type { WriteSink } from '@cassiopeia/storage'
 import type { MemoryPage } from '../../base/common/memory-pages'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
-import { writeRefusal, writtenOutcome } from '../replica/local-replica'
+import { writeRefusal, writtenOutcome } from '../replica/outcomes'
 import type { Coordination } from './coordination'
 import type { Requester } from './operation'
 
@@ -24,7 +28,7 @@ const POLL_INTERVAL_MS = 20
 /** A write that the fast path (`SingleReplicaWrites`) hands over. Its cell is a copy. */
 export interface SingleReplicaWrite {
   readonly requester: Requester
-  readonly token: number
+  readonly token: CallToken
   readonly level: ConsistencyCode
   readonly startedMs: number
   readonly deadlineMs: number
@@ -84,13 +88,13 @@ export class SingleReplicaWrites implements WriteSink {
    */
   put(
     requester: Requester,
-    token: number,
+    token: CallToken,
     level: ConsistencyCode,
     deadlineMs: number,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     page: MemoryPage | undefined,
   ): void {
     const { local, ports } = this.shared
@@ -114,7 +118,7 @@ export class SingleReplicaWrites implements WriteSink {
     this.refuse(number, outcome, this.cutoff, 0)
   }
 
-  onWritten(number: number, newest: Buffer | undefined, newestAt: number): void {
+  onWritten(number: number, newest: Buffer | undefined, newestAt: Offset): void {
     if (newest !== undefined) {
       this.refuse(number, writtenOutcome(newest, newestAt), newest, newestAt + CELL_STAMP_AT)
       return

@@ -9,7 +9,7 @@ import {
   WriteMode,
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
-import { readRefusal } from '../replica/local-replica'
+import { readRefusal } from '../replica/outcomes'
 import { sendMutation, sendSlice } from '../replica/replica-channel'
 import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'

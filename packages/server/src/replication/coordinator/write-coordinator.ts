@@ -1,6 +1,7 @@
 import { tuningOf } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
+  type CallToken,
   CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
@@ -14,8 +15,11 @@ import {
   hasGivenStamp,
   invariant,
   isTombstone,
+  type KeyHash,
   keyHash,
   type NodeCause,
+  type Offset,
+  type Partition,
   RESERVED_BYTE,
   ReplicaAnswer,
   ReplicaOutcome,
@@ -31,7 +35,7 @@ import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
 import { isMajority } from '../../cluster/topology/row-levels'
-import { writeRefusal, writtenOutcome } from '../replica/local-replica'
+import { writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
 import { BusyReplicas } from './busy-replicas'
@@ -77,9 +81,15 @@ const CARRIES_STAMP: ReadonlySet<ReplicaOutcome> = new Set([
 type Reason = 'CASSIO_TIMEOUT' | 'CASSIO_FAILED' | CassioError
 
 /**
- * Serves plain writes and deletes: stamps the cell, sends it to every replica, and answers when the
- * level is reached. `WriteCore` makes the decisions. The write then lingers until every replica has
- * answered or the deadline has passed. Replicas that have missed the write get a hint.
+ * Serves plain writes and deletes. `WriteCore` counts the quorum vote, and this class does the I/O:
+ *
+ * 1. `put` admits the write, and finds its replicas.
+ * 2. `stampAndSend` stamps the cell, and sends it to every replica.
+ * 3. `onAck` (from a peer) and `onWritten` (from this node's store) pass the answers to the core.
+ *    `perform` takes the step that the core chooses.
+ * 4. `acknowledge` answers the client once the consistency level is reached.
+ * 5. `settle` ends the write when every replica has answered, or at the deadline. Replicas that
+ *    have missed the write get a hint.
  */
 export class WriteCoordinator implements WriteSink {
   /** Acknowledged writes that still wait for some replica, and their bytes. */
@@ -121,7 +131,7 @@ export class WriteCoordinator implements WriteSink {
    * Reserves memory for a cell of `size` bytes that is passed to `put` next.
    * @returns the offset in `reservedBuffer`, which is valid until the next call.
    */
-  reserve(size: number): number {
+  reserve(size: number): Offset {
     const at = this.pages.reserve(size)
     this.reservedBuffer = this.pages.page.buffer
     return at
@@ -135,13 +145,13 @@ export class WriteCoordinator implements WriteSink {
    */
   put(
     requester: Requester,
-    token: number,
+    token: CallToken,
     level: ConsistencyCode,
     deadlineMs: number,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
   ): void {
     const { shared } = this
     const bytes = cellSize(cell, at)
@@ -158,19 +168,16 @@ export class WriteCoordinator implements WriteSink {
       shared.hotKeys.add(cell, keyAt, keyAt + cellKeyLength(cell, at), true)
     }
     const view = shared.view!
-    const { required } = quorumOf(view.rowOf(partition), level).present
-    if (
-      required === 1 &&
+    const isOnlyReplica =
       this.usesSingleReplica &&
-      !hasGivenStamp(cell, at) &&
-      view.isSole(partition)
-    ) {
-      // This node is the only replica, so there is nothing to coordinate.
-      if (shared.stamper.stamp(cell, at + CELL_STAMP_AT, shared.ports.time.wallMs)) {
+      view.isSole(partition) &&
+      quorumOf(view.rowOf(partition), level).present.required === 1
+    if (isOnlyReplica && !hasGivenStamp(cell, at)) {
+      const isStamped = shared.stamper.stamp(cell, at + CELL_STAMP_AT, shared.ports.time.wallMs)
+      if (isStamped) {
         shared.counters.writes += 1
         const page = this.pageOf(cell)
-        const { singleReplica } = this
-        singleReplica.put(requester, token, level, deadlineMs, cell, at, partition, hash, page)
+        this.singleReplica.put(requester, token, level, deadlineMs, cell, at, partition, hash, page)
         return
       }
     }
@@ -199,13 +206,13 @@ export class WriteCoordinator implements WriteSink {
    */
   putAgain(
     requester: Requester,
-    token: number,
+    token: CallToken,
     level: ConsistencyCode,
     deadlineMs: number,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     name: StampText,
   ): void {
     const { shared } = this
@@ -239,7 +246,7 @@ export class WriteCoordinator implements WriteSink {
     } else dispatch(false, cell, at)
   }
 
-  private keyspaceRefusal(cell: Buffer, at: number): CassioError | undefined {
+  private keyspaceRefusal(cell: Buffer, at: Offset): CassioError | undefined {
     const from = at + CELL_HEADER_BYTES
     if (cell[from] !== RESERVED_BYTE) return undefined
     const to = from + cellKeyLength(cell, at)
@@ -266,13 +273,13 @@ export class WriteCoordinator implements WriteSink {
 
   private open(
     requester: Requester,
-    token: number,
+    token: CallToken,
     level: ConsistencyCode,
     deadlineMs: number,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
   ): WriteOperation {
     const { shared } = this
     const write = shared.operations.takeWrite()
@@ -347,7 +354,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /** Called when this node's own store has the cell. */
-  onWritten(ticket: number, newest: Buffer | undefined, newestAt: number): void {
+  onWritten(ticket: number, newest: Buffer | undefined, newestAt: Offset): void {
     const write = this.findOwn(ticket)
     if (write === undefined) return
     const outcome = writtenOutcome(newest, newestAt)
@@ -474,18 +481,24 @@ export class WriteCoordinator implements WriteSink {
       if (write.core.pending === 0) this.settle(write)
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
-    else if (write.core.busy !== 0 && step !== WriteStep.serial && this.busy.awaits(write)) return
-    else if (step === WriteStep.wait) return
+    else if (step === WriteStep.serial) this.resolveConflict(write)
+    else {
+      const retriesBusy = write.core.busy !== 0 && this.busy.awaits(write)
+      if (step === WriteStep.failed && !retriesBusy) this.fail(write)
+    }
+  }
+
+  private resolveConflict(write: WriteOperation): void {
     // An overdue write (one past its deadline) stops here: the client may have retried it.
-    else if (write.isOverdue) this.timeOut(write)
-    else if (step !== WriteStep.serial) this.fail(write)
+    if (write.isOverdue) this.timeOut(write)
     else if (hasGivenStamp(write.cell, write.cellAt)) this.settleStamped(write)
     else this.finishAsSerial(write)
   }
 
   private fail(write: WriteOperation): void {
+    if (write.isOverdue) this.timeOut(write)
     // The write starts again when the newer map arrives.
-    if (write.core.isOutdated) this.shared.awaitMap()
+    else if (write.core.isOutdated) this.shared.awaitMap()
     else this.giveUp(write, 'CASSIO_FAILED')
   }
 

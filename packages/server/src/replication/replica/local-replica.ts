@@ -1,13 +1,16 @@
 import type { Ports } from '@cassiopeia/env'
 import {
-  CassioError,
+  type CallToken,
+  type CassioError,
   CELL_STAMP_AT,
   cellKey,
   cellSize,
   invariant,
   isLocked,
-  isSerial,
   isTombstone,
+  type KeyHash,
+  type Offset,
+  type Partition,
   ReplicaOutcome,
   type StampText,
   WriteMode,
@@ -16,6 +19,7 @@ import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Counters } from '../../base/common/counters'
 import { AtomicShare } from './atomic-share'
 import type { ReservedKeys } from './compat/reserved-keys'
+import { LateRefusal } from './outcomes'
 import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
@@ -26,7 +30,7 @@ export interface WriteObserver {
   /** Whether any watch exists. Checked before each write. */
   readonly isWatched: boolean
   /** @returns the sink that the store must call instead of `sink`. */
-  noting(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink, parent?: StampText): WriteSink
+  noting(mode: WriteMode, cell: Buffer, at: Offset, sink: WriteSink, parent?: StampText): WriteSink
 }
 
 const UNWATCHED: WriteObserver = Object.freeze({
@@ -37,31 +41,24 @@ const UNWATCHED: WriteObserver = Object.freeze({
 /** Refuses atomic cells that would undo a newer plain write: see `paxos/home/plain-guard.ts`. */
 export interface CellGuard {
   /** Whether this datacenter acknowledges the partition's writes without the Paxos datacenters. */
-  covers(partition: number): boolean
+  covers(partition: Partition): boolean
   /** Called for every cell before it is stored. 'unknown' if the key cannot be read immediately. */
-  judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown'
+  judge(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): 'free' | 'hides' | 'unknown'
   /** Like `judge`, but waits for the read. The verdict holds only while `onVerdict` runs. */
   judgeLater(
     cell: Buffer,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     onVerdict: (verdict: 'free' | 'hides' | 'unknown') => void,
   ): void
-}
-
-/** A refusal that is reported to the sink, because `LocalReplica.write` has already returned. */
-class LateRefusal extends CassioError {
-  constructor(readonly outcome: ReplicaOutcome) {
-    super('CASSIO_OVERLOADED', 'the replica cannot take the cell now')
-  }
 }
 
 /** Guards the partitions of keyspaces other than 0. */
 export interface KeyspaceCells {
   /** @returns why a cell is refused: its partition belongs to another keyspace, or is not ready. */
-  refusalOf(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined
+  refusalOf(cell: Buffer, at: Offset, partition: Partition): ReplicaOutcome | undefined
   /** Called with each cell that is passed to the store. */
-  onCell(cell: Buffer, at: number, partition: number): void
+  onCell(cell: Buffer, at: Offset, partition: Partition): void
 }
 
 const NO_KEYSPACES: KeyspaceCells = Object.freeze({
@@ -71,17 +68,21 @@ const NO_KEYSPACES: KeyspaceCells = Object.freeze({
 
 export interface PlacedCell {
   readonly cell: Buffer
-  readonly partition: number
-  readonly hash: number
+  readonly partition: Partition
+  readonly hash: KeyHash
 }
 
 /**
- * This node's replica. All cells enter the store through this class, wherever they come from. It
- * refuses a cell if its partition is closed or belongs to another keyspace, if its stamp is not
- * above the partition's repair cutoff (`repair-cutoffs.ts`), or if this node has promised a Paxos
- * coordinator a later ballot for the key (`promises.ts`). Of the folder's other files,
- * `replica-service.ts` serves the reads and writes of other nodes, and `page-reader.ts` their
- * scans.
+ * This node's replica. All cells enter the store through this class, wherever they come from. A
+ * cell passes these methods in order:
+ *
+ * 1. `write` asks the `CellGuard`, which exists only in a cluster with datacenters.
+ * 2. `checkPartition` refuses the cell if its partition is closed or belongs to another keyspace,
+ *    or if its stamp is not above the partition's repair cutoff (`repair-cutoffs.ts`).
+ * 3. `checkKey` refuses it if this node has promised a later Paxos ballot (`promises.ts`).
+ * 4. `commit` passes it to the store, and keeps promises, locks and watches up to date.
+ *
+ * `replica-service.ts` serves the reads and writes of other nodes, and `page-reader.ts` their scans.
  */
 export class LocalReplica {
   /** Partitions whose replicas this node is joining, and that are not ready for writes yet. */
@@ -95,11 +96,11 @@ export class LocalReplica {
   /** If absent, any tombstone up to the repair cutoff may have been purged. */
   purges: PurgeRecord | undefined
   /** Called with each cell that is passed to the store. The cell is valid during the call only. */
-  onCell: (cell: Buffer, at: number, partition: number, hash: number) => void = () => {}
+  onCell: (cell: Buffer, at: Offset, partition: Partition, hash: KeyHash) => void = () => {}
   /** Set once the cluster has datacenters. */
   guard: CellGuard | undefined
   /** Whether no Paxos round can end until the partition has moved: see `isStranded`. */
-  isStranded: (partition: number) => boolean = () => false
+  isStranded: (partition: Partition) => boolean = () => false
   /** The Paxos promise that has caused the latest refusal of a cell. */
   private keptOut: OpenPromise | undefined
 
@@ -122,15 +123,16 @@ export class LocalReplica {
   write(
     mode: WriteMode,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const verdict = this.guard?.judge(cell, at, partition, hash) ?? 'free'
-    if (verdict === 'free') return this.admit(mode, cell, at, partition, hash, sink, token, parent)
+    if (verdict === 'free')
+      return this.checkPartition(mode, cell, at, partition, hash, sink, token, parent)
     if (verdict === 'hides') return ReplicaOutcome.hides
     this.writeLater(mode, cell, at, partition, hash, sink, token, parent)
     return undefined
@@ -139,32 +141,32 @@ export class LocalReplica {
   private writeLater(
     mode: WriteMode,
     borrowed: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
     parent?: StampText,
   ): void {
     const cell = Buffer.from(borrowed.subarray(at, at + cellSize(borrowed, at)))
     this.guard!.judgeLater(cell, partition, hash, (verdict) => {
       const isTaken =
         verdict === 'free' &&
-        this.admit(mode, cell, 0, partition, hash, sink, token, parent) === undefined
+        this.checkPartition(mode, cell, 0, partition, hash, sink, token, parent) === undefined
       if (isTaken) return
       const { hides, overloaded } = ReplicaOutcome
       sink.onWriteFailed(token, new LateRefusal(verdict === 'hides' ? hides : overloaded))
     })
   }
 
-  private admit(
+  private checkPartition(
     mode: WriteMode,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const { cutoffs, closed } = this
@@ -181,7 +183,7 @@ export class LocalReplica {
       this.counters.settledRepairs += 1
       return ReplicaOutcome.proven
     }
-    return this.take(mode, cell, at, partition, hash, sink, token, parent)
+    return this.checkKey(mode, cell, at, partition, hash, sink, token, parent)
   }
 
   /**
@@ -190,28 +192,32 @@ export class LocalReplica {
    */
   restore(
     cell: Buffer,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
     const foreign = this.keyspaceRefusal(cell, 0, partition)
-    return foreign ?? this.take(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    return foreign ?? this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
   }
 
-  private keyspaceRefusal(cell: Buffer, at: number, partition: number): ReplicaOutcome | undefined {
+  private keyspaceRefusal(
+    cell: Buffer,
+    at: Offset,
+    partition: Partition,
+  ): ReplicaOutcome | undefined {
     if (partition < this.cutoffs.blockSize) return undefined
     return this.keyspaces.refusalOf(cell, at, partition)
   }
 
-  private take(
+  private checkKey(
     mode: WriteMode,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const promise = this.promiseAbout(hash, cell, at)
@@ -224,23 +230,14 @@ export class LocalReplica {
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
     const counted = this.atomicShare.counting(atomicBytes, sink)
-    this.give(
-      isKeptOut ? undefined : promise,
-      mode,
-      cell,
-      at,
-      partition,
-      hash,
-      counted,
-      token,
-      parent,
-    )
+    const superseded = isKeptOut ? undefined : promise
+    this.commit(superseded, mode, cell, at, partition, hash, counted, token, parent)
     // The promise stays open, although the cell's lock has just replaced it.
     if (isKeptOut && isLocked(cell, at)) this.promises.add({ ...promise, isLocked: true })
     return undefined
   }
 
-  private promiseAbout(hash: number, cell: Buffer, at: number): OpenPromise | undefined {
+  private promiseAbout(hash: KeyHash, cell: Buffer, at: Offset): OpenPromise | undefined {
     const { promises } = this
     const promise = promises.size > 0 ? promises.about(hash, cell, at) : undefined
     if (promise === undefined || this.guard?.covers(promise.partition) !== true) return promise
@@ -250,15 +247,15 @@ export class LocalReplica {
     return undefined
   }
 
-  private give(
+  private commit(
     promise: OpenPromise | undefined,
     mode: WriteMode,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
     parent?: StampText,
   ): void {
     invariant(promise === undefined || !keepsOut(promise, cell, at), 'promises are kept')
@@ -313,19 +310,19 @@ export class LocalReplica {
         const promise = this.promiseAbout(hash, cell, 0)
         const shareBytes = AtomicShare.bytesOf(WriteMode.write, cell, 0)
         const counted = this.atomicShare.counting(shareBytes, sink)
-        this.give(promise, WriteMode.write, cell, 0, partition, hash, counted, i)
+        this.commit(promise, WriteMode.write, cell, 0, partition, hash, counted, i)
       }
     }
     return store.group(bytes, give, isRemoval)
   }
 
   /** Up to this time, the key's cells may have been purged, and so its operations forgotten. */
-  forgottenMs(partition: number, hash: number): number {
+  forgottenMs(partition: Partition, hash: KeyHash): number {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)
   }
 
   /** Writes to `target` the stamp that a cell must exceed after the refusal `outcome`. */
-  writeLimit(outcome: ReplicaOutcome, partition: number, target: Buffer, at: number): void {
+  writeLimit(outcome: ReplicaOutcome, partition: Partition, target: Buffer, at: Offset): void {
     if (outcome === ReplicaOutcome.promised) {
       invariant(this.keptOut !== undefined, 'a promise has just refused a cell')
       this.keptOut.ballot.copy(target, at)
@@ -339,9 +336,9 @@ export class LocalReplica {
   private locking(
     promise: OpenPromise | undefined,
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
   ): WriteSink {
     const locked: OpenPromise = {
@@ -383,33 +380,4 @@ export class LocalReplica {
       onWriteFailed: (token, error) => sink.onWriteFailed(token, error),
     }
   }
-}
-
-/**
- * Returns a replica's answer after it has written a cell. @param newest A newer version that the
- * store already had, at `newest[at]`.
- */
-export function writtenOutcome(newest: Buffer | undefined, at: number): ReplicaOutcome {
-  if (newest === undefined) return ReplicaOutcome.applied
-  return isSerial(newest, at) ? ReplicaOutcome.serialStands : ReplicaOutcome.dominated
-}
-
-/** Returns a replica's answer when its store has refused a write. */
-export function writeRefusal(error: CassioError): ReplicaOutcome {
-  if (error instanceof LateRefusal) return error.outcome
-  if (error.applied === 'unknown') return ReplicaOutcome.storage
-  switch (error.code) {
-    case 'CASSIO_OVERLOADED':
-      return ReplicaOutcome.overloaded
-    case 'CASSIO_DISK_FULL':
-      return ReplicaOutcome.diskFull
-    default:
-      return ReplicaOutcome.storage
-  }
-}
-
-/** Returns a replica's answer when its store could not read a key. */
-export function readRefusal(error: CassioError): ReplicaOutcome {
-  if (error.code === 'CASSIO_OVERLOADED') return ReplicaOutcome.overloaded
-  return error.code === 'CASSIO_CORRUPT' ? ReplicaOutcome.damaged : ReplicaOutcome.storage
 }

@@ -1,5 +1,6 @@
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
+  type CallToken,
   type CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
@@ -10,8 +11,11 @@ import {
   invariant,
   isRefusal,
   KEY_BYTES_MAX,
+  type KeyHash,
   keyHash,
   MessageType,
+  type Offset,
+  type Partition,
   ReadMode,
   ReplicaAnswer,
   ReplicaOutcome,
@@ -31,7 +35,8 @@ import type { Counters } from '../../base/common/counters'
 import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { type LocalReplica, readRefusal, writeRefusal, writtenOutcome } from './local-replica'
+import type { LocalReplica } from './local-replica'
+import { readRefusal, writeRefusal, writtenOutcome } from './outcomes'
 import { readOrShed } from './read-or-shed'
 import { PARTITION_BYTES } from './replica-channel'
 import { decodeCells, decodeSlice } from './slice-format'
@@ -183,7 +188,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     })
   }
 
-  private answerSlice(token: number, cells: Buffer): void {
+  private answerSlice(token: CallToken, cells: Buffer): void {
     const link = this.links[token]!
     const isHash =
       this.modes[token] === ReadMode.stamp && cells.length > this.sliceLimits.unhashedBytesMax
@@ -198,7 +203,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     if (to >= 0) link.writer.buffer.set(body, to)
   }
 
-  onWritten(token: number, newest: Buffer | undefined, newestAt: number): void {
+  onWritten(token: CallToken, newest: Buffer | undefined, newestAt: Offset): void {
     const bytes = newest === undefined ? 0 : STAMP_BYTES
     const link = this.links[token]!
     const at = this.answer(token, MessageType.WRITE_ACK, writtenOutcome(newest, newestAt), bytes)
@@ -207,12 +212,12 @@ export class ReplicaService implements WriteSink, ReadSink {
     newest.copy(link.writer.buffer, at, stampAt, stampAt + STAMP_BYTES)
   }
 
-  onWriteFailed(token: number, error: CassioError): void {
+  onWriteFailed(token: CallToken, error: CassioError): void {
     this.counters.refusals += 1
     this.answer(token, MessageType.WRITE_ACK, writeRefusal(error), 0)
   }
 
-  onRead(token: number, cell: Buffer | undefined, at: number): void {
+  onRead(token: CallToken, cell: Buffer | undefined, at: Offset): void {
     const link = this.links[token]!
     if (cell === undefined) {
       this.answer(token, MessageType.READ_ACK, ReplicaOutcome.none, 0)
@@ -231,7 +236,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     }
   }
 
-  onReadFailed(token: number, error: CassioError): void {
+  onReadFailed(token: CallToken, error: CassioError): void {
     this.counters.refusals += 1
     this.answer(token, MessageType.READ_ACK, readRefusal(error), 0)
   }
@@ -240,7 +245,7 @@ export class ReplicaService implements WriteSink, ReadSink {
    * Answers a write that was not passed to the store. If the repair cutoff or a Paxos promise has
    * refused the cell, the answer contains the stamp that a retry must exceed.
    */
-  private answerUnwritten(token: number, partition: number, outcome: ReplicaOutcome): void {
+  private answerUnwritten(token: CallToken, partition: Partition, outcome: ReplicaOutcome): void {
     const carriesStamp =
       outcome === ReplicaOutcome.belowRepairCutoff || outcome === ReplicaOutcome.promised
     const link = this.links[token]!
@@ -255,11 +260,11 @@ export class ReplicaService implements WriteSink, ReadSink {
    * refused for ever, and would block the hints of all other keys.
    */
   private answerKeptOutHint(
-    token: number,
+    token: CallToken,
     buffer: Buffer,
-    cellAt: number,
-    partition: number,
-    hash: number,
+    cellAt: Offset,
+    partition: Partition,
+    hash: KeyHash,
   ): void {
     const outcome = ReplicaOutcome.promised
     const limit = Buffer.alloc(STAMP_BYTES)
@@ -312,7 +317,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /** Returns -1 while there is no cluster map. */
-  private partitionOf(bytes: Buffer, from: number, to: number, hash: number): number {
+  private partitionOf(bytes: Buffer, from: number, to: number, hash: KeyHash): Partition {
     const { view } = this
     return view === undefined
       ? -1
@@ -320,14 +325,14 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /** Whether a partition that a request names can exist, perhaps only in a later cluster map. */
-  private exists(partition: number): boolean {
+  private exists(partition: Partition): boolean {
     return this.view === undefined || partition < this.local.cutoffs.partitionsMax
   }
 
   private refusalOf(
     buffer: Buffer,
     from: number,
-    partition: number,
+    partition: Partition,
     isWrite: boolean,
   ): ReplicaOutcome | undefined {
     const { view } = this
@@ -356,7 +361,7 @@ export class ReplicaService implements WriteSink, ReadSink {
   }
 
   /** Begins an answer. @returns the offset for its `bytes` of payload; -1 if the link is closed. */
-  private answer(token: number, type: number, outcome: ReplicaOutcome, bytes: number): number {
+  private answer(token: CallToken, type: number, outcome: ReplicaOutcome, bytes: number): number {
     const link = this.links[token]
     invariant(link !== undefined, 'a request is answered once')
     this.links[token] = undefined

@@ -13,7 +13,8 @@ import {
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
-import { type LocalReplica, type PlacedCell, writeRefusal } from './local-replica'
+import type { LocalReplica, PlacedCell } from './local-replica'
+import { writeRefusal } from './outcomes'
 
 export interface MutationStore {
   readonly store: Pick<CellStore, 'group'>

@@ -1,8 +1,12 @@
 import {
+  type CallToken,
   CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   cellKeyLength,
+  type KeyHash,
+  type Offset,
+  type Partition,
   reconcile,
   stampMs,
 } from '@cassiopeia/protocol'
@@ -72,13 +76,13 @@ export class NewerLookups implements ReadSink {
 
   check(
     cell: Buffer,
-    at: number,
-    partition: number,
-    hash: number,
+    at: Offset,
+    partition: Partition,
+    hash: KeyHash,
     mem: MemtableWithLog,
     isOwn: boolean,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): void {
     const ownToken = this.nextToken
     this.nextToken += 1
@@ -95,7 +99,7 @@ export class NewerLookups implements ReadSink {
     return new Promise((resolve) => this.whenIdle.push(resolve))
   }
 
-  onRead(ownToken: number, newest: Buffer | undefined, newestAt: number): void {
+  onRead(ownToken: number, newest: Buffer | undefined, newestAt: Offset): void {
     const { cell, at, mem, isOwn, sink, token } = this.take(ownToken)
     const isSame = newest !== undefined && reconcile(newest, newestAt, cell, at) === 0
     if (isSame && isOwn) sink.onWritten(token, undefined, 0)
@@ -125,10 +129,10 @@ export class NewerLookups implements ReadSink {
 
 interface WaitingWrite {
   readonly cell: Buffer
-  readonly at: number
+  readonly at: Offset
   readonly mem: MemtableWithLog
   /** Whether `cell` is the written cell, and not a newer one from the same memtable. */
   readonly isOwn: boolean
   readonly sink: WriteSink
-  readonly token: number
+  readonly token: CallToken
 }

@@ -1,4 +1,4 @@
-import type { CassioError } from '@cassiopeia/protocol'
+import type { CallToken, CassioError, KeyHash, Offset, Partition } from '@cassiopeia/protocol'
 import type { WriteSink } from '../../store'
 import { resized } from '../../words'
 import type { MemtableWithLog } from '../memtable-with-log'
@@ -39,12 +39,12 @@ export class Batch {
 
   add(
     chunk: number,
-    offset: number,
+    offset: Offset,
     size: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): void {
     const index = this.count
     if (index === this.chunks.length) this.resize(index * 2)
@@ -59,7 +59,7 @@ export class Batch {
   }
 
   /** Whether the batch has an unanswered write whose key has this hash. */
-  has(hash: number): boolean {
+  has(hash: KeyHash): boolean {
     if (this.answered === this.count) return false
     const { hashes, marks, count } = this
     for (; this.marked < count; this.marked += 1) marks[hashes[this.marked]! & (MARKS - 1)] = 1

@@ -1,5 +1,13 @@
 import { isDiskFull } from '@cassiopeia/env'
-import { type CassioError, isTombstone } from '@cassiopeia/protocol'
+import {
+  type CallToken,
+  type CassioError,
+  invariant,
+  isTombstone,
+  type KeyHash,
+  type Offset,
+  type Partition,
+} from '@cassiopeia/protocol'
 import type { LogWriter } from '../../commit-log/writer'
 import type { WriteSink } from '../../store'
 import { isSeparable } from '../../values/reference'
@@ -83,14 +91,15 @@ export class Committer {
 
   write(
     cell: Buffer,
-    at: number,
+    at: Offset,
     size: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): void {
-    if (!this.take(cell, at, size, partition, hash, sink, token)) return
+    const isTaken = this.take(cell, at, size, partition, hash, sink, token)
+    if (!isTaken) return
     this.writes += 1
     this.bytesTaken += size
   }
@@ -99,7 +108,7 @@ export class Committer {
    * Writes a cell of an older memtable again, to the log and to the current memtable. `rewrites` is
    * notified when the cell is in both.
    */
-  rewrite(cell: Buffer, at: number, size: number, partition: number, hash: number): void {
+  rewrite(cell: Buffer, at: Offset, size: number, partition: Partition, hash: KeyHash): void {
     this.rewrites.pending += 1
     this.take(cell, at, size, partition, hash, this.rewrites, 0)
   }
@@ -107,12 +116,12 @@ export class Committer {
   /** @returns false if the cell is refused. The sink then gets the error at the turn's end. */
   private take(
     cell: Buffer,
-    at: number,
+    at: Offset,
     size: number,
-    partition: number,
-    hash: number,
+    partition: Partition,
+    hash: KeyHash,
     sink: WriteSink,
-    token: number,
+    token: CallToken,
   ): boolean {
     if (!this.turnArmed) {
       this.turnArmed = true
@@ -164,7 +173,7 @@ export class Committer {
     return undefined
   }
 
-  isPending(hash: number): boolean {
+  isPending(hash: KeyHash): boolean {
     return this.gathering.has(hash) || this.inFlight.has(hash) || this.written.has(hash)
   }
 
@@ -342,7 +351,7 @@ export class Committer {
   }
 
   /**
-   * The quick path for a batch that the log accepts immediately: it is written and answered in this
+   * The fast path for a batch that the log accepts immediately: it is written and answered in this
    * turn. If its sinks make new writes, those are committed in the next turn.
    */
   private commitNow(): void {
@@ -368,6 +377,7 @@ export class Committer {
   }
 
   private takeGathering(): Batch {
+    invariant(this.inFlight.count === 0, 'the log writes one batch at a time')
     const batch = this.gathering
     this.delay.passed(batch)
     this.gathering = this.inFlight
@@ -455,7 +465,7 @@ class RefusedWrites {
   private tokens: number[] = []
   private errors: CassioError[] = []
 
-  add(sink: WriteSink, token: number, error: CassioError): void {
+  add(sink: WriteSink, token: CallToken, error: CassioError): void {
     this.sinks.push(sink)
     this.tokens.push(token)
     this.errors.push(error)
