@@ -29,6 +29,8 @@ export interface Model<State, Operation> {
   readonly initial: State
   /** All states that may follow when the operation happens here with its answer; none: it cannot. */
   apply(state: State, operation: Operation): readonly State[]
+  /** Replaces `apply` for an operation that has acted before. It may allow less, never more. */
+  applyAgain?(state: State, operation: Operation): readonly State[]
   traitsOf?(operation: Operation): Traits<State>
   /** False only if the operation can never lead to this state from another. */
   mayMake?(operation: Operation, state: State): boolean

@@ -143,12 +143,14 @@ class Search<State, Operation extends Timed> {
     call: Call<State, Operation>,
   ): Node<State, Operation>[] {
     this.steps += 1
-    const states = this.model.apply(node.state, call.operation)
+    const isRepeat = isDone(node, call) || (node.spent & call.actedBit) !== 0n
+    const repeated = isRepeat ? this.model.applyAgain?.(node.state, call.operation) : undefined
+    const states = repeated ?? this.model.apply(node.state, call.operation)
     if (states.length === 0) return []
     const { ends, againBits, endedShift } = this.timeline
     let { place, done, spent, count } = node
     if (call.mayActAgain) spent &= ~againBits
-    spent |= call.spentBit | call.bars
+    spent |= call.spentBit | call.actedBit | call.bars
     // Whether a call that has ended had acted again makes no difference any more.
     spent &= ~(spent >> endedShift)
     if (!isDone(node, call)) {

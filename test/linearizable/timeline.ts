@@ -12,6 +12,8 @@ export interface Call<State, Operation> extends Traits<State> {
   readonly doneBit: bigint
   /** Set once it has done what it need not do: of unknown outcome, or again. */
   readonly spentBit: bigint
+  /** Set for good once a call of unknown outcome has acted, if the model has `applyAgain`. */
+  readonly actedBit: bigint
   /** It must not act (again) while one of these is set. */
   readonly barredBy: bigint
   /** Bars those that had ended before this one began: they cannot act after it. */
@@ -89,6 +91,7 @@ function callsOf<State, Operation extends Timed>(
       from: ended,
       doneBit: isUnknown ? 0n : 1n << BigInt(slots.take(operation)),
       spentBit,
+      actedBit: isUnknown && mayActAgain && model.applyAgain ? spentBit << (2n * endedShift) : 0n,
       barredBy: isUnknown ? spentBit : spentBit | (spentBit << endedShift),
       bars,
       twin: isUnknown && name !== undefined ? twins.get(name) : undefined,

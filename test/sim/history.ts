@@ -151,6 +151,8 @@ export interface History {
   deaths: number
   loss?: DatacenterLoss
   rewrites?: Rewrite[]
+  /** In a run of programs: the keys that were judged, and those that needed the exception. */
+  programKeys?: { readonly judged: number; readonly excepted: number }
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */
   readonly incidents: { readonly rule: string; readonly message: string }[]
   /** What the wall clocks say at the world's beginning. */

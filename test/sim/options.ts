@@ -4,6 +4,7 @@ import {
   DATACENTER_SEEDS,
   EVERYTHING_SEEDS,
   MEMBER_SEEDS,
+  PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
@@ -63,6 +64,8 @@ Which runs
   --tables         runs with clients of CQL, from ${TABLE_SEEDS} on
   --datacenters    runs of any of these kinds with two or three datacenters, and keyspaces:
                    ${DATACENTER_SEEDS} is added to their seeds
+  --programs       runs that mix all kinds of calls on a few keys, judged as programs see them,
+                   from ${PROGRAM_SEEDS} on. They have one datacenter
   --nodes N        of these seeds, only those whose clusters begin with N nodes, 1 to 7
   --seed N         this seed alone; the same seed and the same code give the same run
   --repro FILE     this plan alone, such as those in test/sim/regressions
@@ -109,6 +112,9 @@ export function parseOptions(argv: readonly string[]): SimulateOptions {
   if (values.workload !== undefined && !Object.hasOwn(WORKLOADS, values.workload)) {
     throw new UsageError(`--workload is one of ${Object.keys(WORKLOADS).join(', ')}`)
   }
+  if (values.programs === true && hasDatacenters(values)) {
+    throw new UsageError('--programs has no runs with datacenters')
+  }
   const [first, last] = rangeOf(values.seeds, minutes !== undefined)
   const kind = firstSeedOf(values) + (hasDatacenters(values) ? DATACENTER_SEEDS : 0)
   const from = first < kind ? kind : 0
@@ -144,6 +150,7 @@ function parse(argv: readonly string[]) {
         transactions: { type: 'boolean' },
         protocols: { type: 'boolean' },
         everything: { type: 'boolean' },
+        programs: { type: 'boolean' },
         tables: { type: 'boolean' },
         datacenters: { type: 'boolean' },
         workload: { type: 'string' },
@@ -168,6 +175,7 @@ function parse(argv: readonly string[]) {
 /** Where seeds of a kind begin. */
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
+  if (values.programs === true) return PROGRAM_SEEDS
   if (values.tables === true) return TABLE_SEEDS
   if (everything === true) return EVERYTHING_SEEDS
   if (protocols === true || workload !== undefined) return PROTOCOL_SEEDS

@@ -9,6 +9,7 @@ import { drawOperations } from './draw-operations'
 import { drawClientOptions, drawNodeOptions } from './draw-options'
 import { FAULT_KINDS, type FaultKind, type PlannedFault, POWER_KINDS } from './faults'
 import { makeMembersPlan } from './members/draw-members'
+import { withPrograms } from './programs/draw-programs'
 import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
 import { type PlannedTables, withTables } from './tables/draw-tables'
@@ -160,6 +161,9 @@ export const EVERYTHING_SEEDS: number = 50_000_000_000
 /** Seeds from here on are of runs with CQL tables; in every third, members change. */
 export const TABLE_SEEDS: number = 60_000_000_000
 
+/** Seeds from here on are of runs that are judged as programs see them: see `programs/`. */
+export const PROGRAM_SEEDS: number = 70_000_000_000
+
 /** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
 export const DATACENTER_SEEDS: number = 100_000_000_000
 
@@ -177,6 +181,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 
 function makePlanOfKind(seed: number): Plan {
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
+  if (seed >= PROGRAM_SEEDS) return withPrograms(makeBasePlan(seed, seed % 2 === 1))
   if (seed >= TABLE_SEEDS) return withTables(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= EVERYTHING_SEEDS) return withEverything(makeBasePlan(seed, seed % 4 > 0))
   if (seed >= PROTOCOL_SEEDS) {

@@ -71,6 +71,14 @@ const SEEN: Readonly<Record<string, readonly [string, (history: History) => numb
       ({ records }) =>
         records.filter(({ verb, outcome }) => verb !== 'get' && outcome === 'unknown').length,
     ],
+    programKeys: [
+      'the calls of programs on a key were judged',
+      ({ programKeys }) => programKeys?.judged ?? 0,
+    ],
+    programExceptions: [
+      'such a history needs a plain write that took effect again during a fault',
+      ({ programKeys }) => programKeys?.excepted ?? 0,
+    ],
     deadForGood: [
       'a node stayed dead after heal',
       ({ faults }) => faults.filter(({ what }) => what.includes('stays dead')).length,

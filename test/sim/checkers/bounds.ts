@@ -32,7 +32,8 @@ export function checkBounds({ plan, peaks, records }: History): Violation[] {
       const message = `node-${node} held ${value} ${what}, more than ${most}`
       violations.push({ rule: 'bounds', message, witnesses: [] })
     }
-    judge('requests', inFlight, requestsMax)
+    // The calls of programs are not in `records`, and their abandoned requests stay in flight.
+    if (plan.workloads?.style === undefined) judge('requests', inFlight, requestsMax)
     // Only collections make mutations, and `records` has no call on one. While a replica is silent,
     // each stays until its deadline, so only the node's own limit bounds them (seed 50809440617).
     judge('acknowledged mutations', lingeringMutations, LINGERING_MAX)

@@ -2,6 +2,7 @@ import { KeyedRandom } from '@cassiopeia/env'
 import type { PlannedSites } from '../datacenters/layout'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
+import type { ProgramStyle } from '../programs/programs'
 import { BYTE_FAULTS, IN_DEFAULT_KEYSPACE } from './scene'
 import { DATACENTER_WORKLOADS, WORKLOADS } from './workloads'
 
@@ -12,6 +13,8 @@ export interface PlannedWorkloads {
   readonly workers: number
   /** The mean pause of a worker between two calls. */
   readonly pauseMs: number
+  /** Only in runs of programs. */
+  readonly style?: ProgramStyle
 }
 
 /**

@@ -1,5 +1,7 @@
 import type { History } from '../history'
 import type { Plan } from '../plan'
+import { PROGRAM_WORKLOAD } from '../programs/draw-programs'
+import { programRun } from '../programs/program-run'
 import { CQL_WORKLOAD } from '../tables/draw-tables'
 import { TableRun } from '../tables/table-run'
 import type { World } from '../world'
@@ -13,6 +15,7 @@ export class RunningWorkloads {
   constructor(plan: Plan, world: World, history: History) {
     this.all = (plan.workloads?.names ?? []).map((name) => {
       const scene = new Scene(name, plan, world, history)
+      if (name === PROGRAM_WORKLOAD) return { scene, workload: programRun(scene) }
       const workload = name === CQL_WORKLOAD ? new TableRun(scene) : WORKLOADS[name]!(scene)
       return { scene, workload }
     })
