@@ -51,7 +51,7 @@ describe("reference: the SDK's public types", () => {
     const without = calls.filter(({ doc }) => doc.examples.length === 0).map(({ name }) => name)
     expect(without).toEqual([
       ...['connect', 'disconnect', '[Symbol.asyncDispose]', 'off'],
-      ...['deleteAll', 'clusterMap'],
+      ...['clusterMap', 'deleteAll'],
     ])
   })
 

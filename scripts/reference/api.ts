@@ -62,12 +62,15 @@ class ApiReader {
     if (ts.isClassDeclaration(node) || ts.isInterfaceDeclaration(node)) {
       const clauses = node.heritageClauses?.filter((c) => c.token === ts.SyntaxKind.ExtendsKeyword)
       const bases = clauses?.flatMap(({ types }) => [...types]) ?? []
+      // An abstract base class is not exported, so its members count as those of the subclass.
+      const inherited = bases.flatMap((base) => this.abstractClassMembers(base))
+      const named = inherited.length > 0 ? [] : bases
       return {
         ...whole,
         signatures: [name + typeParametersOf(node)],
-        uses: bases.flatMap((base) => this.usesOf(base)),
-        bases: bases.map(textOf),
-        variants: [this.membersOf(node.members)],
+        uses: named.flatMap((base) => this.usesOf(base)),
+        bases: named.map(textOf),
+        variants: [this.membersOf([...node.members, ...inherited])],
       }
     }
     if (!ts.isTypeAliasDeclaration(node)) return whole
@@ -75,6 +78,14 @@ class ApiReader {
     if (objects.length === 0) return whole
     const variants = objects.map(({ members }) => this.membersOf(members))
     return { ...whole, signatures: [name + typeParametersOf(node)], variants }
+  }
+
+  private abstractClassMembers(base: ts.ExpressionWithTypeArguments): ts.ClassElement[] {
+    const symbol = this.checker.getSymbolAtLocation(base.expression)
+    return (symbol === undefined ? [] : this.declarationsOf(symbol))
+      .filter(ts.isClassDeclaration)
+      .filter((node) => (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Abstract) !== 0)
+      .flatMap(({ members }) => [...members])
   }
 
   private membersOf(nodes: readonly (ts.ClassElement | ts.TypeElement)[]): Member[] {

@@ -137,6 +137,9 @@ export interface RepairOptions extends CallOptions {
   readonly onProgress?: ((report: RepairReport) => void) | undefined
 }
 
+/** The default for `options`, shared so that a call allocates no object for it. */
+export const NO_OPTIONS = Object.freeze({})
+
 /** The longest TTL. Added to any current time, it still fits in the expiry field of a cell. */
 const TTL_MS_MAX = (EXPIRY_MS_MAX + 1) / 2
 const PAGE_SIZE_MAX = 10_000
@@ -147,15 +150,28 @@ const CALL_NAMES = ['timeoutMs', 'signal'] as const
 const READ_NAMES = [...CALL_NAMES, 'consistency'] as const
 const VALUE_NAMES = [...READ_NAMES, 'valueEncoding'] as const
 const DELETE_NAMES = [...READ_NAMES, 'timestamp', 'ifStamp', 'fence'] as const
-const WRITE_NAMES = [...DELETE_NAMES, ...['ttlMs', 'expiresAtMs', 'ifAbsent', 'ifPresent']] as const
+const WRITE_NAMES = [...DELETE_NAMES, 'ttlMs', 'expiresAtMs', 'ifAbsent', 'ifPresent'] as const
 const SCAN_NAMES = [
   ...VALUE_NAMES,
-  ...['prefix', 'from', 'to', 'order', 'pageSize', 'limit', 'keyEncoding', 'after'],
+  'prefix',
+  'from',
+  'to',
+  'order',
+  'pageSize',
+  'limit',
+  'keyEncoding',
+  'after',
 ] as const
 const DELETE_PREFIX_NAMES = [...READ_NAMES, 'onProgress'] as const
 const WATCH_NAMES = [
   ...CALL_NAMES,
-  ...['key', 'prefix', 'from', 'keyEncoding', 'valueEncoding', 'onProblem', 'consistency'],
+  'key',
+  'prefix',
+  'from',
+  'keyEncoding',
+  'valueEncoding',
+  'onProblem',
+  'consistency',
 ] as const
 const REPAIR_NAMES = [...CALL_NAMES, 'partitions', 'full', 'onProgress'] as const
 

@@ -3,7 +3,8 @@
  *
  * A call goes through these parts:
  *
- * - `client` is the API. `options` and `call-options` check the arguments.
+ * - `key-value-client` has the calls on keys, and `client` adds those on the cluster. Their state
+ *   is in `client-core`. `options` and `call-options` check the arguments.
  * - `keys/` encodes keys and values, and has scans and batches.
  * - `dispatch/` chooses a node for the call, sends the call, retries it if necessary, and decodes
  *   the answer. `failures` builds the errors that end a call.

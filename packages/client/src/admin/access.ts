@@ -26,6 +26,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import { encodeBound, type Key } from '../keys/keys'
 import { EditSender } from './edit-sender'
@@ -307,7 +308,7 @@ export class ClientAccess {
 
   private async call<T>(method: ControlMethod, params: unknown, options?: CallOptions): Promise<T> {
     try {
-      return await this.caller.call<T>(method, params, -1, options)
+      return await this.caller.call<T>(method, params, ANY_NODE, options)
     } catch (error) {
       throw explainUnsupported(error, 'users')
     }

@@ -9,6 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 
 /** Options of `logLevel`. */
@@ -42,7 +43,7 @@ export async function callLogLevel(
   }
   const target = caller.session.nodeAt(address)
   try {
-    return await caller.call('log-level', params, -1, call, { target })
+    return await caller.call('log-level', params, ANY_NODE, call, { target })
   } catch (error) {
     throw explainUnsupported(error, 'log-level')
   }
@@ -57,7 +58,10 @@ export async function takeProfile(
   const { durationMs = PROFILE_MS, onProgress, ...call } = options
   const target = caller.session.nodeAt(address)
   const ask = async <Answer>(params: ProfileParams, given: CallOptions = call) =>
-    caller.call<Answer>('profile', params, -1, given, { target, isOnce: params.do === 'start' })
+    caller.call<Answer>('profile', params, ANY_NODE, given, {
+      target,
+      isOnce: params.do === 'start',
+    })
   const { id } = await ask<ProfileBegun>({ do: 'start', durationMs }).catch((error: unknown) => {
     throw explainUnsupported(error, 'profile')
   })

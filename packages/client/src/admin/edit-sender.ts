@@ -7,6 +7,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CallOptions, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 
 /**
  * A script of many edits fetches the map after this many epochs. A leader that has just restarted
@@ -56,7 +57,7 @@ export class EditSender<Answer extends { readonly epoch: number }> {
     // A keyspace's change without effect is recorded only with `isRepeat`, so it is never hedged.
     const isOnce = method === 'keyspaces'
     const params = { ...this.edit, ...this.id, ...(isOnce && { isRepeat: this.mayBeApplied }) }
-    const sent = caller.call<Answer>(method, params, -1, options, { isOnce })
+    const sent = caller.call<Answer>(method, params, ANY_NODE, options, { isOnce })
     const answer = await sent.catch((error) => {
       this.mayBeApplied ||= (error as CassioError).applied === 'unknown'
       throw this.mayBeApplied ? asUnknown(error) : error

@@ -9,6 +9,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CallOptions, checkNames, OptionNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 
 /** Options of `keyspaces.change`. */
 export interface ChangeKeyspaceOptions extends KeyspaceSettings, CallOptions {}
@@ -126,7 +127,7 @@ export class ClientKeyspaces {
     const rest = Object.fromEntries(given.filter(([name]) => !names.includes(name)))
     const isOnce = params.action !== 'list'
     try {
-      return await this.caller.call('keyspaces', { ...own, ...params }, -1, rest, { isOnce })
+      return await this.caller.call('keyspaces', { ...own, ...params }, ANY_NODE, rest, { isOnce })
     } catch (error) {
       if ((error as Error).message !== 'there is no method "keyspaces"') throw error
       const message = 'keyspaces need feature level 5, and a node runs an earlier version'

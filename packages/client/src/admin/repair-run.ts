@@ -17,6 +17,7 @@ import {
 } from '../call-options'
 import type { AbortListeners } from '../dispatch/abort-listeners'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { abortedError } from '../failures'
 import {
   failureOf,
@@ -296,7 +297,7 @@ export async function repairCluster(
     ask: async (address, params, questionTimeoutMs, questionSignal) => {
       const question = { timeoutMs: questionTimeoutMs, signal: questionSignal }
       const target = session.nodeAt(address)
-      return caller.call('repair', params, -1, question, { target })
+      return caller.call('repair', params, ANY_NODE, question, { target })
     },
     isClosed: () => session.isClosed,
   })

@@ -139,7 +139,11 @@ export class ClusterView {
     )
     const home = scheme?.filter(({ isHome }) => isHome).map(({ datacenter }) => datacenter)
     return {
-      ...{ hash, vector: Array.from(keyVector(hash)), partition, epoch: this.epoch, replicas },
+      hash,
+      vector: Array.from(keyVector(hash)),
+      partition,
+      epoch: this.epoch,
+      replicas,
       ...(keyspace && { keyspace: keyspace.name }),
       ...(home && { home }),
     }

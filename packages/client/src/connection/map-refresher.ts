@@ -11,6 +11,7 @@ import {
 import { AnswerShape, protocolError } from '../dispatch/answers'
 import type { Dispatcher } from '../dispatch/dispatcher'
 import { pauseLength } from '../dispatch/retry-policy'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { ClusterView } from './cluster-view'
 
 const REFRESH_TIMEOUT_MS = 5_000
@@ -150,7 +151,7 @@ export class MapRefresher {
     }
     const answer = await this.dispatcher.submit<unknown>({
       body: { type: MessageType.CALL, method: 'map', params },
-      hash: -1,
+      hash: ANY_NODE,
       level: 0,
       shape: AnswerShape.result,
       timeoutMs,

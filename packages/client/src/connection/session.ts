@@ -49,6 +49,12 @@ export class Session {
     return { clock, timers, random, aborts: this.aborts }
   }
 
+  /** Whether the client may be logged in as a user, whose permissions can be limited. */
+  get mayBeUser(): boolean {
+    const { secret, user, token, tls } = this.settings
+    return secret === undefined && Boolean(user ?? token ?? tls)
+  }
+
   get isClosed(): boolean {
     return this.closing !== undefined
   }

@@ -100,7 +100,7 @@ export class Admission {
    */
   isCrowded({ isSerial }: Operation): boolean {
     if (isSerial) return this.atomicWindow.backlog > BACKLOG_MIN
-    return this.window.backlog > BACKLOG_MIN && !this.window.first!.isOfBurst
+    return this.window.backlog > BACKLOG_MIN && !this.window.first!.isInBurst
   }
 
   /** Records the size of a read's answer. The next answers are expected to be similar. */

@@ -39,7 +39,7 @@ export class Caller {
     readonly settings: ClientSettings,
     /** Undefined without the option `tracer`. */
     readonly tracing?: CallTracing,
-    /** See `Submission`. */
+    /** Caps the deadline of each attempt. */
     readonly limit?: DeadlineLimit,
   ) {}
 
@@ -114,7 +114,7 @@ export class Caller {
 
   /**
    * @param hash The hash of the key that the call concerns, so that one of its replicas is asked;
-   *   -1 for any node.
+   *   or `ANY_NODE`.
    */
   call<T>(
     method: ControlMethod,

@@ -76,14 +76,16 @@ export type DispatcherPorts = Pick<
 /** One call, as the API submits it. */
 export interface Submission {
   readonly body: Body
+  /** The key's hash, or `ANY_NODE`. */
   readonly hash: number
+  /** The code of the consistency level. */
   readonly level: number
   readonly shape: AnswerShape
   readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
   readonly target: PoolNode | undefined
   readonly binding?: Binding
-  /** No attempt gets a later deadline than the one that this returns when the attempt is sent. */
+  /** Caps the deadline of each attempt. It is called when the attempt is sent. */
   readonly limit?: DeadlineLimit
 }
 
@@ -199,7 +201,7 @@ export class Dispatcher implements PoolOwner {
     operation.traces = traces
     operation.binding = submission.binding
     operation.limit = submission.limit
-    operation.isOfBurst = this.bursts.includes(this.admission.inFlight)
+    operation.isInBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
     const sharers = operation.isSerial ? this.sharers : 1
     if (this.admission.enter(operation, sharers)) this.dispatch(operation, nowMs)
@@ -406,7 +408,7 @@ export class Dispatcher implements PoolOwner {
     const hasWriter = node !== undefined && !node.isReadOnly
     const awaitsWriter = !hasWriter && operation.mayChange && this.pool.awaitsWriter
     if (node !== undefined && !awaitsWriter) {
-      if (operation.yields && node.isAtCapacity(nowMs)) this.divert(operation, nowMs)
+      if (operation.mayBeHeldBack && node.isAtCapacity(nowMs)) this.divert(operation, nowMs)
       else this.sendWhenAwake(operation, node, nowMs)
       return
     }
@@ -416,7 +418,7 @@ export class Dispatcher implements PoolOwner {
     } else if (
       error.code === 'CASSIO_STAMP_AHEAD' &&
       leftMs > 2 * CLOCKS_SETTLE_MS &&
-      operation.forgive()
+      operation.forgetRefusalsOnce()
     ) {
       this.wait(operation, 'pause', nowMs + CLOCKS_SETTLE_MS, nowMs)
     } else if (operation.isShortOfReplicas) {
@@ -459,7 +461,7 @@ export class Dispatcher implements PoolOwner {
 
   /**
    * Sends a call. After this process has slept, writes first wait for new clock readings. A call
-   * with a `limit` waits until that covers the node, because the node would drop the call.
+   * with a `limit` waits until the limit is known on the node's clock, or the node would drop it.
    */
   private sendWhenAwake(operation: Operation, node: PoolNode, nowMs: number): void {
     const needsReadings = operation.isWrite || operation.isSerial
@@ -541,7 +543,7 @@ export class Dispatcher implements PoolOwner {
       operation.refusal = error
       operation.binding?.doubt()
     }
-    if (action === 'pauseIfBudget' && operation.takesTurn && error.causes.length === 0) {
+    if (action === 'pauseIfBudget' && operation.isKeyRequest && error.causes.length === 0) {
       attempt.connection.capacity.onRefused(attempt.connection.inFlight, nowMs)
     }
     const hasNewerMap = attempt.epoch !== this.epoch
@@ -566,9 +568,9 @@ export class Dispatcher implements PoolOwner {
   }
 
   /** Whether a call that was refused as overloaded is sent again. */
-  private mayAskAgain({ isOfBurst, deadlineMs, timeoutMs }: Operation, nowMs: number): boolean {
+  private mayAskAgain({ isInBurst, deadlineMs, timeoutMs }: Operation, nowMs: number): boolean {
     const isServing = this.answeredAtMs > Math.max(deadlineMs - timeoutMs, nowMs - SERVING_MS)
-    return (isOfBurst && isServing) || this.budget.spend()
+    return (isInBurst && isServing) || this.budget.spend()
   }
 
   /** Handles an attempt whose connection was lost. */
@@ -621,7 +623,7 @@ export class Dispatcher implements PoolOwner {
    */
   private wakeWaiting(operation: Operation, nowMs: number): void {
     if (operation.waiting !== 'window') this.dispatch(operation, nowMs)
-    else if (operation.isOfBurst) operation.resumeMs = operation.deadlineMs
+    else if (operation.isInBurst) operation.resumeMs = operation.deadlineMs
     else if (nowMs - this.answeredAtMs <= STALL_MS && this.admission.isCrowded(operation)) {
       this.fail(operation, heldBackError(operation))
     } else operation.resumeMs = nowMs + STALL_MS
@@ -666,7 +668,7 @@ export class Dispatcher implements PoolOwner {
     if (operation.body.type === MessageType.CALL && (!isSilent || operation.isOnce)) return
     // A whole datacenter may be silent, so allow one more attempt, in another datacenter.
     const attemptsMax = READ_ATTEMPTS_MAX + (this.datacenters === undefined ? 0 : 1)
-    if (operation.target !== undefined || operation.outCount >= attemptsMax) return
+    if (operation.target !== undefined || operation.attemptsInFlight >= attemptsMax) return
     const node = this.chooseNode(operation, nowMs)
     if (node === undefined || !node.isResponsive(nowMs) || !operation.isValidAt(node)) return
     if (!isSilent && node.isAtCapacity(nowMs)) return

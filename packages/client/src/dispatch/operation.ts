@@ -119,7 +119,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** Whether an attempt has been given its full timeout since the last refusal. */
   hasFullAttempt = false
   /** Whether the call is part of a burst (`BurstDetector`), and so waits out an overload. */
-  isOfBurst = false
+  isInBurst = false
   /** Whether the call is held back because all nodes are at their capacity. */
   isHeldBack = false
   /** The traced API calls that this operation serves. */
@@ -127,14 +127,14 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** Set for a request in a keyspace. `keyspace` is set once the binding has looked it up. */
   binding: Binding | undefined
   keyspace: Keyspace | undefined
-  /** See `Submission`. */
+  /** Caps the deadline of each attempt. */
   limit: DeadlineLimit | undefined
   /** Whether the operation must stay in the client's current datacenter. */
   isLocal = false
   /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
   level: number
   private refusedBy: PoolNode[] | undefined
-  private hasForgiven = false
+  private hasForgottenRefusals = false
   private lastNode: PoolNode | undefined
   private causes: NodeCause[] | undefined
 
@@ -142,7 +142,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
 
   constructor(
     public body: Body,
-    /** The key's hash; -1 if any node may be asked. */
+    /** The key's hash, or `ANY_NODE`. */
     public hash: number,
     readonly askedLevel: number,
     readonly shape: AnswerShape,
@@ -218,7 +218,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   /** Whether the call reads or changes one key. An overloaded node may refuse such calls. */
-  get takesTurn(): boolean {
+  get isKeyRequest(): boolean {
     return this.body.type !== MessageType.CALL || this.body.method === 'serial'
   }
 
@@ -226,9 +226,9 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
    * Whether the call is held back when its node is at its capacity. Edits of a lock (the command
    * 'line') are never held back, because the client's other calls could then make it lose the lock.
    */
-  get yields(): boolean {
+  get mayBeHeldBack(): boolean {
     const { body } = this
-    if (!this.takesTurn || this.isOfBurst || this.mayBeApplied) return false
+    if (!this.isKeyRequest || this.isInBurst || this.mayBeApplied) return false
     return body.type !== MessageType.CALL || (body.params as SerialParams).command.do !== 'line'
   }
 
@@ -281,7 +281,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   /** How many requests are in flight. */
-  get outCount(): number {
+  get attemptsInFlight(): number {
     let count = 0
     for (let each = this.newest; each !== undefined; each = each.older) count += 1
     return count
@@ -317,9 +317,9 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
    * Forgets all refusals, so that every node may be asked once more.
    * @returns false, and does nothing, if this operation's refusals were already forgotten once.
    */
-  forgive(): boolean {
-    if (this.hasForgiven) return false
-    this.hasForgiven = true
+  forgetRefusalsOnce(): boolean {
+    if (this.hasForgottenRefusals) return false
+    this.hasForgottenRefusals = true
     this.refusedBy = undefined
     this.refusal = undefined
     this.causes = undefined

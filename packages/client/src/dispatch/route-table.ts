@@ -1,6 +1,7 @@
 import type { ClusterView, Replication } from '../connection/cluster-view'
 import type { ConnectionPool } from '../connection/connection-pool'
 import type { PoolNode } from '../connection/pool-node'
+import { ANY_NODE } from './routing-policy'
 
 type Routes = (readonly PoolNode[] | undefined)[]
 
@@ -33,10 +34,10 @@ export class RouteTable {
     this.byFactor = []
   }
 
-  /** The key's replicas. With `hash` -1, or without a map: the datacenter's connected nodes. */
+  /** The key's replicas. For `ANY_NODE`, or without a map: the datacenter's connected nodes. */
   nodesFor(hash: number, keyspace: Replication | undefined): readonly PoolNode[] {
     const view = this.currentView
-    if (view === undefined || hash < 0) return this.pool.near
+    if (view === undefined || hash === ANY_NODE) return this.pool.near
     const position = view.positionOf(hash)
     const routes = keyspace === undefined ? this.routes : this.routesOf(view, keyspace)
     routes[position] ??= this.findRoute(view, position, keyspace)

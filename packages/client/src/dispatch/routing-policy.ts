@@ -3,6 +3,9 @@
  * nodes it should avoid.
  */
 
+/** Replaces the key's hash in a call that concerns no key, so that any node may serve it. */
+export const ANY_NODE = -1
+
 export interface Routable {
   readonly isReady: boolean
   /** How many requests the node was given and has not answered yet. */

@@ -92,7 +92,9 @@ export class StagedCollection {
       throw new CassioError('CASSIO_REFUSED', message, { advice: 'Upgrade all nodes.' })
     }
     const step: StageStep = {
-      ...{ do: 'commit', pages, generation },
+      do: 'commit',
+      pages,
+      generation,
       ...(expiresAtMs === undefined ? ttlMs !== undefined && { ttlMs } : { expiresAtMs }),
       ...(stamp !== undefined && { unlessNewerThan: stampText(parseStamp(stamp), 0) }),
       ...(ifAbsent && { ifAbsent }),

@@ -38,7 +38,7 @@ export interface CellOptions {
  * @throws TypeError for a value that cannot be stored; CassioError CASSIO_VALUE_TOO_LARGE above 16
  *   MiB.
  */
-export function valueCell(key: Buffer, value: unknown, terms: CellOptions): Buffer {
+export function valueCell(key: Buffer, value: unknown, options: CellOptions): Buffer {
   const { kind, bytes } =
     value instanceof StoredValue
       ? { kind: ValueKind[value.kind], bytes: value.bytes }
@@ -50,12 +50,12 @@ export function valueCell(key: Buffer, value: unknown, terms: CellOptions): Buff
       { advice: 'Split the value into several keys.' },
     )
   }
-  return buildCell(key, bytes, 0, kind, terms)
+  return buildCell(key, bytes, 0, kind, options)
 }
 
 /** The cell that `del` sends. */
-export function tombstoneCell(key: Buffer, terms: CellOptions): Buffer {
-  return buildCell(key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes, terms)
+export function tombstoneCell(key: Buffer, options: CellOptions): Buffer {
+  return buildCell(key, NO_VALUE, CellFlag.tombstone, ValueKind.bytes, options)
 }
 
 export function cellValueBytes(cell: Buffer): number {

@@ -1,6 +1,7 @@
 import { LEASE_TTL_MS, type LeasesAnswer, leaseNameFault } from '@cassiopeia/protocol'
 import { type CallOptions, checkCallback, checkNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import { encodeKey, type Key } from '../keys/keys'
 import type { HeldLease } from './held-lease'
@@ -106,7 +107,7 @@ export class ClientLeases {
 
   private async page(params: object, limits: CallOptions): Promise<LeasesAnswer> {
     try {
-      return await this.caller.call('leases', params, -1, limits)
+      return await this.caller.call('leases', params, ANY_NODE, limits)
     } catch (error) {
       throw explainUnsupported(error, 'leases')
     }

@@ -6,6 +6,7 @@ import {
 } from '@cassiopeia/protocol'
 import { storedForm } from '../atomic/atomic-calls'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { type ClientEvents, notify } from '../events'
 import { encodeKey, type Key } from '../keys/keys'
 import { TIMEOUT_MS_MAX } from '../options'
@@ -66,7 +67,7 @@ export class HeldLease implements Lease {
       send: (call) => this.send(call),
     })
     this.heartbeats = new LeaseHeartbeats(settings.ttlMs, ports, {
-      send: (timeoutMs) => caller.call('lease-beat', this.session, -1, { timeoutMs }),
+      send: (timeoutMs) => caller.call('lease-beat', this.session, ANY_NODE, { timeoutMs }),
       onLost: (reason) => this.lose(caller.session.lateLoginError ?? reason),
     })
     caller.session.listeners.add('loginEnded', this.onLoginEnded)
@@ -148,7 +149,7 @@ export class HeldLease implements Lease {
   private async sendRelease(): Promise<void> {
     try {
       await undefined
-      await this.caller.call('lease-release', { ...this.session }, -1)
+      await this.caller.call('lease-release', { ...this.session }, ANY_NODE)
     } catch (error) {
       this.releasing = undefined
       throw error
@@ -165,7 +166,7 @@ export class HeldLease implements Lease {
     const { firstFence } = this.settings
     const params = { ...this.session, ...call, ...(firstFence && { firstFence }), token: '' }
     try {
-      return await this.caller.call('lease-write', params, -1, { timeoutMs })
+      return await this.caller.call('lease-write', params, ANY_NODE, { timeoutMs })
     } catch (error) {
       if (isLeaseGone((error as CassioError).code)) this.lose(error as Error)
       throw error

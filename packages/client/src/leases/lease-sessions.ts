@@ -12,6 +12,7 @@ import {
   type SerialAnswer,
 } from '@cassiopeia/protocol'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import { HeldLease, type HeldLeaseSettings } from './held-lease'
 import type { LeaseWrite } from './lease-writes'
@@ -62,7 +63,7 @@ export class LeaseSessions {
   async retake(lost: HeldLease): Promise<HeldLease> {
     if (this.checksRetakes || this.isTakePending) return this.take()
     const { name } = this.settings
-    const { leases } = await this.caller.call<LeasesAnswer>('leases', { prefix: name }, -1)
+    const { leases } = await this.caller.call<LeasesAnswer>('leases', { prefix: name }, ANY_NODE)
     const found = leases.find((each) => each.name === name)
     if (found?.state === 'held' && BigInt(`0x${found.fence}`) > lost.fence) {
       throw leaseHeldError(name)
@@ -100,7 +101,7 @@ export class LeaseSessions {
     const params: LeaseTakeParams = { name, id, ttlMs, ...retake }
     this.isTakePending = true
     try {
-      return (await caller.call<LeaseTakeAnswer>('lease-take', params, -1)).fence
+      return (await caller.call<LeaseTakeAnswer>('lease-take', params, ANY_NODE)).fence
     } catch (error) {
       throw explainUnsupported(error, 'leases')
     }

@@ -8,6 +8,7 @@ import {
   type SqlStatement,
 } from '@cassiopeia/protocol'
 import type { PoolNode } from '../connection/pool-node'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import { isOfNode, type SqlRequests } from './sql-requests'
 import { LiveQuery, type SqlSubscription, type SubscriptionOwner } from './sql-subscription'
@@ -153,7 +154,7 @@ export class SqlFeed implements SubscriptionOwner {
       for (let answered = 0; this.queries.size > 0; answered += 1) {
         const params: SqlChangesParams = { feed: feed.id, answered, waitMs: WAIT_MS }
         const answer = await this.withinRate(feed, () =>
-          caller.call<SqlChangesAnswer>('sql-changes', params, -1, limits, terms),
+          caller.call<SqlChangesAnswer>('sql-changes', params, ANY_NODE, limits, terms),
         )
         if (answered === 0) {
           this.feed = feed
@@ -256,7 +257,7 @@ export class SqlFeed implements SubscriptionOwner {
     if (caller.session.isClosed || !node.isReady) return
     const params = { feed: id, ...(number !== undefined && { number }) }
     const limits = { signal: caller.session.ending }
-    caller.call('sql-unsubscribe', params, -1, limits, { target: node }).catch(() => {})
+    caller.call('sql-unsubscribe', params, ANY_NODE, limits, { target: node }).catch(() => {})
   }
 
   private report(query: Query, error: Error): void {

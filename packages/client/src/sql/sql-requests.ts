@@ -13,6 +13,7 @@ import {
 import { type CallOptions, signalOf, timeoutOf } from '../call-options'
 import type { PoolNode } from '../connection/pool-node'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { abortedError, explainUnsupported } from '../failures'
 import { TIMEOUT_MS_MAX } from '../options'
 
@@ -120,7 +121,7 @@ export class SqlRequests {
     const limits = { timeoutMs: Math.min(timeoutMs + GRACE_MS, TIMEOUT_MS_MAX), signal }
     try {
       const terms = { target: node, isOnce: true }
-      const answer = await this.caller.call<Answer>(method, whole, -1, limits, terms)
+      const answer = await this.caller.call<Answer>(method, whole, ANY_NODE, limits, terms)
       for (const seen of own) if (this.writes.has(seen)) this.writes.set(seen, node)
       return answer
     } catch (error) {

@@ -12,6 +12,7 @@ import type { Sqlite as SqliteEngine, SqlLimits, SqlStore, ViewEngine } from '@c
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { checkNames } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import type { ScanCaller } from '../keys/scan'
 import { clusterSource } from '../mirror/cluster-source'
@@ -209,9 +210,15 @@ function clientSqlStore({ caller, scans, atomic }: ViewCallers): SqlStore {
     async commit(params, timeoutMs) {
       try {
         const options = within(timeoutMs)
-        const answer = await caller.call<TransactionAnswer>('transaction', params, -1, options, {
-          isOnce: true,
-        })
+        const answer = await caller.call<TransactionAnswer>(
+          'transaction',
+          params,
+          ANY_NODE,
+          options,
+          {
+            isOnce: true,
+          },
+        )
         return answer.applied
       } catch (error) {
         throw explainUnsupported(error, 'transactions')

@@ -2,6 +2,7 @@ import { CassioError, type TransactionAnswer, type TransactionParams } from '@ca
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import type { Transaction } from './draft'
 import { TransactionGroups } from './transaction-groups'
@@ -78,7 +79,7 @@ export class TransactionCalls {
   ): Promise<TransactionAnswer> {
     const isOnce = params.writes.length > 0
     try {
-      return await this.caller.call('transaction', params, -1, options, { isOnce })
+      return await this.caller.call('transaction', params, ANY_NODE, options, { isOnce })
     } catch (error) {
       throw explainUnsupported(error, 'transactions')
     }

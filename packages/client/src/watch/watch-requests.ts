@@ -13,6 +13,7 @@ import {
 import type { PoolNode } from '../connection/pool-node'
 import { retryAfterProcessPause } from '../connection/process-pause'
 import type { Caller } from '../dispatch/caller'
+import { ANY_NODE } from '../dispatch/routing-policy'
 import { notify } from '../events'
 import { abortedError, explainUnsupported } from '../failures'
 
@@ -85,7 +86,13 @@ export class WatchRequests {
     const params: HurryParams = { id, mark: caller.session.ports.clock.monotonicMs() }
     // If this fails, as on an older node, the confirmation takes a few seconds.
     caller
-      .call('watch-hurry', params, -1, { timeoutMs: GRACE_MS, signal }, { target, isOnce: true })
+      .call(
+        'watch-hurry',
+        params,
+        ANY_NODE,
+        { timeoutMs: GRACE_MS, signal },
+        { target, isOnce: true },
+      )
       .catch(() => {})
   }
 
@@ -141,14 +148,17 @@ export class WatchRequests {
     const { id, cursor, answered, signal, caller } = this
     const { filter, level, waitMs, needsFreshness } = this.terms
     const params: WatchParams = {
-      ...{ id, filter, answered, waitMs },
+      id,
+      filter,
+      answered,
+      waitMs,
       ...(cursor && { place: cursor }),
       ...(level !== 'QUORUM' && { level }),
     }
     const options = { timeoutMs: waitMs + GRACE_MS, signal }
     const sentAtMs = caller.session.ports.clock.monotonicMs()
     const terms = { target, isOnce: true }
-    const answer = await caller.call<WatchAnswer>('watch', params, -1, options, terms)
+    const answer = await caller.call<WatchAnswer>('watch', params, ANY_NODE, options, terms)
     const fault = packedCellsFault(answer.cells)
     if (fault !== undefined) {
       throw new CassioError('CASSIO_PROTOCOL', `a watch's answer is damaged: ${fault}`)

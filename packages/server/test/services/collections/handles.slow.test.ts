@@ -86,7 +86,7 @@ describe('handles', () => {
         const list = client.listAt('hash')
         const key = Buffer.from('hash')
         // biome-ignore lint/suspicious/noExplicitAny: requests that the SDK never makes
-        const { caller, atomic } = client as any
+        const { caller, atomic } = (client as any).core
         const read = (name: string, args: unknown) =>
           caller.call('collection-read', { key, level: 'ONE', name, args }, -1)
         const change = (name: unknown, args: unknown) =>
