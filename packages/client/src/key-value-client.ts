@@ -32,6 +32,7 @@ import { type DeletionReport, runAll } from './keys/batch'
 import { deleteByPrefix } from './keys/delete-prefix'
 import { type ItemsOptions, type ItemsPage, itemsOf, readPages } from './keys/items'
 import { encodeBound, encodeKey, type Key } from './keys/keys'
+import { listOf, pairsOf } from './keys/lists'
 import { beginScan, readKey, readScanEntry, type ScanEntry } from './keys/scan'
 import { STAGED_ID_BYTES, StagedCollection } from './keys/staged-collection'
 import { type TouchOptions, touchParams } from './keys/touch'
@@ -367,7 +368,7 @@ export abstract class KeyValueClient {
    * const [first, second] = await client.getMany<string>(['pet:3', 'pet:4'])
    */
   getMany<T = unknown>(keys: Iterable<Key>, options?: ValueOptions): Promise<(T | undefined)[]> {
-    return this.runAll(keys, (key) => this.get<T>(key, options))
+    return this.runAll(keys, listOf, (key) => this.get<T>(key, options))
   }
 
   /**
@@ -383,7 +384,7 @@ export abstract class KeyValueClient {
     entries: Iterable<readonly [Key, unknown]>,
     options?: WriteOptions,
   ): Promise<WriteReceipt[]> {
-    return this.runAll(entries, ([key, value]) => this.set(key, value, options))
+    return this.runAll(entries, pairsOf, ([key, value]) => this.set(key, value, options))
   }
 
   /**
@@ -392,7 +393,7 @@ export abstract class KeyValueClient {
    * await client.delMany(['pet:3', 'pet:4'])
    */
   delMany(keys: Iterable<Key>, options?: DeleteOptions): Promise<WriteReceipt[]> {
-    return this.runAll(keys, (key) => this.del(key, options))
+    return this.runAll(keys, listOf, (key) => this.del(key, options))
   }
 
   /**
@@ -596,13 +597,13 @@ export abstract class KeyValueClient {
     return new CollectionCalls(this.core.caller, this.core.atomic, Buffer.from(encodeKey(key)))
   }
 
-  private async runAll<I, T>(items: Iterable<I>, call: (item: I) => Promise<T>): Promise<T[]> {
-    // A single key is iterable too: each character or byte would be treated as a key.
-    if (typeof items === 'string' || items instanceof Uint8Array) {
-      throw new TypeError('expected a list, not one key')
-    }
+  private async runAll<I, T>(
+    items: Iterable<I>,
+    check: (items: Iterable<I>) => I[],
+    call: (item: I) => Promise<T>,
+  ): Promise<T[]> {
     const limits = { window: this.core.windowSize, isFull: () => this.core.session.isFull }
-    const all = [...items]
+    const all = check(items)
     return runAll(all, limits, this.core.caller.tracing?.bind(call, all.length) ?? call)
   }
 }

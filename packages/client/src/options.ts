@@ -6,6 +6,7 @@ import {
   parseAddress,
   parseConsistencyLevel,
   parseOptionTable,
+  wrongOptions,
 } from '@cassiopeia/protocol'
 import {
   type ClientTlsOptions,
@@ -228,6 +229,10 @@ export interface ClientSettings
 
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
 export function parseOptions(options: ClientOptions): ClientSettings {
+  // Text or a list was given. It is not quoted, because a URL may contain a password.
+  if (Object.hasOwn(options, 0)) {
+    throw wrongOptions('client', ["expected an object, such as { contactPoints: ['HOST:PORT'] }"])
+  }
   const { tls } = options
   // The option table cannot check functions or a boolean `tls`, so those values bypass it.
   const names = [...functionsIn(options), ...(typeof tls === 'boolean' ? (['tls'] as const) : [])]

@@ -19,6 +19,7 @@ import type { Entry, WriteReceipt } from './dispatch/answers'
 import type { DeletionReport } from './keys/batch'
 import type { ItemsOptions, ItemsPage } from './keys/items'
 import { decodeTextKey, encodeBound, type Key } from './keys/keys'
+import { listOf, pairsOf } from './keys/lists'
 import { mapEach, type ScanEntry } from './keys/scan'
 import type { StagedCollection } from './keys/staged-collection'
 import type { TouchOptions } from './keys/touch'
@@ -180,7 +181,7 @@ export class PrefixedClient {
     options?: WriteOptions,
   ): Promise<WriteReceipt[]> {
     const whole = ([key, value]: readonly [Key, unknown]) => [this.whole(key), value] as const
-    return this.client.setMany(mapItems(entries, whole), options)
+    return this.client.setMany(mapItems(entries, pairsOf, whole), options)
   }
 
   /** Deletes many keys, like `client.delMany`. */
@@ -296,7 +297,7 @@ export class PrefixedClient {
   }
 
   private wholes(keys: Iterable<Key>): Iterable<Key> {
-    return mapItems(keys, (key) => this.whole(key))
+    return mapItems(keys, listOf, (key) => this.whole(key))
   }
 
   private scanOptions(options: ScanOptions): ScanOptions & { readonly keyEncoding: 'buffer' } {
@@ -317,12 +318,11 @@ export class PrefixedClient {
   }
 }
 
-/** Maps a list lazily. If `items` is a single key, it is left for the wrapped client to refuse. */
-function mapItems<T, U>(items: Iterable<T>, map: (item: T) => U): Iterable<U> {
-  if (typeof items === 'string' || items instanceof Uint8Array) return items as Iterable<never>
-  return {
-    *[Symbol.iterator]() {
-      for (const item of items) yield map(item)
-    },
-  }
+/** Checks and maps a list lazily, so that a wrong list rejects the call and does not throw. */
+function* mapItems<T, U>(
+  items: Iterable<T>,
+  check: (items: Iterable<T>) => T[],
+  map: (item: T) => U,
+): Iterable<U> {
+  for (const item of check(items)) yield map(item)
 }

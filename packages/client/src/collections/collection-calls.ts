@@ -108,12 +108,11 @@ export function bytesOf(item: unknown): Buffer {
 
 /** Encodes one item, or an array of them. @throws TypeError, RangeError. */
 export function allBytesOf(items: unknown): Buffer[] {
-  return Array.isArray(items) ? limited(items).map(bytesOf) : [bytesOf(items)]
+  return Array.isArray(items) ? limited([...items]).map(bytesOf) : [bytesOf(items)]
 }
 
 /** @throws RangeError if there are too many items for one call. */
-export function limited<Each>(items: Iterable<Each>): Each[] {
-  const all = [...items]
+export function limited<Each>(all: readonly Each[]): readonly Each[] {
   if (all.length <= COMMAND_ITEMS_MAX) return all
   throw new RangeError(`a call takes at most ${COMMAND_ITEMS_MAX} items, not ${all.length}`)
 }

@@ -1,5 +1,6 @@
 import type { CallOptions, ReadOptions } from '../call-options'
 import type { ItemsOptions } from '../keys/items'
+import { pairsOf } from '../keys/lists'
 import {
   allBytesOf,
   bytesOf,
@@ -63,15 +64,10 @@ export class HashHandle<Item extends string | Buffer = string> {
     fields: Readonly<Record<string, Item>> | Iterable<readonly [string | Uint8Array, Item]>,
     options?: CallOptions,
   ): Promise<number> {
-    const pairs = limited<readonly [unknown, unknown]>(
-      Symbol.iterator in fields
-        ? (fields as Iterable<readonly [string, Item]>)
-        : Object.entries(fields),
-    )
-    const args = pairs.flatMap((pair) => {
-      if (!Array.isArray(pair)) throw new TypeError('each entry must be a pair [field, value]')
-      return [bytesOf(pair[0]), bytesOf(pair[1])]
-    })
+    const isRecord = typeof fields === 'object' && !(Symbol.iterator in fields)
+    const entries = isRecord ? Object.entries(fields) : (fields as Iterable<[string, Item]>)
+    const pairs = limited(pairsOf(entries, '[field, value]'))
+    const args = pairs.flatMap(([field, value]) => [bytesOf(field), bytesOf(value)])
     return this.calls.count('hset', args, options)
   }
 

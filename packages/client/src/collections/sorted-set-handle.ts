@@ -1,5 +1,6 @@
 import type { CallOptions, ReadOptions } from '../call-options'
 import type { ItemsOptions } from '../keys/items'
+import { pairsOf } from '../keys/lists'
 import {
   allBytesOf,
   bytesOf,
@@ -94,7 +95,7 @@ export class SortedSetHandle<Item extends string | Buffer = string> {
     entries: Iterable<readonly [Item, number]>,
     options?: CallOptions,
   ): Promise<number> {
-    const args = limited(entries).flatMap(([member, score]) => [
+    const args = limited(pairsOf(entries, '[member, score]')).flatMap(([member, score]) => [
       scoreBytes('score', score),
       bytesOf(member),
     ])

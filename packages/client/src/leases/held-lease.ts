@@ -9,6 +9,7 @@ import type { Caller } from '../dispatch/caller'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { type ClientEvents, notify } from '../events'
 import { encodeKey, type Key } from '../keys/keys'
+import { pairsOf } from '../keys/lists'
 import { TIMEOUT_MS_MAX } from '../options'
 import type { Lease } from './lease'
 import { isLeaseGone, LeaseHeartbeats } from './lease-heartbeats'
@@ -97,14 +98,11 @@ export class HeldLease implements Lease {
 
   /** Encodes the arguments of `setMany`. @throws as `client.set` does for them. */
   writesOf(entries: Iterable<readonly [Key, unknown]>): LeaseWrite[] {
-    if (typeof entries === 'string' || entries instanceof Uint8Array) {
-      throw new TypeError('expected a list, not one key')
-    }
     const writeOf = ([given, value]: readonly [Key, unknown]): LeaseWrite => {
       const key = this.keyBytes(given)
       return { key, value: { ...storedForm(key, value), expiryMs: 0 } }
     }
-    return Array.from(entries, writeOf)
+    return pairsOf(entries).map(writeOf)
   }
 
   deleteOf(key: Key): LeaseWrite {

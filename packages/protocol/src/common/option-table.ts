@@ -41,6 +41,8 @@ export function parseOptionTable<Options extends object, Settings>(
   what: string,
   check?: (settings: Settings) => readonly string[],
 ): Settings {
+  if (Object.hasOwn(options, 0))
+    throw wrongOptions(what, ['expected an object, not text or a list'])
   const rows = table as Readonly<Record<string, OptionRow>>
   const given = options as Readonly<Record<string, unknown>>
   const formerNames = Object.values(rows).map(({ formerName }) => formerName)

@@ -1,0 +1,44 @@
+import { CassioClient } from '@cassiopeia/client'
+import { openStore } from '@cassiopeia/storage'
+import { type SimulatedCluster, startCluster, startNode } from '../../src'
+
+let cluster: SimulatedCluster
+let client: CassioClient
+
+beforeAll(async () => {
+  cluster = await startCluster({ simulated: true, nodes: 1, seed: 1 })
+  client = new CassioClient({ contactPoints: cluster.contactPoints, ports: cluster.clientPorts() })
+  await cluster.run(client.connect())
+  await cluster.run(client.keyspaces.create('brief', { ttlMs: 900_000 }))
+})
+afterAll(async () => {
+  await cluster.run(client.disconnect())
+  await cluster.close()
+})
+
+test('sdk: text or a flat list in place of pairs: refused, and nothing is written', () =>
+  cluster.run(async () => {
+    const clients = [client, client.withPrefix('p'), client.keyspace('brief')]
+    const leases = [await client.lease('a'), await client.lease('b', { retake: true })]
+    for (const wrong of ['name', ['name', 'Ada'], [['n', '1'], 'Ada']] as never[]) {
+      for (const target of [...clients, ...leases, client.hashAt('n')]) {
+        await expect(target.setMany(wrong)).rejects.toThrow(/a list|a pair/)
+      }
+      await expect(client.sortedSetAt('n').addMany(wrong)).rejects.toThrow(/a list|a pair/)
+    }
+    for (const target of [...clients, ...leases]) {
+      await expect(target.setMany({ n: 1 } as never)).rejects.toThrow('Object.entries')
+    }
+    for (const target of clients) {
+      await expect(target.delMany('name')).rejects.toThrow('not one key')
+      expect(await target.getMany(['n', 'A'])).toEqual([undefined, undefined])
+    }
+  }))
+
+test('sdk: text or a list in place of options: one complaint', async () => {
+  for (const wrong of ['127.0.0.1:9000', ['127.0.0.1:9000']] as never[]) {
+    expect(() => new CassioClient(wrong)).toThrow('such as { contactPoints')
+    await expect(startNode(wrong)).rejects.toThrow(/not text or a list$/)
+    await expect(openStore(wrong)).rejects.toThrow(/not text or a list$/)
+  }
+})
