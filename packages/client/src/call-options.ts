@@ -76,6 +76,15 @@ export interface WriteOptions extends DeleteOptions {
   readonly expiresAtMs?: number | undefined
 }
 
+/** Options of `update`. */
+export interface UpdateOptions extends CallOptions {
+  /**
+   * When the new value expires: `{ ttlMs }` or `{ expiresAtMs }`, as for `set`. It is written
+   * atomically with the value. Default: the key keeps its expiry.
+   */
+  readonly expiry?: { readonly ttlMs: number } | { readonly expiresAtMs: number } | undefined
+}
+
 /** Options of `keys` and `scan`. */
 export interface ScanOptions extends ValueOptions {
   /** Only keys that begin with these bytes. */
@@ -186,7 +195,8 @@ export const OptionNames = Object.freeze({
   deletePrefix: new Set<string>(DELETE_PREFIX_NAMES),
   repair: new Set<string>(REPAIR_NAMES),
   watch: new Set<string>(WATCH_NAMES),
-  transactionWrite: new Set<string>(['ttlMs', 'expiresAtMs']),
+  update: new Set<string>([...CALL_NAMES, 'expiry']),
+  expiry: new Set<string>(['ttlMs', 'expiresAtMs']),
 })
 
 /**

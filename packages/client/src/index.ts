@@ -189,6 +189,7 @@ export type {
   ReadOptions,
   RepairOptions,
   ScanOptions,
+  UpdateOptions,
   ValueOptions,
   WriteOptions,
 } from './call-options'

@@ -15,6 +15,7 @@ import {
   type ScanOptions,
   stampOf,
   ttlOf,
+  type UpdateOptions,
   type ValueOptions,
   type WriteOptions,
   wantsStored,
@@ -312,8 +313,9 @@ export abstract class KeyValueClient {
   }
 
   /**
-   * Reads a value and replaces it by what `change` returns. The expiry stays. If another client
-   * changes the key in between, the update starts again, so `change` may be called several times.
+   * Reads a value and replaces it by what `change` returns. If another client changes the key in
+   * between, the update starts again, so `change` may be called several times. The key keeps its
+   * expiry unless you give `expiry`.
    *
    * Concurrent updates of a key by one client run one after the other, and only the last result is
    * stored. `timeoutMs` applies to the whole call; without it, the time that `change` takes does
@@ -326,10 +328,21 @@ export abstract class KeyValueClient {
    * @example
    * await client.update<string[]>('toys:1', (toys = []) => [...toys, 'ball']) // ['ball']
    */
+  update<T = unknown, Next extends T = T>(
+    key: Key,
+    change: (value: T | undefined) => Next | undefined | PromiseLike<Next | undefined>,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>
+  /** @deprecated Return a `T` or undefined from `change`: its result is stored. */
   update<T = unknown>(
     key: Key,
     change: (value: T | undefined) => unknown,
-    options: CallOptions = NO_OPTIONS,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>
+  update<T>(
+    key: Key,
+    change: (value: T | undefined) => unknown,
+    options: UpdateOptions = NO_OPTIONS,
   ): Promise<T | undefined> {
     return this.core.atomic.update(key, change, options)
   }

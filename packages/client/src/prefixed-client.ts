@@ -7,6 +7,7 @@ import {
   keyEncodingOf,
   type ReadOptions,
   type ScanOptions,
+  type UpdateOptions,
   type ValueOptions,
   type WriteOptions,
 } from './call-options'
@@ -127,11 +128,22 @@ export class PrefixedClient {
     return this.client.increment(this.whole(key), by, options)
   }
 
-  /** Replaces a value by what `change` returns, like `client.update`. */
+  /** Reads a value and atomically replaces it by what `change` returns, like `client.update`. */
+  update<T = unknown, Next extends T = T>(
+    key: Key,
+    change: (value: T | undefined) => Next | undefined | PromiseLike<Next | undefined>,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>
+  /** @deprecated Return a `T` or undefined from `change`: its result is stored. */
   update<T = unknown>(
     key: Key,
     change: (value: T | undefined) => unknown,
-    options?: CallOptions,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>
+  update<T>(
+    key: Key,
+    change: (value: T | undefined) => unknown,
+    options?: UpdateOptions,
   ): Promise<T | undefined> {
     return this.client.update(this.whole(key), change, options)
   }

@@ -13,7 +13,15 @@ import {
   type SerialCondition,
   type SerialParams,
 } from '@cassiopeia/protocol'
-import { type CallOptions, OptionNames, UnknownOptionWarnings } from '../call-options'
+import {
+  type CallOptions,
+  checkNames,
+  expiresAtOf,
+  OptionNames,
+  ttlOf,
+  UnknownOptionWarnings,
+  type UpdateOptions,
+} from '../call-options'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import { CallDeadline } from '../dispatch/call-deadline'
 import type { Caller } from '../dispatch/caller'
@@ -98,10 +106,11 @@ export class AtomicCalls {
   async update<T>(
     key: Key,
     change: (value: T | undefined) => unknown,
-    options: CallOptions,
+    options: UpdateOptions,
     isLasting = false,
   ): Promise<T | undefined> {
-    this.ignored.note('update', options, OptionNames.call)
+    this.ignored.note('update', options, OptionNames.update)
+    const expiry = expiryOf(options, this.isInKeyspace)
     const keyBytes = encodeKey(key)
     const decide: Decide = (found) => {
       // `change` gets a copy of the bytes, because other queued updates use the original.
@@ -109,7 +118,7 @@ export class AtomicCalls {
       const next = change(value as T | undefined)
       const stepTo = (made: unknown): Step => {
         if (made === undefined) return { next: undefined, result: value }
-        const before = found ?? (isLasting && this.caller.isInKeyspace && NEVER_EXPIRES)
+        const before = expiry ?? found ?? (isLasting && this.caller.isInKeyspace && NEVER_EXPIRES)
         return { next: { expiryMs: 0, ...before, ...storedForm(keyBytes, made) }, result: made }
       }
       return isPromiseLike(next) ? Promise.resolve(next).then(stepTo) : stepTo(next)
@@ -177,6 +186,21 @@ export class AtomicCalls {
 export function storedForm(key: Buffer, value: unknown): Pick<GivenValue, 'bytes' | 'kind'> {
   const cell = valueCell(key, value, { ttlMs: undefined, stamp: undefined })
   return { bytes: Buffer.from(cellValue(cell, 0)), kind: cellKind(cell, 0) }
+}
+
+/** @throws TypeError or RangeError for a wrong `expiry`. */
+function expiryOf(
+  { expiry }: UpdateOptions,
+  isInKeyspace: boolean,
+): Partial<GivenValue> | undefined {
+  if (expiry === undefined) return undefined
+  const { ttlMs: givenMs, expiresAtMs } = Object(expiry)
+  if ((givenMs ?? expiresAtMs) === undefined)
+    throw new TypeError('expiry must be { ttlMs } or { expiresAtMs }')
+  checkNames(expiry, OptionNames.expiry)
+  const expiryMs = expiresAtOf(expiry) ?? 0
+  const ttlMs = ttlOf(expiry, isInKeyspace)
+  return ttlMs === undefined ? { expiryMs } : { ttlMs }
 }
 
 /** The consistency level's code; 0 for SERIAL and unknown levels, which are ignored here. */

@@ -282,8 +282,9 @@ class ChangeQueue {
 
   private setParams(value: GivenValue, { found, stamp }: Found): SerialParams {
     const when = found === undefined ? { isThere: false } : { stamp: stamp! }
+    const hasSameExpiry = value.ttlMs === undefined && value.expiryMs === found?.expiryMs
     // Without `keepsExpiry`, a value that never expires would get its keyspace's default TTL.
-    const keeps = found !== undefined && this.calls.isInKeyspace && { keepsExpiry: true }
+    const keeps = hasSameExpiry && this.calls.isInKeyspace && { keepsExpiry: true }
     return { key: this.key, command: { do: 'set', value, when, ...keeps }, token: '' }
   }
 }

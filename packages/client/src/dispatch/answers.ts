@@ -66,7 +66,11 @@ export interface WriteReceipt {
    * with a `timestamp`.
    */
   readonly superseded: boolean
-  /** Only for conditional writes: whether the condition held. If not, the key is unchanged. */
+  /**
+   * Whether the write's condition held. If not, the key is unchanged. It is undefined for a write
+   * without a condition, so test `applied === false` to cover both. A write that fails rejects, and
+   * the error's `applied` is a different field: 'none' or 'unknown'.
+   */
   readonly applied?: boolean
   /**
    * The current entry when the condition did not hold; absent when the key has no value. Its value

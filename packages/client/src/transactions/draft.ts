@@ -101,7 +101,7 @@ class Draft implements Transaction {
   }
 
   set(key: Key, value: unknown, options: TransactionWriteOptions = {}): void {
-    checkNames(options, OptionNames.transactionWrite)
+    checkNames(options, OptionNames.expiry)
     const bytes = encodeKey(key)
     const [ttlMs, expiresAtMs] = [ttlOf(options, isKeyspaceKey(bytes)), expiresAtOf(options)]
     const cell = valueCell(bytes, value, { ttlMs, expiresAtMs, stamp: undefined })

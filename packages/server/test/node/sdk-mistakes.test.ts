@@ -1,4 +1,4 @@
-import { CassioClient } from '@cassiopeia/client'
+import { CassioClient, type UpdateOptions } from '@cassiopeia/client'
 import { openStore } from '@cassiopeia/storage'
 import { type SimulatedCluster, startCluster, startNode } from '../../src'
 
@@ -42,3 +42,22 @@ test('sdk: text or a list in place of options: one complaint', async () => {
     await expect(openStore(wrong)).rejects.toThrow(/not text or a list$/)
   }
 })
+
+test.each(['default', 'brief'])('sdk: update in %s: sets, keeps and removes the expiry', (name) =>
+  cluster.run(async () => {
+    const keys = client.keyspace(name)
+    const add = (options?: UpdateOptions) => keys.update<number>('u', (n = 0) => n + 1, options)
+    await add()
+    await Promise.all([add({ expiry: { ttlMs: 60_000 } }), add()])
+    await add()
+    expect(await keys.ttl('u')).toBeCloseTo(60_000, -4)
+    await add({ expiry: { expiresAtMs: 2 ** 45 } })
+    expect(await keys.getEntry('u')).toMatchObject({ value: 5, expiresAtMs: 2 ** 45 })
+    await add({ expiry: { ttlMs: Number.POSITIVE_INFINITY } })
+    await add()
+    expect(await keys.ttl('u')).toBe(Number.POSITIVE_INFINITY)
+    for (const expiry of [5, {}, { ttlMs: 0 }, { ttlMs: 1, expiresAtMs: 1 }] as never[]) {
+      await expect(add({ expiry })).rejects.toThrow('ttlMs')
+    }
+  }),
+)
