@@ -165,7 +165,9 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   reject(error: CassioError): void {
-    this.caller.reject(error)
+    // Refusals must stay cheap during an overload, so they get no stack.
+    if (error.code === 'CASSIO_OVERLOADED') this.caller.reject(error)
+    else this.caller.resolve(rejectWithCallers(error))
   }
 
   /** False if the call's `limit` does not cover this connected node, which would drop the call. */
@@ -406,6 +408,18 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     if (this.causes.some((known) => isSameCause(known, cause))) return
     if (this.causes.length < CAUSES_MAX) this.causes.push(cause)
   }
+}
+
+/**
+ * Rejects with `error`, whose stack then names the async functions that await the call. V8 finds
+ * them by following the chain of promises, so calls that succeed need not capture a stack.
+ */
+async function rejectWithCallers(error: CassioError): Promise<never> {
+  // The call's promise is chained to this one in a microtask that runs between these two awaits.
+  await undefined
+  await undefined
+  Error.captureStackTrace(error, rejectWithCallers)
+  throw error
 }
 
 /** Whether two causes are the same. All connection errors of one node count as the same. */

@@ -61,3 +61,17 @@ test.each(['default', 'brief'])('sdk: update in %s: sets, keeps and removes the 
     }
   }),
 )
+
+test('sdk: a request fails: its stack names the function that awaits it', async () => {
+  for (const keys of [client, client.keyspace('brief')]) {
+    async function saveOrder() {
+      await keys.set('order', Buffer.alloc(2 ** 21))
+    }
+    async function loadOrder() {
+      await keys.get('order', { consistency: 'THREE' })
+    }
+    for (const caller of [saveOrder, loadOrder]) {
+      expect(await cluster.run(caller().catch(({ stack }) => stack))).toContain(caller.name)
+    }
+  }
+})
