@@ -7,7 +7,7 @@ import { Caller } from './dispatch/caller'
 import { ANY_NODE } from './dispatch/routing-policy'
 import type { ScanCaller } from './keys/scan'
 import { ClientLeases } from './leases/client-leases'
-import { type ClientOptions, type ClientSettings, parseOptions } from './options'
+import { type CallSettings, type ClientOptions, parseOptions } from './options'
 import type { CallTracing } from './tracing/call-tracing'
 import type { ClientTracer } from './tracing/tracer'
 import { TransactionCalls } from './transactions/transaction'
@@ -23,7 +23,7 @@ export class ClientCore {
   /** The core of the default keyspace, which may be this core. */
   readonly root: ClientCore
   readonly session: Session
-  readonly settings: ClientSettings
+  readonly settings: CallSettings
   readonly atomic: AtomicCalls
   readonly transactions: TransactionCalls
   readonly leases: ClientLeases
@@ -33,8 +33,8 @@ export class ClientCore {
   /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
   static create(options: ClientOptions): ClientCore {
     const settings = parseOptions(options)
-    const tracing = settings.tracer && loadTracing(settings.tracer)
-    const caller = new Caller(new Session(settings), settings, tracing)
+    const { secret, password, token, tls, tracer, ports, ...callSettings } = settings
+    const caller = new Caller(new Session(settings), callSettings, tracer && loadTracing(tracer))
     return new ClientCore(caller).inKeyspace(settings.keyspace)
   }
 

@@ -227,6 +227,12 @@ export interface ClientSettings
   readonly writeLevelGiven: number | undefined
 }
 
+/** The settings that calls need. They lead to no credentials, so their holders can be logged. */
+export type CallSettings = Omit<
+  ClientSettings,
+  'secret' | 'password' | 'token' | 'tls' | 'tracer' | 'ports'
+>
+
 /** @throws CassioError CASSIO_CONFIG, which names every wrong option. */
 export function parseOptions(options: ClientOptions): ClientSettings {
   // Text or a list was given. It is not quoted, because a URL may contain a password.

@@ -477,6 +477,7 @@ export {
   type SqlConstraint,
   type WireError,
 } from './common/errors'
+export { hideFields } from './common/hide-fields'
 export { invariant, onBrokenInvariant } from './common/invariant'
 export { HASHED_LENGTH_MAX, KeyMap, KeySet } from './common/key-map'
 export { mix32 } from './common/mix32'

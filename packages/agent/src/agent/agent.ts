@@ -1,6 +1,12 @@
 import type { CassioClient, MirrorOptions } from '@cassiopeia/client'
 import type { Address, ConfigFiles, Datagrams, Disk, DiskLock, Listener } from '@cassiopeia/env'
-import { CassioError, DEFAULT_KEYSPACE, formatAddress, isLoopbackHost } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  DEFAULT_KEYSPACE,
+  formatAddress,
+  hideFields,
+  isLoopbackHost,
+} from '@cassiopeia/protocol'
 import { hostKey, hostProblems } from '../catalog/records'
 import { admit, checkParameters, isHostPattern } from '../consul/admission'
 import { catalogRoutes } from '../consul/catalog-routes'
@@ -188,6 +194,7 @@ export class Agent {
     private readonly options: AgentOptions,
     private readonly lock: DiskLock | undefined,
   ) {
+    hideFields<Agent>(this, ['addresses'])
     const { host, address, directory, ttlMs, from, mirror = [], writable = [] } = options
     let onFailure!: (error: CassioError) => void
     this.failed = new Promise((resolve) => {

@@ -1,5 +1,5 @@
 import type { HttpClientResponse } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, hideFields } from '@cassiopeia/protocol'
 import { type BucketAddress, formatBucketAddress } from '../address'
 import {
   type Bucket,
@@ -25,6 +25,7 @@ export class S3Bucket implements Bucket {
   private readonly requests: S3Requests
 
   constructor(address: BucketAddress & { kind: 's3' }, variables: Variables, ports: S3Ports) {
+    hideFields<S3Bucket>(this, ['address'])
     this.address = formatBucketAddress(address)
     this.prefix = address.prefix
     this.requests = new S3Requests(address.bucket, variables, ports)

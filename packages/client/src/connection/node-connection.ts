@@ -19,6 +19,7 @@ import {
   FrameWriter,
   formatDuration,
   HANDSHAKE_FRAME_BYTES,
+  hideFields,
   invariant,
   MessageType,
   NONCE_BYTES,
@@ -177,6 +178,7 @@ export class NodeConnection implements NodeHealth, NodeClock {
     readonly security: Security,
     private readonly owner: ConnectionOwner,
   ) {
+    hideFields(this)
     this.address = node.address
     this.earlyBytes = tuningOf(ports).threshold('client.early-bytes', EARLY_BYTES, 1)
     const nonce = ports.random.bytes(NONCE_BYTES)

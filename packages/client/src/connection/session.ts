@@ -1,5 +1,5 @@
 import { nodePorts } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, hideFields } from '@cassiopeia/protocol'
 import type { WaitPorts } from '../coordination/waiting'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import { Dispatcher } from '../dispatch/dispatcher'
@@ -36,6 +36,7 @@ export class Session {
   readonly mirrors = new Set<{ close(): Promise<void> }>()
 
   constructor(private readonly settings: ClientSettings) {
+    hideFields(this)
     this.listeners = new Listeners((call) => this.ports.timers.soon(call))
   }
 

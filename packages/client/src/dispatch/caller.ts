@@ -14,7 +14,7 @@ import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { PoolNode } from '../connection/pool-node'
 import type { Session } from '../connection/session'
 import { encodeKey, type Key } from '../keys/keys'
-import type { ClientSettings } from '../options'
+import type { CallSettings } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
 import type { Submission } from './dispatcher'
@@ -36,7 +36,7 @@ export interface RoutingOptions {
 export class Caller {
   constructor(
     readonly session: Session,
-    readonly settings: ClientSettings,
+    readonly settings: CallSettings,
     /** Undefined without the option `tracer`. */
     readonly tracing?: CallTracing,
     /** Caps the deadline of each attempt. */

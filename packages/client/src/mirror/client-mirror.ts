@@ -7,7 +7,7 @@ import {
   type MirrorChange,
   nameOfKey,
 } from '@cassiopeia/mirror'
-import { CassioError, isOfKind, KeyMap, keyNotation } from '@cassiopeia/protocol'
+import { CassioError, hideFields, isOfKind, KeyMap, keyNotation } from '@cassiopeia/protocol'
 import type { Caller } from '../dispatch/caller'
 import { notify } from '../events'
 import { abortedError } from '../failures'
@@ -67,6 +67,7 @@ export class Mirror<T = unknown, K = string> implements Iterable<[K, T]> {
    * @internal
    */
   constructor(caller: Caller, scans: ScanCaller, prefix: Buffer, options: MirrorOptions) {
+    hideFields(this)
     const settings = parseMirrorOptions(options)
     const { addresses, tls, token, bytesMax, rescanMs, hasTextKeys, signal } = settings
     const { session } = caller

@@ -1,4 +1,9 @@
-import { MessageType, REQUEST_TRACES_MAX, type SerialParams } from '@cassiopeia/protocol'
+import {
+  hideFields,
+  MessageType,
+  REQUEST_TRACES_MAX,
+  type SerialParams,
+} from '@cassiopeia/protocol'
 import type { Body } from '../connection/request'
 import type { Dispatcher, Submission } from '../dispatch/dispatcher'
 import { CallTrace } from './call-trace'
@@ -36,7 +41,9 @@ export class CallTracing {
   private current: CallTrace | undefined
   private readonly carried = new WeakMap<object, readonly CallTrace[]>()
 
-  constructor(private readonly tracer: ClientTracer) {}
+  constructor(private readonly tracer: ClientTracer) {
+    hideFields(this)
+  }
 
   /** Wraps the methods on this client object, not on its prototype, which other clients share. */
   instrument(client: Record<(typeof TRACED_METHODS)[number], unknown>): void {

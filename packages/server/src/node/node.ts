@@ -4,6 +4,7 @@ import {
   type ClusterMap,
   type ConsistencyLevel,
   type Hello,
+  hideFields,
   type LoginClaim,
   MessageType,
   type MoveProgress,
@@ -74,6 +75,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
   private readonly lifecycle: Lifecycle
 
   private constructor(private readonly parts: NodeParts) {
+    hideFields(this)
     const services = connectServices(parts, this)
     this.services = services
     this.membership = services.membership

@@ -6,7 +6,7 @@ import {
   temporaryDirectory,
   UnsyncedDisk,
 } from '@cassiopeia/env'
-import { CassioError, formatAddress } from '@cassiopeia/protocol'
+import { CassioError, formatAddress, hideFields } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
@@ -35,6 +35,7 @@ export class LoopbackCluster {
     private readonly directory: { readonly path: string; remove(): Promise<void> },
     private readonly ports: Ports,
   ) {
+    hideFields<LoopbackCluster>(this, ['contactPoints'])
     this.contactPoints = [...founders]
     this.members = new MemberChanges({
       contactPoints: this.contactPoints,

@@ -5,7 +5,7 @@ import {
   Simulation,
   type SimulationOptions,
 } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, hideFields } from '@cassiopeia/protocol'
 import type { Counters } from '../base/common/counters'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
@@ -40,6 +40,7 @@ export class SimulatedCluster {
   private bridge: LoopbackBridge | undefined
 
   private constructor(layout: ClusterLayout, world: SimulationOptions, latencyMs: number) {
+    hideFields<SimulatedCluster>(this, ['contactPoints', 'fatalErrors'])
     this.simulation = new Simulation(world)
     this.options = layout.options
     this.sites = new NodeSites(layout)
