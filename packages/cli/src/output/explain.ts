@@ -28,12 +28,15 @@ export function renderExplanation(key: string, explanation: Explanation, style: 
     style,
   )
   const winner = explanation.winner === null ? '' : `, stamp ${renderStamp(explanation.winner)}`
+  const written = votes.find((vote) => vote.verdict === 'newest' && vote.valueStamp)?.valueStamp
+  const renewed = 'an atomic operation has renewed the stamp since'
   return [
     heading,
     '',
     table,
     '',
     `outcome  ${OUTCOMES[explanation.outcome]}${winner}`,
+    ...(written === undefined ? [] : [`written  ${renderStamp(written)}; ${renewed}`]),
     `rule     ${explanation.rule}`,
     ...(explanation.purge === null ? [] : renderPurge(explanation.purge)),
   ].join('\n')

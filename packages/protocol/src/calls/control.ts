@@ -377,6 +377,11 @@ export interface ReplicaVote {
   readonly verdict: 'newest' | 'stale' | 'silent'
   /** The stamp of its version; null if it has none. */
   readonly stamp: string | null
+  /**
+   * The stamp that reads return with its value, if that differs from `stamp`. An atomic operation
+   * may renew `stamp` without changing the value.
+   */
+  readonly valueStamp?: string
   /** The size of its value. For a large collection, the size of the items. */
   readonly valueBytes: number
   /** When its value expires, in milliseconds since the Unix epoch; 0 for never. */
@@ -518,6 +523,8 @@ export interface VoteParams {
 export interface VoteResult {
   /** `VOTE_BYTES` bytes as `writeVote` encodes them; null if the key has no cell. */
   readonly vote: Buffer | null
+  /** The stamp of the key's last change. Older nodes do not send it. */
+  readonly valueStamp?: string
   readonly valueBytes: number
   /** See `ReplicaVote`. */
   readonly provenMs: number

@@ -71,8 +71,10 @@ export function Replicas({ name, reloads, onReload }: ReplicasProps) {
                   <td>
                     {vote.state === 'value' ? formatBytes(vote.valueBytes) : STATES[vote.state]}
                   </td>
-                  <td class="time" title={vote.stamp ?? ''}>
-                    {vote.stamp === null ? NONE : formatTime(stampMs(vote.stamp))}
+                  <td class="time" title={vote.valueStamp ?? vote.stamp ?? ''}>
+                    {vote.stamp === null
+                      ? NONE
+                      : formatTime(stampMs(vote.valueStamp ?? vote.stamp))}
                   </td>
                   <td class="number">
                     {vote.verdict === 'silent' ? NONE : formatLatency(vote.latencyMs)}

@@ -20,6 +20,7 @@ import {
   VOTE_BYTES,
   type VoteParams,
   type VoteResult,
+  versionOf,
   votesAgree,
   writeVote,
 } from '@cassiopeia/protocol'
@@ -72,7 +73,7 @@ export class Explainer {
     key: Buffer,
     partition: number,
     hash: number,
-  ): Promise<Pick<VoteResult, 'vote' | 'valueBytes'>> {
+  ): Promise<Pick<VoteResult, 'vote' | 'valueStamp' | 'valueBytes'>> {
     return new Promise((resolve, reject) => {
       const sink = {
         onRead(_token: number, cell: Buffer | undefined, at: number): void {
@@ -84,7 +85,9 @@ export class Explainer {
           writeVote(vote, 0, cell, at)
           const value = cellValue(cell, at)
           const isHeader = isHeaderCell(cell, at) && value.length > 0
-          resolve({ vote, valueBytes: isHeader ? collectionSizeOf(value).bytes : value.length })
+          const valueBytes = isHeader ? collectionSizeOf(value).bytes : value.length
+          const valueStamp = formatStamp(Buffer.from(versionOf(cell, at), 'hex'), 0)
+          resolve({ vote, valueStamp, valueBytes })
         },
         onReadFailed(_token: number, error: CassioError): void {
           reject(error)
@@ -165,13 +168,14 @@ export function parseKey(params: unknown): Buffer {
 }
 
 function parseVote(result: unknown): VoteResult {
-  const { vote, valueBytes, provenMs, verified } = (result ?? {}) as Partial<VoteResult>
+  const { vote, valueStamp, valueBytes, provenMs, verified } = (result ?? {}) as Partial<VoteResult>
   const isVote = vote === null || (vote instanceof Uint8Array && vote.length === VOTE_BYTES)
   if (!isVote || !Number.isInteger(valueBytes) || !Number.isFinite(provenMs)) {
     throw new CassioError('CASSIO_PROTOCOL', 'the replica sent no vote')
   }
   return {
     vote: vote === null ? null : Buffer.from(vote),
+    ...(typeof valueStamp === 'string' ? { valueStamp } : {}),
     valueBytes: valueBytes!,
     provenMs: provenMs!,
     ...(isVerifiedState(verified) ? { verified } : {}),
@@ -257,11 +261,15 @@ function describe(
     const verdict = winner === undefined ? 'newest' : 'stale'
     return { ...who, state: 'none', verdict, stamp: null, valueBytes, expiryMs: 0, provenMs }
   }
+  const stamp = formatStamp(vote, 0)
+  const { valueStamp = stamp } = result
+  const state = stateOf(vote, wallMs)
   return {
     ...who,
-    state: stateOf(vote, wallMs),
+    state,
     verdict: votesAgree(vote, 0, winner!, 0) ? 'newest' : 'stale',
-    stamp: formatStamp(vote, 0),
+    stamp,
+    ...(state === 'tombstone' || valueStamp === stamp ? {} : { valueStamp }),
     valueBytes,
     expiryMs: vote.readUIntBE(18, 6),
     provenMs,
