@@ -34,7 +34,7 @@ const VIEWS = {
   sql: 'SQL',
   services: 'Services',
   locks: 'Locks',
-  tables: 'Tables',
+  tables: 'CQL tables',
 }
 type View = keyof typeof VIEWS
 

@@ -107,6 +107,10 @@ describe('cassio sql', () => {
     ['"-- nothing"', 'empty'],
   ])('cassio sql: %s: is refused', (line, words) => expect(run(line)).rejects.toThrow(words))
 
+  test('cassio sql: an unknown table: the advice names CQL', async () => {
+    expect(await run('"SELECT * FROM shop.books"').catch(errorToJson)).toContain('cassio cql')
+  })
+
   test('cassio sql: words as parameters: numbers only if no digit is lost', () => {
     const words = ['7', '-1.5', '007', '1.10', '"7"', 'null', '9007199254740993', '9'.repeat(19)]
     const values = [7, -1.5, '007', '1.10', '7', null, 9007199254740993n, '9'.repeat(19)]

@@ -54,7 +54,10 @@ export function SqlView() {
   return (
     <>
       <h1>SQL</h1>
-      <p class="lead">Query the cluster's tables, once or as they change.</p>
+      <p class="lead">
+        Query SQL tables, once or as they change. SQL does not see CQL tables, which have their own
+        view.
+      </p>
       <form onSubmit={(event) => start(event, false)}>
         <textarea
           class="key"

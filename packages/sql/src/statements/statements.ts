@@ -251,7 +251,8 @@ export class Statements {
     }
     if (!message.startsWith('no such table')) return invalid(message)
     const advice =
-      'Declare tables by `cassio sql --schema FILE`. Tables over existing keys are read-only.'
+      'SQL does not see CQL tables: query those with `cassio cql`. Declare SQL tables with ' +
+      '`cassio sql --schema FILE`. Tables over existing keys are read-only.'
     return invalid(message, view.schemaProblem ?? advice)
   }
 }

@@ -28,7 +28,7 @@ export function TablesView() {
   const isIncomplete = measured.answer?.some(({ bytes }) => bytes === undefined) === true
   return (
     <>
-      <h1>Tables</h1>
+      <h1>CQL tables</h1>
       <p class="lead">The CQL tables that you may read, with their sizes and rows.</p>
       <div class="tools">
         {tables?.length !== 0 && (
