@@ -347,7 +347,7 @@ describeWithChromium('console', () => {
     await chart.waitFor()
     const label = await chart.getAttribute('aria-label')
     for (const address of cluster.contactPoints) expect(label).toContain(address)
-    expect(await chart.locator('.bond').count()).toBe(3)
+    expect(await chart.locator('.bond[x1="0"][y1="0"]').count()).toBe(3)
     const rows = page.getByRole('region', { name: 'Table of nodes' }).getByRole('row')
     expect(await rows.count()).toBe(4)
   })
@@ -481,6 +481,14 @@ describeWithChromium('console', () => {
     expect(await rows.nth(2).getByRole('button').count()).toBe(0)
     await rows.getByRole('button', { name: 'hot' }).click()
     await page.locator('pre').getByText('value').waitFor()
+  })
+
+  test('console: hot keys: none is reported: the view does not deny that there is one', async () => {
+    await page.route('**/v1/hot-keys', (route) =>
+      route.fulfill({ json: { requests: 3, keys: [] } }),
+    )
+    await logIn()
+    await page.getByText('too few samples').waitFor()
   })
 
   test('console: repair and moves: how far they are', async () => {

@@ -9,7 +9,9 @@ export function renderHotKeys(
   style: Style,
 ): string {
   const all = `${Math.round(requests)} requests per second`
-  if (keys.length === 0) return `no key stands out among ${all}`
+  if (keys.length === 0) {
+    return `no key stands out among ${all}; at low traffic there are too few samples to tell`
+  }
   const columns = ['READS/S', 'WRITES/S', 'SHARE'].map((title) => {
     return { title, align: 'right' as const }
   })

@@ -28,7 +28,9 @@ export function HotKeys({ onKey }: { readonly onKey: (key: KeyName, keyspace?: s
   return (
     <section aria-labelledby="hot-keys-title">
       <h2 id="hot-keys-title">Hot keys</h2>
-      {answer?.keys.length === 0 && <p>No readable key receives 1 % of the requests or more.</p>}
+      {answer?.keys.length === 0 && (
+        <p>No readable key stands out. At low traffic there are too few samples to tell.</p>
+      )}
       {answer !== undefined && answer.keys.length > 0 && (
         <Table
           label="Table of hot keys, estimated"

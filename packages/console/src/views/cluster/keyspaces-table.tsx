@@ -18,7 +18,7 @@ export function KeyspacesTable({ keyspaces }: { readonly keyspaces: readonly Key
           'Keyspace',
           'State',
           'Replicas',
-          'Level',
+          'Consistency',
           'Time to live',
           numeric('Size of one copy'),
           'Quota',

@@ -113,10 +113,10 @@ export function PlacementView({ permits, keyspaces, selected, onSelect }: Placem
               }}
             />
             <figcaption>
-              The sky over partition {formatCount(centre.where.partition)}, to which{' '}
-              <span class="key">{showKey(centre.key)}</span> belongs. The further from the middle,
-              the wider the angle; the rim is at 90°. Dots are the vectors of nodes, diamonds are
-              keys.
+              The centre is partition {formatCount(centre.where.partition)}, to which{' '}
+              <span class="key">{showKey(centre.key)}</span> belongs. Solid lines lead to its
+              replicas. The further from the centre, the wider the angle; the rim is at 90°. Dots
+              are the vectors of nodes, diamonds are keys.
             </figcaption>
           </figure>
           <MembersByAngle neighbours={neighbours} lit={lit} onLight={setLit} />

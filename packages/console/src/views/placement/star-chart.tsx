@@ -40,7 +40,6 @@ export function StarChart(props: StarChartProps) {
       aria-label={`Chart of the placement: ${showKey(centre.key)} is held by ${names}`}
     >
       <circle class="sky-disc" r={1} />
-      <path class="middle" d="M-.02 0h.04M0-.02v.04" />
       {RINGS.map((degrees) => (
         <g key={degrees} class="ring">
           <circle r={degrees / 90} />
@@ -86,8 +85,10 @@ export function StarChart(props: StarChartProps) {
         })}
       {replicas.map(({ member, vector }) => {
         const { x, y } = sky.place(vector)
-        return <line key={member.id} class="bond" x1={key.x} y1={key.y} x2={x} y2={y} />
+        return <line key={member.id} class="bond" x1={0} y1={0} x2={x} y2={y} />
       })}
+      <line class="to-partition" x1={0} y1={0} x2={key.x} y2={key.y} />
+      <circle class="middle" r={0.018} />
       {/* Replicas are drawn last, on top. */}
       {[...neighbours]
         .reverse()
