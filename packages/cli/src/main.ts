@@ -5,6 +5,7 @@ import { type CommandLine, runCommandLine, runThisProcess, usageHint } from './p
 import { makeProgram } from './program/program'
 import { foreignWord } from './shell/foreign-words'
 import { findVerb } from './verbs'
+import { adviceOnSurplus } from './verbs/verb'
 
 /**
  * The `cassio` command. Its parts:
@@ -41,5 +42,6 @@ function hintFor(error: CommanderError, args: readonly string[]): string | undef
   const isUnknown = error.code === 'commander.unknownCommand'
   const foreign = isUnknown ? foreignWord(args[0]!) : undefined
   if (foreign !== undefined) return `cassio has this instead: ${foreign}`
-  return usageHint(error, args, findVerb(args[0]!)?.surplus)
+  const verb = findVerb(args[0]!)
+  return usageHint(error, args, verb && adviceOnSurplus(verb, args.slice(1 + verb.operands.length)))
 }

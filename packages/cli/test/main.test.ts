@@ -18,6 +18,7 @@ describe('main: help', () => {
   test('--help: lists commands and verbs, on standard output', async () => {
     const { code, out, err } = await run('--help')
     expect([code, err]).toEqual([ExitCode.ok, ''])
+    expect(out).toMatch(/print help\n\nKeys:\n {2}set /)
     for (const name of ['node', 'cluster', 'shell', ...VERBS.map((verb) => verb.name)]) {
       expect(out).toMatch(new RegExp(`^  ${name} `, 'm'))
     }
@@ -78,6 +79,7 @@ describe('main: wrong use', () => {
     [['gett', 'a'], /Did you mean get\?/],
     [['put', 'a', 'b'], /To write a key, use: set KEY VALUE/],
     [['get', 'a', 'b'], /Put quotes around words with spaces/],
+    [['get', 'a', 'ALL'], /use --consistency ALL/],
     [['shell', '/none/there'], /the script cannot be read: ENOENT/],
     [['set', 'a', '-5C'], /Put -- before keys .* as in: cassio set -- -5C/],
     [['get'], /missing required argument 'KEY'/],

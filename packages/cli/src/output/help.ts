@@ -11,17 +11,20 @@ const WIDTH_MAX = 100
 
 /** Renders the output of `help`: one entry for each verb (a command such as `get`). Pure. */
 export function renderHelp(
-  verbs: readonly Verb[],
+  groups: Readonly<Record<string, readonly Verb[]>>,
   builtins: readonly HelpEntry[],
   { width }: Style,
 ): string {
-  const entries = verbs.map((verb) => {
+  const entryOf = (verb: Verb) => {
     const operands = usageOf(verb).replace(/ \[--.*$/, '')
     return { usage: operands, summary: verb.summary }
-  })
+  }
+  const section = (title: string, entries: readonly HelpEntry[]) => {
+    return [`${title}:`, ...renderEntries(entries, width), '']
+  }
   return [
-    ...renderEntries([...entries, ...builtins], width),
-    '',
+    ...Object.entries(groups).flatMap(([title, verbs]) => section(title, verbs.map(entryOf))),
+    ...section('The shell', builtins),
     ...wrap(HINTS, Math.min(width, WIDTH_MAX)),
   ].join('\n')
 }

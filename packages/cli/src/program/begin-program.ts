@@ -14,9 +14,7 @@ export function beginProgram(args: readonly string[], io: Io): Command {
   const asJson = args.includes('--json')
   return (
     new Command('cassio')
-      .description(
-        'Cassiopeia: a replicated key-value database. Runs nodes, and reads and writes data.',
-      )
+      .description('Cassiopeia: a Cassandra-style key-value database with tunable consistency.')
       .option('-V, --version', 'print the version, and the commit on standard error')
       .on('option:version', () => {
         // Scripts read standard output as the version, so the commit goes to standard error.

@@ -11,7 +11,7 @@ import { LOGIN_OPTIONS } from '../commands/login-options'
 import { describeVerb } from '../output/help'
 import { ExitCode } from '../process/exit-codes'
 import type { Io } from '../process/io'
-import { VERBS } from '../verbs'
+import { VERB_GROUPS } from '../verbs'
 import { KEYSPACE_OPTION, optionsOf, type Verb } from '../verbs/verb'
 import { beginProgram, type Finish } from './begin-program'
 import { addCert } from './cert-command'
@@ -33,16 +33,24 @@ export function makeProgram(args: readonly string[], io: Io, finish: Finish): Co
       io.output.write(renderManPage(program))
       throw new CommanderError(ExitCode.ok, 'cassio.man-page', '')
     })
+  const addVerbs = (title: string, verbs: readonly Verb[]) => {
+    program.commandsGroup(`${title}:`)
+    for (const verb of verbs) addVerb(program, verb, args, io, finish)
+  }
+  const { Keys, ...otherGroups } = VERB_GROUPS
+  addVerbs('Keys', Keys)
+  program.commandsGroup('Nodes and the shell:').helpCommand(true)
   addNode(program, io, finish, isAboutNode(args))
   addCluster(program, io, finish)
   addShell(program, io, finish)
-  addHostCommands(program, io, finish, addConnectOptions, args)
   addScaler(program, io, finish)
+  for (const [title, verbs] of Object.entries(otherGroups)) addVerbs(title, verbs)
+  program.commandsGroup('Security:')
   addSecret(program, io, finish)
   addCert(program, io, finish)
+  program.commandsGroup('Service discovery:')
+  addHostCommands(program, io, finish, addConnectOptions, args)
   addConnectOptions(addRender(program, io, finish))
-  program.commandsGroup('Verbs:')
-  for (const verb of VERBS) addVerb(program, verb, args, io, finish)
   program.addHelpText('after', PROGRAM_HELP)
   return program
 }
@@ -87,7 +95,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
     .option('--nodes <N>', 'number of nodes (default 3)')
     .option(
       '--datacenters <LIST>',
-      'nodes by datacenter, as in east=3,west=3; the first is the home',
+      'nodes by datacenter, as in east=3,west=3; the first is the home datacenter',
     )
     .option('--latency <DURATION>', 'delay of each message between datacenters, such as 40ms')
     .option('--base-port <PORT>', 'port of the first node; the others follow (default 9000)')
@@ -327,8 +335,10 @@ function addConnectOptions(command: Command): void {
   // `cassio agent` defines its own --datacenter, with another meaning, so it is skipped here. This
   // flag's variable is CASSIO_CLIENT_DATACENTER, because CASSIO_DATACENTER configures a node.
   if (!command.options.some(({ long }) => long === '--datacenter')) {
-    const own = 'the datacenter whose nodes to use; LOCAL levels need it if there are several'
-    const others = 'the datacenters for LOCAL levels after its own has been silent for 5 s'
+    const own =
+      'the datacenter whose nodes to use; LOCAL consistency levels need it if there are several'
+    const others =
+      'the datacenters for LOCAL consistency levels after its own has been silent for 5 s'
     command
       .addOption(withEnvironment('--datacenter <NAME>', 'client-datacenter', own))
       .addOption(withEnvironment('--failover <NAME,...>', 'failover', others))

@@ -10,7 +10,7 @@ import {
 import { type HelpEntry, renderHelp, renderVerbHelp } from '../output/help'
 import type { Style } from '../output/style'
 import { renderText } from '../output/value'
-import { findVerb, VERBS } from '../verbs'
+import { findVerb, VERB_GROUPS, VERBS } from '../verbs'
 import { foreignWord } from './foreign-words'
 
 /** The part of a session that the built-in commands read and change. */
@@ -95,7 +95,7 @@ export const BUILTINS: readonly Builtin[] = Object.freeze([
     run(session, [name]) {
       const { style } = session
       session.write(
-        `${name === undefined ? renderHelp(VERBS, BUILTINS, style) : helpOn(name, style)}\n`,
+        `${name === undefined ? renderHelp(VERB_GROUPS, BUILTINS, style) : helpOn(name, style)}\n`,
       )
       return false
     },

@@ -4,16 +4,25 @@
  * a command that does something else.
  */
 const FOREIGN_WORDS: Readonly<Record<string, readonly string[]>> = Object.freeze({
-  'set KEY VALUE': ['insert', 'update', 'hset'],
+  'cql "STATEMENT" or sql "STATEMENT"': ['select', 'insert', 'update'],
+  'cql "STATEMENT"': ['create', 'alter', 'drop', 'truncate', 'describe', 'desc'],
+  'items KEY': ['hget', 'hmget', 'hgetall', 'hscan', 'lrange', 'smembers', 'zrange', 'xrange'],
+  // `set` and `del` would replace or delete the whole collection.
+  'items KEY, which only reads; change items with the SDK or a Redis client': [
+    ...['hset', 'hmset', 'hsetnx', 'hincrby', 'hdel', 'lset', 'lpush', 'rpush', 'lpop', 'rpop'],
+    ...['lrem', 'sadd', 'srem', 'spop', 'zadd', 'zrem', 'xadd', 'xdel'],
+  ],
+  'incr KEY -1': ['decr'],
+  'set KEY VALUE --if-absent': ['setnx'],
   'set KEY VALUE --ttl 60s': ['setex', 'psetex'],
-  'get KEY, or scan PREFIX': ['select', 'hget', 'hgetall', 'cat'],
+  'get KEY': ['cat'],
   'touch KEY 60s': ['pexpire', 'expireat'],
   'touch KEY never': ['persist'],
   'del KEY': ['unlink', 'rm', 'remove'],
   'scan PREFIX --keys': ['keys', 'ls', 'list', 'dbsize'],
-  'delete-all': ['flushall', 'flushdb', 'truncate', 'drop'],
+  'delete-all': ['flushall', 'flushdb'],
   'keyspace NAME': ['use'],
-  status: ['ping', 'info', 'describe', 'desc', 'endpoint'],
+  status: ['ping', 'info', 'endpoint'],
   members: ['member', 'nodes', 'peers'],
   'members --drain HOST:PORT': ['decommission'],
   'members --remove HOST:PORT': ['removenode', 'assassinate'],

@@ -16,6 +16,7 @@ import { type Ask, runVerb, type VerbHost } from '../verbs/run'
 import type { VerbInput } from '../verbs/verb'
 import { isOption, parseArguments } from './arguments'
 import { BUILTINS, type Builtin, unknownVerb } from './builtins'
+import { foreignWord } from './foreign-words'
 import { ShellSyntaxError, splitWords, type Word } from './parse'
 
 export type LineOutcome = 'done' | 'failed' | 'quit'
@@ -76,7 +77,9 @@ export class Session {
     try {
       const words = splitWords(line)
       if (words.length === 0) return 'done'
-      if (script === undefined) checkTyped(line, words.at(-1)!)
+      // For `SELECT …;` the advice on the verb helps more than that on the semicolon.
+      const isForeign = foreignWord(String(words[0]!.value)) !== undefined
+      if (script === undefined && !isForeign) checkTyped(line, words.at(-1)!)
       const builtin = findBuiltin(words)
       if (builtin !== undefined) {
         return (await builtin.run(this, textWords(builtin, words), stop)) ? 'quit' : 'done'

@@ -28,62 +28,32 @@ import { importVerb } from './transfer/import-verb'
 import type { Verb } from './verb'
 
 /**
- * All verbs (commands that send requests to a cluster), in the order in which the help lists them.
+ * All verbs (commands that send requests to a cluster), as the help groups and orders them.
  * `verb.ts` defines what a verb is, and `run.ts` runs one. Each subfolder has the verbs of a
  * subject.
  */
-export const VERBS: readonly Verb[] = Object.freeze([
-  set,
-  get,
-  del,
-  mset,
-  mget,
-  exists,
-  ttl,
-  touch,
-  incr,
-  items,
-  scan,
-  watch,
-  sql,
-  cql,
-  exportVerb,
-  importVerb,
-  backup,
-  backups,
-  restore,
-  put,
-  fetchVerb,
-  files,
-  deletePrefix,
-  deleteAll,
-  lock,
-  semaphore,
-  lead,
-  leader,
-  once,
-  gate,
-  event,
-  barrier,
-  workers,
-  leases,
-  where,
-  explain,
-  status,
-  hotKeys,
-  members,
-  keyspace,
-  keyspaces,
-  repair,
-  logLevel,
-  profile,
-  whoami,
-  users,
-  grant,
-  revoke,
-  token,
-  tls,
-])
+export const VERB_GROUPS = Object.freeze({
+  Keys: [set, get, del, mset, mget, exists, ttl, touch, incr, items, scan, watch],
+  'Replicas and the cluster': [where, explain, status, members, repair, hotKeys, logLevel, profile],
+  'Keyspaces and tables': [keyspace, keyspaces, deletePrefix, deleteAll, cql, sql],
+  'Backups and exports': [backup, backups, restore, exportVerb, importVerb],
+  Files: [put, fetchVerb, files],
+  'Locks and coordination': [
+    lock,
+    semaphore,
+    lead,
+    leader,
+    once,
+    gate,
+    event,
+    barrier,
+    workers,
+    leases,
+  ],
+  Security: [whoami, users, grant, revoke, token, tls],
+})
+
+export const VERBS: readonly Verb[] = Object.freeze(Object.values(VERB_GROUPS).flat())
 
 export function findVerb(name: string): Verb | undefined {
   return VERBS.find((verb) => verb.name === name || verb.alias === name)

@@ -202,10 +202,11 @@ export class VerbInput {
       throw invalid(`${verb.name} needs ${missing}; usage: ${usageOf(verb)}`)
     }
     if (operands.length > allowed) {
-      const taken = allowed === 0 ? 'nothing' : `no more than ${allowed} words`
+      const taken =
+        allowed === 0 ? 'nothing' : `no more than ${allowed} word${allowed > 1 ? 's' : ''}`
       throw invalid(
         `${verb.name} takes ${taken}, but got ${operands.length}; usage: ${usageOf(verb)}`,
-        verb.surplus ?? adviceOnSurplus(operands.slice(allowed)),
+        adviceOnSurplus(verb, operands.slice(allowed)),
       )
     }
   }
@@ -293,8 +294,14 @@ function wholeNumber(name: string, text: string, min: number, max: number): numb
   )
 }
 
-function adviceOnSurplus(surplus: readonly TextOrBytes[]): string {
+/** Guesses what the user meant by the words after a verb's last operand. */
+export function adviceOnSurplus(verb: Verb, surplus: readonly TextOrBytes[]): string {
+  if (verb.surplus !== undefined) return verb.surplus
   const words = surplus.map(String)
+  const level = CONSISTENCY_LEVELS.find((each) => each === words[0]?.toUpperCase())
+  if (level !== undefined && verb.takesConsistency) {
+    return `For a consistency level, use --consistency ${level}. Put quotes around words with spaces.`
+  }
   if (words.some((word) => /^[\u2013\u2014]/.test(word))) {
     return 'Options begin with two hyphens, not with a dash.'
   }

@@ -14,7 +14,7 @@ import { renderTable } from '../../src/output/table'
 import { renderLocation } from '../../src/output/where'
 import { BUILTINS } from '../../src/shell/builtins'
 import { ShellSyntaxError } from '../../src/shell/parse'
-import { VERBS } from '../../src/verbs'
+import { VERB_GROUPS, VERBS } from '../../src/verbs'
 import { explanation, load, location, member, nodeStatus } from '../samples'
 
 describe('render table', () => {
@@ -87,7 +87,7 @@ describe('render: on a narrow terminal', () => {
 
   test.each([40, 60, 80])('help: no line is longer than %i', (width) => {
     const style = { ...plainStyle, width }
-    expect(lengthOf(renderHelp(VERBS, BUILTINS, style))).toBeLessThanOrEqual(width)
+    expect(lengthOf(renderHelp(VERB_GROUPS, BUILTINS, style))).toBeLessThanOrEqual(width)
     for (const verb of VERBS) {
       // Examples are to be copied.
       const [help] = renderVerbHelp(verb, style).split('\nexamples:')
@@ -298,6 +298,12 @@ describe('render explanation', () => {
     }
     expect(at(1_700_000_061_000)).toContain('in 1m')
     expect(at(1_700_000_000_000)).toContain('1s ago')
+  })
+
+  test('a value that is older than its cell: both stamps are shown', () => {
+    const votes = explanation().votes.map((vote) => ({ ...vote, valueStamp: '1000-0-01' }))
+    const text = renderExplanation('k', explanation({ votes }), plainStyle)
+    expect(text).toContain('written  1000-0-01 (1970-01-01T00:00:01.000Z)')
   })
 
   test('no replica has the key: there is no winner', () => {

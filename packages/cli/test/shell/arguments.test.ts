@@ -52,7 +52,7 @@ describe('arguments: options', () => {
     ['get k --json=1', /--json takes no value/],
     ['where k --consistency ONE', /where has no option --consistency/],
     ['get', /get needs KEY; usage: get KEY/],
-    ['get a b', /no more than 1 words, but got 2/],
+    ['get a b', /no more than 1 word, but got 2/],
     ['mset a', /mset needs VALUE/],
     [
       'repair --key a --json b',

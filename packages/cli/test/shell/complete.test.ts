@@ -6,7 +6,7 @@ describe('complete: candidates', () => {
     ['ge', ['get '], 'ge'],
     ['  ge', ['get '], 'ge'],
     ['GE', ['get '], 'GE'],
-    ['ex', ['exists ', 'export ', 'explain ', 'exit '], 'ex'],
+    ['ex', ['exists ', 'explain ', 'export ', 'exit '], 'ex'],
     ['get k', [], 'k'],
     ['get k --con', ['--consistency '], '--con'],
     ['get k --consistency q', ['QUORUM '], 'q'],

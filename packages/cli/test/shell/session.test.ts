@@ -181,6 +181,10 @@ describe('session: the shell’s own words', () => {
 
   test.each([
     ['keys *', 'unknown verb "keys"; cassio has this instead: scan PREFIX --keys'],
+    ['SELECT * FROM books', 'instead: cql "STATEMENT" or sql "STATEMENT"'],
+    ['DROP TABLE books', 'instead: cql "STATEMENT"'],
+    ['hset pet name Momo', 'change items with the SDK or a Redis client'],
+    ['hdel pet name', 'change items with the SDK or a Redis client'],
     ['PUT a b', 'To write a key, use: set KEY VALUE'],
     ['\\q', 'cassio has this instead: quit'],
   ])('%s from another shell: suggests the equivalent here', async (line, hint) => {
@@ -190,6 +194,7 @@ describe('session: the shell’s own words', () => {
   test.each([
     ['set k v EX 60', 'what to do: To set an expiry, use --ttl'],
     ['get k —json', 'what to do: Options begin with two hyphens'],
+    ['get k all', 'use --consistency ALL'],
     ['get k # why', 'what to do: A comment must be on a line of its own'],
     ['set k Ada Lovelace', 'what to do: Put quotes around words with spaces'],
   ])('%s: is refused with a suggestion', async (line, advice) => {
