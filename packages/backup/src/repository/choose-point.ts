@@ -43,7 +43,7 @@ export async function pointIn(
   if (point !== undefined) return point
   const oldest = points[0] ?? noBackups(repository)
   const message =
-    `${repository.address} has no point from ${formatTime(atMs)} or earlier; ` +
+    `${repository.address} has no restore point from ${formatTime(atMs)} or earlier; ` +
     `the oldest is from ${formatTime(oldest.takenAtMs)}`
   throw new CassioError('CASSIO_INVALID', message, { advice: 'Choose a later time.' })
 }
@@ -79,9 +79,11 @@ async function pointByName(repository: Repository, name: string): Promise<PointN
   const listing = point && (await repository.listChain(point.chain))
   if (listing?.points.some((each) => each.name === name)) return point!
   const advice =
-    'If --keep has deleted it, type cassio restore --cancel, and restore another point with ' +
+    'If --keep has deleted it, type cassio restore --cancel, and choose another restore point with ' +
     '--at. cassio backups ADDRESS lists them.'
-  throw new CassioError('CASSIO_INVALID', `${repository.address} has no point ${name}`, { advice })
+  throw new CassioError('CASSIO_INVALID', `${repository.address} has no restore point ${name}`, {
+    advice,
+  })
 }
 
 async function describe(repository: Repository, lines: readonly string[]): Promise<string> {

@@ -2,7 +2,7 @@ import { ArchivedObject } from '@cassiopeia/bucket'
 import { CassioError } from '@cassiopeia/protocol'
 
 const DAMAGE_ADVICE =
-  'cassio backups ADDRESS --verify shows which points are intact. Restore one of those with --at.'
+  'cassio backups ADDRESS --verify shows which restore points are intact. Restore one of those with --at.'
 
 /** An object of a repository is missing, changed or swapped. */
 export class DamagedObject extends CassioError {

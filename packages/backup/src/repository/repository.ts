@@ -214,7 +214,7 @@ export class Repository {
       // If the delete fails, readers of the object will detect the damage.
       await this.delete(name).catch(() => {})
       const message = `${this.address} does not return the bytes that it was given for ${name}`
-      const advice = 'Check the bucket, its disks and proxies. This point was not saved.'
+      const advice = 'Check the bucket, its disks and proxies. This restore point was not saved.'
       throw new CassioError('CASSIO_CORRUPT', message, { advice })
     }
   }

@@ -143,7 +143,7 @@ export async function applyRetention(
     }
     // Some buckets list new objects late. If the new point is missing, its segments look unused.
     if (!chains.some(({ points }) => points.some(({ name }) => name === newest.name))) {
-      const message = `${repository.address} does not list the new point yet`
+      const message = `${repository.address} does not list the new restore point yet`
       throw new CassioError('CASSIO_BUCKET_UNAVAILABLE', message)
     }
     const spared = await withLastCopies(repository, chains, planRetention(chains, options))
@@ -243,7 +243,7 @@ async function unnamed(
 
 function segmentsKeptError({ code, message }: CassioError): CassioError {
   const advice = 'They are deleted once its chain has expired.'
-  return new CassioError(code, `an older point may need the copies of files: ${message}`, {
+  return new CassioError(code, `an older restore point may need the copies of files: ${message}`, {
     advice,
   })
 }

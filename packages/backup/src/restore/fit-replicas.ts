@@ -90,7 +90,7 @@ export function checkNames(
   for (const pair of given) {
     const side = pair.findIndex((name, i) => !known[i]!.includes(name))
     if (side < 0) continue
-    const whose = side === 0 ? 'no keyspace of the point has' : 'this cluster has no'
+    const whose = side === 0 ? 'no keyspace of the restore point has' : 'this cluster has no'
     const message = `${whose} ${side === 0 ? 'replicas in' : 'datacenter'} ${pair[side]}`
     const names = known[side]!.join(', ') || 'none'
     const advice = `Correct --rename-datacenters. The names there: ${names}`

@@ -43,10 +43,11 @@ export function savedKeyspace(point: Moment, name: string): Keyspace | undefined
   const found = keyspaces.find((each) => each.name === name)
   if (found !== undefined || name === DEFAULT_KEYSPACE) return found
   const names = [DEFAULT_KEYSPACE, ...keyspaces.map((each) => each.name)].join(', ')
-  const message = `the point has no keyspace ${JSON.stringify(name)}; it has: ${names}`
-  const advice = 'cassio backups ADDRESS shows the keyspaces of each point. Choose one with --at.'
+  const message = `the restore point has no keyspace ${JSON.stringify(name)}; it has: ${names}`
+  const advice =
+    'cassio backups ADDRESS shows the keyspaces of each restore point. Choose one with --at.'
   if (point.lacking?.some((each) => each.name === name)) {
-    const lacks = `the point lacks the keyspace ${name}: too many of its replicas were down`
+    const lacks = `the restore point lacks the keyspace ${name}: too many of its replicas were down`
     throw new CassioError('CASSIO_NO_KEYSPACE', lacks, { advice })
   }
   throw new CassioError('CASSIO_NO_KEYSPACE', message, { advice })
@@ -69,7 +70,7 @@ export function routesOf(point: Moment, { keyspace, as }: KeyspaceChoice): Route
 
 function hasOnly(name: string): CassioError {
   const advice = `To restore that one, give --keyspace ${name}.`
-  return new CassioError('CASSIO_NO_KEYSPACE', `the point has only the keyspace ${name}`, {
+  return new CassioError('CASSIO_NO_KEYSPACE', `the restore point has only the keyspace ${name}`, {
     advice,
   })
 }

@@ -20,7 +20,7 @@ import type { Target } from './target'
 export function accessOf({ access }: Moment): ClusterAccess {
   const parsed = access === undefined ? NO_USERS : parseStoredAccess(unpack(access))
   if (parsed !== undefined) return parsed
-  throw new CassioError('CASSIO_CORRUPT', 'the users of the point cannot be read')
+  throw new CassioError('CASSIO_CORRUPT', 'the users of the restore point cannot be read')
 }
 
 /**

@@ -124,8 +124,9 @@ export function callTablesOnce<Params extends TableRestoreParams>(
 }
 
 function noTable(point: Moment, { saved }: Route, name: string): CassioError {
-  const message = `the point has no table ${saved?.name ?? DEFAULT_KEYSPACE}.${name}`
+  const message = `the restore point has no table ${saved?.name ?? DEFAULT_KEYSPACE}.${name}`
   const has = tableNamesOf(point).join(', ') || 'none'
-  const advice = 'cassio backups ADDRESS shows the tables of each point. Choose one with --at.'
+  const advice =
+    'cassio backups ADDRESS shows the tables of each restore point. Choose one with --at.'
   return new CassioError('CASSIO_INVALID', `${message}; it has: ${has}`, { advice })
 }

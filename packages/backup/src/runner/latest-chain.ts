@@ -98,7 +98,7 @@ function whyNewChain(path: readonly Point[], options: BaseOptions): string | und
   if (Math.abs(options.nowMs - takenAtMs) >= CHAIN_MS) {
     return `the last full one is from ${formatTime(takenAtMs)}, and a chain lasts a day`
   }
-  if (path.length >= CHAIN_POINTS_MAX) return `the chain has ${path.length} points`
+  if (path.length >= CHAIN_POINTS_MAX) return `the chain has ${path.length} restore points`
   const hasFilesInPlace = path.some(({ manifest }) => manifest.inPlaceCount > 0)
   if (hasFilesInPlace && !options.leavesFilesInPlace) return 'the chain has left files in place'
   return undefined

@@ -267,7 +267,7 @@ export class Runner {
       fullBecause: cut.isIncrement
         ? undefined
         : line.twin
-          ? 'it is the first of a new line'
+          ? 'it is the first of a new timeline'
           : (reason ?? cut.fullBecause),
       packBytes: packBytesOf(manifest),
       clockAheadMs: cut.takenAtMs - cutAtMs,
@@ -380,7 +380,7 @@ export class Runner {
     } catch (error) {
       if (!isDamage(error)) throw error
       await this.repository.delete(manifestName(point.name))
-      const message = `the point was withdrawn: ${error.message}`
+      const message = `the restore point was withdrawn: ${error.message}`
       const advice = 'Try again. All runners of one repository must give it the same address.'
       throw new CassioError('CASSIO_REFUSED', message, { advice })
     }
@@ -454,7 +454,8 @@ function vanished(address: string, reportedAtMs: number): CassioError {
 }
 
 function interrupted(): CassioError {
-  const advice = 'The earlier points are intact. The next run does not copy the same files again.'
+  const advice =
+    'The earlier restore points are intact. The next run does not copy the same files again.'
   return new CassioError('CASSIO_ABORTED', 'the backup was interrupted', { advice })
 }
 

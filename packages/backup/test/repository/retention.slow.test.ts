@@ -123,7 +123,7 @@ test('retention: a new, empty cluster after a disaster: the old backups stay, an
   expect(await at(points[2]!.takenAtMs - 1)).toEqual(points[1])
   await expect(at(EPOCH_MS - 1)).rejects.toThrow(/the oldest is from 2025-01-01T00:00:00Z/)
   expect(await choosePoint(repository, { name: points[1]!.name })).toEqual(points[1])
-  await expect(choosePoint(repository, { name: '../x' })).rejects.toThrow(/has no point/)
+  await expect(choosePoint(repository, { name: '../x' })).rejects.toThrow(/has no restore point/)
 })
 
 test('retention: the client turns to a new cluster during a run: the files of the old one stay', async () => {

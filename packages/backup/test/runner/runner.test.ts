@@ -194,7 +194,7 @@ test('runner: another key, or none: is refused, unless a new chain is asked for'
   await expect(world.backUp()).rejects.toThrow(/the key is wrong/)
   const { point, deleted } = await world.backUp({ isFull: true, keepMs: DAY_MS })
   await world.expectRestores(point)
-  expect(deleted?.problem?.message).toMatch(/an older point may need the copies of files/)
+  expect(deleted?.problem?.message).toMatch(/an older restore point may need the copies of files/)
   expect(world.names(/uploads\//)).toHaveLength(2)
 })
 

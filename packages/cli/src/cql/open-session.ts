@@ -52,7 +52,7 @@ function levelTooLow(level: number, cause: unknown): CassioError {
   const needs = `feature level ${FeatureLevel.cqlTables} is needed for CQL`
   const advice =
     'Upgrade all members to this version, without --feature-level-max. ' +
-    'cassio status names those that hold the level back.'
+    'cassio status names those that hold the feature level back.'
   const message = `${needs}, and the cluster has ${level}`
   return new CassioError('CASSIO_REFUSED', message, { applied: 'none', advice }, { cause })
 }

@@ -59,7 +59,7 @@ export function addHostCommands(
     'service db --port 5432 --check tcp://localhost:5432',
     "service --maintenance on web 'new disk'",
   ])
-    .summary('list a program on all hosts while it runs and its checks pass')
+    .summary('register a service while its program runs and its checks pass')
     .description(
       'Runs COMMAND and registers it as an instance of NAME; without COMMAND it registers a program ' +
         'that runs already, until Ctrl-C. At a signal it lists the instance as draining, waits, and ' +

@@ -16,5 +16,6 @@ export const UNENCRYPTED_OPTION: VerbOption = Object.freeze({
 export const CLUSTER_OPTION: VerbOption = Object.freeze({
   name: 'cluster',
   value: 'ID',
-  summary: "a cluster's id or its beginning, if the address has several; ID.2 for its second line",
+  summary:
+    "a cluster's id or its beginning, if the address has several; ID.2 for its second timeline",
 })

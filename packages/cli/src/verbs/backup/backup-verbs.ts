@@ -3,16 +3,20 @@ import { CLUSTER_OPTION, KEY_FILE_OPTION, UNENCRYPTED_OPTION } from './backup-op
 
 export const backup: Verb = {
   name: 'backup',
-  summary: 'save everything as of one moment in S3 or a directory, once or on a schedule',
+  summary: 'save a snapshot of everything in S3 or a directory, once or on a schedule',
   operands: [{ name: 'ADDRESS' }],
   options: [
     KEY_FILE_OPTION,
     UNENCRYPTED_OPTION,
-    { name: 'every', value: 'DURATION', summary: 'keep running, and save a point this often' },
+    {
+      name: 'every',
+      value: 'DURATION',
+      summary: 'keep running, and save a restore point this often',
+    },
     {
       name: 'keep',
       value: 'DURATION',
-      summary: 'delete what is not needed to go back this far from the newest point',
+      summary: 'delete what is not needed to go back this far from the newest restore point',
     },
     { name: 'keyspace', value: 'NAME', summary: 'only this keyspace, at an address of its own' },
     { name: 'full', summary: 'begin a new chain with a full backup' },
@@ -27,9 +31,9 @@ export const backup: Verb = {
   ],
   notes:
     'ADDRESS is s3://BUCKET/PREFIX or a directory; AWS_ variables name the server and the ' +
-    'credentials. Without --keyspace, a point has all keyspaces that are not dropped. ' +
+    'credentials. Without --keyspace, a restore point has all keyspaces that are not dropped. ' +
     'Once a day it saves everything, and otherwise only changes. With --every it goes ' +
-    'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the point ' +
+    'on after failures, and ends with exit code 0 at SIGTERM. The exit code is 1 if the restore point ' +
     'lacks a file that is damaged in the cluster, or a keyspace whose replicas are down.',
   takesConsistency: false,
   isWrite: true,
@@ -43,14 +47,17 @@ export const backup: Verb = {
 
 export const backups: Verb = {
   name: 'backups',
-  summary: 'list the points of backups, read them all back, or test a restore',
+  summary: 'list the restore points of backups, read them all back, or test a restore',
   operands: [{ name: 'ADDRESS' }],
   options: [
     KEY_FILE_OPTION,
     UNENCRYPTED_OPTION,
     CLUSTER_OPTION,
     { name: 'verify', summary: 'read and check every byte' },
-    { name: 'test', summary: 'restore the latest point into a temporary node, and compare it' },
+    {
+      name: 'test',
+      summary: 'load the latest restore point into a temporary node, and compare it',
+    },
     { name: 'skip-in-place', summary: 'do not look for the files of --files-in-place' },
   ],
   examples: [
@@ -60,7 +67,7 @@ export const backups: Verb = {
   ],
   notes:
     'Needs no cluster. Without --verify it checks the manifests, and that their packs are there. ' +
-    'The exit code is 1 if a point cannot be restored, or if the latest one is incomplete. ' +
+    'The exit code is 1 if a restore point cannot be restored, or if the latest one is incomplete. ' +
     '--test needs space for all data in TMPDIR. If it reaches the cluster, cassio status shows ' +
     'when it last succeeded.',
   takesConsistency: false,

@@ -19,15 +19,17 @@ export function showPlan(
   const warn = (warning: string) => note(`warning: ${warning}`)
   if (lacking.length > 0) {
     const names = lacking.map(({ name }) => name).join(', ')
-    warn(`the point lacks the keys of ${names}: too many replicas were down`)
+    warn(`the restore point lacks the keys of ${names}: too many replicas were down`)
   }
   if (clockAheadMs !== undefined) {
     const side = clockAheadMs > 0 ? 'earlier' : 'later'
     const gap = `${formatDuration(Math.abs(clockAheadMs))} ${side}`
-    warn(`the point's time may be wrong: by the clock of the backup's machine it was taken ${gap}`)
+    warn(
+      `the restore point's time may be wrong: by the clock of the backup's machine it was taken ${gap}`,
+    )
   }
   if (source.markProblem !== undefined) {
-    warn(`--keep may delete the point while it is read: ${source.markProblem.message}`)
+    warn(`--keep may delete the restore point while it is read: ${source.markProblem.message}`)
   }
   if (proposals.length === 0) return
   const json = { proposals: proposals.map((proposal) => proposalToJson(proposal, ownId)) }

@@ -68,7 +68,7 @@ export async function listPoints(call: VerbCall): Promise<VerbOutcome> {
         : null,
     })
   }
-  const all = counted(points.length, 'point')
+  const all = counted(points.length, 'restore point')
   const remarks = remarksOn(points, lines)
   for (const remark of remarks) note(remark)
   if (remarks.length > 0) return 'missing'
@@ -104,7 +104,7 @@ function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): s
   const remarks: string[] = []
   const addCount = (is: (point: CheckedPoint) => unknown, what: string) => {
     const { length } = points.filter(is)
-    if (length > 0) remarks.push(`${length} of ${counted(points.length, 'point')} ${what}`)
+    if (length > 0) remarks.push(`${length} of ${counted(points.length, 'restore point')} ${what}`)
   }
   const isLatest = (i: number) => points[i]!.line !== points[i + 1]?.line
   const areOlder = points.every(({ problem }, i) => problem === undefined || !isLatest(i))
@@ -129,11 +129,11 @@ function remarksOn(points: readonly CheckedPoint[], lines: readonly string[]): s
         ? `The last intact one is ${atOption(intact)}.`
         : 'No earlier one is intact.'
       remarks.push(
-        `The latest point${cluster} is among them. ${way} ` +
+        `The latest restore point${cluster} is among them. ${way} ` +
           'If that cluster still has its data, save everything anew: cassio backup ADDRESS --full',
       )
     } else if (latest && gapsIn(latest))
-      remarks.push(`The latest point${cluster} ${gapsIn(latest)}.`)
+      remarks.push(`The latest restore point${cluster} ${gapsIn(latest)}.`)
   }
   return remarks
 }

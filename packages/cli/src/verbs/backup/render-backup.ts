@@ -44,7 +44,9 @@ export function renderBackup(backup: SavedBackup): string {
   if (fullBecause !== undefined) lines.push(`  why full: ${fullBecause}`)
   if (deleted !== undefined && deleted.objects > 0) {
     const size = `${counted(deleted.objects, 'object')}, ${formatBytes(deleted.bytes)}`
-    lines.push(`  deleted ${counted(deleted.chains, 'old chain')} and what no point needs: ${size}`)
+    lines.push(
+      `  deleted ${counted(deleted.chains, 'old chain')} and what no restore point needs: ${size}`,
+    )
   }
   return lines.join('\n')
 }
@@ -52,36 +54,37 @@ export function renderBackup(backup: SavedBackup): string {
 export function warningsOf(backup: SavedBackup): string[] {
   const { leftOut, clockAheadMs, deleted, reportProblem } = backup
   const warnings = leftOut.damaged.map(
-    (sha256) => `the point lacks the file ${sha256}, which is damaged in the cluster; put it again`,
+    (sha256) =>
+      `the restore point lacks the file ${sha256}, which is damaged in the cluster; put it again`,
   )
   for (const { name } of backup.manifest.lacking ?? []) {
-    warnings.push(`the point lacks the keyspace ${name}: too many of its replicas are down`)
+    warnings.push(`the restore point lacks the keyspace ${name}: too many of its replicas are down`)
   }
   if (backup.twin !== undefined) {
     const { clusterId, number } = parseLineName(backup.point.line)
     const time = formatTime(backup.twin.takenAtMs)
     warnings.push(
-      `the point of ${time} has this cluster's id, but is not in its past: a clone or a ` +
+      `the restore point of ${time} has this cluster's id, but is not in its past: a clone or a ` +
         'datacenter that was given up has saved it, or this cluster has lost data since. Those ' +
         `backups stay as they are, and these are --cluster ${clusterId.slice(0, 8)}.${number}`,
     )
   }
   if (backup.vanishedAtMs !== undefined) {
     warnings.push(
-      `the address lacks the point of ${formatTime(backup.vanishedAtMs)} that was saved there; ` +
+      `the address lacks the restore point of ${formatTime(backup.vanishedAtMs)} that was saved there; ` +
         'was its volume changed, or put back from a copy?',
     )
   }
   if (leftOut.inBucket.length > 0) {
     const files = counted(leftOut.inBucket.length, 'file')
     warnings.push(
-      `the point needs the nodes' bucket for ${files} that a client deleted during the backup; ` +
+      `the restore point needs the nodes' bucket for ${files} that a client deleted during the backup; ` +
         'the content stays there for --files-keep',
     )
   }
   if (backup.lacksVoters && backup.manifest.only === undefined) {
     warnings.push(
-      'most voters have not answered; the point lacks any keyspace that they have created ' +
+      'most voters have not answered; the restore point lacks any keyspace that they have created ' +
         'while they were cut off',
     )
   }
@@ -89,7 +92,7 @@ export function warningsOf(backup: SavedBackup): string[] {
     const [gap, side] = [Math.abs(clockAheadMs), clockAheadMs > 0 ? 'ahead of' : 'behind']
     warnings.push(
       `the cluster's clock is ${formatDuration(gap)} ${side} this machine's; ` +
-        'the times of points, the length of chains and --keep need both',
+        'the times of restore points, the length of chains and --keep need both',
     )
   }
   const add = (what: string, problem: CassioError | undefined) => {
@@ -99,7 +102,7 @@ export function warningsOf(backup: SavedBackup): string[] {
     '--keep has not deleted everything, and tries again after the next full backup',
     deleted?.problem,
   )
-  add('cassio status does not show this point', reportProblem)
+  add('cassio status does not show this restore point', reportProblem)
   return warnings
 }
 

@@ -46,7 +46,7 @@ export function renderLines(lines: readonly LineFacts[], ownId: string | undefin
     const [first, ...others] = lineage?.nodes.map(([, address]) => address) ?? []
     const hasTwin = lines.some((each) => each !== line && each.clusterId === clusterId)
     const facts = [
-      !hasPoint ? 'no point that early' : isEmpty ? 'empty' : size,
+      !hasPoint ? 'no restore point that early' : isEmpty ? 'empty' : size,
       ...(first ? [`on ${first}${others.length > 0 ? ` and ${others.length} more` : ''}`] : []),
       ...(clusterId === ownId ? [hasTwin ? 'this cluster or a twin' : 'this cluster'] : []),
       ...(isGivenUp(line, lines) ? ['its nodes were given up'] : []),
@@ -138,21 +138,21 @@ function questionOf(proposal: Proposal): string {
     const clusters = new Set(proposal.lines.map(({ clusterId }) => clusterId)).size
     return clusters === proposal.lines.length
       ? `the address has backups of ${clusters} clusters`
-      : `the address has ${proposal.lines.length} lines of backups, since a cluster had a twin`
+      : `the address has ${proposal.lines.length} timelines, since a cluster was cloned`
   }
   if (proposal.about === 'time') {
     const [time, other] = [proposal.doubted.takenAtMs, proposal.runnerTimeMs].map((ms) =>
       formatTime(ms),
     )
-    return `the point of ${time} may be too late: the backup's machine has dated it ${other}`
+    return `the restore point of ${time} may be too late: the backup's machine has dated it ${other}`
   }
   if (proposal.about === 'point') {
     const time = formatTime(proposal.damaged.takenAtMs)
-    return `the point of ${time} cannot be restored: ${proposal.damage.message}`
+    return `the restore point of ${time} cannot be restored: ${proposal.damage.message}`
   }
   if (proposal.about === 'lacking') {
     const keyspaces = proposal.keyspaces.map(({ name }) => name)
-    return `the point lacks ${describeGaps({ keyspaces, files: 0 })}`
+    return `the restore point lacks ${describeGaps({ keyspaces, files: 0 })}`
   }
   const names = proposal.fits.map(({ saved }) => saved.name).join(', ')
   return `this cluster cannot have the saved replicas of ${names}`
@@ -164,11 +164,13 @@ function detailsOf(proposal: Proposal, ownId: string | undefined): string[] {
   }
   if (proposal.about === 'time') {
     return [
-      `proposed: the last point that is early enough by both clocks, ${atOption(proposal.proposed)}`,
+      `proposed: the last restore point that is early enough by both clocks, ${atOption(proposal.proposed)}`,
     ]
   }
   if (proposal.about === 'point') {
-    return [`proposed: the last point that has all its objects, ${atOption(proposal.proposed)}`]
+    return [
+      `proposed: the last restore point that has all its objects, ${atOption(proposal.proposed)}`,
+    ]
   }
   if (proposal.about === 'lacking') {
     return [
@@ -176,7 +178,7 @@ function detailsOf(proposal: Proposal, ownId: string | undefined): string[] {
       ...proposal.keyspaces.map(
         ({ name, earlier }) => `  --keyspace ${name} ${pointOptions(earlier)}`,
       ),
-      `or take everything from an earlier point: ${atOption(earliestOf(proposal.keyspaces))}`,
+      `or take everything from an earlier restore point: ${atOption(earliestOf(proposal.keyspaces))}`,
     ]
   }
   return proposal.fits.map(renderFit)

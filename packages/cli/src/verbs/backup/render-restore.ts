@@ -9,7 +9,7 @@ export function renderPoint({ name, takenAtMs, clusterId }: SavedPoint, nowMs: n
   const age = formatDuration(Math.max(1_000, Math.round((nowMs - takenAtMs) / 1_000) * 1_000))
   const { number } = parseLineName(name.split('/')[0]!)
   const cluster = clusterId.slice(0, 8) + (number > 1 ? `.${number}` : '')
-  return `the point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${cluster}`
+  return `the restore point of ${formatTime(takenAtMs)} (${age} ago) of cluster ${cluster}`
 }
 
 /** Returns a line of counts for keys, and a line for each other kind of thing that exists. */
@@ -56,12 +56,12 @@ export function remarksOn({ leftOut, uncheckedFiles, tables }: Changes): string[
     ...(users.length > 0
       ? [
           `Left alone: the passwords and grants of ${users.join(', ')}, which this cluster had ` +
-            'already. A second restore sets them back to the point.',
+            'already. A second restore rolls them back to the restore point.',
         ]
       : []),
     ...sqlSchemas.map(
       (keyspace) =>
-        `Left alone: the SQL schema of the keyspace ${keyspace}, which is not that of the point. ` +
+        `Left alone: the SQL schema of the keyspace ${keyspace}, which is not that of the restore point. ` +
         'The rows of a dropped table appear once you have created it again.',
     ),
     ...(tables === undefined ? [] : remarksOnTables(tables)),
@@ -72,12 +72,12 @@ function remarksOnTables({ leftOut, leftAlone, unconfirmedBy }: TableChanges): s
   const remarks: string[] = []
   if (leftOut.length > 0) {
     remarks.push(
-      `Left out: the CQL tables of the point (${listed(leftOut)}), since --prefix and --missing ` +
+      `Left out: the CQL tables of the restore point (${listed(leftOut)}), since --prefix and --missing ` +
         'concern keys. To restore a table: --table KEYSPACE.TABLE',
     )
   }
   if (leftAlone.length > 0) {
-    remarks.push(`Left alone: the CQL tables that the point lacks (${listed(leftAlone)}).`)
+    remarks.push(`Left alone: the CQL tables that the restore point lacks (${listed(leftAlone)}).`)
   }
   if (unconfirmedBy !== undefined) {
     remarks.push(
@@ -93,6 +93,6 @@ export type LeftOutCollection = Changes['leftOut']['collections'][number]
 export function remarkOnCollection({ keyspace, key }: LeftOutCollection): string {
   return (
     `Left out: the collection ${JSON.stringify(key)} in the keyspace ${keyspace}, which was ` +
-    'damaged when it was saved. An earlier point may have it: see --at and --prefix.'
+    'damaged when it was saved. An earlier restore point may have it: see --at and --prefix.'
   )
 }

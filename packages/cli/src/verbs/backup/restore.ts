@@ -12,7 +12,8 @@ export const restore: Verb = {
     {
       name: 'at',
       value: 'TIME',
-      summary: 'the last point before this: 10m (ago), or 2026-12-18T16:30Z (default: the latest)',
+      summary:
+        'the last restore point before this: 10m (ago), or 2026-12-18T16:30Z (default: the latest)',
     },
     { name: 'keyspace', value: 'NAME', summary: 'only this keyspace, and no users' },
     { name: 'table', value: 'KEYSPACE.TABLE', summary: 'only this CQL table' },
@@ -31,7 +32,7 @@ export const restore: Verb = {
       value: 'NAMES',
       summary: 'for keyspaces that are created: OLD=NEW, as in east=north,west=south',
     },
-    { name: 'home-only', summary: 'do not wait for datacenters outside the home' },
+    { name: 'home-only', summary: 'do not wait for datacenters other than the home datacenters' },
     { name: 'prefix', value: 'PREFIX', summary: 'only keys that begin with this', isData: true },
     {
       name: 'missing',
@@ -39,7 +40,10 @@ export const restore: Verb = {
     },
     { name: 'dry-run', summary: 'only count what would be added, changed and deleted' },
     { name: 'yes', summary: 'do not ask for confirmation, for scripts' },
-    { name: 'accept', summary: "take the plan's proposals for the cluster, point and replicas" },
+    {
+      name: 'accept',
+      summary: "take the plan's proposals for the cluster, restore point and replicas",
+    },
     { name: 'once', summary: 'for jobs: restore only into a new cluster, and only once' },
     { name: 'skip-users', summary: 'leave out the users of the backup' },
     { name: 'skip-fences', summary: 'write the keys without their fences' },

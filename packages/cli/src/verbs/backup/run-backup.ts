@@ -71,7 +71,7 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
     await show(backup)
     return gapsOf(backup.manifest) === undefined ? 'found' : 'missing'
   }
-  note(`saving a point in ${repository.address} every ${formatDuration(everyMs)}`)
+  note(`saving a restore point in ${repository.address} every ${formatDuration(everyMs)}`)
   await runSchedule(runner, ports, {
     everyMs,
     isFull,
@@ -80,7 +80,7 @@ export async function runBackup(call: VerbCall): Promise<VerbOutcome> {
     onSaved: show,
     onSkipped: (atMs, nextInMs) =>
       note(
-        `there is a point from ${formatTime(atMs)}; the next is due in ${formatDuration(nextInMs)}`,
+        `there is a restore point from ${formatTime(atMs)}; the next is due in ${formatDuration(nextInMs)}`,
       ),
     onFailure: (error, nextInMs) => {
       const time = formatTime(ports.clock.wallMs())

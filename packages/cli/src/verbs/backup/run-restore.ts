@@ -108,7 +108,7 @@ async function withDamageAdvice(error: unknown, source: RepositorySource, hasWri
   const earlier = await source.pointWithout(error).catch(() => undefined)
   const cancel = hasWritten || source.isContinued ? 'Type cassio restore --cancel. ' : ''
   const advice = earlier
-    ? `The last point without this object is ${pointOptions(earlier)}. Restore that one.`
+    ? `The last restore point without this object is ${pointOptions(earlier)}. Restore that one.`
     : error.advice
   return new CassioError(error.code, error.message, { advice: cancel + advice })
 }
@@ -118,7 +118,7 @@ async function withEarlierPoint(error: unknown, source: RepositorySource, keyspa
   if (!(error instanceof CassioError) || error.code !== 'CASSIO_NO_KEYSPACE') return error
   const earlier = await source.pointWith(keyspace).catch(() => undefined)
   if (earlier === undefined) return error
-  const advice = `The last point that has it is ${pointOptions(earlier)}.`
+  const advice = `The last restore point that has it is ${pointOptions(earlier)}.`
   return new CassioError(error.code, error.message, { advice })
 }
 
@@ -271,9 +271,9 @@ async function printResult(
   for (const name of changes.leftOut.keyspaces) {
     const earlier = await source.pointWith(name).catch(() => undefined)
     const way = earlier
-      ? ` An earlier point has them: --keyspace ${name} ${pointOptions(earlier)}`
+      ? ` An earlier restore point has them: --keyspace ${name} ${pointOptions(earlier)}`
       : ''
-    note(`Left out: the keys of the keyspace ${name}, which the point lacks.${way}`)
+    note(`Left out: the keys of the keyspace ${name}, which the restore point lacks.${way}`)
   }
   const { added, changed, unchanged } = changes.keys
   const files = changes.files.added + changes.files.changed + changes.files.unchanged
@@ -281,7 +281,9 @@ async function printResult(
   const hasTables = changes.tables?.added.length || changes.tables?.replaced.length
   if (isEmpty && !hasTables && isComplete(changes) && !source.isContinued) {
     const what = input.flag('prefix') ? 'no key with this prefix' : 'no keys or files to restore'
-    note(`warning: the point has ${what}. cassio backups ADDRESS lists the others, for --at`)
+    note(
+      `warning: the restore point has ${what}. cassio backups ADDRESS lists the others, for --at`,
+    )
   }
   const isOneKeyspace = choiceOf(input).keyspace !== undefined
   if (isDone && isOneKeyspace && changes.keyspaces.added > 0 && mayHaveUsers) {

@@ -63,7 +63,7 @@ export async function runTest(call: VerbCall): Promise<VerbOutcome> {
     const point = await source.open(undefined)
     for (const proposal of source.proposals) {
       if (proposal.about !== 'point') continue
-      const advice = `The last point that has all its objects is ${atOption(proposal.proposed)}.`
+      const advice = `The last restore point that has all its objects is ${atOption(proposal.proposed)}.`
       throw new CassioError('CASSIO_CORRUPT', proposal.damage.message, { advice })
     }
     note(`testing ${renderPoint(point, ports.clock.wallMs())}`)
@@ -112,7 +112,7 @@ async function findOwner(call: VerbCall, repository: Repository, ports: Ports) {
 /** @throws CassioError CASSIO_CORRUPT if the cluster's last backup is missing from the address. */
 function checkHasLatest(owner: Owner | CassioError, { address }: Repository): void {
   if (owner instanceof CassioError || owner.vanishedAtMs === undefined) return
-  const message = `${address} lacks the point of ${formatTime(owner.vanishedAtMs)} that was saved there`
+  const message = `${address} lacks the restore point of ${formatTime(owner.vanishedAtMs)} that was saved there`
   const advice =
     'Check that its volume is mounted, and that this is the same machine or S3 server. ' +
     'To test what is there, add --cluster ID.'
@@ -155,8 +155,8 @@ async function report(
   { restoreMs }: TestResult,
 ): Promise<string | undefined> {
   if (owner instanceof CassioError) return owner.message
-  if (owner.vanishedAtMs !== undefined) return "the address lacks the cluster's last point"
-  if (!point.name.startsWith(`${owner.line}/`)) return 'the point is of another cluster'
+  if (owner.vanishedAtMs !== undefined) return "the address lacks the cluster's last restore point"
+  if (!point.name.startsWith(`${owner.line}/`)) return 'the restore point is of another cluster'
   // Nodes up to version 0.4.0 would reject the report as malformed.
   if (featureLevelOf(owner.client.clusterMap()) < FeatureLevel.backupHealth) {
     return `that needs feature level ${FeatureLevel.backupHealth}`
@@ -210,6 +210,6 @@ async function printResult(
   })
   for (const remark of remarksOn(restored)) note(remark)
   if (keys.added + files.added + inPlace.count === 0 && !tables)
-    note('warning: the point has no keys or files')
+    note('warning: the restore point has no keys or files')
   if (reportProblem) note(`warning: cassio status does not show this test: ${reportProblem}`)
 }

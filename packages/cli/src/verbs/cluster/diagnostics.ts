@@ -6,7 +6,7 @@ function load(): typeof import('./run-diagnostics') {
 
 export const logLevel: Verb = {
   name: 'log-level',
-  summary: 'show the level of the logs, or change it for a time',
+  summary: 'show the log level, or change it for a time',
   operands: [
     { name: 'LEVEL', optional: true, choices: ['debug', 'info', 'warn', 'error', 'reset'] },
     { name: 'NODE', optional: true },

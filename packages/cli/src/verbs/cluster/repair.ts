@@ -26,7 +26,7 @@ export const repair: Verb = {
     'replicas that lack them. Nodes also do this automatically, by default every ' +
     'ten minutes, and reads repair the keys that ' +
     'they read. Use this verb only if you cannot wait: before a node is stopped for long, ' +
-    'after one was down for longer than hints are kept, or to purge deleted keys soon. ' +
+    'after one was down for longer than hinted handoff covers, or to purge deleted keys soon. ' +
     'It reads only what was written since the last comparison. --full reads everything, as nodes do ' +
     'once a week, and brings back data that a replica has lost unnoticed. ' +
     'Writes of the last seconds are left out. Ctrl-C stops the repair on all nodes. --timeout-ms limits ' +

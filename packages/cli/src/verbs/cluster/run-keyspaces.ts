@@ -129,7 +129,7 @@ async function report(call: VerbCall, done: string, answer: KeyspaceAnswer): Pro
   if (call.input.flag('level') && keyspace?.level?.startsWith('LOCAL_')) {
     call.note(
       'With several datacenters, SDK clients and commands now fail in this keyspace unless they ' +
-        'name their datacenter, or another level.',
+        'name their datacenter, or another consistency level.',
     )
   }
   if (!isShown || keyspace.movingPartitions === 0) return 'found'

@@ -15,7 +15,7 @@ export const watch: Verb = {
     {
       name: 'consistency',
       value: 'LEVEL',
-      summary: 'QUORUM, the default, follows the home; LOCAL_QUORUM follows your datacenter',
+      summary: 'QUORUM, the default, follows the home datacenters; LOCAL_QUORUM follows yours',
       choices: WATCH_CONSISTENCIES,
     },
     { name: 'entry', summary: 'also print the stamp and the place of each change' },

@@ -40,7 +40,7 @@ export const CASSANDRA_OPTIONS: readonly VerbOption[] = Object.freeze([
   {
     name: 'source-consistency',
     value: 'LEVEL',
-    summary: 'the level of reads from Cassandra (default LOCAL_QUORUM)',
+    summary: 'the consistency level of reads from Cassandra (default LOCAL_QUORUM)',
   },
   { name: 'source-ca', value: 'PATH', summary: "the CA of Cassandra's certificates" },
   { name: 'source-cert', value: 'PATH', summary: 'a client certificate for Cassandra' },

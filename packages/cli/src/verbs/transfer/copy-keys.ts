@@ -101,7 +101,7 @@ function cutterOf(client: CassioClient, { request, permissions }: ExportCall): C
   const { consistency = 'QUORUM', signal } = request
   // A snapshot is always read at QUORUM, so it cannot honour another consistency level. It could
   // fail where a read at ONE succeeds, or miss data that only a read at ALL finds.
-  if (consistency !== 'QUORUM') return `that needs the level QUORUM, not ${consistency}`
+  if (consistency !== 'QUORUM') return `that needs the consistency level QUORUM, not ${consistency}`
   if (!permissions.has('backup')) return 'that needs the grant backup'
   if ((client.clusterMap().featureLevel ?? 0) < FeatureLevel.cuts) {
     return `that needs feature level ${FeatureLevel.cuts}, which the cluster lacks`

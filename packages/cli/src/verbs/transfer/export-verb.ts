@@ -30,7 +30,7 @@ export const exportVerb: Verb = {
     'Writes one line of JSON for each key, with its type and expiry, for the verb import. If the name of FILE ends with ' +
     '.gz or .zst, the file is compressed. Without FILE the lines go to standard output. The file ' +
     'is named FILE.part until it is complete. An export shows one moment. If it cannot, as when it is resumed, ' +
-    'has a level other than QUORUM, or its user lacks the grant backup, it says so. A table has a column for each field of the values, and can be imported, too.',
+    'has a consistency level other than QUORUM, or its user lacks the grant backup, it says so. A table has a column for each field of the values, and can be imported, too.',
   takesKeyspace: true,
   takesConsistency: true,
   endsInOrder: true,

@@ -14,9 +14,11 @@ test('plan: a misdated point, and a keyspace that the point lacks: it has the op
   ]
   expect(renderProposals(proposals, undefined).split('\n')).toEqual([
     'to be decided:',
-    expect.stringMatching(/^ {2}1\. the point of .*15:30:00Z may be too late: .*16:30:00Z$/),
+    expect.stringMatching(
+      /^ {2}1\. the restore point of .*15:30:00Z may be too late: .*16:30:00Z$/,
+    ),
     expect.stringMatching(/proposed: .* --at 2026-12-18T15:00:00.000Z$/),
-    '  2. the point lacks the keyspace shop',
+    '  2. the restore point lacks the keyspace shop',
     expect.stringContaining('proposed: restore the rest'),
     '       --keyspace shop --cluster a.2 --at 2026-12-18T14:00:00.000Z',
     expect.stringMatching(/everything .* --at 2026-12-18T14:00:00.000Z$/),

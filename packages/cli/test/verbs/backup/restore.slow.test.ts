@@ -26,7 +26,7 @@ describe('cassio restore', () => {
     expect((await on(fresh, 'restore @ --dry-run')).out).toMatch(/^keys: {2}3 to add/)
     const { clusterId } = JSON.parse((await on(fresh, 'status --json')).out)
     const empty = await on(fresh, `restore @ --dry-run --cluster ${clusterId}`)
-    expect(empty.err).toContain('warning: the point has no keys or files')
+    expect(empty.err).toContain('warning: the restore point has no keys or files')
     const { code, out } = await on(fresh, 'restore @ --once --json')
     expect([code, JSON.parse(out)]).toMatchObject([0, { outcome: 'restored', keys: { added: 3 } }])
     expect((await on(fresh, 'get user/2')).out).toContain('b')
@@ -71,7 +71,7 @@ describe('cassio restore', () => {
     rmSync(join(own, latest.point), { recursive: true })
     expect(await on(old, `backups ${own} --test`)).toMatchObject({
       code: 1,
-      out: expect.stringMatching(/^failed: .* lacks the point of .* that was saved there/),
+      out: expect.stringMatching(/^failed: .* lacks the restore point of .* that was saved there/),
     })
   })
 
@@ -82,7 +82,9 @@ describe('cassio restore', () => {
     const plan = 'keys:  2 to add, 0 to change, 0 to delete, 0 unchanged'
     expect((await on(old, `${line} --dry-run`)).out).toBe(`${plan}\n14 B would be written`)
     expect(await on(old, line)).toMatchObject({ code: 2, err: expect.stringContaining('--yes') })
-    expect((await on(old, `${line} --at 1h`)).err).toMatch(/has no point from .* or earlier/)
+    expect((await on(old, `${line} --at 1h`)).err).toMatch(
+      /has no restore point from .* or earlier/,
+    )
     expect((await on(old, `${line} --yes`)).out).toMatch(/^keys: {2}2 added, .*\nrestored 14 B in /)
 
     const file = join(old.directory, 'old.jsonl')

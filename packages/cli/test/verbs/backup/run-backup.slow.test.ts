@@ -74,7 +74,7 @@ test('backups: a pack that is cut off: exit code 1, and its name; the next backu
   expect(await run('backups @plain')).toEqual({
     code: 1,
     out: expect.stringMatching(/^cluster \S+\ntaken .*\n.*Z {2}full .*cells-000000 has 9 bytes/),
-    err: expect.stringMatching(/^1 of 1 point cannot be restored/),
+    err: expect.stringMatching(/^1 of 1 restore point cannot be restored/),
   })
   expect((await run('backup @plain --unencrypted')).out).toMatch(/why full: the backup is damaged/)
   expect((await run('backup @plain --stop')).out).toMatch(/expects no more backups/)

@@ -45,11 +45,15 @@ describe('backups of CQL tables', () => {
   })
 
   test.each([
-    ['restore @ --missing', 0, 'Left out: the CQL tables of the point (shop.orders)'],
+    ['restore @ --missing', 0, 'Left out: the CQL tables of the restore point (shop.orders)'],
     ['restore @ --keyspace shop --to -', 0, 'Left out: the CQL tables of the keyspace (orders)'],
     ['export - --keyspace shop', 0, 'Left out: the CQL tables of the keyspace (orders)'],
     ['restore @ --table orders', 2, '--table needs a name like shop.orders'],
-    ['restore @ --table shop.order', 2, 'the point has no table shop.order; it has: shop.orders'],
+    [
+      'restore @ --table shop.order',
+      2,
+      'the restore point has no table shop.order; it has: shop.orders',
+    ],
     ['restore @ --table shop.orders --keyspace other', 2, 'name different keyspaces'],
     ['restore @ --table shop.orders --missing', 2, 'exclude each other'],
   ])('%s: exits with %i, and says why', async (line, code, text) => {

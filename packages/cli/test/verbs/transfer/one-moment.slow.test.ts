@@ -68,7 +68,7 @@ describe('export: one moment', () => {
     const line = 'export --prefix bank/account/ --stamps'
     const expected = linesIn((await run(line)).out).slice(1, -1)
     for (const [why, { out, notes }] of [
-      ['the level QUORUM, not ONE', await run(`${line} --consistency ONE`)],
+      ['the consistency level QUORUM, not ONE', await run(`${line} --consistency ONE`)],
       ['the grant backup', await run(line, app)],
     ] as const) {
       expect(linesIn(out).slice(1, -1)).toEqual(expected)
