@@ -19,6 +19,7 @@ afterEach(() => cleanup.run())
 
 /** The comment behind a command that a reader runs in a second terminal. */
 const KEEPS_RUNNING = / +# until Ctrl-C$/
+const SHELL_LINE = /^cassio> (.*\n)/gm
 
 const squeeze = (text: string) => text.replaceAll(/ +/g, ' ').replaceAll(/^ /gm, '').trim()
 
@@ -34,6 +35,7 @@ class Reader {
   /** What the last command has printed. */
   private output = ''
   private secondTerminal: Child | undefined
+  private shell: Child | undefined
   /** The processes that the reader has killed. */
   readonly killed: number[] = []
 
@@ -62,15 +64,25 @@ class Reader {
         const [command = '', ...expected] = step.split('\n')
         await this.type(command, expected.join('\n'))
       }
+    } else if (text.startsWith('cassio> ')) {
+      // This is what `npm start` runs after the build.
+      this.shell ??= this.start(this.complete('exec npx cassio cluster start --shell'))
+      for (const [, line] of text.matchAll(SHELL_LINE)) this.shell.process.stdin!.write(line!)
+      await this.untilShows(this.shell, text.replaceAll(SHELL_LINE, ''))
     } else {
-      await this.untilSecondTerminalShows(text)
+      await this.untilShows(this.secondTerminal!, text)
     }
+  }
+
+  async quitShell(): Promise<void> {
+    this.shell?.process.stdin?.end('quit\n')
+    await this.shell?.exited
   }
 
   private async type(command: string, expected: string): Promise<void> {
     if (KEEPS_RUNNING.test(command)) {
       this.secondTerminal = this.start(`exec ${command}`)
-      return this.untilSecondTerminalShows(expected)
+      return this.untilShows(this.secondTerminal, expected)
     }
     const fails = expected.startsWith('error ')
     // A command that fails may wait for its deadline first.
@@ -110,14 +122,13 @@ class Reader {
     }
     const options = { cwd: this.folder, env }
     const child = new Child(spawn('bash', ['--norc', '-c', command], options))
-    child.process.stdin!.end()
+    if (!command.endsWith('--shell')) child.process.stdin!.end()
     cleanup.add(() => child.kill())
     return child
   }
 
-  private async untilSecondTerminalShows(expected: string): Promise<void> {
-    const terminal = this.secondTerminal!
-    await until(`the second terminal shows ${expected}`, () => {
+  private async untilShows(terminal: Child, expected: string): Promise<void> {
+    await until(`the terminal shows ${expected}`, () => {
       if (shows(terminal.stdout, expected)) return true
       throw new Error(terminal.stdout + terminal.stderr)
     })
@@ -152,9 +163,10 @@ test.each(pagesHere())('tutorial: %s: each command prints what the page shows', 
   const reader = new Reader(dirname(data), base)
   await reader.install()
   for (const [, language, block] of textOf(page).matchAll(/^```(\w*)\n(.*?)^```$/gms)) {
-    // The only block of plain commands installs the packages.
+    // Blocks of plain commands install the software.
     if (language !== 'sh') await reader.follow(language!, block!)
   }
+  await reader.quitShell()
   expect(reader.killed.map(isRunning)).toEqual([false])
   expect(await pidsIn(data)).toEqual([])
 })
