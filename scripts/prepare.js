@@ -37,15 +37,6 @@ function isOwnInstallation() {
   )
 }
 
-/** With --global, npm does not install what the build needs. */
-function installTools() {
-  if (existsSync(join(ROOT, 'node_modules', 'typescript'))) return
-  // npm tells its children where it installs; these belong here.
-  const isPlace = /^npm_config_(global|location|(local_|global_)?prefix)$/i
-  const others = Object.entries(env).filter(([name]) => !isPlace.test(name))
-  run('npm ci --ignore-scripts --no-audit --no-fund', Object.fromEntries(others))
-}
-
 /**
  * `npm install --global URL` makes a clone, installs the clone, and then installs what it packs
  * there. The former leaves a link in the place of the latter, which would be unpacked into the
@@ -78,7 +69,8 @@ function build() {
   const stamp = new Stamp({ root: ROOT, name: 'prepare', sources, settings: [], outputs: OUTPUTS })
   if (stamp.isCurrent()) return
   stamp.renew(() => {
-    installTools()
+    // With --global npm installs no dependencies, and `npm start` none of those that pack.
+    run('node scripts/install.js')
     const environment = isCloneOfNpm() ? { ...env, CASSIO_BUILD_TO_INSTALL: '1' } : env
     run('npm run build -- --no-check', environment)
     run('node scripts/pack.js --folders')

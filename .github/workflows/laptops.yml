@@ -27,9 +27,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - id: install
-        run: npm ci
       - run: npm test
       - name: The tour, also after a failed test
-        if: ${{ !cancelled() && steps.install.outcome == 'success' }}
+        if: ${{ !cancelled() && hashFiles('packages/cli/bundle/node.js') != '' }}
         run: node test/laptops/tour.cjs

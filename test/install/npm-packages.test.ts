@@ -86,6 +86,7 @@ async function smallRepository(): Promise<string> {
     'package.json': JSON.stringify(manifest),
     'package-lock.json': JSON.stringify(lock),
     'scripts/prepare.js': await readFile(join(ROOT, 'scripts', 'prepare.js')),
+    'scripts/install.js': await readFile(join(ROOT, 'scripts', 'install.js')),
     'scripts/stamp.js': await readFile(join(ROOT, 'scripts', 'stamp.js')),
     'scripts/build.js': `fs = require('node:fs'); fs.appendFileSync('builds', 'built\\n')
       fs.writeFileSync('cassio', ${JSON.stringify(command)})`,
