@@ -8,6 +8,7 @@
  *   node scripts/bundle.js [--clean]
  *
  * With CASSIO_BUILD_TO_INSTALL it makes no source maps and no bytecode, which are not installed.
+ * Nor does it without devDependencies: they would only delay the first `npm start`.
  */
 const { spawnSync } = require('node:child_process')
 const { copyFileSync, mkdirSync, readFileSync, rmSync, writeFileSync } = require('node:fs')
@@ -17,6 +18,7 @@ const { AWS_CHAIN, AWS_CHAIN_FILE, awsChainDefine, bundleAwsChain } = require('.
 const { commitDefine } = require('./commit')
 const { buildConsole, CONSOLE } = require('./console')
 const { inlineConstants } = require('./inline-constants')
+const { hasDevDependencies } = require('./install')
 const { licensesOf } = require('./licenses')
 const { copyLua, define, external, luaInputs } = require('./lua-binary')
 const { SQLITE_BINARY, SQLITE_FILE, sqliteDefine, sqliteInputs } = require('./sqlite-binary')
@@ -161,7 +163,7 @@ function main() {
   const outdir = join(packages, 'cli', 'bundle')
   const clean = () => rmSync(outdir, { recursive: true, force: true })
   if (process.argv.includes('--clean')) return clean()
-  const isToInstall = process.env.CASSIO_BUILD_TO_INSTALL !== undefined
+  const isToInstall = process.env.CASSIO_BUILD_TO_INSTALL !== undefined || !hasDevDependencies()
   const stamp = new Stamp({
     root: join(__dirname, '..'),
     name: 'bundle',

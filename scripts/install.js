@@ -46,6 +46,9 @@ function installedPackages() {
   }
 }
 
+/** @returns {boolean} */
+const hasDevDependencies = () => Object.values(installedPackages()).some(({ dev }) => dev)
+
 /** @param {string} path @param {LockedPackage} locked @param {boolean} withDev */
 function isRequired(path, { dev, optional, devOptional, resolved }, withDev) {
   // Nothing imports the link to this folder.
@@ -108,8 +111,7 @@ function explainFailure(log, missing) {
 async function install({ withDev }) {
   if (findMissing(withDev) === undefined) return false
   // `npm ci` empties `node_modules` first, and a developer should not lose the test libraries.
-  const hadDev = Object.values(installedPackages()).some(({ dev }) => dev)
-  const { code, log } = await runNpmCi(withDev || hadDev)
+  const { code, log } = await runNpmCi(withDev || hasDevDependencies())
   const missing = code === 0 ? findMissing(withDev) : 'the dependencies'
   if (missing === undefined) return true
   console.error(explainFailure(log, missing))
@@ -118,4 +120,4 @@ async function install({ withDev }) {
 
 if (require.main === module) void install({ withDev: true })
 
-module.exports = { install }
+module.exports = { hasDevDependencies, install }
