@@ -186,6 +186,7 @@ const STAGES = [
   planted,
   simulationStage('simulate'),
   ...KINDS.map((kind) => simulationStage(kind, `--${kind}`)),
+  simulationStage('programs', '--programs'),
   simulationStage('datacenters', '--datacenters'),
   ...KINDS.map((kind) => simulationStage(`datacenters-${kind}`, '--datacenters', `--${kind}`)),
   ...Object.entries(FUZZED).map(fuzzStage),

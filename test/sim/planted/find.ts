@@ -6,6 +6,7 @@ import {
   MEMBER_SEEDS,
   makePlan,
   type Plan,
+  PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
@@ -17,7 +18,12 @@ import { tableWorkloadsOf } from '../tables/draw-tables'
 import { PLANTED_VARIABLE, runSuite } from './jest'
 import { type ClusterBug, isClusterBug, type PlantedBug, type TestedBug } from './planted-bug'
 
-const FIRST_SEEDS = { atomic: ATOMIC_SEEDS, transactions: TRANSACTION_SEEDS, tables: TABLE_SEEDS }
+const FIRST_SEEDS = {
+  atomic: ATOMIC_SEEDS,
+  transactions: TRANSACTION_SEEDS,
+  tables: TABLE_SEEDS,
+  programs: PROGRAM_SEEDS,
+}
 /** Not the seeds of the swarm. */
 export const FIRST_SEED = 500_000
 

@@ -19,6 +19,17 @@ export const READ_BUGS: readonly ClusterBug[] = [
     plant: () => withSmallerQuorum(ReadOperation),
   },
   {
+    name: "a program's read is given a smaller quorum",
+    kind: 'programs',
+    needs: ['oneWay'],
+    nodes: 3,
+    fits: ({ workloads, chaosMs }) =>
+      chaosMs < 4_000 && workloads?.style?.mix === 'plain' && workloads.style.inFlightMax === 1,
+    seedsMax: 20,
+    rules: ['linearizable', 'applied-twice', 'atomic-undone'],
+    plant: () => withSmallerQuorum(ReadOperation),
+  },
+  {
     name: 'a read is content with one vote less',
     needs: [],
     seedsMax: 20,

@@ -86,9 +86,12 @@ function drawStalls(
       add('reset', { type: 'reset', between: [clientName(random.below(operations.length)), name] })
     } else {
       const peers = Array.from({ length: nodes }, (_, peer) => nodeName(peer))
-      const late = peers.filter((peer) => peer !== name && random.chance(0.5))
+      const others = peers.filter((peer) => peer !== name)
+      // One link stays, so that a write becomes visible long before it is acknowledged.
+      const spared = others[Math.floor(random.unit() * others.length)]
+      const late = others.filter((peer) => peer !== spared && random.chance(0.85))
       add('oneWay', { type: 'cuts', pairs: late.map((peer): Direction => [name, peer]) })
-      if (random.chance(0.7)) add('slowDisk', { type: 'slowDisk', node, factor: forMs * 2 })
+      if (random.chance(0.85)) add('slowDisk', { type: 'slowDisk', node, factor: forMs * 5 })
     }
   }
   return faults

@@ -22,6 +22,8 @@ const CALLS_PER_KEY = 80
 /** Written numbers are this far apart, so that increments never lead from one to another. */
 const VALUE_STEP = 1_000
 const RECONNECT_SHARE = 0.01
+const LONG_HOLD_SHARE = 0.25
+const HOLD_MS_MAX = 150
 const FAILURE_PAUSE_MS = 30
 
 export interface ProgramStyle {
@@ -199,7 +201,11 @@ export class Programs {
     }
     await this.record(caller, method, effects, calls[method])
     if (method === 'lock' && !effect.isRefused) {
-      if (random.chance(0.5)) await this.stage.rest()
+      // Short holds let the lock change hands during a stall. A long one shows a late delete.
+      if (random.chance(LONG_HOLD_SHARE)) {
+        await this.stage.sleep(random.below(HOLD_MS_MAX))
+        await this.callSdk(sdk, caller, 'get', key)
+      }
       await this.callSdk(sdk, caller, 'del', key)
     }
   }
