@@ -20,7 +20,7 @@ async function clientOf(cluster: SimulatedCluster, name: string, node: number) {
 }
 
 /** Starts a cluster in which node 0 lacks a version of the key that is above its own stamps. */
-async function startWithNewerVersion() {
+async function startWithNewerVersion(peers = [1]) {
   // The log is written by another thread, so that there is a time between asking and having.
   // And nothing may bring node 0 the first version meanwhile, or its clock would rise above that.
   const quiet = { inlineWriteBytesMax: 0, hintBytesMax: 0, antiEntropy: false }
@@ -40,7 +40,7 @@ async function startWithNewerVersion() {
   await cluster.run(theirs.set('key', 'first', { timeoutMs: 200 }))
   // Until the write is too old for it.
   await cluster.advance(1_300)
-  simulation.heal('node-0', 'node-1')
+  for (const peer of peers) simulation.heal('node-0', `node-${peer}`)
   await cluster.advance(700)
   return { cluster, simulation, ours, theirs }
 }
@@ -92,20 +92,21 @@ test('scenario: a coordinator paused during a write does not stamp it after its 
 
 afterEach(() => jest.restoreAllMocks())
 
-// After the pauses above, the deadline's timer may end the write before the disk answers. Here the
-// disk's answer is held back, and delivered before any timer fires.
-test('scenario: a paused coordinator gets the answer of its disk before its timers: no late stamp', async () => {
-  const { cluster, simulation, ours, theirs } = await startWithNewerVersion()
+// After the pauses above, the deadline's timer may end the write before the last answer. Here the
+// answer that makes the cell void is held back, and delivered before any timer fires.
+test('scenario: a paused coordinator gets the deciding answer before its timers: no late stamp', async () => {
+  const { cluster, ours, theirs } = await startWithNewerVersion([1, 2])
   const { counters, transport } = cluster.node(0).context
-  const onWritten = jest.spyOn(WriteCoordinator.prototype, 'onWritten')
-  onWritten.mockImplementationOnce(() => {})
+  let deliver = () => {}
+  const onAck = jest.spyOn(WriteCoordinator.prototype, 'onAck')
+  onAck.mockImplementationOnce(function (this: WriteCoordinator, write, member, buffer, from, to) {
+    const answer = Buffer.from(buffer.subarray(from, to))
+    deliver = () => this.onAck(write, member, answer, 0, answer.length)
+  })
   const late = ours.set('key', 'late', { timeoutMs: 100 }).catch((error: Error) => error)
   await cluster.advance(50)
   cluster.pause(0)
-  expect(onWritten).toHaveBeenCalledTimes(1)
-  const coordinator = onWritten.mock.contexts[0] as WriteCoordinator
-  const [ticket, newest] = onWritten.mock.calls[0]!
-  expect(newest).toBeUndefined()
+  expect(onAck).toHaveBeenCalledTimes(2)
   expect(await cluster.run(late)).toMatchObject({ code: 'CASSIO_TIMEOUT', applied: 'unknown' })
 
   await cluster.run(theirs.set('key', 'second'))
@@ -113,11 +114,10 @@ test('scenario: a paused coordinator gets the answer of its disk before its time
   const { restamps } = counters
   cluster.resume(0)
   transport.time.refresh()
-  coordinator.onWritten(ticket, undefined, 0)
+  deliver()
   // The write has come as far as the decision about a second stamp.
   expect(counters.restamps).toBe(restamps + 1)
 
-  simulation.heal('node-0', 'node-2')
   await cluster.advance(3_000)
   expect(await cluster.run(theirs.get('key', { consistency: 'ALL' }))).toBe('second')
   await cluster.run(Promise.all([ours.disconnect(), theirs.disconnect()]))

@@ -104,6 +104,7 @@ export type ControlMethod =
   | 'serial-accept'
   | 'serial-accept-change'
   | 'serial-look'
+  | 'serial-past'
   | 'serial-many'
   | 'serial-spread'
   | 'serial-turn'

@@ -41,11 +41,13 @@ import type { Subscribers } from '../protocols/redis/pubsub/channels'
 import type { RespGateway } from '../protocols/redis/resp-gateway'
 import { Explainer, parseKey } from '../replication/coordinator/explainer'
 import { epochIn } from '../replication/coordinator/keyspace-rules'
+import { answerPlain } from '../replication/coordinator/plain-operations'
 import { Scanner } from '../replication/coordinator/scanner'
 import { serveCall } from '../replication/paxos/compat/serial-calls'
 import { serveTogether } from '../replication/paxos/compat/served-batches'
 import { readDecided } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
+import { PAST_PEERS } from '../replication/paxos/steps/past-call'
 import type { RepairService } from '../replication/repair/repair-service'
 import { answerPage } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
@@ -381,7 +383,9 @@ export class NodeCalls {
     deadlineMs: number,
   ): Promise<unknown> {
     const { store, repair, members, serial, node, redis } = this.parts
-    if (method === 'serial') return this.serial(params, deadlineMs, false)
+    if (method === 'serial') {
+      return answerPlain(serial, params, deadlineMs) ?? this.serial(params, deadlineMs, false)
+    }
     if (FORWARDED_ONCE.has(method)) return this.serveForwarded(from, method, params, deadlineMs)
     const ofContendedLocks = serial.home?.contendedLocks.answer(from, method, params)
     if (ofContendedLocks !== undefined) return ofContendedLocks
@@ -424,6 +428,7 @@ export class NodeCalls {
     const answer =
       answerPage(store, method, params, this.parts.pageBytes) ??
       repair.serve(view, method, params, from) ??
+      PAST_PEERS.answer(serial.past, method, params) ??
       (method.startsWith('serial-') ? serveCall(serial.steps, method, params) : undefined)
     if (answer !== undefined) return answer
     if (method === 'move-fences') return answerCutoffs(repair.state.cutoffs, view, params)

@@ -288,6 +288,8 @@ async function openParts(
     carrier.hints = hints
     journal = new ChangeJournal(ports.timers, time, random, watchJournal)
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
+    local.recent.isPaused = true
+    if (newest !== undefined) local.recent.forget(newest, 0)
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const isSynced = settings.sync === 'group'

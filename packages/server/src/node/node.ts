@@ -311,6 +311,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onView(view: ClusterView): void {
     this.services.keyspaces.setMap(view.map)
+    if (!view.isSoleEverywhere) this.parts.local.recent.isPaused = false
     this.parts.carrier.view = view
     this.services.relay.setView(view)
     // The mover gets the view first, because it closes partitions that must not be written yet.

@@ -25,6 +25,16 @@ export function isMajority(row: Row, level: ConsistencyCode): boolean {
   return implies(row, level, QUORUM) && implies(row, QUORUM, level)
 }
 
+/** Whether requests at this level are linearizable. Their conflicts need Paxos on all nodes. */
+export function isLinearizable(view: ClusterView, row: Row, level: ConsistencyCode): boolean {
+  return view.hasBaseline && (level === ConsistencyLevel.QUORUM || isMajority(row, level))
+}
+
+/** Whether a level needs at least what QUORUM needs. */
+export function includesMajority(row: Row, level: ConsistencyCode): boolean {
+  return implies(row, level, ConsistencyLevel.QUORUM)
+}
+
 /** Whether a level is *weak*: a read may miss a write, even if both use this level. */
 export function isWeak(row: Row, level: ConsistencyCode): boolean {
   if (row.scheme === undefined) return isBelowQuorum(level, row.factor)

@@ -34,6 +34,11 @@ export interface Requester {
    * gets the timeout error at the deadline. `onWritten` or `onFailed` follows later.
    */
   readonly onOverdue?: ((token: CallToken, error: CassioError) => void) | undefined
+  /**
+   * Whether the client has given up on its requests. It may have made newer writes through another
+   * node since, so its writes get no higher stamp any more.
+   */
+  readonly hasGivenUp?: boolean | undefined
   /** Returns the span of a request that is traced. */
   spanOf?(token: CallToken): Span | undefined
   /** @param stamps Contains the write's stamp at offset `at`. Valid during the call only. */
@@ -182,7 +187,7 @@ export class WriteOperation extends Operation {
   /** The memory page that holds the cell, if the coordinator has allocated the cell itself. */
   page: MemoryPage | undefined
   rounds = 0
-  /** The write's stamps in earlier rounds. */
+  /** The write's stamps in earlier rounds, except for void ones: see `WriteCore`. */
   earlierStamps: string[] = []
   /** A replica may have applied the write in an earlier round. */
   isSpread = false
@@ -217,6 +222,8 @@ export class ReadOperation extends Operation {
   /** The key is `key[0..keyBytes)`. */
   key = Buffer.allocUnsafe(USUAL_KEY_BYTES)
   keyBytes = 0
+  /** How often the read has begun again, because a newer write had overtaken its repair. */
+  restarts = 0
 
   copyKey(): Buffer {
     return Buffer.from(this.key.subarray(0, this.keyBytes))

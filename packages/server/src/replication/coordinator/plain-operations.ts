@@ -1,4 +1,5 @@
 import {
+  asUnknown,
   CassioError,
   CELL_STAMP_AT,
   CellFlag,
@@ -18,13 +19,16 @@ import {
   stampText,
   writeCell,
 } from '@cassiopeia/protocol'
+import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Effect, KeyState } from '../paxos/operations/advance'
-import type { SerialService } from '../paxos/serial-service'
+import type { OperationOptions, SerialService } from '../paxos/serial-service'
+import { isCell } from '../paxos/steps/step-format'
 import type { Requester } from './operation'
 
 /**
  * Finishes plain reads and writes that have conflicted with an atomic (SERIAL) operation. Each
  * becomes an atomic operation itself, whose Paxos round also completes the conflicting operation.
+ * Like other atomic operations, it goes to the key's leader, so that rounds do not collide.
  */
 
 export type SerialWrites = Pick<
@@ -43,6 +47,66 @@ export type SerialWrites = Pick<
   | 'isContended'
 >
 
+/**
+ * The parameters of a `serial` call that forwards a plain request. It has no `command`, so earlier
+ * releases refuse it, and the sender then runs the request itself.
+ */
+interface PlainCall {
+  readonly plain: { readonly key: Buffer } | Pick<PlainWrite, 'cell' | 'tried'>
+  /** The leader may have run the request before. */
+  readonly isRepeat?: boolean
+}
+
+/** Serves a `PlainCall` of another node. @returns undefined if `params` is not one. */
+export function answerPlain(
+  serial: SerialWrites,
+  params: unknown,
+  deadlineMs: number,
+): Promise<unknown> | undefined {
+  const { plain, isRepeat = false } = fieldsOf<PlainCall>(params)
+  const { key, cell, tried } = fieldsOf<PlainWrite & { readonly key: Buffer }>(plain)
+  if (Buffer.isBuffer(key)) return runRead(serial, key, deadlineMs)
+  const { tokens, sent, sentVersion } = fieldsOf<PlainWrite['tried']>(tried)
+  if (!isCell(cell) || !areStamps(tokens) || tokens.length === 0 || !areStamps(sent))
+    return undefined
+  const known = { tokens, isRepeat: sent.length > 0, sent, sentVersion }
+  return runWrite(serial, { cell: cell!, tried: known }, isRepeat, deadlineMs)
+}
+
+function areStamps(list: unknown): list is readonly StampText[] {
+  return Array.isArray(list) && list.every((each) => /^[0-9a-f]{32}$/.test(each))
+}
+
+/** Requests that need replicas outside the home stay here, where `Home` tracks their rounds. */
+function mayForward({ home }: SerialWrites, key: Buffer, level: ConsistencyCode): boolean {
+  return home?.reachesOutside(key, level) !== true
+}
+
+async function runRead(
+  serial: SerialWrites,
+  key: Buffer,
+  deadlineMs: number,
+): Promise<Buffer | null> {
+  const options = { mayRepeat: true, comesBack: false }
+  const keyState = await serial.run(key, (found) => ({ result: found }), deadlineMs, options)
+  return plainCellOf(key, keyState as KeyState) ?? null
+}
+
+/** @param isRepeat Another node may have run the write in rounds that this node does not know. */
+function runWrite(
+  serial: SerialWrites,
+  { cell, tried }: Pick<PlainWrite, 'cell' | 'tried'>,
+  isRepeat: boolean,
+  deadlineMs: number,
+): Promise<unknown> {
+  // The cell's stamp is at least that of any earlier attempt. A ballot that was promised in advance
+  // may be lower. An attempt that a minority holds would then undo the round's other operations.
+  const after = momentOf(stampText(cell, CELL_STAMP_AT))
+  const known = isRepeat ? { ...tried, isRepeat, sent: undefined } : tried
+  const options = { ...known, isPlain: true, after }
+  return serial.run(cellKey(cell, 0), (_, stamp) => effectOf(cell, stamp), deadlineMs, options)
+}
+
 /** @param key The caller must not change this buffer afterwards. */
 export function readAsSerial(
   serial: SerialWrites,
@@ -53,12 +117,17 @@ export function readAsSerial(
   level: ConsistencyCode,
 ): void {
   requester.spanOf?.(token)?.carry(key)
-  const read = () =>
-    serial.run(key, (keyState) => ({ result: keyState }), deadlineMs, { mayRepeat: true })
+  const read = async () => {
+    const params: PlainCall = { plain: { key } }
+    const outcome = mayForward(serial, key, level)
+      ? await serial.forwarder.forwardRead(key, params, deadlineMs)
+      : undefined
+    const isAnswered = outcome?.is === 'done' && (outcome.answer === null || isCell(outcome.answer))
+    return isAnswered ? (outcome.answer as Buffer | null) : runRead(serial, key, deadlineMs)
+  }
   serial.runFor({ keys: [key], level, deadlineMs, isPlain: true }, read).then(
-    (keyState) => {
-      const cell = plainCellOf(key, keyState as KeyState)
-      if (cell === undefined) requester.onNotFound(token)
+    (cell) => {
+      if (cell === null) requester.onNotFound(token)
       else requester.onFound(token, cell, 0)
     },
     (error: CassioError) => requester.onFailed(token, error),
@@ -69,12 +138,8 @@ export function readAsSerial(
 export interface PlainWrite {
   /** The caller must not change this buffer afterwards. */
   readonly cell: Buffer
-  /**
-   * Keeps the write from being applied twice. A list holds the stamps of the write's earlier
-   * attempts: if an atomic operation has built on one of them, the write is not repeated. A single
-   * stamp is only the write's id, for when another node may have applied it under an unknown stamp.
-   */
-  readonly tried: readonly StampText[] | StampText
+  /** Keeps the write from being applied twice. `Task` explains the fields. */
+  readonly tried: Pick<OperationOptions, 'tokens' | 'isRepeat' | 'sent' | 'sentVersion'>
   readonly requester: Requester
   readonly token: number
   readonly deadlineMs: number
@@ -88,20 +153,21 @@ export function writeAsSerial(
   serial: SerialWrites,
   { cell, tried, requester, token, deadlineMs, required, level }: PlainWrite,
 ): void {
-  const operation = (_keyState: KeyState, stamp: StampText) => effectOf(cell, stamp)
-  // `isRepeat`: an earlier plain attempt may have reached a replica. `mayRepeat`: apply the write
-  // even if the key no longer remembers whether an attempt took effect. That is harmless, because
-  // competing plain writes may take effect twice anyway.
-  const named = typeof tried === 'string' ? { tokens: [tried] } : { tokens: tried, mayRepeat: true }
-  // The cell's stamp is at least that of any earlier attempt. A ballot that was promised in advance
-  // may be lower. An attempt that a minority holds would then undo the round's other operations.
-  const after = momentOf(stampText(cell, CELL_STAMP_AT))
-  const options = { ...named, isRepeat: true, isPlain: true, after }
   const key = Buffer.from(cellKey(cell, 0))
   requester.spanOf?.(token)?.carry(key)
+  const homeRequest = { keys: [key], level, deadlineMs, isRepeat: true, isPlain: true }
+  const plain = { cell, tried }
+  const runHere = (isRepeat: boolean) => runWrite(serial, plain, isRepeat, deadlineMs)
+  const run = () => {
+    // A client's retry stays here, because the leader may be the node that has failed it.
+    if (tried.sent === undefined || !mayForward(serial, key, level)) return runHere(false)
+    const call = { method: 'serial', params: { plain }, homeRequest, bytes: cell.length } as const
+    return serial.forwarder.runNamed({ ...call, isPlain: true }, runHere).catch((error) => {
+      throw tried.isRepeat === true ? asUnknown(error) : error
+    })
+  }
   const write = async () => {
-    const visit = { keys: [key], level, deadlineMs, isRepeat: true, isPlain: true }
-    const result = await serial.runFor(visit, () => serial.run(key, operation, deadlineMs, options))
+    const result = await serial.runFor(homeRequest, run)
     if (await serial.reach(key, level, deadlineMs)) return result
     const message = `a majority has the write, but fewer than ${required} replicas have confirmed it`
     throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })

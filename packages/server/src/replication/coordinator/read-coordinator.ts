@@ -119,6 +119,7 @@ export class ReadCoordinator implements ReadSink, RepairedReads {
     read.hash = hash
     read.keepKey(key, from, to)
     read.deadlineMs = deadlineMs
+    read.restarts = 0
     shared.placeReplicas(read, view, level, true)
     shared.begin(read, bytes)
     if (!this.start(read)) return

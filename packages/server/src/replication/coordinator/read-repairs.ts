@@ -2,6 +2,7 @@ import {
   type CassioError,
   CELL_STAMP_AT,
   ConsistencyLevel,
+  hasGivenStamp,
   invariant,
   isRefusal,
   isSerial,
@@ -11,13 +12,16 @@ import {
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { avoidsHome } from '../../cluster/topology/row-levels'
+import { avoidsHome, includesMajority } from '../../cluster/topology/row-levels'
 import { writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { sendRepair } from '../replica/replica-channel'
 import type { Coordination } from './coordination'
 import { ReadOperation, serialOf, slotOf, ticketOf } from './operation'
 import { isIn, type ReadStep } from './read-core'
 import { chooseRepaired, excludedAfterRepair, isLastingRefusal } from './read-replicas'
+
+/** A read that writes have overtaken this often becomes a Paxos round, which holds them back. */
+const RESTARTS_MAX = 8
 
 /** The calls by which read repair continues a read. `ReadCoordinator` implements them. */
 export interface RepairedReads {
@@ -48,8 +52,15 @@ export class ReadRepairs implements WriteSink {
 
   private onRepaired(read: ReadOperation, replica: number, outcome: ReplicaOutcome): void {
     const { core } = read
-    if (core.isRepairing && core.isPending(replica) && this.isContended(read, outcome)) {
+    const isAwaited = core.isRepairing && core.isPending(replica)
+    if (isAwaited && this.isContended(read, outcome)) {
       this.reads.finishAsSerial(read)
+      return
+    }
+    if (isAwaited && this.isOvertaken(read, outcome)) {
+      read.restarts += 1
+      if (read.restarts > RESTARTS_MAX) this.reads.finishAsSerial(read)
+      else this.reads.startWithout(read, core.excluded)
       return
     }
     if (outcome === ReplicaOutcome.staleMap) core.isOutdated = true
@@ -67,10 +78,20 @@ export class ReadRepairs implements WriteSink {
     const { core } = read
     if (outcome === ReplicaOutcome.promised || outcome === ReplicaOutcome.hides) return true
     if (read.view.hasDatacenters && avoidsHome(read.row, read.level)) return false
-    const isNewer = outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands
     return (
-      isNewer && core.winningCell !== undefined && isSerial(core.winningCell, core.winningCellAt)
+      isNewer(outcome) &&
+      core.winningCell !== undefined &&
+      isSerial(core.winningCell, core.winningCellAt)
     )
+  }
+
+  /**
+   * Whether the replica has got a newer cell without ever accepting the winning one. The winning
+   * cell may then be void, and its write may come again under a higher stamp: see `WriteCore`.
+   */
+  private isOvertaken({ core, view, row, level }: ReadOperation, outcome: ReplicaOutcome): boolean {
+    if (!isNewer(outcome) || hasGivenStamp(core.winningCell!, core.winningCellAt)) return false
+    return view.hasBaseline && includesMajority(row, level)
   }
 
   /** Called when this node's own store has written a repair. */
@@ -161,6 +182,10 @@ export class ReadRepairs implements WriteSink {
       if (asked !== undefined) this.onRepaired(asked, asked.ownReplica, outcome)
     })
   }
+}
+
+function isNewer(outcome: ReplicaOutcome): boolean {
+  return outcome === ReplicaOutcome.dominated || outcome === ReplicaOutcome.serialStands
 }
 
 /** Whether a repair might copy the winning cell out of the home datacenters. */

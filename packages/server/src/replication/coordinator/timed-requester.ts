@@ -19,6 +19,10 @@ export class TimedRequester implements Requester {
     times.begin()
   }
 
+  get hasGivenUp(): boolean | undefined {
+    return this.inner.hasGivenUp
+  }
+
   spanOf(token: number): Span | undefined {
     return this.inner.spanOf?.(token)
   }

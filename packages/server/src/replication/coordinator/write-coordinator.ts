@@ -34,14 +34,16 @@ import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { isMajority } from '../../cluster/topology/row-levels'
-import { writeRefusal, writtenOutcome } from '../replica/outcomes'
+import { isLinearizable, isMajority } from '../../cluster/topology/row-levels'
+import { writeHeir } from '../replica/heirs'
+import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
 import { BusyReplicas } from './busy-replicas'
+import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './operation'
-import { settleStampedWrite, writeAsSerial } from './plain-operations'
+import { type PlainWrite, settleStampedWrite, writeAsSerial } from './plain-operations'
 import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
@@ -55,6 +57,10 @@ const PROMISED_ROUND_MS = 500
 /** The shortest such wait, so that the replicas have time to report a newer cell. */
 const CELL_WAIT_MS_MIN = 50
 
+/** How long a tied write waits for the replica that can break the tie, before it asks Paxos. */
+const TIE_MS = 100
+/** That wait takes at most this share of the write's remaining time. */
+const TIE_SHARE = 2 / 3
 /** The most rounds (sends under a new stamp) of a write that keeps meeting newer versions. */
 const ROUNDS_MAX = 4
 /**
@@ -102,6 +108,7 @@ export class WriteCoordinator implements WriteSink {
 
   private readonly cutoff = Buffer.alloc(STAMP_BYTES)
   private readonly pages = new MemoryPages()
+  private readonly conflicted = new ConflictedKeys()
   private readonly remote: RemoteWrites
   private readonly busy: BusyReplicas
   private readonly usesSingleReplica: boolean
@@ -307,6 +314,7 @@ export class WriteCoordinator implements WriteSink {
   /** Assigns the partition's current replicas to the write, and begins a new round. */
   private place(write: WriteOperation, level: ConsistencyCode): void {
     this.shared.placeReplicas(write, this.shared.view!, level, false)
+    write.core.isLinearizable = isLinearizable(write.view, write.row, level)
     this.beginRound(write)
   }
 
@@ -331,7 +339,7 @@ export class WriteCoordinator implements WriteSink {
     }
     counters.replans += 1
     invariant(!write.acknowledged, 'an acknowledged write is not planned anew')
-    write.isSpread ||= write.core.mayBeApplied()
+    write.isSpread ||= write.core.mayBeApplied() || write.earlierStamps.length > 0
     write.sequence = operations.nextSequence()
     this.place(write, write.level)
     // A write that is waiting for its stamp is sent once it has one.
@@ -350,17 +358,18 @@ export class WriteCoordinator implements WriteSink {
     if (replica < 0) return
     const rest = from + ReplicaAnswer.rest
     if (CARRIES_STAMP.has(outcome) && to - rest < STAMP_BYTES) return
-    this.perform(write, write.core.onOutcome(replica, outcome, buffer, rest))
+    const isDisputed = to - rest <= STAMP_BYTES || buffer[rest + STAMP_BYTES] !== UNDISPUTED
+    this.perform(write, write.core.onOutcome(replica, outcome, buffer, rest, isDisputed))
   }
 
   /** Called when this node's own store has the cell. */
-  onWritten(ticket: number, newest: Buffer | undefined, newestAt: Offset): void {
+  onWritten(ticket: number, newest: Buffer | undefined, newestAt: Offset, isDisputed = true): void {
     const write = this.findOwn(ticket)
     if (write === undefined) return
     const outcome = writtenOutcome(newest, newestAt)
     this.perform(
       write,
-      write.core.onOutcome(write.ownReplica, outcome, newest, newestAt + CELL_STAMP_AT),
+      write.core.onOutcome(write.ownReplica, outcome, newest, newestAt + CELL_STAMP_AT, isDisputed),
     )
   }
 
@@ -393,8 +402,10 @@ export class WriteCoordinator implements WriteSink {
     const isStalled = !write.isWaiting && this.remote.hedge(write)
     if (isStalled && !this.shared.stall(write)) this.timeOut(write)
     else if (write.core.isPaused) this.sendNearby(write, this.busy.resume(write))
-    else if (nowMs < write.deadlineMs) this.remote.watch(write, write.deadlineMs)
-    else if (nowMs < write.lastMs && write.core.mayReach) this.keepOverdue(write)
+    else if (nowMs < write.deadlineMs) {
+      if (write.core.judge() === WriteStep.tied) this.resolveConflict(write)
+      else this.remote.watch(write, write.deadlineMs)
+    } else if (nowMs < write.lastMs && write.core.mayReach) this.keepOverdue(write)
     else this.timeOut(write)
   }
 
@@ -426,7 +437,10 @@ export class WriteCoordinator implements WriteSink {
       return
     }
     if (stamper.stamp(write.cell, write.stampAt, ports.time.wallMs)) {
-      this.send(write)
+      const joinsRounds =
+        write.core.isLinearizable && this.conflicted.has(write.hash, ports.time.nowMs)
+      if (joinsRounds) this.finishAsSerial(write)
+      else this.send(write)
       return
     }
     const { ticket } = write
@@ -482,17 +496,27 @@ export class WriteCoordinator implements WriteSink {
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
     else if (step === WriteStep.serial) this.resolveConflict(write)
+    else if (step === WriteStep.tied) this.awaitTieBreak(write)
     else {
       const retriesBusy = write.core.busy !== 0 && this.busy.awaits(write)
       if (step === WriteStep.failed && !retriesBusy) this.fail(write)
     }
   }
 
+  private awaitTieBreak(write: WriteOperation): void {
+    const { nowMs } = this.shared.ports.time
+    const waitMs = Math.min(TIE_MS + write.distanceMs, (write.deadlineMs - nowMs) * TIE_SHARE)
+    if (waitMs > 0) this.shared.watch(write, nowMs + waitMs)
+  }
+
   private resolveConflict(write: WriteOperation): void {
     // An overdue write (one past its deadline) stops here: the client may have retried it.
-    if (write.isOverdue) this.timeOut(write)
+    if (write.isOverdue || write.requester.hasGivenUp === true) this.timeOut(write)
     else if (hasGivenStamp(write.cell, write.cellAt)) this.settleStamped(write)
-    else this.finishAsSerial(write)
+    else {
+      if (write.core.metSerial) this.conflicted.add(write.hash, this.shared.ports.time.nowMs)
+      this.finishAsSerial(write)
+    }
   }
 
   private fail(write: WriteOperation): void {
@@ -540,18 +564,18 @@ export class WriteCoordinator implements WriteSink {
 
   /** @param name Identifies the write, if an earlier attempt was sent under an unknown stamp. */
   private finishAsSerial(write: WriteOperation, name?: StampText): void {
-    const { token, cell, cellAt, stampAt, deadlineMs, required, level } = write
+    const { token, cell, cellAt, deadlineMs, required, level } = write
     const { serial, counters } = this.shared
     const requester = this.shared.timed(write, write.copyKey())
     invariant(!write.acknowledged, 'an acknowledged write is not done again')
     invariant(!write.isOverdue, 'an overdue write begins no atomic operation')
     counters.serialWrites += 1
-    const tokens = name ?? [...write.earlierStamps, stampText(cell, stampAt)]
+    const tried = name === undefined ? attemptsOf(write) : { tokens: [name], isRepeat: true }
     const written = Buffer.from(cell.subarray(cellAt, cellAt + cellSize(cell, cellAt)))
     this.shared.end(write)
     writeAsSerial(serial!, {
       cell: written,
-      tried: tokens,
+      tried,
       requester,
       token,
       deadlineMs,
@@ -593,7 +617,13 @@ export class WriteCoordinator implements WriteSink {
 
   private restamp(write: WriteOperation): void {
     const { stamper, counters, operations } = this.shared
-    write.earlierStamps.push(stampText(write.cell, write.stampAt))
+    if (!isVoid(write)) {
+      if (write.core.isLinearizable) {
+        this.resolveConflict(write)
+        return
+      }
+      write.earlierStamps.push(stampText(write.cell, write.stampAt))
+    }
     counters.restamps += 1
     invariant(write.rounds < ROUNDS_MAX, 'a write has a bounded number of rounds')
     write.rounds += 1
@@ -606,7 +636,12 @@ export class WriteCoordinator implements WriteSink {
     // Answers to the earlier round must not count for this one.
     write.sequence = operations.nextSequence()
     this.beginRound(write, write.core.isReached)
-    this.stampAndSend(write)
+    if (write.earlierStamps.length === 0) this.stampAndSend(write)
+    else {
+      writeHeir(write.core.newest, this.shared.ports.random.unit(), write.cell, write.stampAt)
+      stamper.observe(write.cell, write.stampAt)
+      this.send(write)
+    }
   }
 
   /**
@@ -614,7 +649,9 @@ export class WriteCoordinator implements WriteSink {
    * suspended. A write that was stamped after its deadline would beat what was written meanwhile.
    */
   private isTooLate(write: WriteOperation): boolean {
-    return this.shared.ports.time.refresh() >= write.deadlineMs
+    return (
+      this.shared.ports.time.refresh() >= write.deadlineMs || write.requester.hasGivenUp === true
+    )
   }
 
   private giveUp(write: WriteOperation, reason: Reason): void {
@@ -653,4 +690,16 @@ export class WriteCoordinator implements WriteSink {
     const operation = this.shared.operations.find(slotOf(ticket), serialOf(ticket))
     return operation instanceof WriteOperation ? operation : undefined
   }
+}
+
+/** Whether the write's present cell can never take effect. The core knows only the last send. */
+function isVoid({ isSpread, core }: WriteOperation): boolean {
+  return !isSpread && core.isVoid
+}
+
+function attemptsOf(write: WriteOperation): PlainWrite['tried'] {
+  const tokens = [...write.earlierStamps, stampText(write.cell, write.stampAt)]
+  const sent = isVoid(write) ? tokens.slice(0, -1) : tokens
+  const sentVersion = write.isSpread ? undefined : write.row.version
+  return { tokens, isRepeat: sent.length > 0, sent, sentVersion }
 }

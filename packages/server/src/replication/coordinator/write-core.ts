@@ -8,32 +8,31 @@ import {
 } from '@cassiopeia/protocol'
 
 /**
- * Decides one write by the answers of its replicas:
+ * The quorum vote on one write. The write is stamped and sent to all replicas. Each one accepts it,
+ * reports a newer version (the write is dominated), or refuses. If as many replicas as the
+ * consistency level requires accept it, it is acknowledged after this one round trip. If too few are
+ * left, it fails, after retries on those that were only overloaded (`BusyReplicas`).
  *
- * 1. The write is stamped and sent to all replicas. Each one applies it, reports that it holds a
- *    newer version (the write is dominated), or refuses.
- * 2. If as many replicas as the consistency level requires hold the write, and none of them has a
- *    newer version, the write is acknowledged.
- * 3. If one of them has a newer version, the write is restamped above that version, and goes back
- *    to step 1. Two quorums share a replica. So a write that begins after another was acknowledged
- *    at QUORUM always sees the other's stamp, and ends above it, whatever the clocks say.
- * 4. If too few replicas are left to reach the level, the write fails. Before that, it is retried
- *    on replicas that refused only because they were overloaded: see `BusyReplicas`.
+ * A dominated write has a dilemma. The newer version may have been acknowledged before the write
+ * began, since clocks differ; then the write needs a higher stamp. Or a reader may have seen the
+ * write already; then a higher stamp would apply it twice. At QUORUM, reads and Paxos rounds answer
+ * only from cells that a quorum has accepted, so the answers tell the two cases apart:
  *
- * Step 3 is needed only once. If the restamped write still meets a newer version, that version had
- * not been acknowledged when the write began. So the two are concurrent, and either may count as
- * the later one.
+ * 1. A quorum has accepted the write. It overlaps the quorum of every earlier write, so the stamp
+ *    is high enough. The write is acknowledged, whatever the other replicas have.
+ * 2. The replicas where it is dominated, and not disputed (`RecentCells`), overlap every quorum. Or
+ *    no replica has accepted it. The cell is *void*: it was never seen, and never will be. The write
+ *    is restamped. Versions that still dominate it are concurrent, so they count as acceptances.
+ * 3. Otherwise a Paxos round may have built on the cell, or a silent replica may have completed its
+ *    quorum. The write is finished as an atomic operation, which finds that out (`lineage.ts`).
  *
- * Exceptions:
+ * Other consistency levels do not overlap in this way. There, a dominated write gets a stamp just
+ * above the newer version (`heirs.ts`).
+ *
  * - A stamp that the client has chosen never changes. If such a write is dominated, it is reported
  *   as superseded.
  * - A replica refuses stamps up to its repair cutoff, so that the cells which repair has compared
- *   do not change. If such refusals keep the write from its level, it is restamped above the
- *   cutoff.
- * - If an atomic (SERIAL) operation has written a newer version, or its Paxos promises keep the
- *   write out, the write is finished as an atomic operation. Restamping could apply the write
- *   twice: the atomic operation may have read it on one replica and built on it. A write with a
- *   client's stamp is not run again: the coordinator only finds out whether it is superseded.
+ *   do not change. If such refusals keep the write from its level, it also needs a higher stamp.
  *
  * While a partition moves, a write must reach its level both among the present replicas and among
  * the next ones, which hold the partition after the move (`ReplicaQuorum`).
@@ -52,6 +51,8 @@ export const WriteStep = Object.freeze({
   failed: 3,
   /** The write has conflicted with an atomic operation, and must be finished as one too. */
   serial: 4,
+  /** The answers conflict, and a missing one may decide. If it is late, continue with `serial`. */
+  tied: 5,
 })
 export type WriteStep = (typeof WriteStep)[keyof typeof WriteStep]
 
@@ -63,6 +64,11 @@ const UNSENT = 253
 export class WriteCore {
   /** The replicas that hold the write durably, as bits. */
   holding = 0
+  /** Those of `holding` that had nothing newer, and those that had, without a dispute. */
+  private accepted = 0
+  private hidden = 0
+  /** Whether the consistency level needs exactly a quorum, so that rules 1 to 3 apply. */
+  isLinearizable = false
   private quorum!: RowQuorum
   /** The highest stamp that replicas have reported: a version, repair cutoff or ballot. */
   readonly newest = Buffer.alloc(STAMP_BYTES)
@@ -78,7 +84,7 @@ export class WriteCore {
   pauses = 0
   private isBelowCutoff = false
   /** A replica has reported a newer cell of an atomic operation, or a Paxos promise. */
-  private metSerial = false
+  metSerial = false
   private keepStamp = false
   /** See `begin`. */
   private isAbove = false
@@ -99,6 +105,8 @@ export class WriteCore {
     this.keepStamp = keepStamp
     this.isAbove = isAbove
     this.holding = 0
+    this.accepted = 0
+    this.hidden = 0
     this.isOutdated = false
     this.pending = 0
     this.busy = 0
@@ -147,13 +155,21 @@ export class WriteCore {
    * @param newest Contains a stamp at offset `newestAt`: the newer version's for `dominated` and
    * `serialStands`, the cutoff for `belowRepairCutoff`, and the ballot for `promised`.
    */
-  onOutcome(replica: number, outcome: ReplicaOutcome, newest?: Buffer, newestAt = 0): WriteStep {
+  onOutcome(
+    replica: number,
+    outcome: ReplicaOutcome,
+    newest?: Buffer,
+    newestAt = 0,
+    isDisputed = false,
+  ): WriteStep {
     if (!this.isPending(replica)) return WriteStep.wait
     // A peer may send any byte, which must not be taken for one of this core's own states.
     this.outcomes[replica] = outcome < UNSENT ? outcome : LOST
     this.pending &= ~(1 << replica)
     if (this.isHeldBy(replica)) this.holding |= 1 << replica
-    if (outcome !== ReplicaOutcome.applied && this.counts(replica)) {
+    if (outcome === ReplicaOutcome.applied) this.accepted |= 1 << replica
+    else if (this.counts(replica)) {
+      if (outcome === ReplicaOutcome.dominated && !isDisputed) this.hidden |= 1 << replica
       if (outcome === ReplicaOutcome.overloaded) this.busy |= 1 << replica
       else this.noteObstacle(outcome, newest!, newestAt)
     }
@@ -208,12 +224,15 @@ export class WriteCore {
   judge(): WriteStep {
     invariant((this.holding & this.pending) === 0, 'a replica that holds a write has answered')
     if (this.isReached) {
-      const mustRise = this.dominated && !this.keepStamp && (this.metSerial || !this.isAbove)
-      return mustRise ? this.again : WriteStep.written
+      return this.dominated && !this.keepStamp ? this.judgeConflict() : WriteStep.written
     }
-    if (this.mayReach) return WriteStep.wait
+    if (this.mayReach) {
+      // Paxos could finish the write without the replicas that have not answered.
+      const isTied = this.metSerial && this.isLinearizable && !this.keepStamp
+      return isTied && this.quorum.joint.isMet(~this.pending) ? WriteStep.tied : WriteStep.wait
+    }
     if (!this.isBelowCutoff) return WriteStep.failed
-    if (!this.keepStamp) return this.again
+    if (!this.keepStamp) return this.judgeConflict()
     // If all replicas refuse, the write was not applied. A client that has chosen the stamp needs
     // to know that, so wait for every answer.
     const awaited = this.metSerial ? this.pending & this.voters : this.pending
@@ -221,8 +240,25 @@ export class WriteCore {
     return this.metSerial ? WriteStep.serial : WriteStep.failed
   }
 
-  private get again(): WriteStep {
-    return this.metSerial ? WriteStep.serial : WriteStep.restamp
+  private judgeConflict(): WriteStep {
+    const { metSerial, isAbove, pending } = this
+    if (!this.isLinearizable) {
+      if (metSerial) return WriteStep.serial
+      return isAbove && this.isReached ? WriteStep.written : WriteStep.restamp
+    }
+    const { joint } = this.quorum
+    const confirmed = isAbove ? this.accepted | this.hidden : this.accepted
+    if (joint.isMet(confirmed)) return WriteStep.written
+    if (this.isVoid) return metSerial || isAbove ? WriteStep.serial : WriteStep.restamp
+    const mayBeVoid = this.accepted === 0 || joint.isWitnessed(this.hidden | pending)
+    const mayDecide = joint.isMet(confirmed | pending) || (mayBeVoid && !metSerial)
+    return (pending & this.voters) !== 0 && mayDecide ? WriteStep.tied : WriteStep.serial
+  }
+
+  /** Whether this round's cell can never take effect: see rule 2. */
+  get isVoid(): boolean {
+    if (this.isLinearizable && this.quorum.joint.isWitnessed(this.hidden)) return true
+    return !this.mayBeApplied(this.holding & ~this.accepted)
   }
 
   /** Whether the replica has confirmed that it holds the write, or something newer. */
@@ -252,11 +288,11 @@ export class WriteCore {
     return outcome >= UNSENT ? undefined : (outcome as ReplicaOutcome)
   }
 
-  /** Whether a replica of this round may hold the write now or later. */
-  mayBeApplied(): boolean {
+  /** Whether a replica of this round, except for `others`, may hold the write now or later. */
+  mayBeApplied(others = 0): boolean {
     for (let replica = 0; replica < this.replicas; replica += 1) {
       const outcome = this.outcomes[replica]!
-      if (outcome === UNSENT) continue
+      if (outcome === UNSENT || (others & (1 << replica)) !== 0) continue
       // A disk that has failed may have kept the write without confirming it.
       if (!isRefusal(outcome) || outcome >= LOST || outcome === ReplicaOutcome.storage) return true
     }

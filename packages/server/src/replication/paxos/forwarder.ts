@@ -28,6 +28,8 @@ export interface ForwardedCall {
   /** Set if the call comes from outside the key's home (the datacenters that run Paxos). */
   readonly carried?: CarriedCells
   readonly isRead?: boolean
+  /** The call is a plain write. The SDK gives these little time, and repeats them itself. */
+  readonly isPlain?: boolean
 }
 
 /** What has become of a forwarded call. */
@@ -63,6 +65,8 @@ const ASKED_MS_MIN = 100
  * half of the call's time if that is less.
  */
 const SILENT_MS_MIN = 500
+/** A read is not forwarded for longer than this, since the leader may hang. */
+const FORWARDED_READ_MS = 200
 /** Earlier releases send this error as "not applied", even though they have made the change. */
 const ANSWER_REFUSED = 'too many answers are waiting to be read'
 
@@ -112,6 +116,14 @@ export class Forwarder {
     if (node === undefined || !runsForwardedCommands(node)) return undefined
     if (!node.hasBudgetFor(bytes) || this.leftMs(call) < 1) return undefined
     return this.askOnce(node, call, leader !== undefined)
+  }
+
+  /** Like `forward`, for a `serial` call that only reads. This node may run it after any failure. */
+  forwardRead(key: Buffer, params: object, deadlineMs: number): Promise<Outcome> | undefined {
+    const { nowMs } = this.parts.time
+    const untilMs = nowMs + Math.min(FORWARDED_READ_MS, (deadlineMs - nowMs) / 2)
+    const homeRequest = { keys: [key], deadlineMs: untilMs }
+    return this.forward({ method: 'serial', params, homeRequest, bytes: 0, isRead: true })
   }
 
   /**
@@ -235,7 +247,11 @@ export class Forwarder {
   private async askNamed(node: PeerLink, call: ForwardedCall, params: object): Promise<Outcome> {
     const { calls, time, ports } = this.parts
     const { method, carried, bytes } = call
-    const givenMs = Math.max(1, (call.homeRequest.deadlineMs - time.nowMs) / 2)
+    const leftMs = call.homeRequest.deadlineMs - time.nowMs
+    const givenMs = Math.max(
+      1,
+      call.isPlain && leftMs < SILENT_MS_MIN ? leftMs - GRACE_MS : leftMs / 2,
+    )
     const endMs = time.nowMs + givenMs
     try {
       const answer = await (carried === undefined

@@ -44,6 +44,8 @@ import { Hedges } from './proposer/hedges'
 import { ImmediateChanges } from './proposer/immediate-changes'
 import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
 import { SoleReplica } from './proposer/sole-replica'
+import { ownPast, PAST_PEERS } from './steps/past-call'
+import type { PastPeer } from './steps/step'
 import { StepSender, type StepSenderParts } from './steps/step-sender'
 
 export interface SerialServiceParts {
@@ -72,6 +74,8 @@ export interface OperationOptions {
   /** `Task` explains this option and the following ones. */
   readonly mayRepeat?: boolean
   readonly isPlain?: boolean
+  readonly sent?: Task['sent']
+  readonly sentVersion?: number | undefined
   readonly after?: Moment | undefined
   readonly ifForgotten?: unknown
   readonly seesLocks?: boolean
@@ -125,6 +129,7 @@ export class SerialService {
   readonly headers: Headers
   readonly sender: StepSender
   readonly steps: StepService
+  readonly past: PastPeer
   readonly forwarder: Forwarder
   /** Undefined as long as the cluster has no datacenters. */
   home: Home | undefined
@@ -154,7 +159,15 @@ export class SerialService {
     this.sole = new SoleReplica({ store, local })
     const spreader = () => this.home?.spreader
     this.steps = new StepService({ replica, view: () => this.view, spreader, time })
-    this.sender = new StepSender({ own: this.steps, calls, sendAsCall, timers: ports.timers, time })
+    this.past = PAST_PEERS.current(ownPast(local), () => this.view)
+    this.sender = new StepSender({
+      own: this.steps,
+      ownPast: this.past,
+      calls,
+      sendAsCall,
+      timers: ports.timers,
+      time,
+    })
     const hedges = new Hedges(ports.timers, time)
     this.acceptorSetParts = { sender: this.sender, hints, hedges, tuning }
     this.forwarder = new Forwarder({
@@ -322,7 +335,7 @@ export class SerialService {
     const { isRepeat = false, mayRepeat = false } = options
     const tokens = options.plain === undefined ? options.tokens : [nameAfter(options.plain)]
     const isNamed = tokens !== undefined && !mayRepeat
-    if (isNamed) this.observe(tokens[0]!, isRepeat)
+    if (isNamed) this.observe(tokens.at(-1)!, isRepeat)
     const task: Task = {
       tokens: tokens ?? [this.newToken()],
       isNamedHere: tokens === undefined,
@@ -336,6 +349,8 @@ export class SerialService {
       transaction: options.transaction,
       comesBack: options.comesBack,
       isPlain: options.isPlain,
+      sent: options.sent,
+      sentVersion: options.sentVersion,
       after: options.after,
       run: operation,
     }

@@ -20,8 +20,9 @@ import type { Counters } from '../../base/common/counters'
 import { AtomicShare } from './atomic-share'
 import type { ReservedKeys } from './compat/reserved-keys'
 import { LateRefusal } from './outcomes'
-import { copyOfStamp, keepsOut, type OpenPromise, Promises } from './promises'
+import { copyOfStamp, defers, keepsOut, type OpenPromise, Promises } from './promises'
 import type { PurgeRecord } from './purge-record'
+import { RecentCells, type ReplicaSink } from './recent-cells'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
 import { RetiredTables } from './retired-tables'
 
@@ -80,7 +81,7 @@ export interface PlacedCell {
  * 2. `checkPartition` refuses the cell if its partition is closed or belongs to another keyspace,
  *    or if its stamp is not above the partition's repair cutoff (`repair-cutoffs.ts`).
  * 3. `checkKey` refuses it if this node has promised a later Paxos ballot (`promises.ts`).
- * 4. `commit` passes it to the store, and keeps promises, locks and watches up to date.
+ * 4. `commit` passes it to the store, and keeps promises, locks, watches and `RecentCells` current.
  *
  * `replica-service.ts` serves the reads and writes of other nodes, and `page-reader.ts` their scans.
  */
@@ -88,6 +89,7 @@ export class LocalReplica {
   /** Partitions whose replicas this node is joining, and that are not ready for writes yet. */
   readonly closed = new Set<number>()
   readonly retiredTables: RetiredTables = new RetiredTables()
+  readonly recent: RecentCells = new RecentCells()
   keyspaces: KeyspaceCells = NO_KEYSPACES
   reserved: ReservedKeys | undefined
   atomicShare: AtomicShare = new AtomicShare(Number.POSITIVE_INFINITY)
@@ -126,7 +128,7 @@ export class LocalReplica {
     at: Offset,
     partition: Partition,
     hash: KeyHash,
-    sink: WriteSink,
+    sink: ReplicaSink,
     token: CallToken,
     parent?: StampText,
   ): ReplicaOutcome | undefined {
@@ -222,7 +224,9 @@ export class LocalReplica {
   ): ReplicaOutcome | undefined {
     const promise = this.promiseAbout(hash, cell, at)
     const isKeptOut = promise !== undefined && keepsOut(promise, cell, at)
-    if (isKeptOut && !(mode === WriteMode.repair && this.isStranded(partition))) {
+    const isDeferred =
+      promise !== undefined && mode === WriteMode.write && defers(promise, cell, at)
+    if (isDeferred || (isKeptOut && !(mode === WriteMode.repair && this.isStranded(partition)))) {
       this.keptOut = promise
       return ReplicaOutcome.promised
     }
@@ -267,11 +271,16 @@ export class LocalReplica {
       return
     }
     this.onCell(cell, at, partition, hash)
-    let receiver = sink
-    if (isLocked(cell, at)) receiver = this.locking(promise, cell, at, partition, hash, sink)
-    else if (promise !== undefined) receiver = this.lifting(promise, sink)
+    const { recent } = this
+    if (recent.isPaused) recent.forget(cell, at + CELL_STAMP_AT)
+    else recent.add(mode, cell, at, hash, promise !== undefined, parent)
+    const isIntercepted = !recent.isPaused && sink.ignoresNewer !== true
+    const storeToken = isIntercepted ? recent.intercept(sink, token) : token
+    let receiver: WriteSink = isIntercepted ? recent : sink
+    if (isLocked(cell, at)) receiver = this.locking(promise, cell, at, partition, hash, receiver)
+    else if (promise !== undefined) receiver = this.lifting(promise, receiver)
     if (this.journal.isWatched) receiver = this.journal.noting(mode, cell, at, receiver, parent)
-    this.store.write(cell, at, partition, hash, receiver, token)
+    this.store.write(cell, at, partition, hash, receiver, storeToken)
   }
 
   /**

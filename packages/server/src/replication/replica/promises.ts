@@ -3,10 +3,12 @@ import {
   cellKey,
   compareStamps,
   copyOf,
+  hasGivenStamp,
   invariant,
   isSerial,
   readUint32,
   STAMP_BYTES,
+  stampMs,
 } from '@cassiopeia/protocol'
 
 /**
@@ -25,7 +27,12 @@ export interface OpenPromise {
   readonly isLocked?: boolean
   /** The store has taken a cell that will lift the promise once it is written. */
   isSuperseded?: boolean
+  /** The promise answers a prepare, so its round is under way. Not kept over a restart. */
+  readonly isPrepared?: boolean
 }
+
+/** A round that is under way has precedence over plain writes for this long after its ballot. */
+const ROUND_MS = 250
 
 /**
  * This node's promises to the coordinators of SERIAL operations. A promise is lifted (removed) only
@@ -96,6 +103,17 @@ export function keepsOut({ ballot, isLocked }: OpenPromise, cell: Buffer, at: nu
   const stampAt = at + CELL_STAMP_AT
   const byStamp = compareStamps(cell, stampAt, ballot, 0)
   return byStamp < 0 || (byStamp > 0 && !isLater(cell, stampAt, ballot, 0))
+}
+
+/**
+ * Whether a newer plain write must give way to the promised round, and become atomic itself. Safety
+ * does not need this. But without it, a stream of plain writes would overtake every round.
+ */
+export function defers(promise: OpenPromise, cell: Buffer, at: number): boolean {
+  const { ballot, isPrepared, isSuperseded } = promise
+  if (isPrepared !== true || isSuperseded === true) return false
+  if (isSerial(cell, at) || hasGivenStamp(cell, at)) return false
+  return stampMs(cell, at + CELL_STAMP_AT) < stampMs(ballot, 0) + ROUND_MS
 }
 
 /**

@@ -36,7 +36,7 @@ import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { LocalReplica } from './local-replica'
-import { readRefusal, writeRefusal, writtenOutcome } from './outcomes'
+import { readRefusal, UNDISPUTED, writeRefusal, writtenOutcome } from './outcomes'
 import { readOrShed } from './read-or-shed'
 import { PARTITION_BYTES } from './replica-channel'
 import { decodeCells, decodeSlice } from './slice-format'
@@ -203,13 +203,19 @@ export class ReplicaService implements WriteSink, ReadSink {
     if (to >= 0) link.writer.buffer.set(body, to)
   }
 
-  onWritten(token: CallToken, newest: Buffer | undefined, newestAt: Offset): void {
-    const bytes = newest === undefined ? 0 : STAMP_BYTES
+  onWritten(
+    token: CallToken,
+    newest: Buffer | undefined,
+    newestAt: Offset,
+    isDisputed = true,
+  ): void {
+    const bytes = newest === undefined ? 0 : STAMP_BYTES + Number(!isDisputed)
     const link = this.links[token]!
     const at = this.answer(token, MessageType.WRITE_ACK, writtenOutcome(newest, newestAt), bytes)
     if (at < 0 || newest === undefined) return
     const stampAt = newestAt + CELL_STAMP_AT
     newest.copy(link.writer.buffer, at, stampAt, stampAt + STAMP_BYTES)
+    if (!isDisputed) link.writer.buffer[at + STAMP_BYTES] = UNDISPUTED
   }
 
   onWriteFailed(token: CallToken, error: CassioError): void {

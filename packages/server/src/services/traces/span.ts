@@ -151,9 +151,9 @@ export class NodeSpan implements Span {
     if (span === undefined) return sink
     return {
       ignoresNewer: sink.ignoresNewer === true,
-      onWritten: (token, newest, at) => {
+      onWritten: (...answer) => {
         span.end()
-        sink.onWritten(token, newest, at)
+        sink.onWritten(...answer)
       },
       onWriteFailed: (token, error) => {
         span.fail(error.code)

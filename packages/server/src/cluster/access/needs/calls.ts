@@ -101,6 +101,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-accept': 'peer',
   'serial-accept-change': 'peer',
   'serial-look': 'peer',
+  'serial-past': 'peer',
   'serial-many': 'peer',
   'serial-spread': 'peer',
   'serial-turn': 'peer',

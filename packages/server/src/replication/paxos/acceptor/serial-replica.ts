@@ -120,7 +120,7 @@ export class SerialReplica {
    * immediately. The returned `Promise` resolves once it is durable.
    */
   private promise(
-    { partition, key, ballot }: Step,
+    { kind, partition, key, ballot }: Step,
     hash: number,
     isKeyLocked: boolean,
   ): Promise<void> {
@@ -135,6 +135,7 @@ export class SerialReplica {
       madeMs: monotonicMs(),
       isLocked: isKeyLocked,
       isSuperseded: false,
+      isPrepared: kind === StepKind.prepare,
     }
     local.promises.add(promise)
     return log.keep(promise)

@@ -41,6 +41,7 @@ import { isLater } from '../../replica/promises'
  *    that is retried takes effect once.
  * 3. If the operation is a retry, and its first attempt is older than the record reaches back, the
  *    outcome of that attempt is unknown. The retry is not run, since it might be a second run.
+ *    The coordinator may then ask the replicas (`Inquiry`).
  * 4. Otherwise it runs on the value that the operations before it have left, and gets a stamp of
  *    its own. An operation that throws changes nothing.
  *
@@ -121,12 +122,18 @@ export interface Task {
   /** Whether running the operation twice does no harm. */
   readonly mayRepeat: boolean
   /**
-   * The operation is a plain write. With `isRepeat`, the stamp of its first attempt is unknown. So
-   * any plain write of the key since that attempt began may be the attempt itself. If only plain
-   * writes have changed the key in that time, the write runs again. If an atomic operation has
-   * built on one of them, the write must not run again.
+   * The operation is a plain write. If it is a retry without `sent`, any plain write of the key
+   * since it began may be its own first attempt. It then runs again only directly over a plain
+   * write, where it undoes no atomic operation. This is the one way to apply a write twice.
    */
   readonly isPlain?: boolean | undefined
+  /**
+   * Set if this node knows all earlier attempts: these stamps of plain writes, and the rounds in
+   * `results`. The replicas can then be asked about them: see `Inquiry`.
+   */
+  readonly sent?: readonly StampText[] | undefined
+  /** The version of the replica set that has got all of `sent`; undefined if there were several. */
+  readonly sentVersion?: number | undefined
   /** If set, the operation waits for a round whose ballot is later than this moment. */
   readonly after?: Moment | undefined
   /**
@@ -256,6 +263,17 @@ export function advance(input: AdvanceInput): Advance {
     }
     return { state: 'done', result: null }
   }
+  /** Whether an attempt that `done` does not list may have taken effect, and forbids another. */
+  const isForgotten = ({ tokens, sent, results, isPlain }: Task): boolean => {
+    const firstAttempt = sent && (sent[0] ?? results?.keys().next().value)
+    const began = momentOf(firstAttempt ?? tokens[0]!)
+    if (isPlain !== true || sent !== undefined) return began <= since
+    const plain = done.findLast(isPlainEntry)
+    if (isAfterPlain || (plain !== undefined && stampOfPlain(plain) === keyState.changed))
+      return false
+    // Another node may have finished the first attempt in a round, under another name.
+    return began <= since || (plain !== undefined && plain.result.length > 0 && began <= plain.at)
+  }
   const carryOut = (task: Task, stamp: StampText): TaskOutcome => {
     if (mustWait(task, keyState)) return { state: 'locked' }
     if (task.plain !== undefined) return applyPlain(task.plain, stamp)
@@ -269,8 +287,7 @@ export function advance(input: AdvanceInput): Advance {
     }
     const [first] = task.tokens
     invariant(task.mayRepeat || momentOf(first!) <= at, 'no operation precedes its name')
-    const isForgotten = momentOf(first!) <= since && !(task.isPlain && isAfterPlain)
-    if (task.isRepeat && !task.mayRepeat && isForgotten) {
+    if (task.isRepeat && !task.mayRepeat && isForgotten(task)) {
       const { ifForgotten } = task
       return ifForgotten === undefined
         ? { state: 'unknown' }
@@ -448,12 +465,21 @@ function withoutOld(record: SerialRecord, at: Moment, max: number): SerialRecord
 
 /** Whether the record begins with a plain write, and lists only plain writes after it. */
 function isAllPlain({ since, done }: SerialRecord): boolean {
-  // A plain cell's entry comes first, and is recognised by an `at` that equals the moment of its
-  // name. Later entries need the mark in their result: there, the equality may also come from an
-  // atomic operation that got its ballot and its name in the same millisecond.
-  const isPlain = ({ token, at, result }: DoneOperation, i: number) =>
-    (i === 0 && at === momentOf(token)) || (result[0] === 0 && result.length === PLAIN_RESULT_BYTES)
-  return done[0]?.at === since && done.every(isPlain)
+  return done[0]?.at === since && done.every(isPlainEntry)
+}
+
+/**
+ * A plain cell's entry comes first, and is recognised by an `at` that equals the moment of its name.
+ * Later entries need the mark in their result: there, the equality may also come from an atomic
+ * operation that got its ballot and its name in the same millisecond.
+ */
+function isPlainEntry({ token, at, result }: DoneOperation, index: number): boolean {
+  if (result.length === 0) return index === 0 && at === momentOf(token)
+  return result[0] === 0 && result.length === PLAIN_RESULT_BYTES
+}
+
+function stampOfPlain({ token, at, result }: DoneOperation): StampText {
+  return result.length === 0 ? token : at + result.toString('hex', 1, 9)
 }
 
 /** A `History` keeps results for long, and a pooled one would keep its whole pool alive. */

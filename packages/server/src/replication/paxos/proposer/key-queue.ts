@@ -23,6 +23,9 @@ export interface Job {
   isUndone?: (() => boolean) | undefined
   /** Replaces the task's `tokens` with tokens of an earlier time: see `KeyQueue.takeBefore`. */
   backdated?: readonly StampText[] | undefined
+  /** Replace `Task.sent` and `Task.sentVersion`. The version also covers this node's rounds. */
+  sent?: Task['sent']
+  version?: number | undefined
   isOver: boolean
   resolve(result: unknown): void
   reject(error: Error): void

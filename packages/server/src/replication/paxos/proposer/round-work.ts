@@ -14,11 +14,15 @@ import type { RoundWork } from './round'
  */
 const ELEMENT_BYTES_MAX = 1024 * 1024
 
+const NOT_SENT: readonly never[] = Object.freeze([])
+
 /** An operation that is rejected at its deadline. */
 export class TimedJob implements Job, Due {
   mayBeDone: boolean
   isUndone: Job['isUndone'] = undefined
   backdated: Job['backdated'] = undefined
+  sent: Job['sent']
+  version: number | undefined
   isOver = false
   dueIndex = -1
 
@@ -31,6 +35,8 @@ export class TimedJob implements Job, Due {
     private readonly deadlines: Deadlines,
   ) {
     this.mayBeDone = task.isRepeat
+    this.sent = task.sent
+    this.version = task.sentVersion
     deadlines.add(this)
   }
 
@@ -60,6 +66,8 @@ export class TimedJob implements Job, Due {
 
 /** Connects one Paxos round to its key's queue: takes the operations, and settles them. */
 export class Work implements RoundWork {
+  /** Operations that the key's record has forgotten, and that need an `Inquiry`. */
+  readonly inDoubt: Job[] = []
   private taken: readonly Job[] = []
   /** Operations that this round was the first to run. */
   private readonly begun = new Set<Job>()
@@ -76,6 +84,8 @@ export class Work implements RoundWork {
     private readonly isBusy: boolean,
     private readonly tuning: PaxosTuning,
     readonly elements: ElementSession | undefined,
+    /** See `AcceptorSet.version`. */
+    private readonly version: number,
   ) {}
 
   /** Whether the round has found no operation that it may run. */
@@ -105,6 +115,11 @@ export class Work implements RoundWork {
       job.mayBeDone = mayBeDone(job)
       job.isUndone = undefined
       const { task, mayBeDone: isRepeat } = job
+      if (!isRepeat) {
+        job.sent = NOT_SENT
+        job.version = this.version
+        if (task.results !== undefined && task.results.size > 0) task.results.clear()
+      }
       const run: Task['run'] = (keyState, stamp, elements) => {
         // The job ends early if its deadline passes while a collection's elements are read.
         if (job.isOver) throw late(job)
@@ -132,6 +147,8 @@ export class Work implements RoundWork {
         transaction: task.transaction,
         comesBack: task.comesBack,
         isPlain: task.isPlain,
+        sent: job.sent,
+        sentVersion: job.version,
         after: task.after,
         run,
       }
@@ -160,14 +177,22 @@ export class Work implements RoundWork {
     // These operations cannot have taken effect: no replica has been sent their results.
     for (const job of this.begun) job.mayBeDone = false
     this.begun.clear()
-    for (const job of this.taken) if (job.deadlineMs <= nowMs) job.reject(late(job))
+    for (const job of this.taken) {
+      job.task.results?.delete(this.moment)
+      if (job.deadlineMs <= nowMs) job.reject(late(job))
+    }
   }
 
   /** @returns whether some operations must wait for a transaction. */
   settle(outcomes: readonly TaskOutcome[]): boolean {
     invariant(outcomes.length <= this.taken.length, 'every outcome belongs to an operation')
     outcomes.forEach((outcome, i) => {
-      if (outcome.state !== 'locked') settle(this.taken[i]!, outcome)
+      const job = this.taken[i]!
+      if (outcome.state === 'done') job.resolve(outcome.result)
+      else if (outcome.state === 'refused') job.reject(outcome.error)
+      else if (outcome.state === 'locked') return
+      else if (knowsAttempts(job)) this.inDoubt.push(job)
+      else job.reject(forgotten(job))
     })
     const isLeft = (_: Job, i: number) => (outcomes[i]?.state ?? 'locked') === 'locked'
     this.queue.putBack(this.taken.filter(isLeft))
@@ -181,17 +206,18 @@ export class Work implements RoundWork {
   }
 }
 
-function settle(job: Job, outcome: Exclude<TaskOutcome, { state: 'locked' }>): void {
-  if (outcome.state === 'done') job.resolve(outcome.result)
-  else if (outcome.state === 'refused') job.reject(outcome.error)
-  else {
-    invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
-    const message = 'the operation may have been done earlier, which is no longer known'
-    // The error is final only if the client has named the call (given it a unique token). Other
-    // calls get a new name when they are retried, and may succeed.
-    const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
-    job.reject(new CassioError('CASSIO_TIMEOUT', message, details))
-  }
+function knowsAttempts({ sent, task: { results } }: Job): boolean {
+  return sent !== undefined && results !== undefined && sent.length + results.size > 0
+}
+
+/** Returns the error for an operation whose earlier attempt cannot be traced. */
+export function forgotten(job: Job): CassioError {
+  invariant(job.mayBeDone, 'only a repeated operation can have been forgotten')
+  const message = 'the operation may have been done earlier, which is no longer known'
+  // The error is final only if the call has a name (a unique token). Other calls get a new name
+  // when they are retried, and may succeed.
+  const details = { applied: 'unknown', isFinal: job.task.isNamed } as const
+  return new CassioError('CASSIO_TIMEOUT', message, details)
 }
 
 /** Returns the error for an operation whose deadline has passed. */

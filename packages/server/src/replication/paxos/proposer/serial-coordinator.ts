@@ -28,7 +28,8 @@ import type { HeldLock, Task } from '../operations/advance'
 import { newHistories } from '../operations/advance'
 import type { AcceptorSet } from './acceptor-set'
 import type { ContendedKeyLock, ContendedKeyLocks } from './contended-key-locks'
-import { KeyQueue, mayBeDone } from './key-queue'
+import { Inquiry } from './inquiry'
+import { type Job, KeyQueue, mayBeDone } from './key-queue'
 import { type LastCell, LastCells } from './last-cells'
 import { type AgreedCell, type CellTest, Look } from './phase'
 import { type RoundPorts, type RoundResult, runNextRound, runRound } from './round'
@@ -114,6 +115,7 @@ export class SerialCoordinator {
   private readonly queues = new KeyMap<KeyQueue>()
   /** The keys (as latin1) on which a transaction of this node holds a `ContendedKeyLock`. */
   private readonly sharedLocks = new KeySet()
+  private readonly inquiries = new Set<Inquiry>()
   private readonly deadlines: Deadlines
   private closed = false
 
@@ -142,14 +144,11 @@ export class SerialCoordinator {
     if (deadlineMs <= this.parts.time.refresh()) {
       return Promise.reject(late({ mayBeDone: task.isRepeat }))
     }
-    const name = key.toString('latin1')
-    let queue = this.queues.get(name)
-    const isIdle = queue === undefined
-    queue ??= new KeyQueue(copyOf(key, 0, key.length), name)
-    this.queues.set(name, queue)
-    const result = this.add(queue, task, deadlineMs, this.parts.tracing?.spanOf(key))
-    if (isIdle) void this.work(name, queue, partition)
-    return result
+    const span = this.parts.tracing?.spanOf(key)
+    return new Promise((resolve, reject) => {
+      const job = new TimedJob(task, deadlineMs, span, resolve, reject, this.deadlines)
+      this.enqueue(key, partition, job)
+    })
   }
 
   /** Whether this node is changing the key, or expects to do so soon. */
@@ -191,12 +190,13 @@ export class SerialCoordinator {
 
   /** The number of keys with operations in progress. */
   get size(): number {
-    return this.queues.size
+    return this.queues.size + this.inquiries.size
   }
 
   close(): void {
     this.closed = true
     for (const queue of this.queues.values()) queue.rejectAll((job) => closed(mayBeDone(job)))
+    for (const inquiry of this.inquiries) inquiry.giveUp()
     this.deadlines.close()
   }
 
@@ -206,10 +206,26 @@ export class SerialCoordinator {
     return refusal && withApplied(refusal, isRepeat)
   }
 
-  private add(queue: KeyQueue, task: Task, deadlineMs: number, span?: Span): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      queue.add(new TimedJob(task, deadlineMs, span, resolve, reject, this.deadlines))
-    })
+  private enqueue(key: Buffer, partition: number, job: Job): void {
+    const name = key.toString('latin1')
+    let queue = this.queues.get(name)
+    const isIdle = queue === undefined
+    queue ??= new KeyQueue(copyOf(key, 0, key.length), name)
+    this.queues.set(name, queue)
+    queue.add(job)
+    if (isIdle) void this.work(name, queue, partition)
+  }
+
+  /** Begins an `Inquiry`. The key's other operations do not wait for it. */
+  private inquire(key: Buffer, ballot: Buffer, jobs: readonly Job[], replicas: AcceptorSet): void {
+    const runAgain = (job: Job) => {
+      if (this.closed) job.reject(closed(mayBeDone(job)))
+      else this.enqueue(key, replicas.partition, job)
+    }
+    const inquiry = new Inquiry(jobs, replicas, runAgain, this.parts)
+    this.inquiries.add(inquiry)
+    void inquiry.run(key, ballot).then(() => this.inquiries.delete(inquiry))
+    if (this.closed) inquiry.giveUp()
   }
 
   private async work(name: string, queue: KeyQueue, partition: number): Promise<void> {
@@ -353,6 +369,7 @@ export class SerialCoordinator {
       isBusy,
       tuning,
       elements,
+      replicas.version,
     )
     const ports = this.roundPorts
     const alone =
@@ -377,7 +394,9 @@ export class SerialCoordinator {
       // A round takes no operation if the times in all their tokens are later than its ballot.
       // Rounds on a sole replica never wait, so pause here to let this node's stamps catch up.
       if (alone !== undefined && work.isEmpty) await this.rest(queue, REST_MS_MIN, false)
-      return work.settle(result.outcomes) && result.lock !== undefined ? result.lock : 'done'
+      const isWaiting = work.settle(result.outcomes)
+      if (work.inDoubt.length > 0) this.inquire(key, ballot, work.inDoubt, replicas)
+      return isWaiting && result.lock !== undefined ? result.lock : 'done'
     }
     for (const stamp of result.above)
       if (!stamper.isTooFarAhead(stamp, 0)) stamper.observe(stamp, 0)

@@ -14,9 +14,11 @@ import type { LoopTime } from '../../../base/transport/loop-time'
 import { callFailures, notConnected, type PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import { PAST_PEERS } from './past-call'
 import {
   type Acceptor,
   ANSWER_MS,
+  type PastPeer,
   STEP_METHODS,
   type Step,
   type StepAnswer,
@@ -34,7 +36,8 @@ const SPARED_BYTES_MAX = 1.25 * 1024 * 1024
 export interface StepSenderParts {
   /** This node's own replica. */
   readonly own: Pick<Acceptor, 'send'>
-  readonly calls: Pick<PeerCalls, 'newId'>
+  readonly ownPast: PastPeer
+  readonly calls: Pick<PeerCalls, 'newId' | 'call'>
   /** Sends a Paxos request in the format of earlier releases. Settles within `ANSWER_MS`. */
   readonly sendAsCall: (peer: PeerLink, step: Step) => Promise<StepAnswer>
   readonly timers: Timers
@@ -129,12 +132,16 @@ export class StepSender {
   }
 
   private newAcceptor(view: ClusterView, seat: number): Acceptor {
-    const { own } = this.parts
+    const { own, ownPast, calls } = this.parts
     const isRemote = seat !== view.ownIndex
     const send: Acceptor['send'] = isRemote
       ? (step, sink, token) => this.send(view, seat, step, sink, token)
       : (step, sink, token) => own.send(step, sink, token)
-    return { name: view.addressOf(seat), isRemote, send }
+    const past: Acceptor['past'] = (call) => {
+      const peer = view.isLive(seat) ? view.peers[seat] : undefined
+      return (isRemote ? PAST_PEERS.remote(calls, peer) : ownPast).past(call)
+    }
+    return { name: view.addressOf(seat), isRemote, send, past }
   }
 
   private send(view: ClusterView, seat: number, step: Step, sink: StepSink, token: number): void {

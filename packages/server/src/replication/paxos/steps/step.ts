@@ -1,4 +1,5 @@
 import { type CassioError, cellKey, copyOf, type StampText } from '@cassiopeia/protocol'
+import type { KeyPast } from '../../replica/recent-cells'
 
 /**
  * A step is one Paxos request: what a coordinator asks of one replica about one key. Its path:
@@ -103,8 +104,21 @@ export interface StepSink {
   onFailed(token: number, error: CassioError): void
 }
 
+/** Asks a replica which cells of a key it has accepted between two stamps: see `lineage.ts`. */
+export interface PastCall {
+  readonly epoch: number
+  readonly partition: number
+  readonly key: Buffer
+  readonly from: Buffer
+  readonly to: Buffer
+}
+
+export interface PastPeer {
+  past(call: PastCall): Promise<KeyPast>
+}
+
 /** A replica as a coordinator sees it. */
-export interface Acceptor {
+export interface Acceptor extends PastPeer {
   readonly name: string
   /** Whether the replica is on another node. */
   readonly isRemote: boolean

@@ -18,8 +18,8 @@ function senderWith(spaceBytes: number) {
   const simulation = new Simulation({ seed: 1, epochMs: 0 })
   const { timers, clock } = simulation.process('node').ports
   let id = 0
-  const calls = { newId: () => (id += 1) }
-  const unused = { own: { send() {} }, sendAsCall: jest.fn() }
+  const calls = { newId: () => (id += 1), call: jest.fn() }
+  const unused = { own: { send() {} }, ownPast: { past: jest.fn() }, sendAsCall: jest.fn() }
   const sender = new StepSender({ ...unused, calls, timers, time: new LoopTime(clock) })
   const link = { begin: jest.fn(() => 0), writer: { buffer: Buffer.alloc(2 * spaceBytes) } }
   const peer = {

@@ -27,7 +27,7 @@ function answerWith(answering: Answering, sink: StepSink, token: number): void {
 export function acceptorOf(name: string, handlers: StepHandlers): Acceptor {
   const send: Acceptor['send'] = (step, sink, token) =>
     answerWith(handlers[nameOfKind(step)]!(step), sink, token)
-  return { name, isRemote: true, send }
+  return { name, isRemote: true, send, past: () => Promise.reject(new Error('no history')) }
 }
 
 export function askOwn(replica: SerialReplica, step: Step): Promise<StepAnswer> {
