@@ -44,7 +44,12 @@ export interface ValueOptions extends Omit<ReadOptions, 'consistency'> {
  * Options of `del` and `delMany`. With `ifStamp` or `fence`, a write is an atomic operation: it
  * needs a quorum of the key's replicas at any `consistency`, and cannot have a `timestamp`.
  */
-export interface DeleteOptions extends ReadOptions {
+export interface DeleteOptions extends CallOptions {
+  /**
+   * How many replicas must answer. Default: the client's level. With 'SERIAL' the write is an
+   * atomic operation, which takes effect at most once under any fault.
+   */
+  readonly consistency?: ConsistencyLevel | 'SERIAL' | undefined
   /**
    * This write's stamp, which orders the versions of a key. To repeat a write exactly, give the
    * `stamp` from its receipt or error. Or give whole milliseconds since the Unix epoch. Default:
@@ -347,7 +352,7 @@ export function progressOf<Report>({
   throw new TypeError('onProgress must be a function')
 }
 
-export function isSerialRead({ consistency }: ValueOptions): boolean {
+export function isSerial({ consistency }: ValueOptions): boolean {
   return consistency !== undefined && `${consistency}`.toUpperCase() === 'SERIAL'
 }
 

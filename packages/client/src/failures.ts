@@ -43,7 +43,11 @@ export function expiredError(
 ): CassioError {
   const { causes, login } = pool
   const ready = operation.isLocal ? pool.near : pool.ready
-  const { timeout, sentCount, verb, waiting, refusal, newest } = operation
+  const { timeout, sentCount, verb, refusal, newest } = operation
+  // A call that waits for an earlier write reports what holds that write up.
+  const [earlier] = operation.waiting === 'key' ? operation.lanes![0]!.running : []
+  const ahead = earlier?.carrier ?? earlier
+  const waiting = ahead?.waiting === 'map' ? 'map' : operation.waiting
   const time = formatDuration(operation.timeoutMs)
   const { lateError } = login
   if (lateError !== undefined) return operation.failureFrom(lateError)
@@ -58,6 +62,12 @@ export function expiredError(
     return operation.failureFrom(timeout, `no success within ${time}: ${timeout.message}`)
   }
   if (refusal !== undefined && newest === undefined) return operation.failureFrom(refusal)
+  if (ahead?.isShortOfReplicas && ahead.outcome === 'none')
+    return operation.failureFrom(ahead.refusal!)
+  if (waiting === 'key' && ready.length > 0) {
+    const message = `not sent within ${time}: it waited for this client's earlier writes of the key`
+    return operation.failure('CASSIO_TIMEOUT', message)
+  }
   if (waiting === 'window' && ready.length > 0) {
     const others = operation.isSerial
       ? 'too many atomic operations are in flight'

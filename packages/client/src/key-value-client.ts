@@ -7,7 +7,7 @@ import {
   type DeleteOptions,
   type DeletePrefixOptions,
   expiresAtOf,
-  isSerialRead,
+  isSerial,
   keyEncodingOf,
   NO_OPTIONS,
   OptionNames,
@@ -219,7 +219,7 @@ export abstract class KeyValueClient {
       const ttlMs = ttlOf(options, this.core.caller.isInKeyspace)
       const cellOptions = { ttlMs, expiresAtMs, stamp: stampOf(options) }
       const keyBytes = encodeKey(key)
-      if (condition !== undefined)
+      if (condition !== undefined || isSerial(options))
         return this.core.atomic.set(keyBytes, value, cellOptions, condition, options)
       const receipt = this.core.caller.write(
         keyBytes,
@@ -287,7 +287,8 @@ export abstract class KeyValueClient {
       const condition = conditionOf(options)
       const cellOptions = { ttlMs: undefined, stamp: stampOf(options) }
       const keyBytes = encodeKey(key)
-      if (condition !== undefined) return this.core.atomic.del(keyBytes, condition, options)
+      if (condition !== undefined || isSerial(options))
+        return this.core.atomic.del(keyBytes, condition, options)
       return this.core.caller.write(keyBytes, tombstoneCell(keyBytes, cellOptions), options)
     } catch (error) {
       return Promise.reject(error)
@@ -397,7 +398,12 @@ export abstract class KeyValueClient {
     entries: Iterable<readonly [Key, unknown]>,
     options?: WriteOptions,
   ): Promise<WriteReceipt[]> {
-    return this.runAll(entries, pairsOf, ([key, value]) => this.set(key, value, options))
+    return this.runAll(
+      entries,
+      pairsOf,
+      ([key, value]) => this.set(key, value, options),
+      ([key]) => key,
+    )
   }
 
   /**
@@ -406,7 +412,12 @@ export abstract class KeyValueClient {
    * await client.delMany(['pet:3', 'pet:4'])
    */
   delMany(keys: Iterable<Key>, options?: DeleteOptions): Promise<WriteReceipt[]> {
-    return this.runAll(keys, listOf, (key) => this.del(key, options))
+    return this.runAll(
+      keys,
+      listOf,
+      (key) => this.del(key, options),
+      (key) => key,
+    )
   }
 
   /**
@@ -594,7 +605,7 @@ export abstract class KeyValueClient {
     try {
       checkNames(options, OptionNames.value)
       const isStored = wantsStored(options)
-      if (!isSerialRead(options)) {
+      if (!isSerial(options)) {
         return this.core.caller.read(key, isStored ? stored : decoded, options as ReadOptions)
       }
       const entry = this.core.atomic.get(key, isStored, options)
@@ -614,10 +625,16 @@ export abstract class KeyValueClient {
     items: Iterable<I>,
     check: (items: Iterable<I>) => I[],
     call: (item: I) => Promise<T>,
+    writtenKey?: (item: I) => Key,
   ): Promise<T[]> {
     const limits = { window: this.core.windowSize, isFull: () => this.core.session.isFull }
     const all = check(items)
-    return runAll(all, limits, this.core.caller.tracing?.bind(call, all.length) ?? call)
+    const { caller, session } = this.core
+    const order = writtenKey && {
+      deferred: session.deferredWrites,
+      laneOf: (item: I) => caller.laneOf(encodeKey(writtenKey(item))),
+    }
+    return runAll(all, limits, caller.tracing?.bind(call, all.length) ?? call, order)
   }
 }
 

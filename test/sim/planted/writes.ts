@@ -1,4 +1,6 @@
 import { ConnectionPool } from '../../../packages/client/src/connection/connection-pool'
+import { DeferredWrites } from '../../../packages/client/src/dispatch/order/deferred-writes'
+import { KeyOrder } from '../../../packages/client/src/dispatch/order/key-order'
 import {
   crc32,
   FRAME_HEADER_BYTES,
@@ -20,6 +22,27 @@ import { withOneLess } from './quorums'
 
 /** Bugs on the way of a write, from the client to its acknowledgement. */
 export const WRITE_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'a call does not wait for earlier writes of its key',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/call-order'],
+    tests: 'all kinds',
+    plant: () => replace(KeyOrder, 'enter', () => () => true),
+  },
+  {
+    name: 'a write does not wait for one with an unknown outcome',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/call-order'],
+    tests: 'stalled node',
+    plant: () => replace(KeyOrder, 'noteUnknown', () => () => false),
+  },
+  {
+    name: 'a call overtakes the writes that a batch has not begun',
+    rig: 'tests',
+    suites: ['test/sim/scenarios/call-order'],
+    tests: 'long batch',
+    plant: () => replace(DeferredWrites, 'begin', () => () => {}),
+  },
   {
     name: 'a write is acknowledged one replica early',
     needs: [],

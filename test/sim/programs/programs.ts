@@ -4,9 +4,6 @@ import type { Request } from '../../linearizable/key-operation'
 import type { ProgramCall } from '../../linearizable/program-model'
 import type { CallError, Command, RedisClient } from '../protocols/redis-client'
 
-/** Whether `set` and `del` take `consistency: 'SERIAL'`. */
-const HAS_SERIAL_WRITES: boolean = false
-
 /** The methods that a run draws from. A repeated name is drawn more often. */
 const MIXES = {
   plain: ['get', 'get', 'get', 'set', 'set', 'del', 'setMany'],
@@ -152,7 +149,7 @@ export class Programs {
     key: string,
   ): Promise<void> {
     const { random } = this.stage
-    const isPlain = !(random.chance(this.style.serialShare) && HAS_SERIAL_WRITES)
+    const isPlain = !random.chance(this.style.serialShare)
     const level = { consistency: isPlain ? 'QUORUM' : 'SERIAL' } as WriteOptions
     const value = this.nextValue()
     const effect = effectOf(method, key, value, isPlain)

@@ -31,12 +31,13 @@ import {
   outcomeOf,
   parseOperationName,
 } from '../dispatch/operation-name'
+import type { Hold } from '../dispatch/order/lane'
 import { explainUnsupported } from '../failures'
 import { encodeKey, type Key } from '../keys/keys'
 import { type CellOptions, valueCell } from '../keys/values'
 import type { ClientSettings } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
-import { ChangeQueues } from './change-queue'
+import { ChangeQueues, type HeldOptions } from './change-queue'
 import { conditionalReceipt, entryOf, publicStamp } from './conditions'
 import { INCREMENT_NAMES, type IncrementOptions, increment } from './counters'
 import type { Decide, Step } from './pending-change'
@@ -81,7 +82,7 @@ export class AtomicCalls {
     key: Buffer,
     value: unknown,
     terms: CellOptions,
-    when: SerialCondition,
+    when: SerialCondition | undefined,
     options: CallOptions,
   ): Promise<WriteReceipt> {
     const { ttlMs, expiresAtMs = 0 } = terms
@@ -90,11 +91,29 @@ export class AtomicCalls {
       expiryMs: expiresAtMs,
       ...(ttlMs !== undefined && { ttlMs }),
     }
-    return conditionalReceipt(await this.run(key, { do: 'set', value: stored, when }, options))
+    return this.write(key, { do: 'set', value: stored, ...(when && { when }) }, options)
   }
 
-  async del(key: Buffer, when: SerialCondition, options: CallOptions): Promise<WriteReceipt> {
-    return conditionalReceipt(await this.run(key, { do: 'del', when }, options))
+  async del(
+    key: Buffer,
+    when: SerialCondition | undefined,
+    options: CallOptions,
+  ): Promise<WriteReceipt> {
+    return this.write(key, { do: 'del', ...(when && { when }) }, options)
+  }
+
+  private async write(
+    key: Buffer,
+    command: SerialCommand,
+    options: CallOptions,
+  ): Promise<WriteReceipt> {
+    const answer = await this.run(key, command, options)
+    if ('when' in command) return conditionalReceipt(answer)
+    return { stamp: publicStamp(answer.stamp), acknowledged: 0, required: 0, superseded: false }
+  }
+
+  hold(key: Buffer, known: Hold | undefined): Hold {
+    return this.caller.session.dispatcher().order.hold(this.caller.laneOf(key), known)
   }
 
   async increment(key: Key, by: number, options: IncrementOptions): Promise<number | undefined> {
@@ -138,10 +157,10 @@ export class AtomicCalls {
 
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {
     this.ignored.note('outcome', options, OptionNames.call)
-    const { key, token } = parseOperationName(operation)
+    const { key, token, addedLater } = parseOperationName(operation)
     // The operation's key already includes its keyspace, so use the root caller, which adds none.
     const params = { key, command: { do: 'outcome', token }, token: '' } as const
-    return outcomeOf(await this.send(params, options, this.caller.root))
+    return outcomeOf(await this.send(params, options, this.caller.root), addedLater)
   }
 
   /** Whether all connected nodes know the command 'count'. @throws CassioError before `connect`. */
@@ -160,14 +179,14 @@ export class AtomicCalls {
   /** Sends an atomic command. `params.token`, the operation's id, is set at the first send. */
   async send(
     params: SerialParams,
-    { timeoutMs, signal, consistency }: CallOptions & { readonly consistency?: unknown },
+    { timeoutMs, signal, consistency, hold }: HeldOptions & { readonly consistency?: unknown },
     caller = this.caller,
   ): Promise<SerialAnswer> {
     const { key, command } = params
     const level = consistency === undefined ? 0 : codeOf(consistency)
     const hash = keyHash(key, 0, key.length)
     try {
-      return await caller.call('serial', params, hash, { timeoutMs, signal }, { level })
+      return await caller.call('serial', params, hash, { timeoutMs, signal }, { level, hold })
     } catch (error) {
       const explained = explainUnsupported(error, 'atomic operations')
       if (!(explained instanceof CassioError) || explained.applied === 'none') throw explained
@@ -177,7 +196,8 @@ export class AtomicCalls {
         throw new CassioError(explained.code, explained.message, { ...known, applied: 'none' })
       }
       const token = command.do === 'outcome' ? command.token : params.token
-      const operation = operationName(params.key, token)
+      // A merged write has no token of its own, and its error already names the shared request.
+      const operation = token === '' ? known.operation! : operationName(params.key, token)
       throw new CassioError(explained.code, explained.message, { ...known, operation })
     }
   }

@@ -9,14 +9,21 @@ import {
 import type { CallOptions } from '../call-options'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import type { CallDeadline } from '../dispatch/call-deadline'
+import type { Hold } from '../dispatch/order/lane'
 import { ATTEMPT_MIN_MS } from '../dispatch/retry-policy'
 import { overloadedError } from '../failures'
 import type { ClientPorts } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
 import { type Decide, type Decision, PendingChange } from './pending-change'
 
+export interface HeldOptions extends CallOptions {
+  readonly hold?: Hold | undefined
+}
+
 export interface ChangeCalls {
-  send(params: SerialParams, options: CallOptions): Promise<SerialAnswer>
+  /** Reserves a place among the client's writes of the key: see `KeyOrder.hold`. */
+  hold(key: Buffer, known: Hold | undefined): Hold
+  send(params: SerialParams, options: HeldOptions): Promise<SerialAnswer>
   /** Pauses for a while, longer after more attempts. */
   backOff(attempt: number): Promise<unknown>
   readonly tracing?: CallTracing | undefined
@@ -66,7 +73,7 @@ const CONFLICTS_MAX = 64
  * only one would succeed. Instead each change runs on the result of the previous change, and a
  * single write stores the last result:
  *
- * 1. Read the key. Changes that arrive from now on wait for the next round, so no change sees a
+ * 1. Read the key. Changes that arrive from now on wait in the next queue, so no change sees a
  *    value that was read before the change was requested.
  * 2. Call the function of each change in turn. A change whose function is slow leaves the queue,
  *    and the changes behind it move to the next round.
@@ -75,6 +82,9 @@ const CONFLICTS_MAX = 64
  *
  * If a function throws, its caller gets the exception only after the write has succeeded. The
  * reason is that the function may have seen another change's result, which may never be written.
+ *
+ * The queue holds one place among the client's writes of the key. A slow change gives up that
+ * place, because its function may be waiting for a later call on the same key.
  */
 class ChangeQueue {
   private readonly waiting: PendingChange[] = []
@@ -82,6 +92,7 @@ class ChangeQueue {
 
   constructor(
     private readonly key: Buffer,
+    readonly hold: Hold,
     private readonly calls: ChangeCalls,
     private readonly ports: { readonly clock: Clock; readonly timers: Timers },
     private readonly onIdle: () => void,
@@ -96,9 +107,10 @@ class ChangeQueue {
 
   private async work(): Promise<void> {
     // Changes made in the same turn of the event loop run together.
-    await Promise.resolve()
+    await this.hold.granted
+    this.hold.isOpen = false
     while (this.waiting.length > 0) await this.runBatch(this.waiting.splice(0, BATCH_CHANGES_MAX))
-    this.isBusy = false
+    this.hold.release()
     this.onIdle()
   }
 
@@ -110,7 +122,7 @@ class ChangeQueue {
       left = left.filter(({ isOver }) => !isOver)
       if (left.length === 0) return
       try {
-        found ??= await this.read(left)
+        found ??= await this.read(left, this.hold)
       } catch (error) {
         // The read had the shortest timeout of all changes. So reject the changes with too little
         // time left for an attempt, and retry the others. If all changes have time left, the read
@@ -154,11 +166,11 @@ class ChangeQueue {
     }
   }
 
-  private read(changes: readonly PendingChange[]): Promise<SerialAnswer> {
+  private read(changes: readonly PendingChange[], hold: Hold | undefined): Promise<SerialAnswer> {
     const timeoutMs = Math.min(...changes.map(({ time }) => time.ms))
     const params = { key: this.key, command: { do: 'get' }, token: '' } as const
     this.calls.tracing?.carry(params, changes)
-    return this.calls.send(params, { timeoutMs: Math.max(1, Math.ceil(timeoutMs)) })
+    return this.calls.send(params, { timeoutMs: Math.max(1, Math.ceil(timeoutMs)), hold })
   }
 
   /**
@@ -208,7 +220,7 @@ class ChangeQueue {
     )
     try {
       const timeoutMs = Math.max(1, ...writers.map(({ change }) => Math.ceil(change.time.ms)))
-      return await this.calls.send(params, { timeoutMs })
+      return await this.calls.send(params, { timeoutMs, hold: this.hold })
     } catch (error) {
       return error as CassioError
     } finally {
@@ -244,6 +256,7 @@ class ChangeQueue {
     found?: Found,
     decision?: Promise<Decision>,
   ): Promise<void> {
+    const hold = decision === undefined ? this.hold : undefined
     let basis = found
     let known = decision
     try {
@@ -252,14 +265,14 @@ class ChangeQueue {
         known = undefined
       }
       for (let attempt = 0; !change.isOver; attempt += 1) {
-        basis ??= await this.read([change])
+        basis ??= await this.read([change], hold)
         const decided = await change.awaitDecision(known ?? change.ask(basis.found))
         known = undefined
         if (change.isOver) return
         if ('error' in decided || decided.next === undefined) return settle(change, decided)
         change.sent = this.setParams(decided.next, basis)
         this.calls.tracing?.carry(change.sent, [change])
-        const answer = await this.calls.send(change.sent, change.time.request())
+        const answer = await this.calls.send(change.sent, { ...change.time.request(), hold })
         if (answer.applied) return settle(change, decided)
         change.sent = undefined
         noteConflict(change)
@@ -308,7 +321,7 @@ function noteConflict(change: PendingChange): void {
 
 /** Runs read-modify-write changes. Each key with pending changes has its own `ChangeQueue`. */
 export class ChangeQueues {
-  /** By the key's bytes as latin1. */
+  /** Each key's newest queue, by the key's bytes as latin1. */
   private readonly queues = new KeyMap<ChangeQueue>()
   /** How many changes have not been answered yet. */
   private size = 0
@@ -338,7 +351,11 @@ export class ChangeQueues {
         const onResult = (result: unknown) => resolve(result as Result)
         const change = new PendingChange(decide, time, ports, this.aborts, onResult, reject)
         change.trace = this.calls.tracing?.take()
-        if (!change.isOver) this.queueOf(key, ports).add(change)
+        try {
+          if (!change.isOver) this.queueOf(key, ports).add(change)
+        } catch (error) {
+          change.reject(error)
+        }
       })
     } finally {
       this.size -= 1
@@ -347,9 +364,12 @@ export class ChangeQueues {
 
   private queueOf(key: Buffer, ports: Pick<ClientPorts, 'clock' | 'timers'>): ChangeQueue {
     const name = key.toString('latin1')
-    const queue =
-      this.queues.get(name) ??
-      new ChangeQueue(key, this.calls, ports, () => this.queues.delete(name))
+    const last = this.queues.get(name)
+    const hold = this.calls.hold(key, last?.hold)
+    if (hold === last?.hold) return last
+    const queue = new ChangeQueue(key, hold, this.calls, ports, () => {
+      if (this.queues.get(name) === queue) this.queues.delete(name)
+    })
     this.queues.set(name, queue)
     return queue
   }

@@ -10,7 +10,7 @@ import {
   type StampText,
   stampText,
 } from '@cassiopeia/protocol'
-import type { DeleteOptions, WriteOptions } from '../call-options'
+import { type DeleteOptions, isSerial, type WriteOptions } from '../call-options'
 import type { Entry, WriteReceipt } from '../dispatch/answers'
 import { StoredValue, storedKind } from '../keys/stored-value'
 
@@ -27,6 +27,9 @@ export function conditionOf(options: WriteOptions & DeleteOptions): SerialCondit
   for (const name of ['ifStamp', 'fence'] as const) {
     if (!(name in options) || options[name] !== undefined) continue
     throw new TypeError(`${name} is undefined; leave it out to write without this condition`)
+  }
+  if (options.timestamp !== undefined && isSerial(options)) {
+    throw new TypeError('a timestamp cannot be given with SERIAL')
   }
   if (given.length === 0 && fence === undefined) return undefined
   if (given.length > 1) throw new TypeError(`give ${given.join(' or ')}, not both`)

@@ -3,6 +3,7 @@ import { CassioError, hideFields } from '@cassiopeia/protocol'
 import type { WaitPorts } from '../coordination/waiting'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import { Dispatcher } from '../dispatch/dispatcher'
+import { DeferredWrites } from '../dispatch/order/deferred-writes'
 import { Listeners } from '../events'
 import { type ClientPorts, type ClientSettings, completeAddress } from '../options'
 import type { ClusterView } from './cluster-view'
@@ -18,6 +19,7 @@ interface Link {
 
 /** A client's connection to its cluster, from `connect` to `disconnect`. */
 export class Session {
+  readonly deferredWrites = new DeferredWrites()
   /** The promise of the latest `connect`; undefined if that call failed. */
   connecting: Promise<void> | undefined
   readonly listeners: Listeners
@@ -196,7 +198,7 @@ export class Session {
 
   private build(): Link {
     const { ports, settings, listeners } = this
-    const dispatcher = new Dispatcher(settings, ports, () => maps.refresh())
+    const dispatcher = new Dispatcher(settings, ports, this.deferredWrites, () => maps.refresh())
     const { datacenter, failover = [] } = settings
     const datacenters = datacenter === undefined ? [] : [datacenter, ...failover]
     const maps = new MapRefresher(dispatcher, ports, datacenters)

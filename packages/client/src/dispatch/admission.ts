@@ -69,22 +69,26 @@ export class Admission {
     return [...(this.operations ?? [])]
   }
 
+  /** Counts a call as in flight, until `leave`. The carrier of merged writes is not a call. */
+  count(operation: Operation): void {
+    this.inFlight += 1
+    if (operation.isMapCall) this.mapCalls += 1
+    this.operations?.add(operation)
+  }
+
   /**
-   * Counts an operation as in flight, until `leave`.
+   * Puts an operation into its window.
    * @param sharers How many nodes share the load of an atomic operation.
    * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
-    this.inFlight += 1
-    if (operation.isMapCall) this.mapCalls += 1
-    this.operations?.add(operation)
     return operation.isSerial
       ? this.atomicWindow.enter(operation, Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers)))
       : this.window.enter(operation, this.weightOf(operation))
   }
 
   leave(operation: Operation): void {
-    this.inFlight -= 1
+    if (operation.members === undefined) this.inFlight -= 1
     if (operation.isMapCall) this.mapCalls -= 1
     invariant(this.mapCalls >= 0 && this.inFlight >= this.mapCalls, 'a call leaves once')
     this.operations?.delete(operation)

@@ -56,10 +56,10 @@ export interface WriteReceipt {
   readonly stamp: string
   /**
    * How many replicas had the write in their commit log when the node answered. 0 for a write with
-   * a condition.
+   * a condition or at SERIAL.
    */
   readonly acknowledged: number
-  /** How many replicas the consistency level required. 0 for a write with a condition. */
+  /** How many replicas the consistency level required. 0 with a condition or at SERIAL. */
   readonly required: number
   /**
    * Whether the key already had a version newer than this write. That can only happen to writes

@@ -18,6 +18,8 @@ import type { CallSettings } from '../options'
 import type { CallTracing } from '../tracing/call-tracing'
 import { AnswerShape, type WriteReceipt } from './answers'
 import type { Submission } from './dispatcher'
+import { laneId } from './order/key-use'
+import type { Hold } from './order/lane'
 
 /** The settings of a keyspace. The default keyspace has no id. */
 export type KeyspaceTerms = Pick<Keyspace, 'replicationFactor'> & Partial<Keyspace>
@@ -30,6 +32,8 @@ export interface RoutingOptions {
   readonly isOnce?: boolean
   /** The consistency level that the program has given to an atomic operation. */
   readonly level?: number
+  /** The place in the key's order that was reserved for this request. */
+  readonly hold?: Hold | undefined
 }
 
 /** Sends single requests through the session. Omitted options default to the client's settings. */
@@ -77,6 +81,10 @@ export class Caller {
     return this.session.view().map
   }
 
+  laneOf(key: Buffer): number {
+    return laneId(keyHash(key, 0, key.length), this.keyspaceName)
+  }
+
   read<T>(
     key: Key,
     shape: AnswerShape,
@@ -121,7 +129,7 @@ export class Caller {
     params: unknown,
     hash: number,
     options: CallOptions = {},
-    { target, isOnce = false, level = 0 }: RoutingOptions = {},
+    { target, isOnce = false, level = 0, hold }: RoutingOptions = {},
   ): Promise<T> {
     checkNames(options, OptionNames.call)
     return this.submit<T>({
@@ -132,6 +140,7 @@ export class Caller {
       timeoutMs: timeoutOf(options, this.settings.timeoutMs),
       signal: signalOf(options),
       target,
+      hold,
     })
   }
 

@@ -5,6 +5,7 @@ import {
   invariant,
   isStaleEdit,
   MessageType,
+  REQUEST_TRACES_MAX,
   type Welcome,
 } from '@cassiopeia/protocol'
 import { BurstDetector } from '../connection/burst-detector'
@@ -32,6 +33,10 @@ import { Alarm } from './alarm'
 import { type AnswerShape, readAnswer, readFault } from './answers'
 import { Attempt, asksForMap, type Binding, Operation, type WaitingFor } from './operation'
 import { nameOperation } from './operation-name'
+import type { DeferredWrites } from './order/deferred-writes'
+import { KeyOrder, type OrderOwner } from './order/key-order'
+import type { Hold } from './order/lane'
+import { answerFor, errorFor, mayFitInPart, mergedBody } from './order/merged-writes'
 import { givesUp } from './overdue-policy'
 import {
   ATTEMPT_GRACE_MS,
@@ -87,13 +92,15 @@ export interface Submission {
   readonly binding?: Binding
   /** Caps the deadline of each attempt. It is called when the attempt is sent. */
   readonly limit?: DeadlineLimit
+  readonly hold?: Hold | undefined
 }
 
 /**
  * Carries calls to nodes and returns their answers. An `Operation` is the state of one call, and an
  * `Attempt` is one request sent for it.
  *
- * 1. `submit` admits a call to a window, which bounds the bytes in flight, or queues the call.
+ * 1. `submit` lets a call wait for earlier writes of its key (`KeyOrder`). `start` then admits it
+ *    to a window, which bounds the bytes in flight, or queues the call.
  * 2. `dispatch` chooses a node by `routing-policy` and sends the request. Without a suitable node
  *    the call waits for a connection, for the cluster map or for a pause to end.
  * 3. `onAnswer` settles the call, or decides by `retry-policy` what follows a refusal.
@@ -105,7 +112,8 @@ export interface Submission {
  * arrives after that deadline. Two attempts at a time would be faster, but the older attempt could
  * then overwrite a later write.
  */
-export class Dispatcher implements PoolOwner {
+export class Dispatcher implements PoolOwner, OrderOwner {
+  readonly order: KeyOrder
   readonly pool: ConnectionPool
   /** Set by every call. `MapRefresher` resets it to see whether the client is in use. */
   isUsed = false
@@ -135,6 +143,7 @@ export class Dispatcher implements PoolOwner {
   constructor(
     private readonly settings: DispatcherSettings,
     private readonly ports: DispatcherPorts,
+    deferred: DeferredWrites,
     private readonly onMapWanted: () => void,
   ) {
     const tuning = tuningOf(ports)
@@ -143,6 +152,7 @@ export class Dispatcher implements PoolOwner {
     this.pool = new ConnectionPool(settings, ports, this)
     this.routes = new RouteTable(this.pool)
     this.alarm = new Alarm(ports, (operation, nowMs) => this.wake(operation, nowMs))
+    this.order = new KeyOrder(this, deferred, ports)
     this.bursts = new BurstDetector(ports.timers)
     this.flusher = new TurnFlusher(ports, () => this.epoch)
     this.admission = new Admission(settings, ports, (operation) =>
@@ -157,6 +167,10 @@ export class Dispatcher implements PoolOwner {
   /** The epoch of the cluster map in use; 0 before there is one. */
   get epoch(): number {
     return this.routes.view?.epoch ?? 0
+  }
+
+  get valueBytesMax(): number {
+    return Math.min(...this.pool.ready.map(({ connection }) => connection?.maxValueBytes ?? 0))
   }
 
   get inFlight(): number {
@@ -203,10 +217,46 @@ export class Dispatcher implements PoolOwner {
     operation.limit = submission.limit
     operation.isInBurst = this.bursts.includes(this.admission.inFlight)
     if (signal !== undefined) this.aborts.add(signal, operation)
+    operation.hold = submission.hold
+    this.admission.count(operation)
+    if (this.order.enter(operation)) this.start(operation, nowMs)
+    else this.wait(operation, 'key', operation.deadlineMs, nowMs)
+    return promise as Promise<T>
+  }
+
+  start(operation: Operation, nowMs: number): void {
     const sharers = operation.isSerial ? this.sharers : 1
     if (this.admission.enter(operation, sharers)) this.dispatch(operation, nowMs)
-    else this.wait(operation, 'window', nowMs + windowWaitMsMax(timeoutMs), nowMs)
-    return promise as Promise<T>
+    else this.wait(operation, 'window', nowMs + windowWaitMsMax(operation.timeoutMs), nowMs)
+  }
+
+  /** Sends one request for several writes. Each keeps its own deadline and signal. */
+  startMerged(members: readonly Operation[], nowMs: number): void {
+    const last = members.at(-1)!
+    const { hash, askedLevel, shape, timeoutMs } = last
+    const [body, startedMs] = [mergedBody(members), last.deadlineMs - timeoutMs]
+    const resolve = (answer: unknown) => this.answerMembers(members, answer)
+    const caller = { resolve, reject: () => {}, signal: undefined }
+    const carrier = new Operation(
+      body,
+      hash,
+      askedLevel,
+      shape,
+      startedMs,
+      timeoutMs,
+      undefined,
+      caller,
+    )
+    carrier.members = members
+    carrier.lanes = last.lanes
+    carrier.binding = last.binding?.copyFor(body)
+    carrier.limit = last.limit
+    carrier.isInBurst = last.isInBurst
+    carrier.traces =
+      last.traces &&
+      [...new Set(members.flatMap(({ traces }) => traces ?? []))].slice(0, REQUEST_TRACES_MAX)
+    for (const member of members) member.carrier = carrier
+    this.start(carrier, nowMs)
   }
 
   /** Ends the calls that wait for a connection or map which will not come. */
@@ -234,6 +284,7 @@ export class Dispatcher implements PoolOwner {
 
   close(): Promise<void> {
     this.alarm.close()
+    this.order.close()
     this.bursts.close()
     return this.pool.close()
   }
@@ -291,16 +342,18 @@ export class Dispatcher implements PoolOwner {
       ? nowMs + attemptLife(leftMs, lifeMs, writeLatencyMs, sentCount, travelMs)
       : deadlineMs
     invariant(attempt.deadlineMs <= deadlineMs + 1, 'an attempt ends with its call')
+    operation.lastSent = attempt
+    const keyFloorMs = this.order.floorOf(operation, nowMs)
     if (operation.isWrite && sentCount === 0) operation.sinceMs = hybridSince(connection.hybrid)
     else if (operation.isWrite) {
-      markRepeat(operation, this.pool.stampFloor(nowMs), this.ports.random)
+      markRepeat(operation, Math.max(keyFloorMs, this.pool.stampFloor(nowMs)), this.ports.random)
     }
-    if (this.datacenters !== undefined && operation.isWrite && sentCount === 0) {
-      const floorMs = this.datacenters.stampFloor(nowMs)
+    if (operation.isWrite && sentCount === 0) {
+      const floorMs = Math.max(keyFloorMs, this.datacenters?.stampFloor(nowMs) ?? 0)
       if (floorMs > 0) raiseStamp((operation.body as { bytes: Buffer }).bytes, floorMs)
     }
     if (operation.isSerial) {
-      const momentMs = Math.max(0, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
+      const momentMs = Math.max(keyFloorMs + 1, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
     }
     if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
@@ -312,6 +365,10 @@ export class Dispatcher implements PoolOwner {
   onAnswer(attempt: Attempt, type: number, buffer: Buffer, from: number, to: number): void {
     const { operation, connection } = attempt
     const nowMs = connection.receivedMs
+    if (operation.isDone) {
+      if (type !== MessageType.FAULT) this.order.noteLateSuccess(attempt)
+      return
+    }
     try {
       if (type === MessageType.FAULT) {
         const fault = withoutStack(() => readFault(buffer.subarray(from, to)))
@@ -576,6 +633,7 @@ export class Dispatcher implements PoolOwner {
   /** Handles an attempt whose connection was lost. */
   private lose(attempt: Attempt, error: CassioError, nowMs: number): void {
     const { operation, node, isSent } = attempt
+    if (operation.isDone) return
     operation.end(attempt)
     if (isSent) operation.note(node.address, error)
     if (isSent && operation.mayChange) operation.mayBeApplied = true
@@ -608,7 +666,7 @@ export class Dispatcher implements PoolOwner {
     if (newest === undefined && nowMs < deadlineMs) {
       if (nowMs >= operation.resumeMs) this.wakeWaiting(operation, nowMs)
     } else if (newest === undefined || nowMs >= deadlineMs + ATTEMPT_GRACE_MS) {
-      this.fail(operation, expiredError(operation, this.pool))
+      this.fail(operation, expiredError(operation.carrier ?? operation, this.pool))
     } else if (newest.isSent) {
       if (operation.hasOneAttempt) this.wakeWrite(operation, newest, nowMs)
       else this.wakeRead(operation, newest, nowMs)
@@ -676,11 +734,41 @@ export class Dispatcher implements PoolOwner {
   }
 
   private fail(operation: Operation, error: CassioError): void {
-    this.finish(operation)
-    operation.reject(error)
+    const { carrier, members } = operation
+    const isAwaited = error.applied === 'unknown' && this.order.noteUnknown(operation)
+    this.finish(operation, isAwaited ? operation.lastSent : undefined)
+    if (members !== undefined) this.failMembers(members, error)
+    else operation.reject(carrier === undefined ? error : errorFor(operation, error))
+    if (carrier === undefined || carrier.isDone) return
+    if (error.applied === 'none') {
+      // The request contains a write that must now never take effect.
+      this.finish(carrier)
+      this.order.putBack(carrier.members!, 0)
+    } else if (carrier.members!.every(({ isDone }) => isDone)) this.fail(carrier, error)
   }
 
-  private finish(operation: Operation): void {
+  private failMembers(members: readonly Operation[], error: CassioError): void {
+    const mayBeCausedByOne =
+      error.code === 'CASSIO_INVALID' || error.code === 'CASSIO_VALUE_TOO_LARGE'
+    if (mayBeCausedByOne && error.applied === 'none')
+      this.order.putBack(members, members.length >> 1)
+    else for (const member of members) if (!member.isDone) this.fail(member, error)
+  }
+
+  private answerMembers(members: readonly Operation[], answer: unknown): void {
+    if (mayFitInPart(members[0]!, answer)) {
+      this.order.putBack(members, members.length >> 1)
+      return
+    }
+    for (const [i, member] of members.entries()) {
+      if (member.isDone) continue
+      this.finish(member)
+      member.resolve(answerFor(member, members.length - 1 - i, answer))
+    }
+  }
+
+  /** @param awaited An attempt whose answer `KeyOrder` still needs. */
+  private finish(operation: Operation, awaited?: Attempt): void {
     invariant(!operation.isDone, 'a call ends once')
     operation.isDone = true
     const { signal } = operation
@@ -688,8 +776,9 @@ export class Dispatcher implements PoolOwner {
     this.alarm.cancel(operation)
     this.stopWaiting(operation)
     for (let each = operation.newest; each !== undefined; each = each.older) {
-      each.connection.forget(each)
+      if (each !== awaited) each.connection.forget(each)
     }
+    this.order.leave(operation)
     this.admission.leave(operation)
   }
 }

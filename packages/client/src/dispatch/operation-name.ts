@@ -47,28 +47,36 @@ export function nameOperation(
   params.token = stampText(token, 0)
 }
 
-/** The name by which `CassioClient.outcome` finds an operation: its token, followed by its key. */
-export function operationName(key: Buffer, token: StampText): string {
-  return `${token}${key.toString('base64url')}`
+/**
+ * The name by which `CassioClient.outcome` finds an operation: its token, followed by its key.
+ * @param addedLater For a merged increment, what the later increments of its request add.
+ */
+export function operationName(key: Buffer, token: StampText, addedLater = 0n): string {
+  return `${token}${key.toString('base64url')}${addedLater === 0n ? '' : `.${addedLater}`}`
 }
 
 /** @throws RangeError when `name` is not a result of `operationName`. */
 export function parseOperationName(name: string): {
   readonly key: Buffer
   readonly token: StampText
+  readonly addedLater: bigint
 } {
-  const [, token, key] = /^([0-9a-f]{32})([\w-]+)$/.exec(String(name)) ?? []
+  const [, token, key, added = 0] =
+    /^([0-9a-f]{32})([\w-]+)(?:\.(-?\d+))?$/.exec(String(name)) ?? []
   if (token === undefined || key === undefined) {
     throw new RangeError('not an operation: expected the `operation` of an error')
   }
-  return { key: Buffer.from(key, 'base64url'), token }
+  return { key: Buffer.from(key, 'base64url'), token, addedLater: BigInt(added) }
 }
 
-export function outcomeOf({ outcome, stamp, number }: SerialAnswer): OperationOutcome {
+export function outcomeOf(
+  { outcome, stamp, number }: SerialAnswer,
+  addedLater = 0n,
+): OperationOutcome {
   if (outcome !== undefined) return { state: outcome }
   return {
     state: 'done',
     ...(stamp !== undefined && { stamp: publicStamp(stamp) }),
-    ...(number !== undefined && { number: Number(number) }),
+    ...(number !== undefined && { number: Number(BigInt(number) - addedLater) }),
   }
 }

@@ -19,6 +19,7 @@ import type { CallTrace } from '../tracing/call-trace'
 import type { AnswerShape } from './answers'
 import type { SizedCall } from './byte-window'
 import { NOT_SLEEPING, type Sleeper } from './deadline-queue'
+import type { Hold, KeyLane } from './order/lane'
 import { lacksReplicas } from './retry-policy'
 import { Avoidance, type RoutableRequest } from './routing-policy'
 
@@ -47,6 +48,10 @@ export class Attempt implements OutgoingRequest {
 
 /** Binds a request to a keyspace, whose id is looked up in the cluster map for each attempt. */
 export interface Binding {
+  readonly name: string
+  readonly requiredId: number | undefined
+  /** Returns a binding of another request to the same keyspace. */
+  copyFor(body: Body): Binding
   /**
    * Prepares the operation for its next attempt.
    * @returns false if the operation has to wait for a newer map, which is being fetched.
@@ -65,8 +70,11 @@ export interface CallPromise {
   readonly signal: AbortSignal | undefined
 }
 
-/** What an operation without a request in flight waits for. 'window': too much is in flight. */
-export type WaitingFor = 'connection' | 'map' | 'pause' | 'window'
+/**
+ * What an operation without a request in flight waits for. 'window': too much is in flight. 'key':
+ * earlier writes of its key, or the request into which it was merged.
+ */
+export type WaitingFor = 'connection' | 'map' | 'pause' | 'window' | 'key'
 
 /** The methods of control calls (messages of type CALL) that write, and may be sent twice. */
 const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
@@ -133,6 +141,18 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   isLocal = false
   /** The consistency level to send. A binding replaces `KEYSPACE_LEVEL` by the keyspace's level. */
   level: number
+  lastSent: Attempt | undefined
+  /** The operation's place in `KeyOrder`. A call that is alone on its key has no `lanes`. */
+  laneId = 0
+  lanes: readonly KeyLane<Operation, Attempt>[] | undefined
+  hold: Hold | undefined
+  /** Merged writes are the `members` of a `carrier`, which is sent in their place. */
+  carrier: Operation | undefined
+  members: readonly Operation[] | undefined
+  /** What the later members of the carrier add to the counter, or to the list's length. */
+  addedLater = 0n
+  /** Limits the next merge after a larger one was refused; 0 for no limit. */
+  groupMax = 0
   private refusedBy: PoolNode[] | undefined
   private hasForgottenRefusals = false
   private lastNode: PoolNode | undefined
@@ -202,6 +222,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get hasOneAttempt(): boolean {
     if (this.isWrite) return true
     const { body } = this
+    if (body.type === MessageType.CALL && body.method === 'touch') return true
     return this.isSerial && (body as { params: Partial<SerialParams> }).params.command?.do !== 'get'
   }
 
@@ -356,6 +377,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   get outcome(): 'none' | 'unknown' {
+    if (this.carrier !== undefined) return this.carrier.outcome
     const isInFlight = this.mayChange && this.newest?.isSent === true
     return this.mayBeApplied || isInFlight ? 'unknown' : 'none'
   }

@@ -1,5 +1,6 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { CassioError, type NodeCause } from '@cassiopeia/protocol'
+import type { DeferredWrites, WriteBatch } from '../dispatch/order/deferred-writes'
 
 type Settled<T> = { readonly value: T } | { readonly error: unknown }
 
@@ -17,6 +18,7 @@ export interface BatchLimits {
  * Runs `call` for each item, as many at a time as the limits allow, and always at least one. After
  * a failure it begins no more items and waits for those in flight, so that the error covers all of
  * them.
+ * @param order For writes, which later calls on their keys must not overtake.
  * @returns the results in the order of the items.
  * @throws a CassioError with the first failure's code, whose message says how many items failed and
  *   how many were not begun. If there was only one item, or the failure is not a CassioError, the
@@ -26,23 +28,42 @@ export async function runAll<I, T>(
   items: readonly I[],
   limits: BatchLimits,
   call: (item: I) => Promise<T>,
+  order?: { readonly deferred: DeferredWrites; laneOf(item: I): number },
 ): Promise<T[]> {
   const settled: Settled<T>[] = new Array(items.length)
+  const begun = new Uint8Array(items.length)
   let next = 0
   let inFlight = 0
   let hasFailed = false
   await new Promise<void>((resolve) => {
+    const batch: WriteBatch = {
+      *rest() {
+        for (let index = next; index < items.length; index++) {
+          try {
+            yield [order!.laneOf(items[index]!), index]
+          } catch {
+            // The item's own call reports its wrong key.
+          }
+        }
+      },
+      begin(index) {
+        if (begun[index] === 0 && !hasFailed) void run(index)
+      },
+    }
     const startMore = (): void => {
       while (next < items.length && !hasFailed && inFlight < limits.window) {
         if (inFlight > 0 && limits.isFull()) return
-        void run(next++)
+        batch.begin(next++)
       }
+      if (next === items.length || hasFailed) order?.deferred.delete(batch)
       if (inFlight === 0) resolve()
     }
     const run = async (index: number): Promise<void> => {
       inFlight += 1
+      begun[index] = 1
+      const item = items[index]!
       try {
-        settled[index] = { value: await call(items[index]!) }
+        settled[index] = { value: await (order?.deferred.callAs(batch, call, item) ?? call(item)) }
       } catch (error) {
         settled[index] = { error }
         hasFailed = true
@@ -50,6 +71,7 @@ export async function runAll<I, T>(
       inFlight -= 1
       startMore()
     }
+    order?.deferred.add(batch)
     startMore()
   })
   if (hasFailed) throw batchError(settled, items.length)

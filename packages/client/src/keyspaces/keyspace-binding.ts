@@ -36,8 +36,8 @@ export class KeyspaceBinding implements Binding {
 
   /** @param requiredId The only id that the request may use, because related requests used it. */
   constructor(
-    private readonly name: string,
-    private readonly requiredId: number | undefined,
+    readonly name: string,
+    readonly requiredId: number | undefined,
     private readonly maps: MapRefresher,
     body: Body,
   ) {
@@ -47,6 +47,10 @@ export class KeyspaceBinding implements Binding {
 
   get isInDoubt(): boolean {
     return this.maps.latestDone < this.round
+  }
+
+  copyFor(body: Body): Binding {
+    return new KeyspaceBinding(this.name, this.requiredId, this.maps, body)
   }
 
   bind(operation: Operation, view: ClusterView): boolean {

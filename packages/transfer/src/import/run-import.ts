@@ -252,6 +252,8 @@ class ImportRun {
     try {
       if (!isSkipped && client !== undefined) {
         if (record.page === 0) {
+          // An earlier entry of this key may still be retried.
+          if (!this.inFlight.mayStart(keyId(key))) await this.inFlight.untilMayStart(keyId(key))
           await this.staged?.abandon()
           this.staged = new StagedWrite(client.stage(key), request, retryPolicy)
         }

@@ -1,0 +1,279 @@
+import type { Ports } from '@cassiopeia/env'
+import { KeySet } from '@cassiopeia/protocol'
+import type { ClusterView } from '../../connection/cluster-view'
+import { valueBytesOf } from '../../keys/values'
+import { Alarm } from '../alarm'
+import type { Attempt, Operation } from '../operation'
+import { ATTEMPT_GRACE_MS } from '../retry-policy'
+import type { DeferredWrites } from './deferred-writes'
+import { laneOfKey, laneOfRequest, transactionOf, useOf } from './key-use'
+import { Hold, KeyLane } from './lane'
+import { familyOf, haveEqualTerms, mergeKindOf, partsOf } from './merged-writes'
+
+/** The size of the table of lone writes; a power of two, well above the usual writes in flight. */
+const SLOTS = 4_096
+/** How many waiting calls are considered for one group. */
+const GROUP_MAX = 1_024
+/** How long a floor is kept. By then every clock that may assign stamps has passed it. */
+const FLOOR_LIFE_MS = 10_000
+
+type Lane = KeyLane<Operation, Attempt>
+
+export interface OrderOwner {
+  readonly view: ClusterView | undefined
+  /** The largest value that the nodes accept. */
+  readonly valueBytesMax: number
+  readonly pool: { stampFloor(nowMs: number): number }
+  start(operation: Operation, nowMs: number): void
+  startMerged(members: readonly Operation[], nowMs: number): void
+}
+
+/**
+ * Makes one client's writes to a key take effect in the order of its calls.
+ *
+ * 1. A read or write waits in its key's lane until the earlier writes have ended. Nothing waits for
+ *    a read. A commit joins the lanes of all its keys in one step, so waits form no cycle.
+ * 2. After an unknown outcome, writes also wait for the last attempt's answer or deadline. They
+ *    then carry a floor above any stamp of that attempt, so it takes effect before them or never.
+ * 3. Waiting writes leave in groups (`merged-writes`), so a hot key costs few round trips.
+ *
+ * A write that is alone on its key only occupies a slot. It gets a lane when a second call arrives.
+ */
+export class KeyOrder {
+  private readonly slots = new Array<Operation | undefined>(SLOTS).fill(undefined)
+  private readonly lanes = new Map<number, Lane>()
+  private readonly changed = new Set<Lane>()
+  private readonly alarm: Alarm<Lane>
+
+  constructor(
+    private readonly owner: OrderOwner,
+    private readonly deferred: DeferredWrites,
+    private readonly ports: Pick<Ports, 'clock' | 'timers'>,
+  ) {
+    this.alarm = new Alarm(ports, (lane) => this.review(lane))
+  }
+
+  /** @returns false if the operation must wait until the owner is told to start it. */
+  enter(operation: Operation): boolean {
+    const use = useOf(operation.body)
+    if (use === 'none') return true
+    const { view } = this.owner
+    const writes = transactionOf(operation.body)?.writes
+    if (writes !== undefined) {
+      const ids = [...new Set(writes.map(({ key }) => laneOfKey(key, view)))]
+      for (const id of ids) this.deferred.begin(id)
+      return this.enqueue(operation, ids)
+    }
+    const id = laneOfRequest(operation, view)
+    if (operation.hold === undefined) this.deferred.begin(id)
+    operation.laneId = id
+    const lone = this.slots[id & (SLOTS - 1)]
+    const isShared = lone?.laneId === id || this.lanes.has(id)
+    if (isShared || (use === 'write' && lone !== undefined)) return this.enqueue(operation, [id])
+    if (use === 'write') this.slots[id & (SLOTS - 1)] = operation
+    return true
+  }
+
+  /** Returns `known` if it is still the last place in the lane, and otherwise a new place. */
+  hold(id: number, known: Hold | undefined): Hold {
+    this.deferred.begin(id)
+    const lane = this.laneOf(id)
+    if (known?.isOpen && known === lane.lastHold) return known
+    lane.lastHold = new Hold(() => {
+      lane.holder = undefined
+      this.review(lane)
+    })
+    lane.queue.push(lane.lastHold)
+    this.review(lane)
+    return lane.lastHold
+  }
+
+  leave(operation: Operation): void {
+    const { laneId, lanes } = operation
+    if (this.slots[laneId & (SLOTS - 1)] === operation) this.slots[laneId & (SLOTS - 1)] = undefined
+    if (lanes === undefined) return
+    for (const lane of lanes) {
+      lane.running.delete(operation)
+      this.review(lane)
+    }
+  }
+
+  /**
+   * Called before a write leaves with an unknown outcome.
+   * @returns whether a lane awaits the answer to its last attempt, and forgets the attempt later.
+   */
+  noteUnknown(operation: Operation): boolean {
+    const { body, lastSent } = operation
+    if (lastSent === undefined || useOf(body) !== 'write') return false
+    // A commit's attempt lasts long, but fails anyway once a key that it has read is written.
+    const reads = transactionOf(body)?.reads
+    const guarded = new Set(reads?.map(({ key }) => laneOfKey(key, this.owner.view)))
+    const lanes = operation.lanes ?? [this.laneOf(operation.laneId)]
+    const endMs = Math.max(lastSent.deadlineMs, this.ports.clock.monotonicMs())
+    for (const lane of lanes) {
+      if (!guarded.has(lane.id)) lane.strays.push(lastSent)
+      lane.floorUntilMs = Math.max(lane.floorUntilMs, endMs + FLOOR_LIFE_MS)
+      lane.floorMs = 0
+    }
+    return lanes.some(({ id }) => !guarded.has(id))
+  }
+
+  /** Called when a write succeeds after its caller has given up. */
+  noteLateSuccess(attempt: Attempt): void {
+    for (const lane of attempt.operation.lanes!) {
+      lane.strays = lane.strays.filter((each) => each !== attempt)
+      this.review(lane)
+    }
+  }
+
+  /** The time that the operation's stamp or ballot must exceed; usually 0. */
+  floorOf({ lanes }: Operation, nowMs: number): number {
+    const lane = lanes?.[0]
+    if (lane === undefined || nowMs >= lane.floorUntilMs || lane.strays.length > 0) return 0
+    // A new floor for each write would drive the nodes' clocks ahead.
+    lane.floorMs ||= this.owner.pool.stampFloor(nowMs)
+    return lane.floorMs
+  }
+
+  /** Returns merged writes to the front of their lane, after their request has had no effect. */
+  putBack(members: readonly Operation[], groupMax: number): void {
+    const lane = members[0]!.lanes![0]!
+    for (const member of members) {
+      member.carrier = undefined
+      member.groupMax = groupMax
+      lane.running.delete(member)
+    }
+    lane.queue.unshift(...members)
+    this.review(lane)
+  }
+
+  close(): void {
+    this.alarm.close()
+  }
+
+  private laneOf(id: number): Lane {
+    const known = this.lanes.get(id)
+    if (known !== undefined) return known
+    const lane: Lane = new KeyLane(id)
+    this.lanes.set(id, lane)
+    const lone = this.slots[id & (SLOTS - 1)]
+    if (lone?.laneId === id) {
+      lone.lanes = [lane]
+      lane.running.add(lone)
+    }
+    return lane
+  }
+
+  private enqueue(operation: Operation, ids: readonly number[]): boolean {
+    const lanes = ids.map((id) => this.laneOf(id))
+    const isWrite = useOf(operation.body) === 'write'
+    const isHolder = operation.hold !== undefined
+    const mayStart = lanes.every(
+      (lane) => (isHolder || lane.queue.length === 0) && admits(lane, operation),
+    )
+    operation.lanes = lanes
+    for (const lane of lanes) {
+      if (isWrite && !isHolder) lane.lastHold = undefined
+      if (!mayStart) lane.queue[isHolder ? 'unshift' : 'push'](operation)
+      else if (isWrite) lane.running.add(operation)
+    }
+    return mayStart
+  }
+
+  /** Advances the lane in a microtask, when all calls that end together have left. */
+  private review(lane: Lane): void {
+    if (this.changed.size === 0) void Promise.resolve().then(this.advanceAll)
+    this.changed.add(lane)
+  }
+
+  private readonly advanceAll = (): void => {
+    const nowMs = this.ports.clock.monotonicMs()
+    for (const lane of this.changed) {
+      this.changed.delete(lane)
+      if (this.lanes.get(lane.id) === lane) this.advance(lane, nowMs)
+    }
+  }
+
+  private advance(lane: Lane, nowMs: number): void {
+    const { queue, running } = lane
+    if (nowMs >= quietAtMs(lane)) {
+      for (const stray of lane.strays.splice(0)) stray.connection.forget(stray)
+    }
+    for (let next = queue[0]; next !== undefined; next = queue[0]) {
+      if (next instanceof Hold) {
+        if (running.size > 0 || lane.holder !== undefined) break
+        queue.shift()
+        lane.holder = next
+        next.grant()
+      } else if (next.isDone) queue.shift()
+      else if (next.lanes!.every((each) => each.queue[0] === next && admits(each, next))) {
+        for (const each of next.lanes!) each.queue.shift()
+        if (useOf(next.body) === 'read') this.owner.start(next, nowMs)
+        else this.startWrites(lane, next, nowMs)
+      } else break
+    }
+    if (lane.strays.length > 0) this.alarm.set(lane, quietAtMs(lane), nowMs)
+    else if (nowMs < lane.floorUntilMs) this.alarm.set(lane, lane.floorUntilMs, nowMs)
+    else if (running.size + queue.length === 0 && lane.holder === undefined) {
+      this.alarm.cancel(lane)
+      this.lanes.delete(lane.id)
+    }
+  }
+
+  private startWrites(lane: Lane, first: Operation, nowMs: number): void {
+    const merged = takeGroup(lane, first, mergeable(first, this.owner.valueBytesMax))
+    const group = merged.length > 1 ? merged : takeGroup(lane, first, independent(first))
+    for (const write of group) for (const each of write.lanes!) each.running.add(write)
+    if (merged.length > 1) this.owner.startMerged(merged, nowMs)
+    else for (const write of group) this.owner.start(write, nowMs)
+  }
+}
+
+function admits({ running, holder, strays }: Lane, { hold, body }: Operation): boolean {
+  return running.size === 0 && holder === hold && (strays.length === 0 || useOf(body) === 'read')
+}
+
+function quietAtMs({ strays }: Lane): number {
+  return Math.max(...strays.map(({ deadlineMs }) => deadlineMs)) + ATTEMPT_GRACE_MS
+}
+
+/** Decides for each waiting write in turn whether it joins a group. */
+type GroupRule = (write: Operation) => 'take' | 'skip' | 'stop'
+
+/** Removes the writes that go with `first` from the queue. Reads stay, and follow the group. */
+function takeGroup({ queue }: Lane, first: Operation, rule: GroupRule): Operation[] {
+  const group = [first]
+  if (queue.length === 0 || rule(first) === 'stop') return group
+  const skipped: Operation[] = []
+  let count = 0
+  for (const next of queue) {
+    if (next instanceof Hold || count === GROUP_MAX || group.length === first.groupMax) break
+    const verdict = next.isDone || useOf(next.body) === 'read' ? 'skip' : rule(next)
+    if (verdict === 'stop') break
+    ;(verdict === 'take' ? group : skipped).push(next)
+    count += 1
+  }
+  queue.splice(0, count, ...skipped)
+  return group
+}
+
+function mergeable(first: Operation, bytesMax: number): GroupRule {
+  const kind = mergeKindOf(first.body)
+  let bytes = 0
+  return (write) => {
+    if (kind === undefined || mergeKindOf(write.body) !== kind) return 'stop'
+    bytes = valueBytesOf(write.body) + (kind === 'replace' ? 0 : bytes)
+    return bytes <= bytesMax && haveEqualTerms(first, write) ? 'take' : 'stop'
+  }
+}
+
+function independent(first: Operation): GroupRule {
+  const seen = new KeySet()
+  return ({ body }) => {
+    const parts = partsOf(body)?.map((part) => part.toString('latin1'))
+    if (parts === undefined || familyOf(body) !== familyOf(first.body)) return 'stop'
+    const overlaps = parts.some((part) => seen.has(part))
+    for (const part of parts) seen.add(part)
+    return overlaps ? 'skip' : 'take'
+  }
+}

@@ -1,0 +1,31 @@
+import { NOT_SLEEPING, type Sleeper } from '../deadline-queue'
+
+/** A place in a lane for updates, which need a read and a write with no other write between. */
+export class Hold {
+  /** Whether further updates may share this place: its updates have not begun. */
+  isOpen = true
+  grant!: () => void
+  readonly granted = new Promise<void>((resolve) => {
+    this.grant = resolve
+  })
+
+  constructor(readonly release: () => void) {}
+}
+
+/** The calls on one key. */
+export class KeyLane<Operation, Attempt> implements Sleeper {
+  wakeMs = NOT_SLEEPING.wakeMs
+  index = NOT_SLEEPING.index
+  /** The writes that have begun and not ended. */
+  readonly running = new Set<Operation>()
+  readonly queue: (Operation | Hold)[] = []
+  holder: Hold | undefined
+  lastHold: Hold | undefined
+  /** The attempts of failed writes that a node may still carry out. */
+  strays: Attempt[] = []
+  /** Writes carry a floor until this time. `floorMs` is 0 until the first of them is sent. */
+  floorUntilMs = 0
+  floorMs = 0
+
+  constructor(readonly id: number) {}
+}
