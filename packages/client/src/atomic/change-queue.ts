@@ -9,7 +9,7 @@ import {
 import type { CallOptions } from '../call-options'
 import { AbortListeners } from '../dispatch/abort-listeners'
 import type { CallDeadline } from '../dispatch/call-deadline'
-import type { Hold } from '../dispatch/order/lane'
+import { GIVEN_UP, type Hold } from '../dispatch/order/lane'
 import { ATTEMPT_MIN_MS } from '../dispatch/retry-policy'
 import { overloadedError } from '../failures'
 import type { ClientPorts } from '../options'
@@ -166,7 +166,7 @@ class ChangeQueue {
     }
   }
 
-  private read(changes: readonly PendingChange[], hold: Hold | undefined): Promise<SerialAnswer> {
+  private read(changes: readonly PendingChange[], hold: Hold): Promise<SerialAnswer> {
     const timeoutMs = Math.min(...changes.map(({ time }) => time.ms))
     const params = { key: this.key, command: { do: 'get' }, token: '' } as const
     this.calls.tracing?.carry(params, changes)
@@ -256,7 +256,7 @@ class ChangeQueue {
     found?: Found,
     decision?: Promise<Decision>,
   ): Promise<void> {
-    const hold = decision === undefined ? this.hold : undefined
+    const hold = decision === undefined ? this.hold : GIVEN_UP
     let basis = found
     let known = decision
     try {

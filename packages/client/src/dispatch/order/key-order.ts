@@ -7,7 +7,7 @@ import type { Attempt, Operation } from '../operation'
 import { ATTEMPT_GRACE_MS } from '../retry-policy'
 import type { DeferredWrites } from './deferred-writes'
 import { laneOfKey, laneOfRequest, transactionOf, useOf } from './key-use'
-import { Hold, KeyLane } from './lane'
+import { GIVEN_UP, Hold, KeyLane } from './lane'
 import { familyOf, haveEqualTerms, mergeKindOf, partsOf } from './merged-writes'
 
 /** The size of the table of lone writes; a power of two, well above the usual writes in flight. */
@@ -67,6 +67,7 @@ export class KeyOrder {
     const id = laneOfRequest(operation, view)
     if (operation.hold === undefined) this.deferred.begin(id)
     operation.laneId = id
+    if (operation.hold === GIVEN_UP) return true
     const lone = this.slots[id & (SLOTS - 1)]
     const isShared = lone?.laneId === id || this.lanes.has(id)
     if (isShared || (use === 'write' && lone !== undefined)) return this.enqueue(operation, [id])
@@ -108,7 +109,8 @@ export class KeyOrder {
     // A commit's attempt lasts long, but fails anyway once a key that it has read is written.
     const reads = transactionOf(body)?.reads
     const guarded = new Set(reads?.map(({ key }) => laneOfKey(key, this.owner.view)))
-    const lanes = operation.lanes ?? [this.laneOf(operation.laneId)]
+    operation.lanes ??= [this.laneOf(operation.laneId)]
+    const { lanes } = operation
     const endMs = Math.max(lastSent.deadlineMs, this.ports.clock.monotonicMs())
     for (const lane of lanes) {
       if (!guarded.has(lane.id)) lane.strays.push(lastSent)
@@ -127,8 +129,8 @@ export class KeyOrder {
   }
 
   /** The time that the operation's stamp or ballot must exceed; usually 0. */
-  floorOf({ lanes }: Operation, nowMs: number): number {
-    const lane = lanes?.[0]
+  floorOf({ lanes, laneId, hold }: Operation, nowMs: number): number {
+    const lane = hold === GIVEN_UP ? this.lanes.get(laneId) : lanes?.[0]
     if (lane === undefined || nowMs >= lane.floorUntilMs || lane.strays.length > 0) return 0
     // A new floor for each write would drive the nodes' clocks ahead.
     lane.floorMs ||= this.owner.pool.stampFloor(nowMs)
@@ -201,7 +203,7 @@ export class KeyOrder {
     }
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
       if (next instanceof Hold) {
-        if (running.size > 0 || lane.holder !== undefined) break
+        if (running.size + lane.strays.length > 0 || lane.holder !== undefined) break
         queue.shift()
         lane.holder = next
         next.grant()

@@ -12,6 +12,9 @@ export class Hold {
   constructor(readonly release: () => void) {}
 }
 
+/** Marks the requests of an update that has had its place and given it up. They do not wait. */
+export const GIVEN_UP = new Hold(() => {})
+
 /** The calls on one key. */
 export class KeyLane<Operation, Attempt> implements Sleeper {
   wakeMs = NOT_SLEEPING.wakeMs

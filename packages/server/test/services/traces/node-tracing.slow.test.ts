@@ -180,7 +180,13 @@ describe('traces: the tree of spans', () => {
       expect(requests).toEqual([false, true, true])
 
       const counts = await traced(() => Promise.all([1, 2, 3, 4].map(() => client.increment('n'))))
-      for (const call of counts) expect(namesIn(call, collector)).toContain('round')
+      for (const call of counts) expect(namesIn(call, collector)).toContain('serial')
+
+      const adds = await traced(() =>
+        Promise.all([...'abcdef'].map((x) => client.setAt('s').add(x))),
+      )
+      expect(adds).toHaveLength(6)
+      for (const call of adds) expect(namesIn(call, collector)).toContain('round')
       expect(collector.spans.some(({ name, links }) => name === 'round' && links)).toBe(true)
 
       const many = await traced(() =>
