@@ -67,14 +67,20 @@ export class RowComparer {
     // Comparisons between datacenters, and those for a change of the replication scheme, use paged
     // digests. The others compare key by key. A batch contains only one of the two kinds.
     let isRemote: boolean | undefined
-    for (const task of waiting) {
-      if (batch.size >= this.batchSize) break
-      if (this.taken.has(task)) continue
-      const others = leadsMove(view, task.row) ? this.othersOf(view, task) : undefined
-      if (others === undefined) continue
-      const isAcross = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
-      isRemote ??= isAcross
-      if (isAcross === isRemote) batch.set(task, others)
+    // Avoided nodes come last, so that their failures do not hold up the other partitions.
+    for (const usesAvoided of [false, true]) {
+      for (const task of waiting) {
+        if (batch.size >= this.batchSize) break
+        if (this.taken.has(task)) continue
+        const others = leadsMove(view, task.row)
+          ? this.othersOf(view, task, usesAvoided)
+          : undefined
+        if (others === undefined) continue
+        const isAcross = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
+        isRemote ??= isAcross
+        if (isAcross === isRemote) batch.set(task, others)
+      }
+      if (batch.size > 0) break
     }
     if (batch.size === 0) return 'later'
     const { clock } = this.ports
@@ -96,14 +102,20 @@ export class RowComparer {
   }
 
   /** The other nodes that take part in a comparison; undefined if too few are usable. */
-  private othersOf(view: ClusterView, { row, partition }: RowTask): readonly number[] | undefined {
+  private othersOf(
+    view: ClusterView,
+    { row, partition }: RowTask,
+    usesAvoided: boolean,
+  ): readonly number[] | undefined {
     const nowMs = this.ports.clock.monotonicMs()
     // A node may leave a partition although the placement still assigns the partition to it. That
     // means that its replica is damaged. The node joins again once that replica is emptied.
     const { joiner, leaver } = row.move!
     const damaged = joiner < 0 && view.isPlaced(partition, leaver) ? leaver : -1
     const isUsable = (seat: number) =>
-      seat !== damaged && view.isLive(seat) && (this.troubledUntilMs.get(seat) ?? 0) <= nowMs
+      seat !== damaged &&
+      view.isLive(seat) &&
+      (usesAvoided || (this.troubledUntilMs.get(seat) ?? 0) <= nowMs)
     const isGone = (seat: number) => seat === damaged || this.isGone(view, seat)
     const isMember = (seat: number) => view.memberAt(seat) !== undefined
     return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember)
