@@ -49,7 +49,7 @@ export class MemberChanges {
     return replacement
   }
 
-  /** Begins a change, and waits until its last map is decided. Nodes use it a moment later. */
+  /** Begins a change, and waits until all live nodes have its last map. */
   async change(requested: MembersRequest): Promise<void> {
     await this.begin(requested)
     while (await this.isMoving()) await this.pause()

@@ -39,6 +39,7 @@ import { EditMemory, recordStale, StaleEdit } from '../access/edit-memory'
 import { changeOnce, editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
+import { seatsBehind } from '../topology/has-map'
 import { checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
@@ -149,6 +150,8 @@ export class MembersService {
   private readonly proposer: MapProposer
   private isRebalancing = false
   private term = 0
+  /** The epoch of the last step of a move that this node has committed. */
+  private stepEpoch = 0
   /** By seat: when the node last answered. */
   private readonly seenMs: number[] = []
   private isListingVoters = false
@@ -535,7 +538,9 @@ export class MembersService {
     const isPlanned = action !== 'progress' && action !== 'cancel'
     const gathered = isPlanned ? await gatherFacts(this.parts, this.survey, requested) : undefined
     const map = authority.map!
-    if (action === 'progress') return { epoch: map.epoch, move: watch.progressOf(map) }
+    if (action === 'progress') {
+      return { epoch: map.epoch, move: watch.progressOf(map) ?? (await this.lastMapProgress()) }
+    }
     const { planChange, cancelChange, isFulfilled } = loadPlanner()
     if (action === 'plan') {
       const { plan } = planChange(map, requested, gathered!.facts)
@@ -570,6 +575,17 @@ export class MembersService {
     })
     void this.rebalance()
     return { epoch: changed.epoch, ...(plan && { plan }), move: watch.progressOf(changed) }
+  }
+
+  /** Returns null once all live nodes have the last map of a change: only then is it finished. */
+  private async lastMapProgress(): Promise<MembersAnswer['move']> {
+    const view = this.parts.membership.view!
+    const epoch = Math.max(this.stepEpoch, this.proposer.goalEpoch)
+    const seats = epoch > 1 ? await seatsBehind(this.parts, epoch) : []
+    if (seats.length === 0) return null
+    const reason = 'it does not have the newest cluster map yet'
+    const waiting = seats.map((seat) => ({ node: view.addressOf(seat), replicas: 0, reason }))
+    return { total: 0, done: 0, bytesPerSecond: 0, secondsLeft: -1, waiting }
   }
 
   /** Without a leader, plans or commits the removal of lost datacenters: see `Takeover`. */
@@ -613,8 +629,11 @@ export class MembersService {
     const map = authority.map!
     const facts = this.rebalancerFacts(membership.view!)
     const change = this.damaged.next(map, facts.isLive) ?? this.rebalancer.next(map, facts)
-    if (change !== undefined) this.logMove(await authority.propose(change))
-    return change !== undefined
+    if (change === undefined) return false
+    const changed = await authority.propose(change)
+    this.stepEpoch = changed.epoch
+    this.logMove(changed)
+    return true
   }
 
   /** Forgets what this node knew when it last led. Call it only while it leads. */

@@ -7,6 +7,8 @@ import { votersOf } from './voters'
 
 /** How long a member may take to get a map. */
 export const CONFIRM_MS = 3_000
+/** How long `seatsBehind` waits. It is short, because a client waits too, and will ask again. */
+const POLL_MS = 500
 
 export interface MapParts {
   readonly calls: Pick<PeerCalls, 'call'>
@@ -19,14 +21,28 @@ export async function hasMap(
   view: ClusterView,
   seat: number,
   epoch: number,
+  timeoutMs: number = CONFIRM_MS,
 ): Promise<boolean> {
   if (seat === view.ownIndex) {
-    await membership.reach(epoch, CONFIRM_MS)
+    await membership.reach(epoch, timeoutMs)
     return membership.epoch >= epoch
   }
   if (!view.isLive(seat)) return false
-  const asked = calls.call(view.peers[seat], 'has-map', { epoch }, CONFIRM_MS)
+  const asked = calls.call(view.peers[seat], 'has-map', { epoch }, timeoutMs)
   return (await asked.catch(() => false)) === true
+}
+
+/** Returns the seats of the live members that are not known to have the map of this epoch. */
+export async function seatsBehind(parts: MapParts, epoch: number): Promise<number[]> {
+  const { changes } = parts.membership
+  const view = parts.membership.view!
+  const isBehind = async (seat: number) => {
+    const peer = view.peers[seat]
+    if (peer !== undefined && changes.reportedEpochOf(peer) >= epoch) return false
+    return !(await hasMap(parts, view, seat, epoch, POLL_MS)) && view.isLive(seat)
+  }
+  const answers = await Promise.all(view.everyone.map(isBehind))
+  return view.everyone.filter((_, i) => answers[i])
 }
 
 /** Whether the voters confirm that no map follows the one of this epoch. */
