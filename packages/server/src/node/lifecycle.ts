@@ -188,6 +188,7 @@ export class Lifecycle {
     await services.acceptor.close()
     services.nodeCalls.close()
     services.transport.repeatedLines.close()
+    services.context.keyService.silence.close()
     const spansSent = parts.tracing?.close()
     await Promise.all([parts.hints.close(), promisesKept, parts.audit.close()])
     await parts.spare.close()

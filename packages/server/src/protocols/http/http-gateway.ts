@@ -147,6 +147,7 @@ export class HttpGateway {
     const { timers, outputBudget, time } = transport
     const owner = {
       timers,
+      silence: this.node.keyService.silence,
       outputBudget,
       anonymousOutput: this.anonymousOutput,
       outputPauseBytes: settings.outputPauseBytes,

@@ -1,3 +1,4 @@
+import { checkWaiting } from '../../services/keys/giving-up'
 import type { KeyOperation } from '../../services/keys/key-operation'
 import type { CommandSpec } from './command'
 import { changeKey, forward, wordsOf } from './forwarding'
@@ -99,6 +100,7 @@ export class ChangeChains {
   private resume(chain: Chain): void {
     try {
       this.session.keyspace.check()
+      checkWaiting(this.session)
     } catch (error) {
       this.answer(chain, new Array(chain.links.length).fill(error))
       return
@@ -126,7 +128,7 @@ export class ChangeChains {
     const runLocally = () => {
       const operations = links.map(({ operation }) => operation)
       const mayBeIdle = links.every(({ spec }) => spec.update!.mayBeIdle === true)
-      return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle, session.level)
+      return keyService.updateInOrder(key, operations, bytesIn, mayBeIdle, session.level, session)
     }
     const forwarder = (deadlineMs: number) => {
       const commands = links.map(({ spec, args }) => wordsOf(session, spec, args))
@@ -146,7 +148,7 @@ export class ChangeChains {
   private runSingle(key: Buffer, { number, spec, operation }: Link): void {
     const { gateway, writer, level } = this.session
     const { mayBeIdle = false } = spec.update!
-    gateway.keyService.update(key, operation, { level, mayBeIdle }).then(
+    gateway.keyService.update(key, operation, { level, mayBeIdle, client: this.session }).then(
       (reply) => {
         gateway.waiters.wake(key)
         writer.answerInTurns(number, reply)

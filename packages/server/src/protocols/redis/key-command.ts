@@ -106,7 +106,7 @@ export function runOnKey(
   if (!command.flags.includes('write')) return readKey(session, command, fullArgs, key, operation)
   const { keyService, waiters } = session.gateway
   const { level } = session
-  const runLocally = () => keyService.update(key, operation, { level, ...options })
+  const runLocally = () => keyService.update(key, operation, { level, client: session, ...options })
   return changeKey(session, key, forwarderFor(session, command, fullArgs), runLocally).then(
     (reply) => {
       waiters.wake(key)

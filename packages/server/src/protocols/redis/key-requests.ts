@@ -242,6 +242,10 @@ class ManyWrites implements Requester {
     private readonly count: number,
   ) {}
 
+  get hasGivenUp(): boolean | undefined {
+    return this.owner.hasGivenUp
+  }
+
   onWritten(number: number): void {
     this.written += 1
     this.answerIfLast(number)

@@ -57,6 +57,7 @@ export function multiKeyCommand(
       const operation = spec.multiKey(session, args)
       return session.gateway.keyService.transact(operation, keysOf(spec, args), {
         elsewhere: forwarder,
+        client: session,
         level: session.level,
       })
     },

@@ -1,5 +1,6 @@
 import { isKeyspaceKey } from '@cassiopeia/protocol'
 import type { Requester } from '../../replication/coordinator/operation'
+import { checkWaiting } from '../../services/keys/giving-up'
 import type { BudgetWaiter } from '../../services/keys/request-budget'
 import { passesGuards } from '../../services/keys/request-guards'
 import { ChangeChains } from './change-chains'
@@ -102,6 +103,10 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     return this.run()
   }
 
+  get hasGivenUp(): boolean {
+    return this.session.hasGivenUp
+  }
+
   goOn(): void {
     this.session.goOn()
   }
@@ -197,6 +202,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     session.lastCommand = found.spec.name
     try {
       if (refusal !== undefined) throw refusal
+      checkWaiting(session)
       const { keyspace } = session
       const given = reader.argumentsAfter(1)
       const args = isQueued ? given : withWholeKeys(keyspace, found.spec, given)
@@ -231,7 +237,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isSpecial = this.session.transaction !== undefined || this.session.subscriptions > 0
     const isRated = this.auth.login.quota?.limits.requestsPerSecond !== undefined
     const mayBegin = this.auth.isAuthorized && !this.admission.isRefused && !isRated
-    return mayBegin && !isSpecial && this.gateway.usesPlainRequests
+    return mayBegin && !isSpecial && !this.hasGivenUp && this.gateway.usesPlainRequests
   }
 
   private shouldQueue({ spec }: Command): boolean {

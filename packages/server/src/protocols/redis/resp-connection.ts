@@ -44,6 +44,7 @@ export class RespConnection
   closed = false
   /** Whether the client has closed its sending side, or the connection has ended. */
   isInputEnded = false
+  hasGivenUp = false
   paused = false
   isServing = false
   readonly startedMs: number
@@ -56,6 +57,8 @@ export class RespConnection
   private readonly watch: ProgressWatch
   /** Whether the request that was read last could not begin yet, and waits in `reader`. */
   private isHeld = false
+  /** When the connection was last active, by the gateway's `SilenceTimer`. */
+  private activeMark = 0
   private flushRequested = false
   private isEnding = false
   private lastError: string | undefined
@@ -124,6 +127,7 @@ export class RespConnection
     if (this.closed) return
     this.gateway.time.refresh()
     this.receivedMs = this.gateway.time.nowMs
+    this.activeMark = this.gateway.silence.mark()
     this.reader.feed(chunk)
     if (!this.isHeld) this.serve()
     else if (this.reader.heldBytes >= HELD_BYTES_MAX) this.setReading(false)
@@ -138,11 +142,23 @@ export class RespConnection
 
   /** The client has closed its sending side, as `nc -N` does. Its requests are still answered. */
   onEnd(): void {
+    this.noteEnd()
+    this.endInput()
+  }
+
+  /** Decides whether the client has given up. A paused or blocked one is silent for other reasons. */
+  private noteEnd(): void {
+    if (this.isInputEnded || this.paused || this.isBlocked) return
+    this.hasGivenUp = this.gateway.silence.isLongSince(this.activeMark)
+  }
+
+  private endInput(): void {
     this.isInputEnded = true
     if (!this.closed && !this.isHeld) this.serve()
   }
 
   onClosed(): void {
+    this.noteEnd()
     this.watch.cancel()
     this.writer.close()
     this.shut()
@@ -174,7 +190,7 @@ export class RespConnection
     // Unsubscribe now. Otherwise a slow reader would get messages for as long as it lags.
     this.gateway.channels.forget(this)
     // A request that is still arriving will be refused, which ends the connection, too.
-    if (isSubscriber || !this.assembling) this.onEnd()
+    if (isSubscriber || !this.assembling) this.endInput()
   }
 
   /** The error for new and waiting requests if TLS is required and this connection lacks it. */
@@ -265,6 +281,7 @@ export class RespConnection
     const { connection, gateway, writer } = this
     const { answers } = writer
     this.sentMs = gateway.time.nowMs
+    if (writer.pendingBytes > 0) this.activeMark = gateway.silence.mark()
     writer.writeToSocket()
     if (this.isEnding && this.writer.isIdle) {
       if (this.lastError === undefined) this.end()
@@ -376,6 +393,7 @@ export class RespConnection
   private setReading(wanted: boolean): void {
     if (this.paused !== wanted || this.closed) return
     this.paused = !wanted
+    this.activeMark = this.gateway.silence.mark()
     if (wanted) this.connection.resume()
     else this.connection.pause()
   }

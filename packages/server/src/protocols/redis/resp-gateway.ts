@@ -18,6 +18,7 @@ import type { OutputBudget } from '../../base/transport/output-budget'
 import { TimeSlices } from '../../base/transport/time-slices'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
 import type { Forwarder } from '../../replication/paxos/forwarder'
+import type { SilenceTimer } from '../../services/keys/giving-up'
 import type { KeyService } from '../../services/keys/key-service'
 import type { NodeContext } from '../../services/keys/node-context'
 import { RequestBudget } from '../../services/keys/request-budget'
@@ -136,6 +137,7 @@ export class RespGateway {
   /** The budget for the arguments of large transactions, which are copied often as they run. */
   readonly largeTransactions: RequestBudget
   readonly repeatedLines: RepeatedLines
+  readonly silence: SilenceTimer
   /** Whether simple reads and writes take the fast path, `KeyRequests`. */
   readonly usesPlainRequests: boolean
   /** An MSET with up to this many keys takes the fast path too. */
@@ -188,6 +190,7 @@ export class RespGateway {
     this.outputBudget = outputBudget
     this.lentMemory = new LentMemory(outputBudget.bytesMax * LENT_SHARE)
     this.repeatedLines = repeatedLines
+    this.silence = node.keyService.silence
     this.knownReplies = new KnownReplies(
       usesShortcut(ports, 'redis.known-replies') ? KNOWN_BYTES_MAX : 0,
     )

@@ -13,6 +13,8 @@ export interface RespSession extends ConnectedClient {
     readonly checkBlocked: (() => void) | undefined
   }
   readonly isInputEnded: boolean
+  /** See `giving-up.ts`. */
+  readonly hasGivenUp: boolean
   readonly tlsRefusal: ReplyError | undefined
   transaction: OpenMulti | undefined
   refuseAnonymous(text: string): ReplyError

@@ -241,6 +241,7 @@ export class Transaction {
     const replies = await session.gateway.keyService.transact(operation, known, {
       elsewhere: scans.length === 0 ? forwarder : undefined,
       line: session,
+      client: session,
       supplyFor: (error) => {
         const supply = supplyScan(session, error)
         return supply && (() => supply().catch(abort))

@@ -55,6 +55,7 @@ import type { TransactionView } from '../../replication/transactions/transaction
 import { inSequence, RESULT_BYTES_MAX } from './change-sequence'
 import { homeError, OUTDATED, readElements } from './collection-reads'
 import { ForwardedTransactions } from './forwarded-transactions'
+import { checkWaiting, SilenceTimer, type WaitingClient, whileWaiting } from './giving-up'
 import { type FoundValue, foundIn, foundWith, type KeyOperation, versionIn } from './key-operation'
 import { NextValues } from './next-values'
 import { RequestBudget } from './request-budget'
@@ -70,12 +71,16 @@ export interface UpdateOptions {
   readonly mayRace?: boolean
   /** Set if the operation often changes nothing. A read may then replace the Paxos round. */
   readonly mayBeIdle?: boolean
+  /** If this client gives up while the change waits on this node, the change is not made. */
+  readonly client?: WaitingClient
   readonly deadlineMs?: number
 }
 
 export interface TransactOptions<Reply> extends TransactionOptions<Reply> {
   /** See `UpdateOptions`. */
   readonly level?: ConsistencyCode | undefined
+  /** See `UpdateOptions`. */
+  readonly client?: WaitingClient
   /** The keyspace in which a script without declared keys runs. */
   readonly keyspaceId?: number
   readonly deadlineMs?: number
@@ -161,6 +166,7 @@ export class KeyService {
   readonly budget: RequestBudget
   /** Limits the memory of values that were read and not sent yet. */
   readonly values: ValueBudget
+  readonly silence: SilenceTimer
   /** Called with each key that a transaction has changed, or may have. */
   onChanged: (key: Buffer) => void = () => {}
   /** Called with each message that a transaction has published. */
@@ -177,6 +183,7 @@ export class KeyService {
     const { outputBudget, time, timers } = transport
     this.valueBytesMax = settings.valueBytesMax
     this.forms = owner.forms
+    this.silence = new SilenceTimer(timers)
     this.stagedPage = {
       count: tuningOf(transport).threshold('collections.page-items', STAGED_PAGE.count, 64),
       bytes: STAGED_PAGE.bytes,
@@ -388,13 +395,15 @@ export class KeyService {
     value: StoredValue | null,
     level: ConsistencyCode,
     deadlineMs?: number,
+    client?: WaitingClient,
   ): Promise<WriteReceipt> {
     const bytes = cellBytes(key.length, value?.bytes.length ?? 0)
     const { keyspaces } = this.owner.coordinator.shared
     const { epoch } = keyspaces
     return this.withinBudget(bytes, deadlineMs, () => {
       if (keyspaces.epoch !== epoch) keyspaces.check(key, epoch)
-      return this.put(key, value, level, deadlineMs ?? this.deadlineMs())
+      checkWaiting(client)
+      return this.put(key, value, level, deadlineMs ?? this.deadlineMs(), undefined, client)
     })
   }
 
@@ -431,15 +440,15 @@ export class KeyService {
   update<Reply>(
     key: Buffer,
     operation: KeyOperation<Reply>,
-    { level, mayRace = false, mayBeIdle = false, deadlineMs }: UpdateOptions = {},
+    { level, mayRace = false, mayBeIdle = false, deadlineMs, client }: UpdateOptions = {},
   ): Promise<Reply> {
     const { serial } = this.owner.coordinator.shared
     const untilMs = deadlineMs ?? this.deadlineMs()
     if (serial?.hasEarlierMember === true && mayRace)
-      return this.race(key, operation, level ?? QUORUM, untilMs)
+      return this.race(key, whileWaiting(client, operation), level ?? QUORUM, untilMs)
     return this.apply(
       key,
-      this.changeOf(key, operation),
+      this.changeOf(key, whileWaiting(client, operation)),
       untilMs,
       mayBeIdle,
       level,
@@ -458,14 +467,19 @@ export class KeyService {
     bytesOf: (reply: Reply) => number,
     mayBeIdle: boolean,
     level?: ConsistencyCode,
+    client?: WaitingClient,
   ): Promise<readonly (Reply | Error)[]> {
     const changes = operations.map((operation) => this.changeOf(key, operation))
     const { resultBytesMax } = this
     const { transport, wallMs } = this.owner
     const change = inSequence(changes, { bytesOf, resultBytesMax, time: transport.time, wallMs })
-    return this.apply(key, change, this.deadlineMs(), mayBeIdle, level) as Promise<
-      (Reply | Error)[]
-    >
+    return this.apply(
+      key,
+      whileWaiting(client, change),
+      this.deadlineMs(),
+      mayBeIdle,
+      level,
+    ) as Promise<(Reply | Error)[]>
   }
 
   /**
@@ -477,13 +491,14 @@ export class KeyService {
     command: KeyCommand,
     deadlineMs: number,
     level?: ConsistencyCode,
+    client?: WaitingClient,
   ): Promise<SerialAnswer> {
     this.locate(key)
     const { shared } = this.owner.coordinator
     const { bytes, kind } = command.do === 'set' ? command.value : NOTHING
     checkSizes(key, bytes, kind, this.valueBytesMax)
     const timed = this.nextValues.toCommand(key, command)
-    const operation = operationOf(key, timed, shared.keyspaces)
+    const operation = whileWaiting(client, operationOf(key, timed, shared.keyspaces))
     const { forwarded } = shared.keyspaces
     const serial = shared.serial!
     const runHere = ({ token, isRepeat }: SerialParams) =>
@@ -559,13 +574,14 @@ export class KeyService {
   async transact<Reply>(
     operation: (keys: TransactionKeys) => Reply,
     known: readonly Buffer[],
-    { deadlineMs = this.deadlineMs(), elsewhere, ...options }: TransactOptions<Reply> = {},
+    { deadlineMs = this.deadlineMs(), elsewhere, client, ...options }: TransactOptions<Reply> = {},
   ): Promise<Reply> {
     for (const key of known) this.check(key)
     const { times, keyspaces } = this.owner.coordinator.shared
     const { epoch = keyspaces.epoch } = options
     let last: TransactionKeys | undefined
     const program = (view: TransactionView): Reply => {
+      checkWaiting(client)
       const keys = new TransactionKeys(view, this.nextValues)
       last = keys
       const reply = operation(keys)
@@ -576,6 +592,7 @@ export class KeyService {
     const forward = (untilMs: number, keys: readonly Buffer[]) => {
       // The transaction's runs on this node were undone, so their changed keys do not count.
       last = undefined
+      if (client?.hasGivenUp === true) return undefined
       // Do not forward once the keyspaces have changed: the other node would not notice that.
       return keyspaces.epoch === epoch ? elsewhere?.(untilMs, keys) : undefined
     }
@@ -758,6 +775,7 @@ export class KeyService {
     level: ConsistencyCode,
     deadlineMs: number,
     stamp?: Buffer,
+    client?: WaitingClient,
   ): Promise<WriteReceipt> {
     const { valueBytesMax } = this
     const { coordinator } = this.owner
@@ -775,7 +793,7 @@ export class KeyService {
     }
     stamp?.copy(cell, CELL_STAMP_AT)
     return new Promise((resolve, reject) => {
-      const requester = new PromiseRequester(() => {}, resolve, reject, this.spanOf(key))
+      const requester = new PromiseRequester(() => {}, resolve, reject, this.spanOf(key), client)
       coordinator.writes.put(requester, 0, level, deadlineMs, cell, 0, partition, hash)
     })
   }
@@ -839,7 +857,12 @@ class PromiseRequester implements Requester {
     private readonly written: (receipt: WriteReceipt) => void,
     readonly failed: (error: Error) => void,
     private readonly span: Span | undefined,
+    private readonly client?: WaitingClient,
   ) {}
+
+  get hasGivenUp(): boolean {
+    return this.client?.hasGivenUp === true
+  }
 
   spanOf(): Span | undefined {
     return this.span

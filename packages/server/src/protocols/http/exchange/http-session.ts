@@ -14,6 +14,7 @@ import {
 } from '../../../base/transport/output-budget'
 import { type Progress, ProgressWatch } from '../../../base/transport/progress-watch'
 import type { ConnectionSlot } from '../../../cluster/access/user-quotas'
+import type { SilenceTimer } from '../../../services/keys/giving-up'
 import type { AnonymousOutput, AnonymousReader } from './anonymous-output'
 import { HttpProblem, PROBLEM_TYPE, problemDocument, problemOf, tlsRequired } from './problem'
 
@@ -22,6 +23,7 @@ const QUEUED_ANSWER_BYTES = 8 * 1024
 
 export interface HttpSessionOwner {
   readonly timers: Timers
+  readonly silence: SilenceTimer
   readonly outputBudget: OutputBudget
   readonly anonymousOutput: AnonymousOutput
   readonly outputPauseBytes: number
@@ -57,7 +59,12 @@ export interface OpenExchange {
 export class HttpSession implements InboundConnection, Progress, OutputHolder, AnonymousReader {
   /** Whether a route is waiting for the next part of a body. */
   awaitsBody = false
+  /** See `giving-up.ts`. */
+  hasGivenUp = false
   readonly exchanges = new Set<OpenExchange>()
+  /** When the connection was last active, by `SilenceTimer`. */
+  private activeMark = 0
+  private isInputEnded = false
   private isClient = false
   private isClosed = false
   /** The size of answers that are still being put together. */
@@ -228,6 +235,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
   }
 
   receive(chunk: Buffer): void {
+    this.activeMark = this.owner.silence.mark()
     this.stream.receive(chunk)
     if (!this.isClient) this.trim()
   }
@@ -251,11 +259,19 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
     this.goOn()
   }
 
+  private noteEnd(): void {
+    if (this.isInputEnded) return
+    this.isInputEnded = true
+    this.hasGivenUp = this.owner.silence.isLongSince(this.activeMark)
+  }
+
   onEnd(): void {
+    this.noteEnd()
     this.stream.ended()
   }
 
   onClosed(): void {
+    this.noteEnd()
     this.isClosed = true
     this.owner.anonymousOutput.forget(this)
     this.watch.cancel()
@@ -303,6 +319,7 @@ export class HttpSession implements InboundConnection, Progress, OutputHolder, A
 
   /** Updates the budget with the bytes that the client has yet to read. Call it after writes. */
   trim(): void {
+    if (this.exchanges.size > 0 && !this.isClosed) this.activeMark = this.owner.silence.mark()
     if (this.isClient) this.share.trim(this.outputBytes + this.stream.queuedBytes + this.heldBytes)
     else this.owner.anonymousOutput.count(this)
   }

@@ -94,7 +94,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
       const runSome = async (some: readonly Operation[]): Promise<void> => {
         exchange.checkAgain()
         const results = await Promise.all(
-          some.map((each) => runOne(each, level, deadlineMs, json).catch(failureOf)),
+          some.map((each) => runOne(exchange, each, level, deadlineMs, json).catch(failureOf)),
         )
         return exchange.write(results.map(lineOf).join(''))
       }
@@ -104,13 +104,14 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
   })
 
   async function runOne(
+    exchange: Exchange,
     { key, next }: Operation,
     level: ConsistencyCode,
     deadlineMs: number,
     json: JsonForm,
   ): Promise<object> {
     if (next === undefined) return shown(await collections.read(key, level, deadlineMs), json)
-    const { stamp } = await keyService.write(key, next, level, deadlineMs)
+    const { stamp } = await keyService.write(key, next, level, deadlineMs, exchange.session)
     return { stamp: formatStamp(stamp, 0) }
   }
 
@@ -138,7 +139,7 @@ export function batchRoutes(services: HttpServices): readonly Route[] {
         return shown(found, json)
       })
     }
-    return keyService.transact(program, batchKeys, { deadlineMs })
+    return keyService.transact(program, batchKeys, { deadlineMs, client: exchange.session })
   }
 
   return [batch]

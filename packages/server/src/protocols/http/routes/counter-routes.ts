@@ -52,7 +52,13 @@ export function counterRoutes(services: HttpServices): readonly Route[] {
         expiryMs,
       } as const
       const deadlineMs = services.deadlineMs(timeout)
-      const { number } = await node.keyService.perform(keyIn(exchange), command, deadlineMs)
+      const { number } = await node.keyService.perform(
+        keyIn(exchange),
+        command,
+        deadlineMs,
+        undefined,
+        exchange.session,
+      )
       if (number === undefined) {
         throw new HttpProblem(409, 'the sum would not be between min and max')
       }

@@ -119,7 +119,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       const value = { kind, bytes, expiryMs }
       if (when === undefined) {
         const level = levelOf(exchange, consistency)
-        confirm(exchange, await keyService.write(key, value, level, deadlineMs))
+        confirm(exchange, await keyService.write(key, value, level, deadlineMs, exchange.session))
         return
       }
       answerConditional(
@@ -129,6 +129,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
           { do: 'set', value, when },
           deadlineMs,
           levelOf(exchange, consistency),
+          exchange.session,
         ),
         when,
       )
@@ -154,7 +155,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
       const deadlineMs = services.deadlineMs(timeout)
       if (when === undefined) {
         const level = levelOf(exchange, consistency)
-        confirm(exchange, await keyService.write(key, null, level, deadlineMs))
+        confirm(exchange, await keyService.write(key, null, level, deadlineMs, exchange.session))
         return
       }
       const answer = await keyService.perform(
@@ -162,6 +163,7 @@ export function keyRoutes(services: HttpServices): readonly Route[] {
         { do: 'del', when },
         deadlineMs,
         levelOf(exchange, consistency),
+        exchange.session,
       )
       // The key had no value and still has none, which is what the client wants.
       if (when.isThere === false && answer.found === undefined) exchange.send(204)

@@ -55,6 +55,7 @@ export function storingCommand<Cursor>(
         .transact(storeIfShort, [request.to, ...request.sources], {
           elsewhere,
           level: session.level,
+          client: session,
         })
         .catch((error: CassioError) => {
           if (error.code !== 'CASSIO_VALUE_TOO_LARGE' || !keyService.hasLargeCollections)

@@ -99,7 +99,11 @@ async function copy(session: RespSession, args: Buffer[]): Promise<Reply> {
   const caller = stagingCallerOf(session, keys)
   try {
     const elsewhere = forwarderFor(session, COPY_COMMAND, args)
-    return await keyService.transact(copying(session, order, 'page'), keys, { elsewhere, level })
+    return await keyService.transact(copying(session, order, 'page'), keys, {
+      elsewhere,
+      level,
+      client: session,
+    })
   } catch (error) {
     if (!isTooLarge(error) || !keyService.hasLargeCollections) throw error
   }

@@ -96,7 +96,7 @@ async function deleteMany(session: RespSession, args: Buffer[]): Promise<Reply> 
       const hadValue = await exists(session, key)
       // Write the tombstone even if no value was found: a replica that was not asked may have one.
       session.keyspace.check()
-      await keyService.write(key, null, session.level)
+      await keyService.write(key, null, session.level, undefined, session)
       deleted += 1
       return hadValue
     })

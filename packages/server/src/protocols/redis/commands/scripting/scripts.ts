@@ -151,6 +151,7 @@ function evaluating(name: string, since: string, find: Find, findSource: FindSou
       const pass = forwarderFor(session, command, args)
       return session.gateway.keyService.transact(operation, parseWords(args).keys, {
         line: session,
+        client: session,
         level: session.level,
         keyspaceId: session.keyspace.id,
         elsewhere: (deadlineMs, keys) => pass(deadlineMs, keys)?.catch(checkAnswered),

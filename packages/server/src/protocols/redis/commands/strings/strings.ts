@@ -228,7 +228,9 @@ function withPlainWrite(spec: KeyCommandSpec): CommandSpec {
       const isPlain = !hasOptions || !dependsOnValue(parseSetOptions('set', rest.slice(1)))
       if (!isPlain) return command.run(session, args)
       const { next } = spec.plan(rest, session.gateway.planContext, key!)(undefined)
-      return session.gateway.keyService.write(key!, next!, session.level).then(() => OK)
+      return session.gateway.keyService
+        .write(key!, next!, session.level, undefined, session)
+        .then(() => OK)
     },
   }
 }
@@ -301,5 +303,5 @@ async function setMany(session: RespSession, args: Buffer[]): Promise<Reply> {
 }
 
 async function write(session: RespSession, key: Buffer, bytes: Buffer): Promise<void> {
-  await session.gateway.keyService.write(key, textValue(bytes), session.level)
+  await session.gateway.keyService.write(key, textValue(bytes), session.level, undefined, session)
 }
