@@ -145,8 +145,7 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. If a command on keys follows one of `BARRIERS`, all commands run one by
-   * one instead, without atomicity.
+   * run after the commit. If a command on keys follows one of `BARRIERS`, see `runSplit`.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
@@ -159,10 +158,43 @@ export class Transaction {
     this.checkAgain(session, watched)
     if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
     const keysEnd = queue.findLastIndex(isOnKeys) + 1
-    const isSplit = queue.some(({ command }, i) => i < keysEnd && BARRIERS.has(command.spec.name))
-    if (isSplit || !keyService.isAtomic || keysEnd + watched.size === 0) {
+    if (!keyService.isAtomic || keysEnd + watched.size === 0) return this.runEach(session, watched)
+    const barrier = queue.findLastIndex(
+      ({ command }, i) => i < keysEnd && BARRIERS.has(command.spec.name),
+    )
+    return barrier < 0
+      ? this.runWhole(session, watched)
+      : this.runSplit(session, watched, barrier + 1)
+  }
+
+  /**
+   * Runs a queue whose first `count` commands end with a barrier. If they touch no data, as AUTH
+   * does not, they run first and the rest is atomic. Otherwise, or if the node refuses the rest as
+   * a transaction, the commands run one by one.
+   */
+  private async runSplit(session: RespSession, watched: Watched, count: number): Promise<Reply> {
+    const { name } = this.queue[count - 1]!.command.spec
+    const isOnData = ({ command }: Queued) =>
+      isAboutKeys(command) ||
+      command.spec.flags.includes('write') ||
+      command.spec.name === 'publish'
+    if (watched.size > 0 || this.queue.slice(0, count).some(isOnData)) {
+      warnNotAtomic(session, name)
       return this.runEach(session, watched)
     }
+    const first = await this.runRemaining(session, [], [], this.queue.splice(0, count))
+    try {
+      this.checkAgain(session, watched)
+      return [...first, ...((await this.runWhole(session, watched)) as Reply[])]
+    } catch (error) {
+      const { applied, message } = error as CassioError
+      if (applied !== 'none' && !message.startsWith('EXECABORT')) throw error
+      warnNotAtomic(session, name)
+      return [...first, ...(await this.runRemaining(session, [], []))]
+    }
+  }
+
+  private runWhole(session: RespSession, watched: Watched): Promise<Reply> {
     const isLarge = this.bytes > LARGE_BYTES
     return isLarge ? this.runInTurn(session, watched) : this.runAtomically(session, watched)
   }
@@ -275,13 +307,14 @@ export class Transaction {
     session: RespSession,
     operations: readonly unknown[],
     replies: Reply[],
-  ): Promise<Reply> {
+    queue: readonly Queued[] = this.queue,
+  ): Promise<Reply[]> {
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
     invariant(session.executing === undefined, 'a connection has one EXEC at a time')
     session.executing = this
     try {
-      for (const [i, queued] of this.queue.entries()) {
+      for (const [i, queued] of queue.entries()) {
         if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
       }
     } finally {
@@ -310,6 +343,19 @@ function forwardAll(
   )
   const passed = { commands, watched: versions, isTransaction: true, level }
   return forward(session, passed, deadlineMs, keys)
+}
+
+/** The gateways that have logged the warning below. Each logs it once. */
+const warned = new WeakSet<object>()
+
+function warnNotAtomic({ gateway, remote }: RespSession, command: string): void {
+  if (warned.has(gateway)) return
+  warned.add(gateway)
+  const advice = `Send ${command.toUpperCase()} outside MULTI.`
+  gateway.repeatedLines.warn('a MULTI is not atomic: its commands run one by one', {
+    remote,
+    advice,
+  })
 }
 
 /** Whether a command names keys, even if it cannot run within the transaction. */
