@@ -620,7 +620,13 @@ export {
   Written,
 } from './wire/messages'
 export { RemoteClock } from './wire/remote-clock'
-export { nameOfRepeat, nameRepeat } from './wire/repeated-write'
+export {
+  isNodeName,
+  nameOfRepeat,
+  nameRepeat,
+  nameRepeatAs,
+  newNodeName,
+} from './wire/repeated-write'
 export {
   decodeTrace,
   encodeTrace,

@@ -16,6 +16,7 @@ import {
   WriteCore,
   WriteStep,
 } from '../../../packages/server/src/replication/coordinator/write-core'
+import { Lineage } from '../../../packages/server/src/replication/paxos/proposer/lineage'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { all, LOST, type PlantedBug, replace } from './planted-bug'
 import { withOneLess } from './quorums'
@@ -108,7 +109,9 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
         (judge) =>
           function (this: WriteCore) {
             const step = judge.call(this)
-            return step === WriteStep.restamp ? WriteStep.written : step
+            return step === WriteStep.restamp || (step === WriteStep.tied && this.isReached)
+              ? WriteStep.written
+              : step
           },
       ),
   },
@@ -119,6 +122,20 @@ export const WRITE_BUGS: readonly PlantedBug[] = [
     suites: ['test/sim/scenarios/late-stamp'],
     tests: 'before its timers',
     plant: () => replace(WriteCoordinator, 'isTooLate', () => () => false),
+  },
+  {
+    rig: 'tests',
+    name: 'a write that a key has forgotten runs again',
+    suites: ['test/sim/scenarios/busy-key'],
+    tests: 'one holder',
+    plant: () => replace(Lineage, 'fateOf', () => () => 'never'),
+  },
+  {
+    rig: 'tests',
+    name: 'the replicas cannot tell what became of an overtaken operation',
+    suites: ['test/sim/scenarios/busy-key'],
+    tests: 'no call fails',
+    plant: () => replace(Lineage, 'fateOf', () => () => 'unknown'),
   },
   {
     name: 'a write that may have been applied is reported as failed',

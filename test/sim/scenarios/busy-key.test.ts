@@ -1,5 +1,7 @@
 import { CassioClient } from '@cassiopeia/client'
 import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { ConflictedKeys } from '../../../packages/server/src/replication/coordinator/conflicted-keys'
+import { partsOf } from '../../../packages/server/test/replication/transactions/internals'
 import { chooseSeed } from '../../seed'
 import { byTier, deepOnly } from '../../tiers'
 
@@ -12,6 +14,7 @@ beforeEach(async () => {
 })
 
 afterEach(async () => {
+  jest.restoreAllMocks()
   await cluster.run(Promise.all(clients.map((client) => client.disconnect())))
   await cluster.close()
 })
@@ -30,7 +33,12 @@ async function connect(nodes = [0, 1, 2]): Promise<CassioClient> {
   return client
 }
 
-test.each([[4, 1, 4], ...deepOnly([20, 0, 1], [2, 0, 100], [8, 4, 0])])(
+function keyLedBy(client: CassioClient, node: number): string {
+  const keys = Array.from({ length: 99 }, (_, i) => `key${i}`)
+  return keys.find((key) => client.where(key).replicas[0]!.address === cluster.contactPoints[node])!
+}
+
+test.each([[4, 1, 4] as const, ...deepOnly([20, 0, 1], [2, 0, 100], [8, 4, 0])])(
   'scenario: %d programs set a key, %d get it and %d increment it: no call fails',
   async (setters, getters, incrementers) => {
     for (let i = 0; i < setters + getters + incrementers; i += 1) await connect()
@@ -56,9 +64,7 @@ test.each([
   const [first, others] = [await connect([0]), await connect([1, 2])]
   await cluster.advance(3_000)
   const { simulation } = cluster
-  const key = Array.from({ length: 99 }, (_, i) => `lock${i}`).find(
-    (each) => first.where(each).replicas[0]!.address === cluster.contactPoints[1],
-  )!
+  const key = keyLedBy(first, 1)
   const take = async (name: string) => (await others.set(key, name, { ifAbsent: true })).applied
   const { faults } = cluster.machine(0).disk
   await cluster.run(async () => {
@@ -77,4 +83,44 @@ test.each([
     await released
     expect(await take('D')).toBe(false)
   })
+})
+
+test.each(['ONE', 'QUORUM', 'ALL'] as const)(
+  'scenario: the answer to a set at %s is lost: its retry undoes no increment',
+  async (consistency) => {
+    const [writer, counter] = [await connect([0]), await connect()]
+    await cluster.advance(3_000)
+    const { simulation } = cluster
+    await cluster.run(async () => {
+      simulation.cut('node-0', 'program-0', 'one-way')
+      const written = writer.set('n', 100, { consistency }).catch(() => {})
+      await simulation.sleep(100)
+      expect(await counter.increment('n')).toBe(101)
+      simulation.resetConnections('program-0', 'node-0')
+      simulation.heal()
+      await written
+      expect(Number(await counter.get('n', { consistency: 'ALL' }))).toBe(101)
+    })
+  },
+)
+
+test('scenario: a set outlasts its first attempt beside increments: it succeeds, once', async () => {
+  const [writer, counter] = [await connect([0]), await connect()]
+  await cluster.advance(3_000)
+  const { simulation } = cluster
+  const key = keyLedBy(writer, 1)
+  const { serial } = partsOf(cluster, 1)
+  const run = serial.run.bind(serial)
+  // The leader's answer to the first attempt is late, and an increment builds on the write.
+  let sum: Promise<unknown> | undefined
+  serial.run = async (...call: [Buffer, unknown, number, { isPlain?: boolean }?]) => {
+    const result = await run(...call)
+    if (call[3]?.isPlain !== true || sum !== undefined) return result
+    sum = counter.increment(key)
+    await simulation.sleep(400)
+    return result
+  }
+  jest.spyOn(ConflictedKeys.prototype, 'has').mockReturnValueOnce(true)
+  await cluster.run(writer.set(key, 100))
+  expect([await sum, Number(await cluster.run(counter.get(key)))]).toEqual([101, 101])
 })

@@ -3,7 +3,9 @@ import {
   CELL_STAMP_AT,
   CellFlag,
   cellFlags,
+  isNodeName,
   nameRepeat,
+  nameRepeatAs,
   STAMP_COUNTER_MAX,
   STAMP_MS_MAX,
 } from '@cassiopeia/protocol'
@@ -90,18 +92,27 @@ export function stampFloor(readings: readonly HybridReading[], nowMs: number): n
   return sane.length === 0 ? 0 : Math.min(Math.ceil(Math.max(...sane)), STAMP_MS_MAX - 1)
 }
 
+/** See `Operation`. */
+interface RepeatedWrite {
+  readonly body: Body
+  readonly mayBeApplied: boolean
+  readonly sinceMs: number
+  readonly nodeName?: string | undefined
+}
+
 /**
  * Prepares a write to be sent again. If an earlier attempt may have taken effect, the write also
  * gets an id (see `nameRepeat`), so that nodes can recognise it as a retry.
  */
 export function markRepeat(
-  { body, mayBeApplied, sinceMs }: { body: Body; mayBeApplied: boolean; sinceMs: number },
+  { body, mayBeApplied, sinceMs, nodeName = '' }: RepeatedWrite,
   floorMs: number,
   random: Random,
 ): void {
   const { bytes } = body as { readonly bytes: Buffer }
   raiseStamp(bytes, floorMs)
-  if (mayBeApplied) nameRepeat(bytes, sinceMs, random.unit())
+  if (isNodeName(nodeName)) nameRepeatAs(bytes, nodeName)
+  else if (mayBeApplied) nameRepeat(bytes, sinceMs, random.unit())
 }
 
 /** Marks `cell` as needing a stamp above `floorMs`, unless the application chose its stamp. */

@@ -585,6 +585,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const isUnknown = operation.hasOneAttempt && error.applied === 'unknown'
     operation.end(attempt)
     operation.note(node.address, error)
+    if (isUnknown && operation.isWrite && !operation.mayBeApplied)
+      operation.nodeName = error.operation
     if (operation.mayChange && error.applied === 'unknown') operation.mayBeApplied = true
     // The answer to the hedged request tells whether the outcome is 'none'.
     if (operation.newest !== undefined && !operation.mayBeApplied && isStaleEdit(error)) {

@@ -118,6 +118,8 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   waiting: WaitingFor | 'nothing' = 'nothing'
   /** A lower bound for the time at which the first attempt of a write was stamped. */
   sinceMs = 0
+  /** The name that a node has given to a write whose first attempt has timed out. */
+  nodeName: string | undefined = undefined
   /** Whether some node has applied this write, or may still do so. */
   mayBeApplied = false
   /** The last CASSIO_TIMEOUT answer, which says how many replicas have the write. */

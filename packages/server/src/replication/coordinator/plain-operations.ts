@@ -9,6 +9,7 @@ import {
   cellKey,
   cellKind,
   cellValue,
+  isNodeName,
   isTombstone,
   momentOf,
   NEVER,
@@ -42,6 +43,8 @@ export type SerialWrites = Pick<
   | 'runUnlessIdle'
   | 'read'
   | 'reach'
+  | 'lookUpCell'
+  | 'isReachable'
   | 'awaitCell'
   | 'hasEarlierMember'
   | 'isContended'
@@ -98,13 +101,18 @@ function runWrite(
   { cell, tried }: Pick<PlainWrite, 'cell' | 'tried'>,
   isRepeat: boolean,
   deadlineMs: number,
+  requester?: Requester,
 ): Promise<unknown> {
   // The cell's stamp is at least that of any earlier attempt. A ballot that was promised in advance
   // may be lower. An attempt that a minority holds would then undo the round's other operations.
   const after = momentOf(stampText(cell, CELL_STAMP_AT))
   const known = isRepeat ? { ...tried, isRepeat, sent: undefined } : tried
   const options = { ...known, isPlain: true, after }
-  return serial.run(cellKey(cell, 0), (_, stamp) => effectOf(cell, stamp), deadlineMs, options)
+  const operation = (_: KeyState, stamp: StampText) => {
+    if (requester?.hasGivenUp !== true) return effectOf(cell, stamp)
+    throw new CassioError('CASSIO_TIMEOUT', 'the client has given up', { applied: 'unknown' })
+  }
+  return serial.run(cellKey(cell, 0), operation, deadlineMs, options)
 }
 
 /** @param key The caller must not change this buffer afterwards. */
@@ -156,12 +164,17 @@ export function writeAsSerial(
   const key = Buffer.from(cellKey(cell, 0))
   requester.spanOf?.(token)?.carry(key)
   const homeRequest = { keys: [key], level, deadlineMs, isRepeat: true, isPlain: true }
-  const plain = { cell, tried }
-  const runHere = (isRepeat: boolean) => runWrite(serial, plain, isRepeat, deadlineMs)
+  const name = tried.tokens![0]!
+  const runHere = (isRepeat: boolean) =>
+    runWrite(serial, { cell, tried }, isRepeat, deadlineMs, requester)
   const run = () => {
-    // A client's retry stays here, because the leader may be the node that has failed it.
-    if (tried.sent === undefined || !mayForward(serial, key, level)) return runHere(false)
-    const call = { method: 'serial', params: { plain }, homeRequest, bytes: cell.length } as const
+    // A retry with the client's own name stays here: the leader may be the node that fell silent.
+    if (!isNodeName(name) || !mayForward(serial, key, level)) return runHere(false)
+    const params = {
+      plain: { cell, tried: { sent: [], ...tried } },
+      isRepeat: tried.sent === undefined,
+    }
+    const call = { method: 'serial', params, homeRequest, bytes: cell.length } as const
     return serial.forwarder.runNamed({ ...call, isPlain: true }, runHere).catch((error) => {
       throw tried.isRepeat === true ? asUnknown(error) : error
     })
@@ -180,7 +193,14 @@ export function writeAsSerial(
       requester.onWritten(token, required, required, false, stamps ?? cell, at)
     },
     ({ code, message, causes, applied, isFinal, advice, cause }: CassioError) => {
-      const details = { required, causes, applied, isFinal, advice }
+      const details = {
+        required,
+        causes,
+        applied,
+        isFinal,
+        advice,
+        ...(isNodeName(name) && { operation: name }),
+      }
       requester.onFailed(token, new CassioError(code, message, details, { cause }))
     },
   )

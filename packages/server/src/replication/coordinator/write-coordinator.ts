@@ -6,7 +6,6 @@ import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   type ConsistencyCode,
-  ConsistencyLevel,
   cellKey,
   cellKeyLength,
   cellSize,
@@ -18,6 +17,7 @@ import {
   type KeyHash,
   keyHash,
   type NodeCause,
+  newNodeName,
   type Offset,
   type Partition,
   RESERVED_BYTE,
@@ -27,6 +27,7 @@ import {
   type StampText,
   stampMs,
   stampText,
+  stampTextMs,
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { WriteSink } from '@cassiopeia/storage'
@@ -34,7 +35,7 @@ import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { isLinearizable, isMajority } from '../../cluster/topology/row-levels'
+import { isLinearizable } from '../../cluster/topology/row-levels'
 import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
@@ -46,6 +47,7 @@ import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './op
 import { type PlainWrite, settleStampedWrite, writeAsSerial } from './plain-operations'
 import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
+import { repeatsAtomically } from './retry-rule'
 import { type SingleReplicaWrite, SingleReplicaWrites } from './single-replica-writes'
 import { WriteStep } from './write-core'
 
@@ -200,15 +202,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Like `put`, for the retry of a write whose earlier attempt may have taken effect. An atomic
-   * operation may have built on that attempt, and a plain retry would undo that operation. So at a
-   * quorum level the retry itself runs atomically, which detects the earlier attempt: see
-   * `Task.isPlain`.
-   *
-   * Paxos runs in the home datacenters. Elsewhere, a write at LOCAL_QUORUM should not depend on
-   * them, so its retry is atomic only if the local replicas show an atomic change. Weaker levels
-   * promise less, and use `put`.
-   *
+   * Like `put`, for the retry of a write whose earlier attempt may have taken effect.
    * @param name Identifies the write. It is the same in each attempt.
    */
   putAgain(
@@ -223,7 +217,6 @@ export class WriteCoordinator implements WriteSink {
     name: StampText,
   ): void {
     const { shared } = this
-    const { serial } = shared
     const dispatch = (isAtomic: boolean, bytes: Buffer, from: number): void => {
       if (!isAtomic) this.put(requester, token, level, deadlineMs, bytes, from, partition, hash)
       else if (shared.admits(requester, token, cellSize(bytes, from), Verb.write, level)) {
@@ -232,25 +225,20 @@ export class WriteCoordinator implements WriteSink {
         this.finishAsSerial(write, name)
       }
     }
-    const { LOCAL_QUORUM, EACH_QUORUM } = ConsistencyLevel
-    if (serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at))
-      dispatch(false, cell, at)
-    else if (level === EACH_QUORUM || isMajority(shared.view!.rowOf(partition), level)) {
-      dispatch(true, cell, at)
-    } else if (level === LOCAL_QUORUM && serial.home !== undefined) {
-      const own = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
-      void serial.home.hasAtomicChange(cellKey(own, 0), name, deadlineMs).then((isAtomic) => {
-        if (shared.ports.time.refresh() < deadlineMs) return dispatch(isAtomic, own, 0)
-        const message = 'the replicas have not answered in time'
-        shared.refuse(
-          requester,
-          token,
-          Verb.write,
-          level,
-          new CassioError('CASSIO_TIMEOUT', message),
-        )
-      })
-    } else dispatch(false, cell, at)
+    const isPlain = shared.serial?.hasEarlierMember !== false || this.keyspaceRefusal(cell, at)
+    const verdict =
+      !isPlain &&
+      repeatsAtomically(shared, { key: cellKey(cell, at), partition, level, name, deadlineMs })
+    if (typeof verdict === 'boolean') {
+      dispatch(verdict, cell, at)
+      return
+    }
+    const own = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+    void verdict.then((isAtomic) => {
+      if (shared.ports.time.refresh() < deadlineMs) return dispatch(isAtomic, own, 0)
+      const error = new CassioError('CASSIO_TIMEOUT', 'the replicas have not answered in time')
+      shared.refuse(requester, token, Verb.write, level, error)
+    })
   }
 
   private keyspaceRefusal(cell: Buffer, at: Offset): CassioError | undefined {
@@ -570,7 +558,10 @@ export class WriteCoordinator implements WriteSink {
     invariant(!write.acknowledged, 'an acknowledged write is not done again')
     invariant(!write.isOverdue, 'an overdue write begins no atomic operation')
     counters.serialWrites += 1
-    const tried = name === undefined ? attemptsOf(write) : { tokens: [name], isRepeat: true }
+    const tried =
+      name === undefined
+        ? attemptsOf(write, this.shared.ports.random.unit())
+        : { tokens: [name], isRepeat: true }
     const written = Buffer.from(cell.subarray(cellAt, cellAt + cellSize(cell, cellAt)))
     this.shared.end(write)
     writeAsSerial(serial!, {
@@ -697,9 +688,10 @@ function isVoid({ isSpread, core }: WriteOperation): boolean {
   return !isSpread && core.isVoid
 }
 
-function attemptsOf(write: WriteOperation): PlainWrite['tried'] {
-  const tokens = [...write.earlierStamps, stampText(write.cell, write.stampAt)]
-  const sent = isVoid(write) ? tokens.slice(0, -1) : tokens
+function attemptsOf(write: WriteOperation, unit: number): PlainWrite['tried'] {
+  const stamps = [...write.earlierStamps, stampText(write.cell, write.stampAt)]
+  const sent = isVoid(write) ? stamps.slice(0, -1) : stamps
+  const tokens = [newNodeName(stampTextMs(stamps[0]!) - 1, unit), ...stamps]
   const sentVersion = write.isSpread ? undefined : write.row.version
   return { tokens, isRepeat: sent.length > 0, sent, sentVersion }
 }

@@ -109,7 +109,11 @@ export class Forwarder {
       const leader = this.leaderOf(homeRequest.keys[0]!)
       // With `carried`, the call goes through `Home.send`, which has its own limit on bytes.
       const fits = carried !== undefined || bytes === 0 || leader?.hasBudgetFor(bytes) === true
-      return leader && fits ? this.askUntilSilent(leader, call) : undefined
+      if (leader === undefined || !fits) return undefined
+      // A plain write is retried soon after its leader has hung, before gossip notices that.
+      const isRetry = call.isPlain === true && (params as { isRepeat?: boolean }).isRepeat === true
+      const silentMs = this.parts.time.nowMs - (leader.link?.lastReceivedMs ?? 0)
+      return isRetry && silentMs > ASKED_MS_MIN ? undefined : this.askUntilSilent(leader, call)
     }
     const leader = this.parts.home()?.leaderFor(homeRequest.keys)
     const node = this.passesOn ? (leader ?? this.meetingNodeFor(homeRequest)) : undefined
@@ -223,6 +227,12 @@ export class Forwarder {
         const beganMs = this.parts.time.refresh()
         const outcome = await this.askNamed(leader, call, { ...call.params, isRepeat })
         if (outcome.is === 'done') return outcome
+        if (call.isPlain === true && outcome.mayRunHere && this.leftMs(call) < GRACE_MS) {
+          const error = new CassioError('CASSIO_TIMEOUT', outcome.error.message, {
+            applied: 'unknown',
+          })
+          return { is: 'unknown', error, mayRunHere: false }
+        }
         const recentMs = Math.min(beganMs, this.parts.time.refresh() - silentMs)
         // A leader that has sent nothing since the first attempt began is silent in any case.
         const sinceMs = Math.max(firstMs, recentMs)

@@ -41,7 +41,7 @@ test('a plain write without a majority: an earlier attempt may have applied it',
     const [tried, asker] = [['00'.repeat(16)], requester as unknown as Requester]
     writeAsSerial(serial, {
       cell,
-      tried,
+      tried: { tokens: tried, isRepeat: true },
       requester: asker,
       token: 0,
       deadlineMs: 100,

@@ -4,6 +4,7 @@ import {
   type DoneOperation,
   invariant,
   isLocked,
+  isNodeName,
   isSerial,
   isTombstone,
   type KeyLock,
@@ -271,6 +272,7 @@ export function advance(input: AdvanceInput): Advance {
     const plain = done.findLast(isPlainEntry)
     if (isAfterPlain || (plain !== undefined && stampOfPlain(plain) === keyState.changed))
       return false
+    if (isNodeName(tokens[0]!)) return began <= since
     // Another node may have finished the first attempt in a round, under another name.
     return began <= since || (plain !== undefined && plain.result.length > 0 && began <= plain.at)
   }
