@@ -113,3 +113,34 @@ test('tables, schema: two of five nodes are cut off: DROP is refused, but not wi
     expect([await run('DROP TABLE t'), await run(schema[0]!)]).toEqual(['ok', 'ok'])
   })
 })
+
+const INSERT = 'INSERT INTO t (k, v) VALUES (1, 1)'
+
+test.each(['paused', 'late'])(
+  'tables, schema: a %s node misses the end of a default TTL: its write stays',
+  async (how) => {
+    const expiring = [`${schema[0]} WITH default_time_to_live = 60`]
+    await withTables({ schema: expiring }, async (world, cluster) => {
+      const node = followerOf(cluster)
+      const [admin, late] = [world.newSession([0]), await world.connect(node)]
+      const insert = () => late.query(INSERT, [], QUORUM)
+      await cluster.run(insert())
+      const alter = () => cluster.run(admin.run('ALTER TABLE t WITH default_time_to_live = 0'))
+      if (how === 'paused') await afterPause(cluster, node, alter, insert)
+      else await whileBehind(cluster, alter, insert)
+      await cluster.advance(61_000)
+      expect(await world.run('SELECT v FROM t WHERE k = 1', [], QUORUM)).toHaveLength(1)
+    })
+  },
+)
+
+test.each(['TABLE t', `KEYSPACE ${KEYSPACE}`])(
+  'tables, schema: a node misses DROP %s: its write at QUORUM fails',
+  (what) =>
+    withTables({ schema }, async (world, cluster) => {
+      const [admin, late] = [world.newSession([0]), await world.connect(followerOf(cluster))]
+      const drop = () => cluster.run(admin.run(`DROP ${what}`))
+      const insert = () => late.query(INSERT, [], QUORUM).then(() => 'ok', codeNameOf)
+      expect(await whileBehind(cluster, drop, insert)).not.toBe('ok')
+    }),
+)

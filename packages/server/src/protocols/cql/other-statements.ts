@@ -10,9 +10,9 @@ import {
   type ReplyTo,
 } from '@cassiopeia/cql'
 import { invariant } from '@cassiopeia/protocol'
+import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkSchemaStatement } from '../../services/tables/schema/statement-grants'
 import type { ClientStatement } from './prepared-statements'
-import { catchUp } from './schema-catch-up'
 import type { StatementContext, StatementSession } from './statement-context'
 import { rangeOwners } from './system/range-owners'
 import { clusterNameOf } from './system/system-rows'

@@ -52,11 +52,11 @@ import type { Span } from '../../base/telemetry/tracing'
 import { refusalError } from '../../replication/coordinator/request-gate'
 import type { Refusal, Waiter } from '../../replication/coordinator/wait-queue'
 import { checkWritable } from '../../services/keys/request-guards'
+import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkUses } from '../../services/tables/schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
 import { runOther } from './other-statements'
 import { ClientStatement, PreparedStatement } from './prepared-statements'
-import { catchUp } from './schema-catch-up'
 import { errorFor, type StatementContext, type StatementSession } from './statement-context'
 import {
   beginSpan,
@@ -262,6 +262,17 @@ export class StatementRequest implements Execution, Waiter {
     this.attempt()
   }
 
+  private attemptAfter(renewal: Promise<void>, plan: Plan): void {
+    const { node } = this.context
+    this.hasPassedGate = false
+    void this.ungated(renewal).then(() => {
+      this.session.connection.goOn()
+      if (node.nowMs() < this.deadlineMs && !node.isStopping) this.attempt()
+      else
+        this.fail(new CassioError('CASSIO_UNAVAILABLE', 'no other node confirmed the schema'), plan)
+    })
+  }
+
   /**
    * Gives a scan a callback of the event loop for itself. Scans that begin in one callback take
    * turns at each `await`, and push each other's rows out of the processor's caches. Alone, a scan
@@ -341,6 +352,11 @@ export class StatementRequest implements Execution, Waiter {
 
   private execute(plan: Plan): void {
     const { node, tables, clock } = this.context
+    const renewal = tables.schema.ttlLease.waitFor(plan, this.level)
+    if (renewal !== undefined) {
+      this.attemptAfter(renewal, plan)
+      return
+    }
     this.checkGuards(plan)
     // A statement that begins again binds its values again.
     this.work.reset()

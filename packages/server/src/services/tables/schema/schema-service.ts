@@ -26,7 +26,7 @@ import {
   type SchemaStatement,
   schemaOf,
 } from '@cassiopeia/cql'
-import type { Ports } from '@cassiopeia/env'
+import { type Ports, sleep } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -48,6 +48,7 @@ import type { SchemaEdit, StatementEdit } from './decide-edit'
 import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
 import { type Decided, SchemaLeader } from './schema-leader'
 import { describeStatement } from './statement-grants'
+import { TTL_LEASE_MS, TtlLease } from './ttl-lease'
 
 /**
  * How long a statement waits for a leader of the voters. An election takes 10 to 20 gossip
@@ -66,6 +67,7 @@ export interface SchemaServiceParts extends MapParts {
 type Caller = Pick<Execution, 'deadlineMs' | 'warn'>
 
 export class SchemaService {
+  readonly ttlLease: TtlLease
   private map: ClusterMap | undefined
   private schema: Schema | undefined
   /** The changes of this node's clients. */
@@ -76,6 +78,7 @@ export class SchemaService {
 
   constructor(private readonly parts: SchemaServiceParts) {
     this.leader = new SchemaLeader(parts)
+    this.ttlLease = new TtlLease(parts)
   }
 
   /** @throws CassioError CASSIO_UNAVAILABLE before the cluster has formed. */
@@ -166,6 +169,7 @@ export class SchemaService {
       await this.requireAllMembers(decided.epoch, 'adding a dropped column again')
       decided = await send({ ...edit, confirmedDrops: decided.unconfirmedDrops })
     }
+    const decidedMs = node.nowMs()
     const { epoch, event, refusal, warnings = [] } = decided
     const behind =
       'keyspace' in edit.statement
@@ -182,6 +186,9 @@ export class SchemaService {
       const message = `The drop was made, but ${behind.join(', ')} may still accept writes at QUORUM.`
       const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
       throw new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
+    }
+    if (behind.length > 0 && setsDefaultTtl(edit.statement)) {
+      await sleep(node.transport.timers, Math.max(0, decidedMs + TTL_LEASE_MS - node.nowMs()))
     }
     for (const warning of warnings) caller.warn(warning)
     if (event !== undefined && behind.length > 0) {
@@ -257,6 +264,11 @@ export class SchemaService {
     id[8] = (id[8]! & 0x3f) | 0x80
     return id.toString('hex')
   }
+}
+
+function setsDefaultTtl(statement: SchemaStatement): boolean {
+  if (statement.kind !== 'alterTable' || !('properties' in statement.alteration)) return false
+  return statement.alteration.properties.some(([name]) => name === 'default_time_to_live')
 }
 
 /** A statement travels as JSON, which keeps absent fields absent and has no limit on nesting. */

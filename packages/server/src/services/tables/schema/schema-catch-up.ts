@@ -1,5 +1,10 @@
 import { sleep } from '@cassiopeia/env'
-import type { TableServiceParts } from '../../services/tables/table-service'
+import type { MapParts } from '../../../cluster/topology/has-map'
+import type { NodeContext } from '../../keys/node-context'
+
+export interface CatchUpParts extends MapParts {
+  readonly node: NodeContext
+}
 
 /** Nearly every live node has an acknowledged change, so a few peers are enough. */
 const PEERS_ASKED = 3
@@ -17,21 +22,24 @@ const CATCH_UP_MS = 2_000
  * A change of the schema is acknowledged once the live nodes have it. A node that was starting,
  * paused or cut off at that moment would tell a driver that the new table does not exist, and
  * drivers do not repeat a statement after that error.
+ * @returns whether the node has caught up.
  */
-export async function catchUp(parts: TableServiceParts): Promise<void> {
-  const { node, time, ports, membership } = parts
-  if (node.view.everyone.length === 1) return
+export async function catchUp(parts: CatchUpParts): Promise<boolean> {
+  const { node, membership } = parts
+  const { time, timers } = node.transport
+  if (node.view.everyone.length === 1) return true
   const untilMs = time.refresh() + RECONNECT_MS
   let epoch = await epochOfPeers(parts)
   while (epoch === 0 && time.refresh() < untilMs && !node.isStopping) {
-    await sleep(ports.timers, POLL_INTERVAL_MS)
+    await sleep(timers, POLL_INTERVAL_MS)
     epoch = await epochOfPeers(parts)
   }
   await membership.reach(epoch, CATCH_UP_MS)
+  return epoch > 0 && membership.epoch >= epoch
 }
 
 /** @returns 0 if no peer has answered. */
-async function epochOfPeers({ node: { view }, calls }: TableServiceParts): Promise<number> {
+async function epochOfPeers({ node: { view }, calls }: CatchUpParts): Promise<number> {
   const others = view.everyone.filter((seat) => seat !== view.ownIndex && view.isLive(seat))
   const nearFirst = others.sort((a, b) => Number(view.isRemote(a)) - Number(view.isRemote(b)))
   const ask = async (seat: number) => {
