@@ -134,3 +134,20 @@ test('resp: a pop is forwarded: its answer is as usual, and it is undone if its 
       await east('DEL', 'low')
     }
   }))
+
+test('resp: BLPOP: two keys beyond the 10,000th fill between its reads: takes from the first', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
+    const keys = [...Array.from({ length: 10_000 }, (_, i) => `q${i}`), 'high', 'low']
+    const { keyService } = cluster.node(0).context
+    const read = keyService.readInPlace.bind(keyService)
+    const reads = jest.spyOn(keyService, 'readInPlace')
+    reads.mockImplementation(async (...given) => {
+      if (String(given[0]) === 'low') {
+        reads.mockRestore()
+        for (const key of ['high', 'low']) await other.ask('RPUSH', key, 'job')
+      }
+      return read(...given)
+    })
+    expect(await cluster.run(worker.ask('BLPOP', ...keys, 0))).toEqual(['high', 'job'])
+  }))

@@ -4,6 +4,7 @@ import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import type { Forwarder, Words } from '../../forwarding'
+import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
@@ -29,7 +30,7 @@ const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
 /**
  * A pop is atomic with the check of this many earlier keys, which fill a transaction. Further keys
- * are checked only by the read before the pop: earlier releases accept such commands.
+ * are read again just before the pop: earlier releases accept such commands.
  */
 const EARLIER_KEYS_MAX = 9_999
 const TIMEOUT_MS_MAX = 2 ** 47
@@ -234,11 +235,18 @@ async function waitFor(
     // A key of the wrong type is an error on the first attempt, and counts as empty later.
     const isThere = (found: FoundValue | undefined) =>
       found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
-    for (const [i, key] of keys.entries()) {
+    for (let i = 0; i < keys.length; i += 1) {
+      const key = keys[i]!
       if (!(await seemsToHold(session, key, level, isThere))) continue
       const earlier = keys.slice(0, Math.min(i, EARLIER_KEYS_MAX))
-      const reply = await take({ keys: [...earlier, key], isThere, isGone })
+      const further = keys.slice(earlier.length, i)
+      const holds = (each: Buffer) => seemsToHold(session, each, session.level, isThere)
+      const filled = further.length > 0 ? await forEach(session, further, holds) : []
+      const first = further[filled.indexOf(true)] ?? key
+      const reply = await take({ keys: [...earlier, first], isThere, isGone })
       if (reply !== undefined) return reply
+      // Another client has emptied the earlier key, so this key is next again.
+      if (first !== key && !isGone()) i -= 1
     }
     return undefined
   })
