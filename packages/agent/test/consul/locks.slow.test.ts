@@ -1,6 +1,7 @@
 import type { SimulatedCluster } from '../../../server/src'
 import { grant, passwordOf, withAccess } from '../../../server/test/cluster/access/support'
 import { connectClient, withCluster } from '../../../server/test/node/support'
+import { RespClient } from '../../../server/test/protocols/redis/resp-client'
 import type { AgentOptions } from '../../src'
 import { ANY_SIZE } from '../any-size'
 import { SimHost, THREE } from '../world'
@@ -199,6 +200,21 @@ test.each(['_consul/keys/app/k', '_consul/', 'app/', ''])(
       expect(await h2.put(`acquire=${b}`)).toBe(true)
     })
   },
+)
+
+test.each(['FLUSHDB,FLUSHALL', 'MULTI,FLUSHDB,GET a,EXEC'])(
+  'consul: %s: the lock delay applies',
+  (commands) =>
+    withCluster(ANY_SIZE, async (cluster) => {
+      const [host, redis] = [await Host.start(cluster, 'h1'), await RespClient.dial(cluster)]
+      await host.put(`acquire=${await host.session()}`)
+      for (const each of commands.split(',')) await cluster.run(redis.ask(...each.split(' ')))
+      expect(await cluster.run(redis.ask('KEYS', '*app/k'))).toEqual(['_consul/delays/app/k'])
+      const next = await host.session()
+      expect(await host.put(`acquire=${next}`)).toBe(false)
+      await cluster.advance(15_000)
+      expect(await host.put(`acquire=${next}`)).toBe(true)
+    }),
 )
 
 test.each(['app/k', 'app/?recurse'])(

@@ -1,6 +1,7 @@
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
+  type ConsistencyCode,
   cellKey,
   cellSize,
   consistencyName,
@@ -44,8 +45,9 @@ export async function scanKeys(
   from: number,
   count: number,
   start?: Buffer,
+  level: ConsistencyCode = session.level,
 ): Promise<KeyRange> {
-  const { gateway, level, login } = session
+  const { gateway, login } = session
   const { node } = gateway
   const { view } = node
   const { partitionBits } = view.table

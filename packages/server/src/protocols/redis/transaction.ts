@@ -2,6 +2,7 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
+  KeySet,
   ownRefusal,
   type Permissions,
   refusal,
@@ -12,7 +13,8 @@ import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
-import type { Command, MultiKeyOperation } from './command'
+import { Command, type MultiKeyOperation } from './command'
+import { atomicFlush } from './commands/server/flush'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
@@ -56,18 +58,21 @@ const PAGE_BYTES = 8 * 1024
 /** A reply up to this size is never replaced by `REPLY_DROPPED`, which is about as large. */
 const SMALL_REPLY_BYTES = 256
 /**
- * Commands that can neither be part of an atomic transaction nor be postponed until after its
- * commit. Most of them change the permissions or the data that later commands see. CASSIO.EXPLAIN
- * shows what the replicas have stored at its place in the queue.
+ * Commands that run before the commit. Most change what later commands may do or answer.
+ * CASSIO.EXPLAIN must not show the changes of later commands.
  */
-const BARRIERS: ReadonlySet<string> = new Set([
-  'flushdb',
-  'flushall',
-  'auth',
-  'hello',
-  'acl',
-  'cassio.explain',
+const EARLY: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'cassio.explain'])
+/** Commands without keys that do the same for every user who may run them. */
+const SAME_FOR_ALL: ReadonlySet<string> = new Set([
+  'select',
+  'publish',
+  'ping',
+  'echo',
+  'cassio.consistency',
 ])
+/** Limits the flushes within one transaction, since each keeps a list of keys. */
+const FLUSHES_MAX = 16
+const NOTHING_WATCHED: Watched = new Map()
 const REPLY_DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
@@ -81,7 +86,9 @@ export class Transaction {
   commandCount = 0
   /** The consistency level for commands queued from now on, if CASSIO.CONSISTENCY set one. */
   level: ConsistencyCode | undefined
-  private readonly queue: Queued[] = []
+  private queue: Queued[] = []
+  /** Set by `part`. Another node could not run a part, so it is never forwarded. */
+  private isPart = false
   /** The size of all arguments. */
   private bytes = 0
   /** The memory that the commands have taken from `account`, the connection's budget. */
@@ -145,7 +152,7 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. If a command on keys follows one of `BARRIERS`, see `runSplit`.
+   * run after the commit. For the exceptions, see `runPrepared`.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
@@ -159,39 +166,91 @@ export class Transaction {
     if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
     const keysEnd = queue.findLastIndex(isOnKeys) + 1
     if (!keyService.isAtomic || keysEnd + watched.size === 0) return this.runEach(session, watched)
-    const barrier = queue.findLastIndex(
-      ({ command }, i) => i < keysEnd && BARRIERS.has(command.spec.name),
+    const needsPreparing = queue.some(
+      (each, i) => i < keysEnd && (isFlush(each) || runsEarly(each)),
     )
-    return barrier < 0
-      ? this.runWhole(session, watched)
-      : this.runSplit(session, watched, barrier + 1)
+    if (!needsPreparing) return this.runWhole(session, watched)
+    return this.runParts(session, watched, splitAtBarriers(queue, keysEnd))
+  }
+
+  private part(queue: Queued[]): Transaction {
+    const part = new Transaction(this.account, this.keyspace)
+    part.queue = queue
+    part.bytes = this.bytes
+    part.commandCount = this.commandCount
+    part.isPart = true
+    return part
+  }
+
+  /** Runs each part as a transaction. The first part that uses data checks the watched keys. */
+  private async runParts(
+    session: RespSession,
+    watched: Watched,
+    parts: Queued[][],
+  ): Promise<Reply> {
+    // AUTH and the like cannot be undone, so check before they run too.
+    if (await hasChanged(session, watched)) return NO_ARRAY
+    const onData = parts.filter((part) => part.some((each) => isOnKeys(each) || isFlush(each)))
+    if (onData.length > 1) warnNotAtomic(session)
+    const replies: Reply[] = []
+    try {
+      for (const part of parts) {
+        const guards = part === onData[0] ? watched : NOTHING_WATCHED
+        const more = await this.part(part).runPrepared(session, guards)
+        if (more === NO_ARRAY) return more
+        for (const reply of more as Reply[]) replies.push(reply)
+      }
+    } catch (error) {
+      throw partError(error)
+    }
+    return replies
   }
 
   /**
-   * Runs a queue whose first `count` commands end with a barrier. If they touch no data, as AUTH
-   * does not, they run first and the rest is atomic. Otherwise, or if the node refuses the rest as
-   * a transaction, the commands run one by one.
+   * Runs a queue in which a command on keys may follow a flush or a command that `runsEarly`:
+   *
+   * 1. The early commands run.
+   * 2. Each flush becomes a delete of the present keys, and the queue runs as one transaction.
+   * 3. If that is too large, the flushes run on their own, with transactions between them.
+   * 4. If the node refuses such a transaction, its commands run one by one. An error would break
+   *    programs that were written for earlier releases.
    */
-  private async runSplit(session: RespSession, watched: Watched, count: number): Promise<Reply> {
-    const { name } = this.queue[count - 1]!.command.spec
-    const isOnData = ({ command }: Queued) =>
-      isAboutKeys(command) ||
-      command.spec.flags.includes('write') ||
-      command.spec.name === 'publish'
-    if (watched.size > 0 || this.queue.slice(0, count).some(isOnData)) {
-      warnNotAtomic(session, name)
-      return this.runEach(session, watched)
-    }
-    const first = await this.runRemaining(session, [], [], this.queue.splice(0, count))
+  private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
+    if (!this.queue.some(isOnKeys)) return this.runEach(session, watched)
+    await this.runEarly(session)
     try {
-      this.checkAgain(session, watched)
-      return [...first, ...((await this.runWhole(session, watched)) as Reply[])]
+      const queue = await withAtomicFlushes(session, this.queue).catch(() => undefined)
+      if (queue !== undefined) return await this.part(queue).runWhole(session, watched)
     } catch (error) {
-      const { applied, message } = error as CassioError
+      const { applied, code, message } = error as CassioError
+      if (code === 'CASSIO_TIMEOUT' || code === 'CASSIO_UNAVAILABLE') throw error
       if (applied !== 'none' && !message.startsWith('EXECABORT')) throw error
-      warnNotAtomic(session, name)
-      return [...first, ...(await this.runRemaining(session, [], []))]
     }
+    if (this.queue.some(isFlush)) return this.runParts(session, watched, splitAtFlushes(this.queue))
+    warnNotAtomic(session)
+    return this.runEach(session, watched)
+  }
+
+  /**
+   * Runs the early commands, and checks the others for the user at their place in the queue. A
+   * command that has run or is forbidden is replaced by its reply.
+   */
+  private async runEarly(session: RespSession): Promise<void> {
+    const { queue } = this
+    const end = queue.findLastIndex(isOnKeys) + 1
+    const size = new ReplySizeLimit(session)
+    const turn = new TurnLimit(session.gateway.node.transport)
+    for (const [i, queued] of queue.slice(0, end).entries()) {
+      try {
+        if (runsEarly(queued)) {
+          queue[i] = answered(queued, await replyOf(session, queued, size, turn))
+        } else recheckIfPermissionsChanged(session.login, queued)
+      } catch (error) {
+        queue[i] = answered(queued, partError(error))
+      }
+    }
+    const { permissions } = session.login
+    this.queue = queue.map((each, i) => (i < end ? { ...each, permissions } : each))
   }
 
   private runWhole(session: RespSession, watched: Watched): Promise<Reply> {
@@ -271,7 +330,7 @@ export class Transaction {
       return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
-      elsewhere: scans.length === 0 ? forwarder : undefined,
+      elsewhere: scans.length === 0 && !this.isPart ? forwarder : undefined,
       line: session,
       client: session,
       supplyFor: (error) => {
@@ -307,14 +366,13 @@ export class Transaction {
     session: RespSession,
     operations: readonly unknown[],
     replies: Reply[],
-    queue: readonly Queued[] = this.queue,
   ): Promise<Reply[]> {
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
     invariant(session.executing === undefined, 'a connection has one EXEC at a time')
     session.executing = this
     try {
-      for (const [i, queued] of queue.entries()) {
+      for (const [i, queued] of this.queue.entries()) {
         if (operations[i] === undefined) replies[i] = await replyOf(session, queued, size, turn)
       }
     } finally {
@@ -348,14 +406,92 @@ function forwardAll(
 /** The gateways that have logged the warning below. Each logs it once. */
 const warned = new WeakSet<object>()
 
-function warnNotAtomic({ gateway, remote }: RespSession, command: string): void {
+function warnNotAtomic({ gateway, remote }: RespSession): void {
   if (warned.has(gateway)) return
   warned.add(gateway)
-  const advice = `Send ${command.toUpperCase()} outside MULTI.`
-  gateway.repeatedLines.warn('a MULTI is not atomic: its commands run one by one', {
-    remote,
-    advice,
-  })
+  const advice = 'Send FLUSHDB, FLUSHALL, AUTH, HELLO, ACL and CASSIO.EXPLAIN outside MULTI.'
+  gateway.repeatedLines.warn('a MULTI is not atomic: it runs in several steps', { remote, advice })
+}
+
+function isFlush({ command: { spec } }: Queued): boolean {
+  return spec.name === 'flushdb' || spec.name === 'flushall'
+}
+
+function runsEarly({ command }: Queued): boolean {
+  return EARLY.has(command.spec.name)
+}
+
+/** Returns a stand-in for a command whose reply is known. Like PING, it needs no grant. */
+function answered(queued: Queued, reply: Reply): Queued {
+  const { group, since, summary } = queued.command.spec
+  const spec = { name: 'ping', arity: 1, flags: [], group, since, summary, run: () => reply }
+  return { ...queued, command: new Command(spec), args: [] }
+}
+
+/** Applies `atomicFlush` to the flushes that keys follow. Undefined if one is too large. */
+async function withAtomicFlushes(
+  session: RespSession,
+  queue: readonly Queued[],
+): Promise<Queued[] | undefined> {
+  if (queue.filter(isFlush).length > FLUSHES_MAX) return undefined
+  const result = [...queue]
+  let used: Buffer[] | undefined
+  for (const [i, queued] of queue.slice(0, queue.findLastIndex(isOnKeys) + 1).entries()) {
+    if (!isFlush(queued)) continue
+    used ??= queue.flatMap(({ command, args }) => keysOf(command.spec, args))
+    const command = await atomicFlush(session, queued.command, queued.args, queued.keyspace, used)
+    if (command === undefined) return undefined
+    result[i] = { ...queued, command }
+  }
+  return result
+}
+
+function splitAtFlushes(queue: readonly Queued[]): Queued[][] {
+  const parts: Queued[][] = [[]]
+  for (const queued of queue) {
+    if (isFlush(queued)) parts.push([queued], [])
+    else parts.at(-1)!.push(queued)
+  }
+  return parts
+}
+
+/**
+ * Begins a new part where an early command must not overtake the commands before it. Most queues
+ * stay in one part.
+ *
+ * - A change of the user waits for scripts, scans and others that check permissions as they run.
+ * - CASSIO.EXPLAIN shows what replicas have stored, so it waits for possible writes of its key.
+ */
+function splitAtBarriers(queue: readonly Queued[], keysEnd: number): Queued[][] {
+  const parts: Queued[][] = [[]]
+  let written = new KeySet([])
+  let mayUseAnyKey = false
+  for (const [i, queued] of queue.entries()) {
+    const { name, group, flags, prefixesIn } = queued.command.spec
+    const mustWait: boolean =
+      name === 'cassio.explain'
+        ? mayUseAnyKey || written.has(queued.args[0]!.toString('latin1'))
+        : mayUseAnyKey && mayChangeLogin(queued)
+    if (mustWait && i < keysEnd) {
+      parts.push([])
+      written = new KeySet([])
+      mayUseAnyKey = false
+    }
+    parts.at(-1)!.push(queued)
+    if (flags.includes('write')) for (const arg of queued.args) written.add(arg.toString('latin1'))
+    mayUseAnyKey ||= isOnKeys(queued)
+      ? group === 'scripting' || prefixesIn !== undefined
+      : !EARLY.has(name) && !SAME_FOR_ALL.has(name)
+  }
+  return parts
+}
+
+function mayChangeLogin({ command: { spec }, args }: Queued): boolean {
+  if (spec.name === 'acl') return /^(set|del)user$/i.test(String(args[0]))
+  return (
+    spec.name === 'auth' ||
+    (spec.name === 'hello' && args.some((arg) => /^auth$/i.test(String(arg))))
+  )
 }
 
 /** Whether a command names keys, even if it cannot run within the transaction. */

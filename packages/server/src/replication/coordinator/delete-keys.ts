@@ -15,6 +15,7 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
+import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from './coordinator'
 import type { Requester } from './operation'
@@ -47,6 +48,8 @@ export interface DeleteKeysOptions {
   readonly isWanted?: () => boolean
   /** How many keys earlier steps of the same request have deleted. Results and errors count them. */
   readonly deletedBefore?: number
+  /** Gets each page of keys, and may delete some itself. Resolves to those left to delete. */
+  readonly sift?: (keys: Buffer[]) => Promise<Buffer[]>
 }
 
 /**
@@ -70,8 +73,7 @@ export async function deleteKeys(
   const { view } = owner.coordinator.shared
   if (view === undefined) throw owner.notFormed()
   const { prefix, timeoutMs } = options
-  const isTooWeak = view.allRows.some((row) => isWeak(row, options.level))
-  const level = isTooWeak ? quorumAbove(options.level) : options.level
+  const level = deletionLevel(view, options.level)
   const fetch = (cursor: ScanCursor): Promise<PackedScanPage> => {
     const params = {
       ...cursor,
@@ -91,13 +93,19 @@ export async function deleteKeys(
       const following: Promise<PackedScanPage> | undefined = next && fetch(next)
       // Avoids an unhandled rejection if a delete fails first. Otherwise the `await` below throws.
       following?.catch(() => {})
-      await deletes.run(unpackCells(cells).map((cell) => cellKey(cell, 0)))
+      const keys = unpackCells(cells).map((cell) => cellKey(cell, 0))
+      await deletes.run((await options.sift?.(keys)) ?? keys)
       page = await following
     }
   } catch (error) {
     throw withCount(error as CassioError, deletes)
   }
   return deletes.deleted
+}
+
+/** Raises a consistency level to a quorum if it is weaker, so that a scan misses no key. */
+export function deletionLevel(view: ClusterView, level: ConsistencyCode): ConsistencyCode {
+  return view.allRows.some((row) => isWeak(row, level)) ? quorumAbove(level) : level
 }
 
 /** Deletes keys, a limited number at a time. */

@@ -98,6 +98,16 @@ describe('resp permissions: logins', () => {
       await root.expect(['MULTI', 'OK'], ['AUTH ryan pw', 'QUEUED'], ['GET their:a', 'QUEUED'])
       expect(String(await root.ask('EXEC'))).toMatch(/^OK,Error: NOPERM/)
     }))
+
+  test.each(['INCR their:a', "EVAL return(redis.call('incr','their:a')) 0"])(
+    'resp: AUTH within MULTI: an earlier %s runs as the former user',
+    (first) =>
+      withRedisUsers(async ({ root, user }) => {
+        await user('ryan', '~my:* +@all')
+        await root.pipeline(['MULTI', first, 'PUBLISH c m', 'AUTH ryan pw', 'INCR my:a', first])
+        expect(String(await root.ask('EXEC'))).toMatch(/^1,0,OK,1,Error: /)
+      }),
+  )
 })
 
 describe('resp permissions: keys that a request does not name plainly', () => {

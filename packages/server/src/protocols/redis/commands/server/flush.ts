@@ -1,12 +1,19 @@
-import { CassioError, syntaxError } from '@cassiopeia/protocol'
-import { deleteKeys } from '../../../../replication/coordinator/delete-keys'
+import { CassioError, kindOfKey, syntaxError } from '@cassiopeia/protocol'
+import { deleteKeys, deletionLevel } from '../../../../replication/coordinator/delete-keys'
+import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { oneOf, optional, word } from '../../arguments/command-arguments'
 import { commandRefused } from '../../check-command'
-import type { CommandSpec } from '../../command'
+import { Command, type CommandSpec, type MultiKeyOperation } from '../../command'
+import { forEach } from '../../key-batch'
+import { scanKeys } from '../../key-scan'
 import { OK, type Reply } from '../../protocol/reply'
 import { mayFlush } from '../../required-permissions'
 import type { RespSession } from '../../resp-session'
+import { prefixOf } from '../../whole-keys'
+import { flushKey, isLockKey } from './flush-key'
 
+/** A flush within a transaction deletes at most this many keys, so that it commits in time. */
+const ATOMIC_KEYS_MAX = 1_000
 const MODE = optional(oneOf('mode', word('ASYNC'), word('SYNC')))
 
 export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].map((name) => ({
@@ -21,7 +28,13 @@ export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].ma
   run: (session, args) => flush(name, session, args),
 }))
 
-async function flush(name: string, session: RespSession, args: Buffer[]): Promise<Reply> {
+/** Checks and audits a flush, and returns the keyspaces that it empties. */
+function admit(
+  name: string,
+  session: RespSession,
+  args: Buffer[],
+  selected: ClientKeyspace,
+): ClientKeyspace[] {
   const isKnown = args.every((arg) => /^(a?sync)$/i.test(arg.toString('latin1')))
   if (args.length > 1 || !isKnown) throw syntaxError()
   const {
@@ -34,18 +47,69 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
     const message = `the user ${login.user} may not delete all keys with one command`
     throw commandRefused(new CassioError('CASSIO_FORBIDDEN', message, { advice }), name)
   }
-  if (name === 'flushdb') session.keyspace.check()
+  if (name === 'flushdb') selected.check()
   login.note('write', name.toUpperCase())
+  const named = name === 'flushdb' ? [selected] : [...node.keyspace.all()]
+  return named.filter((each) => !each.isDropped && mayFlush(login.permissions, each))
+}
+
+async function flush(name: string, session: RespSession, args: Buffer[]): Promise<Reply> {
+  const { node, keyService } = session.gateway
+  const sift = async (page: Buffer[]) => {
+    await forEach(session, page.filter(isLockKey), (key) =>
+      keyService.transact((keys) => flushKey(keys, key, node.transport.time.wallMs), [key], {
+        level: session.level,
+      }),
+    )
+    return page.filter((key) => !isLockKey(key))
+  }
   let deletedBefore = 0
-  for (const keyspace of name === 'flushdb' ? [session.keyspace] : node.keyspace.all()) {
-    if (keyspace.isDropped || !mayFlush(login.permissions, keyspace)) continue
+  for (const keyspace of admit(name, session, args, session.keyspace)) {
+    if (keyspace.isDropped || !mayFlush(session.login.permissions, keyspace)) continue
     deletedBefore = await deleteKeys(node, {
       ...(keyspace.id !== 0 && { prefix: keyspace.prefix }),
       level: session.levelIn(keyspace),
       timeoutMs: node.settings.respTimeoutMs,
       isWanted: () => !session.closed,
       deletedBefore,
+      ...(keyService.isAtomic && { sift }),
     })
   }
   return OK
+}
+
+/**
+ * Lists the keys that a flush would delete, and returns a command that deletes them within a
+ * transaction. Other keys that clients create after the listing stay, as during any flush.
+ * @param used The keys that the transaction names. They are deleted even if they were not listed.
+ * @returns undefined if there are too many keys.
+ */
+export async function atomicFlush(
+  session: RespSession,
+  { spec }: Command,
+  args: Buffer[],
+  selected: ClientKeyspace,
+  used: readonly Buffer[],
+): Promise<Command | undefined> {
+  const { node } = session.gateway
+  const keyspaces = admit(spec.name, session, args, selected)
+  const listed: Buffer[] = []
+  for (const keyspace of keyspaces) {
+    const level = deletionLevel(node.view, session.levelIn(keyspace))
+    let from = 0
+    do {
+      const page = await scanKeys(session, keyspace, from, ATOMIC_KEYS_MAX, undefined, level)
+      if (listed.length + page.keys.length > ATOMIC_KEYS_MAX) return undefined
+      listed.push(...page.keys.map((name) => keyspace.wholeKey(name)))
+      from = page.next
+    } while (from !== 0)
+  }
+  const isFlushed = (key: Buffer) =>
+    kindOfKey(key).scans === 'all' && keyspaces.some(({ prefix }) => prefixOf(key).equals(prefix))
+  const operation: MultiKeyOperation = (keys) => {
+    const all = [...listed, ...used, ...keys.changedKeys].filter(isFlushed)
+    for (const key of all) flushKey(keys, key, node.transport.time.wallMs)
+    return OK
+  }
+  return new Command({ ...spec, keysIn: () => listed, multiKey: () => operation })
 }
