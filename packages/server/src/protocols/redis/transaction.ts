@@ -464,7 +464,7 @@ function splitAtFlushes(queue: readonly Queued[]): Queued[][] {
  */
 function splitAtBarriers(queue: readonly Queued[], keysEnd: number): Queued[][] {
   const parts: Queued[][] = [[]]
-  let written = new KeySet([])
+  let written = new KeySet()
   let mayUseAnyKey = false
   for (const [i, queued] of queue.entries()) {
     const { name, group, flags, prefixesIn } = queued.command.spec
@@ -474,7 +474,7 @@ function splitAtBarriers(queue: readonly Queued[], keysEnd: number): Queued[][] 
         : mayUseAnyKey && mayChangeLogin(queued)
     if (mustWait && i < keysEnd) {
       parts.push([])
-      written = new KeySet([])
+      written = new KeySet()
       mayUseAnyKey = false
     }
     parts.at(-1)!.push(queued)
