@@ -1,5 +1,7 @@
-import { CassioClient } from '@cassiopeia/client'
+import { CassioClient, CassioError } from '@cassiopeia/client'
+import { runImport } from '@cassiopeia/transfer'
 import { startCluster } from '../../../packages/server/src'
+import { CallChains } from '../../../packages/server/src/services/keys/call-chains'
 
 let cluster: Awaited<ReturnType<typeof start>>
 let client: CassioClient
@@ -99,4 +101,134 @@ scenario('a callback uses its key through the client: no deadlock', async () => 
   await client.update('inner', next)
   await client.transaction(async (t) => t.set('inner', await next()))
   expect(await client.get('inner')).toBe(3)
+})
+
+scenario('bursts of mixed calls on one key: they share round trips, in order', async () => {
+  const options = { timeoutMs: 500 }
+  const many = (call: (i: number) => Promise<unknown>) => Promise.all(range(600).map(call))
+  const list = client.listAt('queue')
+  const popped = await many((i) => (i % 2 ? list.shift(options) : list.push(`${i}`, options)))
+  expect(popped).toEqual(range(600).map((i) => (i % 2 ? `${i - 1}` : 1)))
+  const taken = await many((i) =>
+    client.set('once', `${i}`.repeat(300), { ...options, ifAbsent: true }),
+  )
+  expect(taken).toMatchObject(range(600).map((i) => ({ applied: i === 0 })))
+  await many((i) =>
+    client.set('once', i, { timeoutMs: 300 + i / 2 - (i % 2) / 2, ttlMs: 9_000 + i }),
+  )
+  await many((i) => client.touch('once', { ...options, ttlMs: 60_000 + i }))
+  expect(await client.get('once')).toBe(599)
+})
+
+scenario('some calls of a chain fail or are aborted: the others keep their order', async () => {
+  const controller = new AbortController()
+  const calls = range(60).map((i) => {
+    if (i % 10 === 5) return client.increment('broken')
+    return client.listAt('broken').push(`${i}`, i % 10 === 7 ? { signal: controller.signal } : {})
+  })
+  controller.abort()
+  await Promise.allSettled(calls)
+  const kept = range(60).filter((i) => i % 10 !== 5 && i % 10 !== 7)
+  expect(await client.listAt('broken').range()).toEqual(kept.map(String))
+})
+
+scenario('a node stalls during a chain: each item is popped once, in order', async () => {
+  for (const i of range(9)) {
+    const [list, items] = [client.listAt(`jobs:${Math.floor(i / 3)}`), range(40).map(String)]
+    await list.push(items)
+    const pops = items.map(() => list.shift({ timeoutMs: 20_000 }))
+    await pops[0]
+    await sleep(i / 3)
+    cluster.pause(i % 3)
+    expect(await Promise.all(pops).finally(() => cluster.resume(i % 3))).toEqual(items)
+    await sleep(3_000)
+  }
+})
+
+scenario('a transaction is not awaited: later writes of its keys follow it', async () => {
+  const first = client.transaction((t) => t.set('claimed', 1))
+  expect(await client.increment('claimed', 2)).toBe(3)
+  const second = client.transaction(async (t) =>
+    t.set('claimed', 10 * (await t.get<number>('claimed'))!),
+  )
+  expect(await client.update<number>('claimed', (n) => n! + 1)).toBe(31)
+  await Promise.all([first, second])
+  await client.transaction(async (t) => {
+    t.set('claimed', 'outer')
+    await client.set('claimed', 'inner', { timeoutMs: 200 })
+  })
+  expect(await client.get('claimed')).toBe('outer')
+})
+
+scenario('plain and atomic calls alternate: they share round trips', async () => {
+  await client.keyspaces.create('turns')
+  const options = { timeoutMs: 300 }
+  for (const each of [client, client.keyspace('turns')]) {
+    const calls = range(150).flatMap((i) => [
+      each.del('turns', options),
+      each.increment('turns', 1, options),
+      each.set('turns', i, { ...options, ttlMs: 60_000 }),
+      each.increment('turns', 1, options),
+    ])
+    const receipt = { required: 2, superseded: false }
+    expect(await Promise.all(calls)).toMatchObject(
+      range(150).flatMap((i) => [receipt, 1, receipt, i + 1]),
+    )
+    expect(Math.round((await each.ttl('turns'))! / 10_000)).toBe(6)
+  }
+})
+
+scenario('atomic calls are forbidden: the plain writes of their chain succeed', async () => {
+  const refusal = new CassioError('CASSIO_FORBIDDEN', 'no grant')
+  const spy = jest.spyOn(CallChains.prototype, 'run').mockRejectedValue(refusal)
+  const calls = range(40).map((i) =>
+    i % 2 ? client.set('granted', i) : client.increment('granted').catch(() => {}),
+  )
+  await Promise.all(calls).finally(() => spy.mockRestore())
+  expect(await client.get('granted')).toBe(39)
+})
+
+scenario('an import repeats keys, within and across batches: the last entries stay', async () => {
+  async function* batches() {
+    for (const batch of range(5)) {
+      yield range(40).map((i) => ({ key: `${i % 20}`, value: batch * 40 + i, location: () => '' }))
+    }
+  }
+  await runImport(client, batches(), {
+    request: {},
+    skip: undefined,
+    hasUniqueKeys: () => false,
+    withStamps: false,
+    ttlMs: undefined,
+    prefix: 'import:',
+    state: undefined,
+    signal: new AbortController().signal,
+    clock: { nowMs: () => 0, pause: sleep },
+    wallMs: () => 0,
+    onProgress: () => {},
+  })
+  expect(await client.getMany(range(20).map((i) => `import:${i}`))).toEqual(
+    range(20).map((i) => 180 + i),
+  )
+})
+
+scenario('a node with a fast clock keeps a failed write: a later commit stays', async () => {
+  cluster.skewClock(0, 400)
+  const outcomes = new Set<string>()
+  for (const i of range(9)) {
+    await sleep(3_000)
+    cluster.partition([[0], [1, 2]])
+    await client
+      .set(`skewed:${i}`, 'old', { timeoutMs: 30 })
+      .catch((error) => outcomes.add(error.applied))
+    cluster.pause(0)
+    const commit = client.transaction((t) => t.set(`skewed:${i}`, 'new'))
+    await sleep(400)
+    cluster.heal()
+    cluster.resume(0)
+    await commit
+    await sleep(1_000)
+    expect(await client.get(`skewed:${i}`, { consistency: 'ALL' })).toBe('new')
+  }
+  expect(outcomes).toContain('unknown')
 })

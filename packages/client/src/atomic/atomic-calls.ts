@@ -69,7 +69,7 @@ export class AtomicCalls {
   }
 
   /** A key's current value, and the stamp of its last change. */
-  find(key: Buffer, options: CallOptions): Promise<SerialAnswer> {
+  find(key: Buffer, options: HeldOptions): Promise<SerialAnswer> {
     return this.run(key, { do: 'get' }, options)
   }
 
@@ -157,10 +157,10 @@ export class AtomicCalls {
 
   async outcome(operation: string, options: CallOptions): Promise<OperationOutcome> {
     this.ignored.note('outcome', options, OptionNames.call)
-    const { key, token, addedLater } = parseOperationName(operation)
+    const { key, token } = parseOperationName(operation)
     // The operation's key already includes its keyspace, so use the root caller, which adds none.
     const params = { key, command: { do: 'outcome', token }, token: '' } as const
-    return outcomeOf(await this.send(params, options, this.caller.root), addedLater)
+    return outcomeOf(await this.send(params, options, this.caller.root))
   }
 
   /** Whether all connected nodes know the command 'count'. @throws CassioError before `connect`. */
@@ -196,8 +196,7 @@ export class AtomicCalls {
         throw new CassioError(explained.code, explained.message, { ...known, applied: 'none' })
       }
       const token = command.do === 'outcome' ? command.token : params.token
-      // A merged write has no token of its own, and its error already names the shared request.
-      const operation = token === '' ? known.operation! : operationName(params.key, token)
+      const operation = operationName(params.key, token)
       throw new CassioError(explained.code, explained.message, { ...known, operation })
     }
   }

@@ -87,6 +87,11 @@ export class Admission {
       : this.window.enter(operation, this.weightOf(operation))
   }
 
+  /** Takes an atomic operation out of its window, which it will enter again. */
+  suspend(operation: Operation): void {
+    this.atomicWindow.leave(operation)
+  }
+
   leave(operation: Operation): void {
     if (operation.members === undefined) this.inFlight -= 1
     if (operation.isMapCall) this.mapCalls -= 1

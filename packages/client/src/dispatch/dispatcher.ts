@@ -6,6 +6,7 @@ import {
   isStaleEdit,
   MessageType,
   REQUEST_TRACES_MAX,
+  type SerialAnswer,
   type Welcome,
 } from '@cassiopeia/protocol'
 import { BurstDetector } from '../connection/burst-detector'
@@ -32,11 +33,12 @@ import { Admission } from './admission'
 import { Alarm } from './alarm'
 import { type AnswerShape, readAnswer, readFault } from './answers'
 import { Attempt, asksForMap, type Binding, Operation, type WaitingFor } from './operation'
-import { nameOperation } from './operation-name'
+import { barrierRequest, nameOperation, namePredecessor } from './operation-name'
+import { receiptOf, unchain } from './order/chained-writes'
 import type { DeferredWrites } from './order/deferred-writes'
 import { KeyOrder, type OrderOwner } from './order/key-order'
 import type { Hold } from './order/lane'
-import { answerFor, errorFor, mayFitInPart, mergedBody } from './order/merged-writes'
+import { answerFor, copyOf, errorFor } from './order/merged-writes'
 import { givesUp } from './overdue-policy'
 import {
   ATTEMPT_GRACE_MS,
@@ -225,6 +227,31 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   }
 
   start(operation: Operation, nowMs: number): void {
+    const barriers = operation.lanes && this.order.barriersFor(operation)
+    if (barriers?.length) void this.startAfter(barriers, operation, nowMs)
+    else this.admit(operation, nowMs)
+  }
+
+  /** The write is sent even if a barrier fails, which needs a quorum and the grant to read. */
+  private async startAfter(
+    barriers: ReturnType<KeyOrder['barriersFor']>,
+    operation: Operation,
+    nowMs: number,
+  ): Promise<void> {
+    const { hash, shape, signal, target, binding, deadlineMs } = operation
+    const terms = { hash, shape, signal, target, level: 0, timeoutMs: (deadlineMs - nowMs) / 2 }
+    this.wait(operation, 'key', deadlineMs, nowMs)
+    const sent = barriers.map(async ({ key, lane }) => {
+      lane.floorMs ||= this.pool.stampFloor(nowMs)
+      const body = barrierRequest(key, lane.floorMs, this.ports.random)
+      await this.submit({ ...terms, body, ...(binding && { binding: binding.copyFor(body) }) })
+      if (!operation.isDone) lane.needsBarrier = false
+    })
+    await Promise.allSettled(sent)
+    if (!operation.isDone) this.admit(operation, this.flusher.nowMs())
+  }
+
+  private admit(operation: Operation, nowMs: number): void {
     const sharers = operation.isSerial ? this.sharers : 1
     if (this.admission.enter(operation, sharers)) this.dispatch(operation, nowMs)
     else this.wait(operation, 'window', nowMs + windowWaitMsMax(operation.timeoutMs), nowMs)
@@ -233,8 +260,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   /** Sends one request for several writes. Each keeps its own deadline and signal. */
   startMerged(members: readonly Operation[], nowMs: number): void {
     const last = members.at(-1)!
-    const { hash, askedLevel, shape, timeoutMs } = last
-    const [body, startedMs] = [mergedBody(members), last.deadlineMs - timeoutMs]
+    const { hash, askedLevel, shape } = last
+    const { deadlineMs, timeoutMs } = members.reduce((a, b) =>
+      a.deadlineMs > b.deadlineMs ? a : b,
+    )
+    const [body, startedMs] = [copyOf(last.body), deadlineMs - timeoutMs]
     const resolve = (answer: unknown) => this.answerMembers(members, answer)
     const caller = { resolve, reject: () => {}, signal: undefined }
     const carrier = new Operation(
@@ -355,6 +385,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     if (operation.isSerial) {
       const momentMs = Math.max(keyFloorMs + 1, this.pool.stampFloor(nowMs) - ID_TIME_MARGIN_MS)
       nameOperation(operation.body, momentMs, operation.mayBeApplied, this.ports.random)
+      if (operation.follows !== undefined) namePredecessor(operation.body, operation.follows?.body)
     }
     if (leftMs >= attemptTimeoutMs) operation.hasFullAttempt = true
     if (sentCount === 0) this.budget.earn()
@@ -366,7 +397,8 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { operation, connection } = attempt
     const nowMs = connection.receivedMs
     if (operation.isDone) {
-      if (type !== MessageType.FAULT) this.order.noteLateSuccess(attempt)
+      // In a chain, a result may also mean that the call came early.
+      if (type !== MessageType.FAULT && !operation.follows) this.order.noteLateSuccess(attempt)
       return
     }
     try {
@@ -379,8 +411,14 @@ export class Dispatcher implements PoolOwner, OrderOwner {
       connection.observeLatency(attempt, nowMs)
       this.answeredAtMs = nowMs
       if (operation.key !== undefined) this.admission.observeAnswer(to - from)
+      if (operation.follows && (answer as SerialAnswer).early !== undefined) {
+        operation.mayBeApplied ||= (answer as SerialAnswer).early === 'unknown'
+        this.requeue(attempt, nowMs)
+        return
+      }
       this.finish(operation)
-      operation.resolve(answer)
+      const { plain } = operation
+      operation.resolve(plain ? receiptOf(answer as SerialAnswer, plain.required) : answer)
     } catch (error) {
       if (!(error instanceof CassioError)) throw error
       if (error.code === 'CASSIO_CORRUPT' || error.code === 'CASSIO_VALUE_TOO_LARGE') {
@@ -503,6 +541,10 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     if (target !== undefined) {
       return chooseNode([this.pool.reachedAs(target)], [], operation, 0, nowMs)
     }
+    // A chain stays on one connection, so that its calls arrive in order.
+    const before = operation.follows?.newest
+    if (before && !operation.lastNode && before.node.connection === before.connection)
+      return before.node
     this.turn = (this.turn + 1) & 0xffff
     const { hash, keyspace } = operation
     const replicas = this.routesToReplicas ? this.routes.nodesFor(hash, keyspace) : []
@@ -571,8 +613,24 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     }
   }
 
+  private requeue(attempt: Attempt, nowMs: number): void {
+    const { operation } = attempt
+    operation.end(attempt)
+    // The node has done nothing wrong, so the next attempt neither avoids it nor lasts longer.
+    operation.lastNode = undefined
+    operation.sentCount -= 1
+    this.wait(operation, 'key', operation.deadlineMs, nowMs)
+    this.order.requeue(operation)
+    this.admission.suspend(operation)
+  }
+
   private onFault(attempt: Attempt, error: CassioError, nowMs: number): void {
     const { operation, node } = attempt
+    if (operation.plain && error.code === 'CASSIO_FORBIDDEN' && !operation.mayBeApplied) {
+      this.requeue(attempt, nowMs)
+      unchain(operation)
+      return
+    }
     // This connection's login has ended, but the next connection may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
     const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
@@ -740,7 +798,7 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const isAwaited = error.applied === 'unknown' && this.order.noteUnknown(operation)
     this.finish(operation, isAwaited ? operation.lastSent : undefined)
     if (members !== undefined) this.failMembers(members, error)
-    else operation.reject(carrier === undefined ? error : errorFor(operation, error))
+    else operation.reject(carrier === undefined ? error : errorFor(error))
     if (carrier === undefined || carrier.isDone) return
     if (error.applied === 'none') {
       // The request contains a write that must now never take effect.
@@ -758,10 +816,6 @@ export class Dispatcher implements PoolOwner, OrderOwner {
   }
 
   private answerMembers(members: readonly Operation[], answer: unknown): void {
-    if (mayFitInPart(members[0]!, answer)) {
-      this.order.putBack(members, members.length >> 1)
-      return
-    }
     for (const [i, member] of members.entries()) {
       if (member.isDone) continue
       this.finish(member)

@@ -1,5 +1,7 @@
 import type { Random } from '@cassiopeia/env'
 import {
+  MessageType,
+  NO_STAMP,
   type SerialAnswer,
   type SerialParams,
   STAMP_BYTES,
@@ -47,36 +49,46 @@ export function nameOperation(
   params.token = stampText(token, 0)
 }
 
+/** Names the call that must take effect first. If that is unsent, the name matches no call. */
+export function namePredecessor(body: Body, before: Body | undefined): void {
+  const paramsOf = (call: Body) => (call as { params: { token: string; follows: string } }).params
+  paramsOf(body).follows = before === undefined ? '' : paramsOf(before).token || NO_STAMP
+}
+
 /**
- * The name by which `CassioClient.outcome` finds an operation: its token, followed by its key.
- * @param addedLater For a merged increment, what the later increments of its request add.
+ * A request that rewrites a key unchanged with a stamp above `floorMs`, so that no older write can
+ * appear later. Nodes of all releases do that when asked for an unknown operation's outcome.
  */
-export function operationName(key: Buffer, token: StampText, addedLater = 0n): string {
-  return `${token}${key.toString('base64url')}${addedLater === 0n ? '' : `.${addedLater}`}`
+export function barrierRequest(key: Buffer, floorMs: number, random: Random): Body {
+  const params = { key, command: { do: 'outcome', token: '' }, token: '' }
+  const body = { type: MessageType.CALL, method: 'serial', params } as const
+  nameOperation(body, floorMs + 1, false, random)
+  params.command.token = params.token
+  return body
+}
+
+/** The name by which `CassioClient.outcome` finds an operation: its token, followed by its key. */
+export function operationName(key: Buffer, token: StampText): string {
+  return `${token}${key.toString('base64url')}`
 }
 
 /** @throws RangeError when `name` is not a result of `operationName`. */
 export function parseOperationName(name: string): {
   readonly key: Buffer
   readonly token: StampText
-  readonly addedLater: bigint
 } {
-  const [, token, key, added = 0] =
-    /^([0-9a-f]{32})([\w-]+)(?:\.(-?\d+))?$/.exec(String(name)) ?? []
+  const [, token, key] = /^([0-9a-f]{32})([\w-]+)$/.exec(String(name)) ?? []
   if (token === undefined || key === undefined) {
     throw new RangeError('not an operation: expected the `operation` of an error')
   }
-  return { key: Buffer.from(key, 'base64url'), token, addedLater: BigInt(added) }
+  return { key: Buffer.from(key, 'base64url'), token }
 }
 
-export function outcomeOf(
-  { outcome, stamp, number }: SerialAnswer,
-  addedLater = 0n,
-): OperationOutcome {
+export function outcomeOf({ outcome, stamp, number }: SerialAnswer): OperationOutcome {
   if (outcome !== undefined) return { state: outcome }
   return {
     state: 'done',
     ...(stamp !== undefined && { stamp: publicStamp(stamp) }),
-    ...(number !== undefined && { number: Number(BigInt(number) - addedLater) }),
+    ...(number !== undefined && { number: Number(number) }),
   }
 }

@@ -23,6 +23,9 @@ import type { Hold, KeyLane } from './order/lane'
 import { lacksReplicas } from './retry-policy'
 import { Avoidance, type RoutableRequest } from './routing-policy'
 
+// Each use of an import calls a getter, and every call tests its type many times.
+const { CALL, GET, PUT } = MessageType
+
 /** A call's error lists at most this many causes. Later causes are dropped. */
 const CAUSES_MAX = 16
 
@@ -97,7 +100,7 @@ const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
 const CALL_BYTES = 1024
 
 export function asksForMap(body: Body): boolean {
-  return body.type === MessageType.CALL && body.method === 'map'
+  return body.type === CALL && body.method === 'map'
 }
 
 /**
@@ -151,13 +154,17 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** Merged writes are the `members` of a `carrier`, which is sent in their place. */
   carrier: Operation | undefined
   members: readonly Operation[] | undefined
-  /** What the later members of the carrier add to the counter, or to the list's length. */
-  addedLater = 0n
+  /** Rises with each call that enters a lane. */
+  number = 0
+  /** The previous call of the operation's chain; null for the first call. */
+  follows: Operation | null | undefined
+  /** Set while a plain write is sent as an atomic call: see `chained-writes`. */
+  plain: { readonly body: Body; readonly required: number } | undefined
   /** Limits the next merge after a larger one was refused; 0 for no limit. */
   groupMax = 0
   private refusedBy: PoolNode[] | undefined
   private hasForgottenRefusals = false
-  private lastNode: PoolNode | undefined
+  lastNode: PoolNode | undefined
   private causes: NodeCause[] | undefined
 
   readonly deadlineMs: number
@@ -167,7 +174,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
     /** The key's hash, or `ANY_NODE`. */
     public hash: number,
     readonly askedLevel: number,
-    readonly shape: AnswerShape,
+    public shape: AnswerShape,
     startedMs: number,
     readonly timeoutMs: number,
     /** The only node to ask, for calls that concern one node. */
@@ -199,24 +206,24 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
 
   /** The key of a read. */
   get key(): Buffer | undefined {
-    return this.body.type === MessageType.GET ? this.body.bytes : undefined
+    return this.body.type === GET ? this.body.bytes : undefined
   }
 
   /** The key by which the node is chosen, if there is one. */
   get routedKey(): Buffer | undefined {
     const { body } = this
-    if (body.type === MessageType.CALL) return (body.params as { key?: Buffer } | null)?.key
+    if (body.type === CALL) return (body.params as { key?: Buffer } | null)?.key
     return this.isWrite ? cellKey(body.bytes, 0) : body.bytes
   }
 
   get isWrite(): boolean {
-    return this.body.type === MessageType.PUT
+    return this.body.type === PUT
   }
 
   /** Whether this is an atomic operation, which takes effect once however often it is sent. */
   get isSerial(): boolean {
     const { body } = this
-    if (body.type !== MessageType.CALL) return false
+    if (body.type !== CALL) return false
     return ATOMIC_METHODS.has(body.method)
   }
 
@@ -224,7 +231,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get hasOneAttempt(): boolean {
     if (this.isWrite) return true
     const { body } = this
-    if (body.type === MessageType.CALL && body.method === 'touch') return true
+    if (body.type === CALL && body.method === 'touch') return true
     return this.isSerial && (body as { params: Partial<SerialParams> }).params.command?.do !== 'get'
   }
 
@@ -232,19 +239,19 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get mayChange(): boolean {
     const { body } = this
     if (this.isWrite || this.isOnce) return true
-    return body.type === MessageType.CALL && WRITING_METHODS.has(body.method)
+    return body.type === CALL && WRITING_METHODS.has(body.method)
   }
 
   /** Whether nodes forward the request to the first live replica of its key. */
   get hasLeader(): boolean {
     const { body } = this
-    if (body.type !== MessageType.CALL || body.method !== 'serial') return false
+    if (body.type !== CALL || body.method !== 'serial') return false
     return (body.params as { readonly command: { readonly do: string } }).command.do !== 'get'
   }
 
   /** Whether the call reads or changes one key. An overloaded node may refuse such calls. */
   get isKeyRequest(): boolean {
-    return this.body.type !== MessageType.CALL || this.body.method === 'serial'
+    return this.body.type !== CALL || this.body.method === 'serial'
   }
 
   /**
@@ -254,24 +261,24 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   get mayBeHeldBack(): boolean {
     const { body } = this
     if (!this.isKeyRequest || this.isInBurst || this.mayBeApplied) return false
-    return body.type !== MessageType.CALL || (body.params as SerialParams).command.do !== 'line'
+    return body.type !== CALL || (body.params as SerialParams).command.do !== 'line'
   }
 
   /** Whether a node may hold the request for a long time without counting as slow. */
   get isLongPoll(): boolean {
-    return this.body.type === MessageType.CALL && LONG_POLLS.has(this.body.method)
+    return this.body.type === CALL && LONG_POLLS.has(this.body.method)
   }
 
   /** Whether the call is not idempotent: never resent once a node may have carried it out. */
   get isOnce(): boolean {
-    return this.body.type === MessageType.CALL && this.body.isOnce === true
+    return this.body.type === CALL && this.body.isOnce === true
   }
 
   /** Whether the request contains a keyspace id. Transactions resolve ids without a binding. */
   get namesKeyspace(): boolean {
     const { body } = this
     if (this.binding !== undefined) return true
-    if (body.type !== MessageType.CALL) return false
+    if (body.type !== CALL) return false
     if (body.method === 'serial') return hasKeyspaceKey(body.params)
     if (body.method !== 'transaction') return false
     const { reads, writes } = (body.params ?? {}) as Readonly<Record<string, unknown>>
@@ -285,7 +292,7 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   /** Whether the call must wait for a cluster map, that is, for a cluster that has formed. */
   get needsMap(): boolean {
     const { body } = this
-    return body.type !== MessageType.CALL || (body.method !== 'map' && body.method !== 'status')
+    return body.type !== CALL || (body.method !== 'map' && body.method !== 'status')
   }
 
   /**
@@ -297,11 +304,11 @@ export class Operation implements Sleeper, SizedCall, RoutableRequest<PoolNode> 
   }
 
   get bytes(): number {
-    return this.body.type === MessageType.CALL ? CALL_BYTES : this.body.bytes.length
+    return this.body.type === CALL ? CALL_BYTES : this.body.bytes.length
   }
 
   get verb(): string {
-    if (this.body.type === MessageType.CALL) return this.body.method
+    if (this.body.type === CALL) return this.body.method
     return this.isWrite ? 'the write' : 'the read'
   }
 

@@ -2,9 +2,11 @@ import { CassioError, type TransactionAnswer, type TransactionParams } from '@ca
 import type { AtomicCalls } from '../atomic/atomic-calls'
 import { type CallOptions, checkNames, OptionNames, signalOf, timeoutOf } from '../call-options'
 import type { Caller } from '../dispatch/caller'
+import { CLAIMED } from '../dispatch/order/lane'
 import { ANY_NODE } from '../dispatch/routing-policy'
 import { explainUnsupported } from '../failures'
 import type { Transaction } from './draft'
+import { KeyClaims } from './key-claims'
 import { TransactionGroups } from './transaction-groups'
 import { type OpenTransaction, TransactionScope } from './transaction-scope'
 
@@ -42,14 +44,17 @@ export class TransactionCalls {
     for (let limitMs = timeoutMs; ; limitMs = leftMs()) {
       const scope = new TransactionScope(() => session.dispatcher().view)
       const scoped = (whole: Transaction) => body(scope.open(whole, keyspace))
+      const claims = new KeyClaims(() => session.dispatcher().order, clock)
       try {
-        return await this.groups.run(scoped, limitMs, signal)
+        return await this.groups.run((draft) => claims.run(scoped, draft), limitMs, signal)
       } catch (error) {
         if (!scope.usesKeyspaces || !lacksKeyspace(error)) throw error
         if (!scope.isOutdated) await session.maps().fetchLatest(leftMs(), signal)
         if (scope.isOutdated) continue
         scope.checkNames()
         throw error
+      } finally {
+        claims.release()
       }
     }
   }
@@ -65,7 +70,7 @@ export class TransactionCalls {
       aborts: session.aborts,
       nodeCount: () => session.nodeCount,
       read: async (key, options) => {
-        const { found, stamp } = await this.atomic.find(key, options)
+        const { found, stamp } = await this.atomic.find(key, { ...options, hold: CLAIMED })
         return { stamp: stamp!, stored: found }
       },
       commit: (params, options) => this.commit(params, options),

@@ -80,6 +80,13 @@ export interface SerialParams {
   readonly token: StampText
   /** Whether an earlier attempt may have been carried out. */
   readonly isRepeat?: boolean
+  /**
+   * For a chain of calls in flight: the token of the call that must take effect first, or '' for
+   * the first call. Nodes of earlier releases ignore it.
+   */
+  readonly follows?: StampText
+  /** In a chain: this 'set' or 'del' is a plain write, so it discards the key's fencing token. */
+  readonly isPlain?: boolean
 }
 
 /** The call 'pass-time': asks that all later stamps, and so all fencing tokens, exceed `ms`. */
@@ -139,6 +146,13 @@ export interface SerialAnswer {
   readonly reply?: Buffer
   /** After an edit that joins a lock's line: true if the new entry is known to be the only one. */
   readonly isAlone?: boolean
+  /**
+   * The call was not run, because the call that it `follows` has not run. 'unknown': an earlier
+   * attempt may still take effect.
+   */
+  readonly early?: 'none' | 'unknown'
+  /** Only in a key's record: `found` was too large to be kept. */
+  readonly isValueLost?: boolean
   /**
    * The answer to the command 'outcome': what became of the earlier operation. Absent means 'done'.
    */

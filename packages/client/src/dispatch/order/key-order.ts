@@ -1,21 +1,27 @@
 import type { Ports } from '@cassiopeia/env'
-import { KeySet } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../connection/cluster-view'
 import { valueBytesOf } from '../../keys/values'
 import { Alarm } from '../alarm'
 import type { Attempt, Operation } from '../operation'
 import { ATTEMPT_GRACE_MS } from '../retry-policy'
+import { chain, mayChain } from './chained-writes'
 import type { DeferredWrites } from './deferred-writes'
 import { laneOfKey, laneOfRequest, transactionOf, useOf } from './key-use'
-import { GIVEN_UP, Hold, KeyLane } from './lane'
-import { familyOf, haveEqualTerms, mergeKindOf, partsOf } from './merged-writes'
+import { CHAIN_MAX, CLAIMED, type Claimant, GIVEN_UP, Hold, KeyLane } from './lane'
+import { hasTimestamp, haveEqualTerms, isReplaceable } from './merged-writes'
 
 /** The size of the table of lone writes; a power of two, well above the usual writes in flight. */
 const SLOTS = 4_096
 /** How many waiting calls are considered for one group. */
 const GROUP_MAX = 1_024
+/** Plain writes join chains, where they cost more, only if this many calls wait. */
+const BACKLOG_MIN = 16
 /** How long a floor is kept. By then every clock that may assign stamps has passed it. */
 const FLOOR_LIFE_MS = 10_000
+/** How long writes wait for a transaction's function, which may itself be waiting for them. */
+const FUNCTION_WAIT_MS = 10
+/** How long writes wait for a transaction in all, as nodes do for a stuck one. */
+const CLAIM_MS_MAX = 1_000
 
 type Lane = KeyLane<Operation, Attempt>
 
@@ -35,7 +41,9 @@ export interface OrderOwner {
  *    a read. A commit joins the lanes of all its keys in one step, so waits form no cycle.
  * 2. After an unknown outcome, writes also wait for the last attempt's answer or deadline. They
  *    then carry a floor above any stamp of that attempt, so it takes effect before them or never.
- * 3. Waiting writes leave in groups (`merged-writes`), so a hot key costs few round trips.
+ * 3. Waiting writes leave in groups, so a hot key costs few round trips. Plain writes are merged
+ *    (`merged-writes`). Atomic calls form a chain, whose order the node keeps (`CallChains`).
+ * 4. A transaction claims the keys that it touches. Later writes are parked until it ends.
  *
  * A write that is alone on its key only occupies a slot. It gets a lane when a second call arrives.
  */
@@ -44,6 +52,7 @@ export class KeyOrder {
   private readonly lanes = new Map<number, Lane>()
   private readonly changed = new Set<Lane>()
   private readonly alarm: Alarm<Lane>
+  private queued = 0
 
   constructor(
     private readonly owner: OrderOwner,
@@ -62,15 +71,18 @@ export class KeyOrder {
     if (writes !== undefined) {
       const ids = [...new Set(writes.map(({ key }) => laneOfKey(key, view)))]
       for (const id of ids) this.deferred.begin(id)
-      return this.enqueue(operation, ids)
+      return this.enqueue(operation, ids, true)
     }
     const id = laneOfRequest(operation, view)
-    if (operation.hold === undefined) this.deferred.begin(id)
+    const isClaimed = operation.hold === CLAIMED
+    if (isClaimed) operation.hold = undefined
+    else if (operation.hold === undefined) this.deferred.begin(id)
     operation.laneId = id
     if (operation.hold === GIVEN_UP) return true
     const lone = this.slots[id & (SLOTS - 1)]
-    const isShared = lone?.laneId === id || this.lanes.has(id)
-    if (isShared || (use === 'write' && lone !== undefined)) return this.enqueue(operation, [id])
+    const isShared = lone?.laneId === id || (this.lanes.size > 0 && this.lanes.has(id))
+    if (isShared || (use === 'write' && lone !== undefined))
+      return this.enqueue(operation, [id], isClaimed)
     if (use === 'write') this.slots[id & (SLOTS - 1)] = operation
     return true
   }
@@ -84,9 +96,32 @@ export class KeyOrder {
       lane.holder = undefined
       this.review(lane)
     })
-    lane.queue.push(lane.lastHold)
+    if (lane.claimants.size > 0) this.park(lane, lane.lastHold)
+    else lane.queue.push(lane.lastHold)
     this.review(lane)
     return lane.lastHold
+  }
+
+  /**
+   * Parks later writes of a key. Writes that are parked already go ahead now: this transaction must
+   * follow them, and waiting for another transaction could close a cycle.
+   */
+  claim(wholeKey: Buffer, claimant: Claimant): void {
+    const id = laneOfKey(wholeKey, this.owner.view)
+    if (claimant.laneIds.has(id)) return
+    claimant.laneIds.add(id)
+    this.deferred.begin(id)
+    const lane = this.laneOf(id)
+    if (lane.parked.length > 0) this.unpark(lane)
+    lane.claimants.add(claimant)
+    lane.lastHold = undefined
+  }
+
+  release(claimant: Claimant): void {
+    for (const id of claimant.laneIds) {
+      const lane = this.lanes.get(id)
+      if (lane?.claimants.delete(claimant) && lane.claimants.size === 0) this.unpark(lane)
+    }
   }
 
   leave(operation: Operation): void {
@@ -116,6 +151,7 @@ export class KeyOrder {
       if (!guarded.has(lane.id)) lane.strays.push(lastSent)
       lane.floorUntilMs = Math.max(lane.floorUntilMs, endMs + FLOOR_LIFE_MS)
       lane.floorMs = 0
+      lane.needsBarrier ||= operation.isWrite
     }
     return lanes.some(({ id }) => !guarded.has(id))
   }
@@ -135,6 +171,29 @@ export class KeyOrder {
     // A new floor for each write would drive the nodes' clocks ahead.
     lane.floorMs ||= this.owner.pool.stampFloor(nowMs)
     return lane.floorMs
+  }
+
+  /** The keys on which a write that cannot carry a floor needs a barrier first. */
+  barriersFor(operation: Operation): { readonly key: Buffer; readonly lane: Lane }[] {
+    const { body, lanes, isWrite, isSerial } = operation
+    if (isWrite || isSerial || useOf(body) !== 'write') return []
+    if (!lanes!.some((lane) => lane.needsBarrier)) return []
+    const all = transactionOf(body)?.writes.map(({ key }) => ({
+      key,
+      lane: this.lanes.get(laneOfKey(key, this.owner.view))!,
+    })) ?? [{ key: operation.routedKey!, lane: lanes![0]! }]
+    return all.filter(({ lane }) => lane?.needsBarrier)
+  }
+
+  /** Returns a call of a chain to its place, after it has reached a node too early. */
+  requeue(operation: Operation): void {
+    const lane = operation.lanes![0]!
+    const at = lane.queue.findIndex(
+      (each) => each instanceof Hold || each.number > operation.number,
+    )
+    lane.queue.splice(at < 0 ? lane.queue.length : at, 0, operation)
+    lane.chainMax = Math.max(2, lane.chainMax - 2)
+    this.leave(operation)
   }
 
   /** Returns merged writes to the front of their lane, after their request has had no effect. */
@@ -166,7 +225,7 @@ export class KeyOrder {
     return lane
   }
 
-  private enqueue(operation: Operation, ids: readonly number[]): boolean {
+  private enqueue(operation: Operation, ids: readonly number[], isClaimed: boolean): boolean {
     const lanes = ids.map((id) => this.laneOf(id))
     const isWrite = useOf(operation.body) === 'write'
     const isHolder = operation.hold !== undefined
@@ -174,12 +233,31 @@ export class KeyOrder {
       (lane) => (isHolder || lane.queue.length === 0) && admits(lane, operation),
     )
     operation.lanes = lanes
+    operation.number = this.queued++
+    const first = lanes[0]!
+    if (!isClaimed && !isHolder && (isWrite ? first.claimants.size : first.parked.length) > 0) {
+      first.lastHold = undefined
+      this.park(first, operation)
+      return false
+    }
     for (const lane of lanes) {
       if (isWrite && !isHolder) lane.lastHold = undefined
       if (!mayStart) lane.queue[isHolder ? 'unshift' : 'push'](operation)
       else if (isWrite) lane.running.add(operation)
     }
     return mayStart
+  }
+
+  private park(lane: Lane, call: Operation | Hold): void {
+    if (lane.parked.push(call) > 1) return
+    lane.parkedSinceMs = this.ports.clock.monotonicMs()
+    this.review(lane)
+  }
+
+  private unpark(lane: Lane): void {
+    lane.claimants.clear()
+    for (const call of lane.parked.splice(0)) lane.queue.push(call)
+    this.review(lane)
   }
 
   /** Advances the lane in a microtask, when all calls that end together have left. */
@@ -197,7 +275,8 @@ export class KeyOrder {
   }
 
   private advance(lane: Lane, nowMs: number): void {
-    const { queue, running } = lane
+    const { queue, running, parked, claimants } = lane
+    if (parked.length > 0 && isClaimOver(lane, nowMs)) this.unpark(lane)
     if (nowMs >= quietAtMs(lane)) {
       for (const stray of lane.strays.splice(0)) stray.connection.forget(stray)
     }
@@ -214,21 +293,45 @@ export class KeyOrder {
         else this.startWrites(lane, next, nowMs)
       } else break
     }
-    if (lane.strays.length > 0) this.alarm.set(lane, quietAtMs(lane), nowMs)
+    if (parked.length > 0) this.alarm.set(lane, nowMs + FUNCTION_WAIT_MS, nowMs)
+    else if (lane.strays.length > 0) this.alarm.set(lane, quietAtMs(lane), nowMs)
     else if (nowMs < lane.floorUntilMs) this.alarm.set(lane, lane.floorUntilMs, nowMs)
-    else if (running.size + queue.length === 0 && lane.holder === undefined) {
+    else if (running.size + queue.length + claimants.size === 0 && lane.holder === undefined) {
       this.alarm.cancel(lane)
       this.lanes.delete(lane.id)
     }
   }
 
   private startWrites(lane: Lane, first: Operation, nowMs: number): void {
-    const merged = takeGroup(lane, first, mergeable(first, this.owner.valueBytesMax))
-    const group = merged.length > 1 ? merged : takeGroup(lane, first, independent(first))
+    const { valueBytesMax, view } = this.owner
+    const isLong = lane.queue.length >= BACKLOG_MIN
+    const isMerged = isReplaceable(first.body)
+    const sizeMax = first.isSerial ? Math.min(lane.chainMax, CHAIN_MAX) : first.groupMax
+    let bytes = 0
+    const group = takeGroup(lane, first, sizeMax, (write) => {
+      const { body, hold } = write
+      bytes = valueBytesOf(body) + (first.isSerial ? bytes : 0)
+      if (bytes > valueBytesMax) return false
+      if (isMerged) return isReplaceable(body) && haveEqualTerms(first, write)
+      // Writes with a `timestamp` have the same result in any order.
+      if (!first.isSerial) return hasTimestamp(body)
+      if (isLong && mayChain(write, view)) chain(write, view!)
+      return write.isSerial && hold === undefined
+    })
     for (const write of group) for (const each of write.lanes!) each.running.add(write)
-    if (merged.length > 1) this.owner.startMerged(merged, nowMs)
+    if (first.isSerial && (group.length > 1 || first.follows)) {
+      lane.chainMax = 2 * sizeMax
+      for (const [i, write] of group.entries()) write.follows = group[i - 1] ?? null
+    }
+    if (isMerged && group.length > 1) this.owner.startMerged(group, nowMs)
     else for (const write of group) this.owner.start(write, nowMs)
   }
+}
+
+function isClaimOver({ claimants, parkedSinceMs }: Lane, nowMs: number): boolean {
+  if (nowMs >= parkedSinceMs + CLAIM_MS_MAX) return true
+  if (nowMs < parkedSinceMs + FUNCTION_WAIT_MS) return false
+  return [...claimants].some(({ busySinceMs }) => nowMs >= busySinceMs + FUNCTION_WAIT_MS)
 }
 
 function admits({ running, holder, strays }: Lane, { hold, body }: Operation): boolean {
@@ -239,43 +342,24 @@ function quietAtMs({ strays }: Lane): number {
   return Math.max(...strays.map(({ deadlineMs }) => deadlineMs)) + ATTEMPT_GRACE_MS
 }
 
-/** Decides for each waiting write in turn whether it joins a group. */
-type GroupRule = (write: Operation) => 'take' | 'skip' | 'stop'
-
 /** Removes the writes that go with `first` from the queue. Reads stay, and follow the group. */
-function takeGroup({ queue }: Lane, first: Operation, rule: GroupRule): Operation[] {
+function takeGroup(
+  { queue }: Lane,
+  first: Operation,
+  sizeMax: number,
+  joins: (write: Operation) => boolean,
+): Operation[] {
   const group = [first]
-  if (queue.length === 0 || rule(first) === 'stop') return group
+  if (queue.length === 0 || !joins(first)) return group
   const skipped: Operation[] = []
   let count = 0
   for (const next of queue) {
-    if (next instanceof Hold || count === GROUP_MAX || group.length === first.groupMax) break
-    const verdict = next.isDone || useOf(next.body) === 'read' ? 'skip' : rule(next)
-    if (verdict === 'stop') break
-    ;(verdict === 'take' ? group : skipped).push(next)
+    if (next instanceof Hold || count === GROUP_MAX || group.length === sizeMax) break
+    if (next.isDone || useOf(next.body) === 'read') skipped.push(next)
+    else if (joins(next)) group.push(next)
+    else break
     count += 1
   }
   queue.splice(0, count, ...skipped)
   return group
-}
-
-function mergeable(first: Operation, bytesMax: number): GroupRule {
-  const kind = mergeKindOf(first.body)
-  let bytes = 0
-  return (write) => {
-    if (kind === undefined || mergeKindOf(write.body) !== kind) return 'stop'
-    bytes = valueBytesOf(write.body) + (kind === 'replace' ? 0 : bytes)
-    return bytes <= bytesMax && haveEqualTerms(first, write) ? 'take' : 'stop'
-  }
-}
-
-function independent(first: Operation): GroupRule {
-  const seen = new KeySet()
-  return ({ body }) => {
-    const parts = partsOf(body)?.map((part) => part.toString('latin1'))
-    if (parts === undefined || familyOf(body) !== familyOf(first.body)) return 'stop'
-    const overlaps = parts.some((part) => seen.has(part))
-    for (const part of parts) seen.add(part)
-    return overlaps ? 'skip' : 'take'
-  }
 }

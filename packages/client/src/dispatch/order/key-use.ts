@@ -14,10 +14,13 @@ import type { Operation } from '../operation'
 
 /** Says which requests keep their order, and on which keys. Pure. */
 
+// Each use of an import calls a getter, and every call tests its type many times.
+const { CALL, PUT } = MessageType
+
 export type KeyUse = 'read' | 'write' | 'none'
 
 export function useOf(body: Body): KeyUse {
-  if (body.type !== MessageType.CALL) return body.type === MessageType.PUT ? 'write' : 'read'
+  if (body.type !== CALL) return body.type === PUT ? 'write' : 'read'
   switch (commandOf(body)?.do ?? body.method) {
     case 'get':
     case 'items':
@@ -38,12 +41,12 @@ export function useOf(body: Body): KeyUse {
 }
 
 export function commandOf(body: Body): SerialCommand | undefined {
-  if (body.type !== MessageType.CALL || body.method !== 'serial') return undefined
+  if (body.type !== CALL || body.method !== 'serial') return undefined
   return (body.params as SerialParams).command
 }
 
 export function transactionOf(body: Body): TransactionParams | undefined {
-  if (body.type !== MessageType.CALL || body.method !== 'transaction') return undefined
+  if (body.type !== CALL || body.method !== 'transaction') return undefined
   return body.params as TransactionParams
 }
 

@@ -22,6 +22,7 @@ import type { ForwardedCall } from '../../replication/paxos/forwarder'
 import type { Effect, KeyState, Task } from '../../replication/paxos/operations/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
+import { CallChains } from './call-chains'
 import type { LineEdits, RunOnKey } from './line-edits'
 
 const STAMP_TEXT = /^[0-9a-f]{32}$/
@@ -41,6 +42,8 @@ export type CollectionChanger = (
 
 /** The answer to a retry if the result of the first attempt was too large to be stored. */
 const DONE: SerialAnswer = Object.freeze({ applied: true })
+
+const CHAINS = new WeakMap<SerialService, CallChains>()
 
 export interface SerialCallOptions {
   readonly wallMs: number
@@ -125,38 +128,45 @@ export function levelIn(params: unknown): ConsistencyCode {
 
 async function carryOut(
   serial: SerialService,
-  { key, command, token, isRepeat = false }: SerialParams,
+  params: SerialParams,
   options: SerialCallOptions,
 ): Promise<SerialAnswer> {
+  const { key, command, token, isRepeat = false } = params
   const { deadlineMs, keyspaces, epoch } = options
   if (command.do === 'get') return findSerial(serial, key, options)
   if (command.do === 'outcome') return findOutcome(serial, key, command.token, deadlineMs)
   const name = { tokens: [token], isRepeat }
+  const runTask = async (task: Task['run'], mayBeIdle = false) => {
+    // `runUnlessIdle` answers from a mere read if the condition is false. A retry must not do that:
+    // its own first attempt may have made the condition false.
+    const run = mayBeIdle && !isRepeat ? 'runUnlessIdle' : 'run'
+    return ((await serial[run](key, task, deadlineMs, name)) ?? DONE) as SerialAnswer
+  }
+  const runInOrder: typeof runTask =
+    params.follows === undefined ? runTask : (task) => chainsOf(serial).run(params, task, runTask)
   let answer: SerialAnswer
   if (command.do === 'line') {
     const run: RunOnKey = (operation) => serial.run(key, operation, deadlineMs, name)
     answer = await options.lines.carryOut(key, command.edit, options, run)
   } else if (command.do === 'collection') {
-    answer = await options.changeCollection(key, command, epoch, async (task, mayBeIdle) => {
-      const run = mayBeIdle && !isRepeat ? 'runUnlessIdle' : 'run'
-      return ((await serial[run](key, task, deadlineMs, name)) ?? DONE) as SerialAnswer
-    })
+    answer = await options.changeCollection(key, command, epoch, runInOrder)
   } else {
     const operation = operationOf(key, withExpiry(key, command, options), keyspaces, epoch)
-    // `runUnlessIdle` answers from a mere read if the condition is false. A retry must not do that:
-    // its own first attempt may have made the condition false.
     const isConditional =
       command.do === 'count' || ('when' in command && command.when !== undefined)
     // 'fence' changes only the key's fencing token, which `runUnlessIdle` would not notice.
-    const mayBeIdle = isConditional && !isRepeat && command.do !== 'fence'
-    const run = mayBeIdle ? 'runUnlessIdle' : 'run'
-    answer = (await serial[run](key, operation, deadlineMs, name)) as SerialAnswer
+    answer = await runInOrder(operation, isConditional && command.do !== 'fence')
   }
   if (answer.outcome !== 'none') return answer
   throw new CassioError(
     'CASSIO_ABORTED',
     'the operation was given up when its outcome was asked for',
   )
+}
+
+function chainsOf(serial: SerialService): CallChains {
+  if (!CHAINS.has(serial)) CHAINS.set(serial, new CallChains())
+  return CHAINS.get(serial)!
 }
 
 async function findSerial(
@@ -180,14 +190,17 @@ async function findOutcome(
   const forgotten: SerialAnswer = { applied: false, outcome: 'unknown' }
   const name = { tokens: [token], isRepeat: true, ifForgotten: forgotten }
   const operation = () => ({ result: notDone, isKept: true })
-  return ((await serial.run(key, operation, deadlineMs, name)) ?? DONE) as SerialAnswer
+  const answer = ((await serial.run(key, operation, deadlineMs, name)) ?? DONE) as SerialAnswer
+  // The calls of a chain are recorded even if they have changed nothing.
+  return answer.applied === false && answer.outcome === undefined ? notDone : answer
 }
 
 function parseParams(params: unknown): SerialParams {
-  const { key, command, token, isRepeat } = (params ?? {}) as Partial<SerialParams>
+  const { key, command, token, isRepeat, follows = '' } = (params ?? {}) as Partial<SerialParams>
   const isValid =
     Buffer.isBuffer(key) &&
     isStamp(token) &&
+    (follows === '' || isStamp(follows)) &&
     (isRepeat === undefined || typeof isRepeat === 'boolean') &&
     isCommand(command as Record<string, unknown> | undefined)
   if (!isValid) throw new CassioError('CASSIO_INVALID', MALFORMED_COMMAND)
