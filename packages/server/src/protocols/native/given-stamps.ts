@@ -42,6 +42,8 @@ export function putWithStamp(
   const { cell, partition, hash, level, deadlineMs } = write
   const put = () => writes.put(requester, token, level, deadlineMs, cell, 0, partition, hash)
   const reader: Requester = {
+    // An expired value keeps its stamp too.
+    readsRemovals: true,
     onFound(_token, found, at) {
       const isTied = compareStamps(found, at + CELL_STAMP_AT, cell, CELL_STAMP_AT) === 0
       const isRepeat = isTied && isRepeatOf(write, found, at)
@@ -64,6 +66,7 @@ export function putWithStamp(
 }
 
 function isRepeatOf({ cell, hasTtl }: StampedWrite, found: Buffer, at: number): boolean {
+  if (isTombstone(found, at)) return isTombstone(cell, 0)
   if (isTombstone(cell, 0) || cellKind(cell, 0) !== cellKind(found, at)) return false
   const expiryMs = cellExpiryMs(found, at)
   const expiresAlike = hasTtl ? expiryMs > 0 : expiryMs === cellExpiryMs(cell, 0)

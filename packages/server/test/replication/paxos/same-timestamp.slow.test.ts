@@ -113,6 +113,31 @@ describe.each([1, 3])('same timestamp: %d nodes', (nodes) => {
     )
   })
 
+  test('the stamp of an expired value: a repeat stays expired, another value gets a new stamp', async () => {
+    await withClient(nodes, async (client, timestamp, cluster) => {
+      const { stamp } = await cluster.run(client.set('k', 'a', { timestamp, ttlMs: 100 }))
+      await cluster.advance(200)
+      await cluster.run(async () => {
+        await client.set('k', 'a', { timestamp: stamp, ttlMs: 100 })
+        const repeated = await client.get('k')
+        await client.set('k', 'b', { timestamp: stamp })
+        const { applied } = await client.set('k', 'c', { ifStamp: stamp })
+        expect([repeated, applied, await client.get('k')]).toEqual([undefined, false, 'b'])
+      })
+    })
+  })
+
+  test('the stamp of a delete: a repeat keeps it, and a value is superseded', async () => {
+    await withClient(nodes, (client, _timestamp, cluster) =>
+      cluster.run(async () => {
+        const { stamp } = await client.del('k')
+        const options = { timestamp: stamp }
+        expect(await client.del('k', options)).toMatchObject({ stamp, superseded: false })
+        expect(await client.set('k', Buffer.alloc(0), options)).toMatchObject({ superseded: true })
+      }),
+    )
+  })
+
   test('the same write again: it has the same stamp, and is not superseded', async () => {
     await withClient(nodes, async (client, timestamp, cluster) => {
       const first = await cluster.run(client.set('k', 'a', { timestamp, ttlMs: 5_000 }))
