@@ -14,7 +14,8 @@ test('scenario: the first attempt of a repeated write does not beat what was wri
   const cluster = await startCluster({ simulated: true, nodes: 3, seed: 'ghost-attempt' })
   const { simulation } = cluster
   cluster.skewClock(0, AHEAD_MS)
-  await cluster.advance(1_000)
+  // Stamps follow a jump gradually.
+  await cluster.advance(10 * AHEAD_MS)
 
   const client = new CassioClient({
     contactPoints: cluster.contactPoints,

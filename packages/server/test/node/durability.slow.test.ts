@@ -220,7 +220,8 @@ describe('restamp', () => {
       // Neither coordinator holds the key, so the second has never met the first one's stamp.
       const key = keyHeldByNeither(cluster, client)
       cluster.skewClock(0, 1_000)
-      await cluster.advance(1_000)
+      // Stamps follow a jump gradually.
+      await cluster.advance(10_000)
       const stamps: string[] = []
       for (const [index, value] of [
         [0, 'first'],

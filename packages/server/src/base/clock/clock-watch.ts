@@ -90,6 +90,10 @@ export class ClockWatch {
     this.others = Math.max(0, peers)
   }
 
+  get hasPeers(): boolean {
+    return this.others > 0
+  }
+
   /** Drops the reports of nodes that are no longer members. */
   keepOnly(isMember: (peer: string) => boolean): void {
     const gone = [...this.peers.keys()].filter((peer) => !isMember(peer))

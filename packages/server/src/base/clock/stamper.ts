@@ -3,6 +3,7 @@ import { isDiskFull } from '@cassiopeia/env'
 import { CassioError, formatDuration, invariant, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { asDiskFailure } from '../common/disk-failure'
 import { ClockCheck, type ClockProblem, clockError } from './clock-check'
+import { ClockSlew } from './clock-slew'
 import { type ClockReading, type ClockWatch, type ReadBetween, readingAfter } from './clock-watch'
 import { HybridClock } from './hybrid-clock'
 import { ReservedTime } from './reserved-time'
@@ -57,6 +58,7 @@ const ALONE_MS = 10_000
  *   writes wait some milliseconds for the next one, and keep their order.
  * - `StampTime` is the time that goes into stamps: the wall clock, except that it never falls
  *   behind the stamps.
+ * - `ClockSlew` makes the stamps follow a forward jump of the wall clock gradually.
  * - `ClockWatch` and `ClockCheck` find out from other nodes' reports whether the wall clock is
  *   wrong.
  *
@@ -72,6 +74,7 @@ const ALONE_MS = 10_000
  */
 export class Stamper {
   private readonly time = new StampTime()
+  private readonly slew = new ClockSlew()
   private readonly check: ClockCheck
   private writing: Promise<void> | undefined
   /** The last reservation could not be written, because the disk is full. It is being retried. */
@@ -186,7 +189,7 @@ export class Stamper {
    * @returns false if the stamp must wait: see `whenReady`.
    */
   stamp(target: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
-    const nowMs = this.timeAt(wallMs)
+    const nowMs = this.slewedAt(wallMs)
     if (this.hasSlept(wallMs) || this.isIdle(wallMs)) this.endRest(nowMs)
     this.askedMs = wallMs
     if (this.hasRested) {
@@ -207,7 +210,7 @@ export class Stamper {
 
   /** The time of the latest stamp that was issued or seen, or the stamp time if that is later. */
   get hybridMs(): number {
-    return Math.max(this.clock.frontMs, this.timeAt(this.ports.clock.wallMs()))
+    return Math.max(this.clock.frontMs, this.slewedAt(this.ports.clock.wallMs()))
   }
 
   /**
@@ -252,6 +255,7 @@ export class Stamper {
     const delayMs = ageOf(read?.latestMs)
     const doubtMs = ageOf(read?.earliestMs) - delayMs
     const now = readingAfter(theirs, delayMs)
+    this.slew.skipTo(Math.min(now.wallMs, own.wallMs))
     const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs)
     if (followMs !== undefined) {
       const ms = Math.floor(Math.min(followMs, STAMP_TIME_MS_MAX))
@@ -343,6 +347,22 @@ export class Stamper {
     return time.at(wallMs, time.isAhead ? this.ports.clock.monotonicMs() : 0)
   }
 
+  /** Like `timeAt`, but without the part of a recent jump that stamps must not follow yet. */
+  private slewedAt(wallMs: number): number {
+    const { clock } = this.ports
+    if (wallMs > this.slew.limitMs) this.updateSlew(clock.monotonicMs(), clock.wallMs())
+    return this.timeAt(Math.min(wallMs, this.slew.limitMs))
+  }
+
+  /**
+   * A node without peers needs no slewing, because it stamps every attempt itself. After a jump of
+   * more than `clockAheadMaxMs`, a node issues stamps only if most other clocks agree.
+   */
+  private updateSlew(monotonicMs: number, wallMs: number): void {
+    const { clockWatch, clockAheadMaxMs } = this.options
+    this.slew.update(wallMs, monotonicMs, clockWatch.hasPeers ? clockAheadMaxMs : 0)
+  }
+
   /**
    * Checks the wall clock for jumps, and against the peers' clocks. If this node's latest stamps
    * are so far ahead that others would refuse them, the stamp time continues from these stamps.
@@ -359,6 +379,7 @@ export class Stamper {
     }
     const offsetMs = wallMs - monotonicMs
     this.offsetMs = offsetMs
+    this.updateSlew(monotonicMs, wallMs)
     this.time.rejoin(wallMs, monotonicMs)
     this.check.update(wallMs, monotonicMs)
     // Repair cutoffs may come from clocks that were ahead, even if no write does.

@@ -76,6 +76,25 @@ async function opened(seed: number, peers = 0): Promise<World> {
 }
 
 describe('stamper', () => {
+  test('stamper: its clock alone jumps ahead: stamps follow gradually', async () => {
+    const world = await opened(1, 2)
+    world.process.skewClock(3_000)
+    world.hear(-3_000)
+    await world.simulation.advance(1_000)
+    expect(world.stamp()).toBeCloseTo(-2_850, -1)
+    expect(world.stamper.hybridMs - world.wallMs).toBeCloseTo(-2_850, -1)
+    await world.simulation.advance(29_000)
+    expect(world.stamp()).toBe(0)
+  })
+
+  test.each([0, 2])('stamper: %d peers, none behind after a jump: no slewing', async (peers) => {
+    const world = await opened(1, peers)
+    world.process.skewClock(3_000)
+    world.hear()
+    await world.simulation.advance(500)
+    expect(world.stamp()).toBe(0)
+  })
+
   test('stamper: a reservation from before a sleep is granted after it: the stamp is not that old', async () => {
     const world = new World(1, 0)
     await world.open(0, 5_000)
