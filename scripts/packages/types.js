@@ -33,6 +33,8 @@ type AbortSignal = typeof globalThis extends { AbortSignal: { prototype: infer T
 const ownPackages = {
   name: 'own-packages',
   resolveId: (id) => (id.startsWith('@cassiopeia/') ? declarations(id.slice(12)) : undefined),
+  // Only the other packages of this repository may use this method.
+  transform: (code) => code.replace(/\/\*\*.*\s+static controlOf\(.*/, ''),
 }
 
 /** @returns the text of `index.d.ts`, from what the compiler wrote. */

@@ -286,9 +286,10 @@ class FaultDrawer {
     return this.times(2, () => {
       const kill = this.window({ type: 'kill', node }, 3_000)
       const draw = random.unit()
-      const where: RotPlace = draw < 0.6 ? 'tables' : draw < 0.8 ? 'log' : 'hints'
+      const where: RotPlace = draw < 0.3 ? 'tables' : draw < 0.7 ? 'any' : draw < 0.9 ? 'log' : 'hints'
       const draws = Array.from({ length: 2 * (1 + random.below(4)) }, () => random.unit())
       const action = { type: 'rot', node, where, draws } as const
+      if (where === 'any') return [{ kind, atMs: kill.atMs, forMs: 0, action }]
       return [kill, { kind, atMs: kill.atMs + Math.floor(kill.forMs / 2), forMs: 0, action }]
     })
   }

@@ -153,7 +153,8 @@ export type FaultAction =
 export type Direction = readonly [from: string, to: string]
 
 /** Files that lie still: those of tables, of the commit log, of hints. */
-export type RotPlace = 'tables' | 'log' | 'hints'
+/** 'any': the node stops in order, and any of its files gets any kind of damage. */
+export type RotPlace = 'tables' | 'log' | 'hints' | 'any'
 
 export interface People {
   readonly nodes: number

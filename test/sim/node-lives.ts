@@ -1,5 +1,6 @@
 import type { CassioError } from '@cassiopeia/client'
 import type { SimulatedCluster } from '@cassiopeia/server'
+import { type Copy, copyOf } from './damage/damages'
 import { nodeName, type RotPlace, STOPPING_TYPES } from './faults'
 import type { History } from './history'
 import { type DiskAction, LaidDiskFaults } from './laid-faults'
@@ -7,7 +8,7 @@ import { NodeGauges } from './node-gauges'
 import { Proofs } from './proofs'
 import { watchRewrites } from './rewrites'
 import { watchClock } from './right-clocks'
-import { rot } from './rot'
+import { damageAny, rot } from './rot'
 
 /** Virtual time that nodes have to come up again at the end. */
 const RESTART_LIMIT_MS = 60_000
@@ -50,8 +51,10 @@ export class NodeLives {
   /** Nodes that began with an empty disk during the run, and have not served yet. */
   private readonly empty = new Set<number>()
   private damagedNode: number | undefined
-  /** Whether anything but hints was damaged. */
-  private damagedData = false
+  /** Each node's files when it last began to serve. */
+  private readonly copies = new Map<number, Copy>()
+  /** Nodes whose disks have been full or have failed, so that their watermarks may be outdated. */
+  private readonly unmarked = new Set<number>()
   private healed = false
   private over = false
   private rules: LifeRules
@@ -60,6 +63,7 @@ export class NodeLives {
     private readonly cluster: SimulatedCluster,
     private nodes: number,
     private readonly history: History,
+    private readonly keepsCopies = false,
   ) {
     this.rules = {
       restart: (node) => cluster.restart(node),
@@ -146,6 +150,7 @@ export class NodeLives {
 
   layOnDisk(action: DiskAction): void {
     this.disks[action.node]!.lay(action)
+    if (action.type !== 'slowDisk') this.unmarked.add(action.node)
     if (STOPPING_TYPES.includes(action.type)) this.troubled.add(action.node)
   }
 
@@ -155,13 +160,29 @@ export class NodeLives {
 
   /** Damages files of a node that is down. At most one node of a run is damaged. */
   rot(node: number, where: RotPlace, draws: readonly number[]): string[] {
-    if (this.cluster.machine(node).alive || (this.damagedNode ?? node) !== node) return []
+    if ((this.damagedNode ?? node) !== node) return []
+    if (where === 'any') return this.stopAndDamage(node, draws)
+    if (this.cluster.machine(node).alive) return []
     const done = rot(this.cluster.machine(node).disk, where, draws)
-    if (done.length > 0) {
-      this.damagedNode = node
-      if (where !== 'hints') this.damagedData = true
-    }
+    if (done.length > 0) this.damagedNode = node
     return done
+  }
+
+  private stopAndDamage(node: number, draws: readonly number[]): string[] {
+    const machine = this.cluster.machine(node)
+    if (!this.serves(node) || machine.paused) return []
+    const token = {}
+    const damage = () => {
+      if (this.starts.get(node)?.token !== token) return
+      this.end(node, 'kill')
+      if (!this.unmarked.has(node)) {
+        this.note(damageAny(machine.disk, this.copies.get(node)!, draws).join(', '))
+      }
+      this.startLater(node)
+    }
+    this.damagedNode = node
+    this.starts.set(node, { promise: this.cluster.node(node).stop().then(damage, damage), token })
+    return [`${nodeName(node)} stops`]
   }
 
   /** Ends what keeps nodes down, and resolves when all serve that are to. */
@@ -202,6 +223,7 @@ export class NodeLives {
 
   private adopt(node: number): void {
     const running = this.cluster.node(node)
+    if (this.keepsCopies) this.copies.set(node, copyOf(this.cluster.machine(node).disk))
     this.gauges.adopt(node, running)
     this.proofs.adopt(node, running)
     watchClock(node, running, this.history)
@@ -248,7 +270,7 @@ export class NodeLives {
 
   private onFailedStart(node: number, error: CassioError, isExcused: boolean): void {
     if (this.leaves(node, error)) return
-    if (error.code === 'CASSIO_CORRUPT' && this.damagedNode === node && this.damagedData) {
+    if (this.damagedNode === node && error.message.includes('has the only copy')) {
       this.gone.add(node)
       this.note(`${nodeName(node)} refuses to start on damaged files: ${error.message}`)
       return

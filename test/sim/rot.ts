@@ -6,11 +6,12 @@ import {
   isBatchIntact,
   SEGMENT_HEADER_BYTES,
 } from '../../packages/storage/src/commit-log/format'
+import { type Copy, DAMAGES, damageFile } from './damage/damages'
 import type { RotPlace } from './faults'
 
 /** Where `SimulatedCluster` lets a node keep its data. */
 const DATA_DIRECTORY = '/data'
-const DIRECTORIES: Readonly<Record<RotPlace, string>> = Object.freeze({
+const DIRECTORIES: Readonly<Record<Exclude<RotPlace, 'any'>, string>> = Object.freeze({
   tables: `${DATA_DIRECTORY}/tables/`,
   log: `${DATA_DIRECTORY}/commit-log/`,
   hints: `${DATA_DIRECTORY}/hints/`,
@@ -29,7 +30,7 @@ interface Range {
  *
  * @returns what was damaged, in words; empty when there was nothing to damage.
  */
-export function rot(disk: SimFileSystem, where: RotPlace, draws: readonly number[]): string[] {
+export function rot(disk: SimFileSystem, where: keyof typeof DIRECTORIES, draws: readonly number[]): string[] {
   const paths = disk.paths().filter((path) => path.startsWith(DIRECTORIES[where]))
   const ranges = where === 'log' ? durableRanges(disk, paths) : wholeFiles(disk, paths)
   const done: string[] = []
@@ -42,6 +43,23 @@ export function rot(disk: SimFileSystem, where: RotPlace, draws: readonly number
   return done
 }
 
+/**
+ * Like `rot`, for all kinds of damage and all files but two: without its identity a node does not
+ * start, and the watermarks in `mark.recent` are the evidence against the other files.
+ */
+export function damageAny(disk: SimFileSystem, older: Copy, draws: readonly number[]): string[] {
+  const paths = disk.paths().filter((path) => !/(identity|mark\.recent)$/.test(path))
+  const done: string[] = []
+  for (let index = 0; index + 1 < draws.length; index += 2) {
+    const [path] = paths.splice(Math.floor(draws[index]! * paths.length), 1)
+    const draw = draws[index + 1]! * DAMAGES.length
+    const damage = DAMAGES[Math.floor(draw)]!
+    damageFile(disk, path!, damage, older, draw % 1)
+    done.push(`${path} ${damage}`)
+  }
+  return done
+}
+
 function wholeFiles(disk: SimFileSystem, paths: readonly string[]): Range[] {
   return paths
     .map((path) => ({ path, from: 0, to: disk.peek(path).length }))
@@ -49,9 +67,8 @@ function wholeFiles(disk: SimFileSystem, paths: readonly string[]): Range[] {
 }
 
 /**
- * Damage to the newest batches cannot be told from a torn write, and is cut off like one: see
- * docs/concepts/guarantees.md. So only that part of each segment of which something written later says that it
- * was durable is damaged.
+ * Damage to the last batch before a crash can look like a torn write (docs/concepts/assumptions.md).
+ * So this returns only the bytes that a later batch or segment calls durable.
  */
 function durableRanges(disk: SimFileSystem, paths: readonly string[]): Range[] {
   const ranges: Range[] = []

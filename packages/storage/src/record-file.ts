@@ -1,6 +1,7 @@
 import { type Disk, isDiskFull, parentOf, unlessMissing } from '@cassiopeia/env'
 import { CassioError, crc32 } from '@cassiopeia/protocol'
 import { removeIfThere, syncDirectory, syncFile } from './file-operations'
+import { watermarksOf } from './watermarks'
 
 /**
  * A record file holds one small payload, which is only replaced as a whole: a node's identity, its
@@ -9,7 +10,7 @@ import { removeIfThere, syncDirectory, syncFile } from './file-operations'
  *
  *   0  4 B  magic 'CREC'
  *   4  u16  format version
- *   6  u16  zero
+ *   6  u16  counts the writes, from 1 to 65,535 and around; 0 if they are not counted
  *   8  u32  bytes of payload
  *  12  u32  CRC-32 of bytes 0 to 11 and the payload
  *  16  payload, to the end of the file
@@ -17,6 +18,8 @@ import { removeIfThere, syncDirectory, syncFile } from './file-operations'
 const HEADER_BYTES = 16
 const MAGIC = 0x43524543
 const VERSION = 1
+const COUNTER_AT = 6
+const COUNTER_MAX = 65_535
 const CRC_AT = 12
 /** Bounds the memory of a read or write, because both hold the whole record in memory. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
@@ -28,13 +31,9 @@ export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 export async function readRecord(disk: Disk, path: string): Promise<Buffer | undefined> {
   const bytes = await unlessMissing(disk.readFile(path))
   if (bytes === undefined) return undefined
-  const fault = faultOf(bytes)
+  const fault = damageOf(bytes) ?? versionFaultOf(bytes)
   if (fault === undefined) return bytes.subarray(HEADER_BYTES)
-  throw new CassioError(
-    'CASSIO_CORRUPT',
-    `${path} is damaged: ${fault}. Restore the file from a copy. In a cluster do not empty the ` +
-      'directory: the other nodes refuse a node that has lost its data, and continue without it.',
-  )
+  throw new CassioError('CASSIO_CORRUPT', `${path} is damaged: ${fault}`)
 }
 
 /**
@@ -44,16 +43,26 @@ export async function readRecord(disk: Disk, path: string): Promise<Buffer | und
  * The caller must not write the same path twice at a time: both calls would use the same temporary
  * file.
  *
+ * @param isSynced If false, a power cut may leave the old payload, or a damaged file.
  * @throws RangeError when the payload is larger than `RECORD_BYTES_MAX`; otherwise the disk's own
  * error, and then the file holds the old payload or the new one.
  */
-export async function writeRecord(disk: Disk, path: string, payload: Buffer): Promise<void> {
+export async function writeRecord(
+  disk: Disk,
+  path: string,
+  payload: Buffer,
+  isSynced = true,
+): Promise<void> {
   if (payload.length > RECORD_BYTES_MAX) {
     throw new RangeError(`a record holds up to ${RECORD_BYTES_MAX} bytes, not ${payload.length}`)
   }
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32BE(MAGIC, 0)
   header.writeUInt16BE(VERSION, 4)
+  const watermarks = watermarksOf(disk)
+  const known = watermarks?.of(path)
+  const counter = known === undefined ? 0 : ((known[0] ?? 0) % COUNTER_MAX) + 1
+  header.writeUInt16BE(counter, COUNTER_AT)
   header.writeUInt32BE(payload.length, 8)
   header.writeUInt32BE(crcOf(header, payload), CRC_AT)
   const aside = `${path}.aside`
@@ -62,7 +71,7 @@ export async function writeRecord(disk: Disk, path: string, payload: Buffer): Pr
   const file = await disk.open(aside, 'create')
   try {
     await file.append([header, payload])
-    await syncFile(file)
+    if (isSynced) await syncFile(file)
   } catch (error) {
     // Free the little space that this file takes: other writes need it.
     if (isDiskFull(error)) await removeIfThere(disk, aside).catch(() => {})
@@ -71,16 +80,41 @@ export async function writeRecord(disk: Disk, path: string, payload: Buffer): Pr
     await file.close()
   }
   await disk.rename(aside, path)
+  if (!isSynced) return
   await syncDirectory(disk, parentOf(path))
+  if (known !== undefined) watermarks!.note(path, [counter])
 }
 
-function faultOf(bytes: Buffer): string | undefined {
+/**
+ * Checks a record by its checksum and its watermark, and has its writes counted from now on. After
+ * a finding, the caller must remove or replace the file.
+ * @returns what is wrong with it. A later format is no damage.
+ */
+export async function damageOfRecord(disk: Disk, path: string): Promise<string | undefined> {
+  const bytes = await unlessMissing(disk.readFile(path))
+  const watermarks = watermarksOf(disk)
+  const [known] = watermarks?.of(path) ?? []
+  watermarks?.note(path, [])
+  if (bytes === undefined) return known === undefined ? undefined : 'it is missing'
+  const damage = damageOf(bytes)
+  if (damage !== undefined) return damage
+  const counter = bytes.readUInt16BE(COUNTER_AT)
+  const writesSince = (counter - (known || counter) + COUNTER_MAX) % COUNTER_MAX
+  if (counter !== 0 && writesSince > COUNTER_MAX / 2) return 'it is an earlier version of itself'
+  watermarks?.note(path, [counter])
+  return undefined
+}
+
+function damageOf(bytes: Buffer): string | undefined {
   if (bytes.length < HEADER_BYTES) return 'it is shorter than its header'
   if (bytes.readUInt32BE(0) !== MAGIC) return 'it is not a record file'
   const payload = bytes.subarray(HEADER_BYTES)
   if (bytes.readUInt32BE(8) !== payload.length)
     return 'its length differs from the one in its header'
-  if (bytes.readUInt32BE(CRC_AT) !== crcOf(bytes, payload)) return 'it fails its checksum'
+  return bytes.readUInt32BE(CRC_AT) === crcOf(bytes, payload) ? undefined : 'it fails its checksum'
+}
+
+function versionFaultOf(bytes: Buffer): string | undefined {
   const version = bytes.readUInt16BE(4)
   return version === VERSION ? undefined : `format version ${version} is unknown`
 }

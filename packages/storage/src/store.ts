@@ -290,6 +290,14 @@ export interface CellStore {
    */
   damagedPartitions(): Promise<number[]>
 
+  /**
+   * Treats exactly these partitions as damaged throughout, until the next call: reads and scans of
+   * them fail with CASSIO_CORRUPT, and so does `hold`. It is not stored.
+   */
+  distrust(partitions: ReadonlySet<Partition>): void
+  /** The paths of the files in which damage has been found. */
+  damagedFiles(): string[]
+
   /** The feature level in the manifest. A release that lacks this level cannot open the store. */
   readonly featureLevel: number
 

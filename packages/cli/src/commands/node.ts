@@ -71,7 +71,8 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   const stopping = stopRequested(logger)
   let removal = new RemovalNotice()
   const options = readOptions(flags, io, logger, (error) => {
-    if (error.code === 'CASSIO_REFUSED') removal.leave(error)
+    // With CASSIO_CORRUPT, the other nodes have found that the data directory is an old copy.
+    if (error.code === 'CASSIO_REFUSED' || error.code === 'CASSIO_CORRUPT') removal.leave(error)
     else die('the node cannot go on')(error)
   })
   const { memory } = parseNodeOptions(options)
@@ -99,14 +100,19 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
       () => {},
     )
     const reason = await Promise.race([stopping, removal.reason])
-    if (reason === undefined || options.rejoin === true) await close(node)
+    const isOldCopy = reason?.code === 'CASSIO_CORRUPT'
+    if (reason === undefined || isOldCopy || options.rejoin === true) await close(node)
     if (reason === undefined) return ExitCode.ok
-    if (!node.willRejoin) {
+    if (isOldCopy && !node.willRepair) die('the node cannot go on')(reason)
+    if (!isOldCopy && !node.willRejoin) {
       logger.info('the node has left the cluster and ends', { reason: reason.message })
       await announce(io, log, { type: 'left', reason: reason.message })
       return ExitCode.ok
     }
-    logger.info('the node has left the cluster and joins again', {})
+    logger.info(
+      isOldCopy ? 'the node starts again' : 'the node has left the cluster and joins again',
+      {},
+    )
     node = undefined
     removal = new RemovalNotice()
   }

@@ -219,6 +219,8 @@ export interface Hello {
   readonly clusterId?: string
   /** Peers only: the value of `NodeLoad.diskMark` when the node started. */
   readonly diskMark?: number
+  /** Peers only: tells apart two starts that have the same generation. */
+  readonly startedMs?: number
   /** Peers only: the epoch of the node's cluster map. */
   readonly epoch?: number
   /** Peers only: see `Welcome`. Absent from nodes that know no format above 2. */
@@ -289,6 +291,9 @@ export interface Welcome {
   readonly version: string
   /** The commit from which the node was built, if it knows that. Only for display. */
   readonly commit?: string
+  /** Peers only: see `Hello`. */
+  readonly diskMark?: number
+  readonly startedMs?: number
   /** Peers only: the node has no Pub/Sub subscriber, and calls 'subscribed' when it gets one. */
   readonly hasNoSubscribers?: boolean
   /**

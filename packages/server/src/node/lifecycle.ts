@@ -44,6 +44,9 @@ export class Lifecycle {
   readonly formed: Promise<ClusterMap>
   /** See `Node.willRejoin`. */
   willRejoin = false
+  /** See `Node.willRepair`. */
+  willRepair = false
+  private isOldCopy = false
   private settleFormed!: { resolve(map: ClusterMap): void; reject(error: CassioError): void }
   private regularWork: Timer | undefined
   private closing: Promise<void> | undefined
@@ -66,8 +69,9 @@ export class Lifecycle {
 
   /** Listens, and begins to dial. If that fails, the caller must close the node's parts. */
   async open(): Promise<void> {
-    const { settings, identity, counters, time, tls, ports } = this.parts
+    const { settings, identity, counters, time, tls, ports, selfRepair } = this.parts
     const { membership, gate, acceptor, gossipService, transport, regular, sql } = this.services
+    membership.changes.authority.hasLostState = selfRepair.has('votes')
     const stored = await membership.readStored()
     // A restarted node must not accept plain text if its map requires TLS.
     if (stored !== undefined) tls?.follow(stored)
@@ -93,6 +97,7 @@ export class Lifecycle {
       identity,
       counters,
       tls,
+      selfRepair,
     })
     void this.join()
     if (settings.sql) this.formed.then(() => sql.load().keepOpen()).catch(() => {})
@@ -116,6 +121,7 @@ export class Lifecycle {
     if (this.failed) return
     this.failed = true
     this.isRefused = error.code === 'CASSIO_REFUSED'
+    this.isOldCopy = error.code === 'CASSIO_CORRUPT'
     this.parts.ports.logger.error('the node stops', { code: error.code, reason: error.message })
     this.settleFormed.reject(error)
     void this.owner.close().catch(() => {})
@@ -197,10 +203,12 @@ export class Lifecycle {
       // A node without a map may be refused again and again, so only a supervisor restarts it.
       this.willRejoin = (await loadRejoin().noteDeparture(parts, latest)) && latest !== undefined
     }
+    this.willRepair = await parts.selfRepair.close(this.isOldCopy)
     try {
       if (this.failed) await stamper.abandon()
       else await stamper.close()
     } finally {
+      await parts.identity.diskMark.close(this.failed ? undefined : parts.identity.generation)
       await parts.store.close()
       if (spansSent !== undefined) await spansSent
     }
@@ -302,6 +310,8 @@ interface RegularWorkParts {
   readonly identity: NodeIdentity
   readonly counters: Counters
   readonly members: MembersService
+  readonly membership: Membership
+  readonly selfRepair: NodeParts['selfRepair']
   readonly reports: NodeReports
   readonly files: FileSweeper
   readonly leftovers: LeftoverWatch
@@ -324,7 +334,10 @@ function startRegularWork(timer: SharedTimer, parts: RegularWorkParts): Timer {
     // second if other work wakes the node that often, and otherwise once a second.
     every(500, 500, () => members.tick()),
     every(1_000, 500, (lateMs) => reports.tick(time.nowMs, lateMs)),
-    every(1_000, 500, () => identity.diskMark.tick(time.nowMs, counters.cellsTaken)),
+    every(1_000, 500, () => {
+      parts.membership.keepMarks(time.nowMs, counters.cellsTaken)
+      parts.selfRepair.tick(time.nowMs, parts.membership.changes.authority, identity.generation)
+    }),
     every(1_000, 500, () => access.tick()),
     every(1_000, 500, () => {
       parts.keyspaces.service?.tick(time.nowMs)

@@ -392,6 +392,7 @@ export class NodeCalls {
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'epoch') return node.epoch
     if (method === 'resting-epoch') return this.parts.membership.changes.authority.restingEpoch
+    if (method === 'voter-state') return this.parts.membership.changes.authority.voterState
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()
@@ -431,7 +432,7 @@ export class NodeCalls {
       PAST_PEERS.answer(serial.past, method, params) ??
       (method.startsWith('serial-') ? serveCall(serial.steps, method, params) : undefined)
     if (answer !== undefined) return answer
-    if (method === 'move-fences') return answerCutoffs(repair.state.cutoffs, view, params)
+    if (method === 'move-fences') return answerCutoffs(node.coordinator.shared.local, view, params)
     return method === 'vote' ? this.explainer.vote(view, parseKey(params)) : unknownMethod(method)
   }
 

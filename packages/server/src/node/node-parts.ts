@@ -67,6 +67,8 @@ import { TransactionCoordinator } from '../replication/transactions/transaction-
 import { ChangeJournal } from '../replication/watch/change-journal'
 import { readBlockRecord } from '../services/keyspaces/block-record'
 import type { NodeTracing } from '../services/traces/node-tracing'
+import { DirectoryCheck } from './directory-check'
+import { SelfRepair } from './self-repair'
 import { SpareSpace } from './spare-space'
 
 /**
@@ -118,6 +120,7 @@ export interface NodeParts {
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly damage: DamageWatch
+  readonly selfRepair: SelfRepair
   /** Undefined if the node has no TLS. */
   readonly tls: NodeTls | undefined
   readonly audit: AuditLog
@@ -157,10 +160,11 @@ export async function openNodeParts(
   logMemory(given.memory, ports.logger)
   const tls = await NodeTls.open(given, ports)
   if (given.rejoin) await loadRejoin().eraseIfLeft(given, ports, tls)
+  const check = await DirectoryCheck.run(given, ports, tls)
   const { settings, joining } = await resolveLayout(given, ports, tls)
   try {
     await tls?.certify(settings.listen, settings.advertise)
-    return { ...(await openParts(settings, ports, onFatal)), joining, tls }
+    return { ...(await openParts(settings, check, onFatal)), joining, tls }
   } catch (error) {
     joining?.close()
     throw error
@@ -220,9 +224,10 @@ function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
 
 async function openParts(
   settings: NodeSettings,
-  ports: Ports,
+  check: DirectoryCheck,
   onFatal: (error: CassioError) => void,
 ): Promise<Omit<NodeParts, 'joining' | 'tls'>> {
+  const { ports } = check
   const { disk, random } = ports
   const { dataDirectory } = settings
   const { advertise: address, members, replicationFactor, partitionBits } = settings
@@ -232,6 +237,7 @@ async function openParts(
     founding,
     { disk, random },
     givenPlace(settings),
+    { diskMark: check.mark, generationMin: check.record.floor?.generation ?? 0 },
   )
   const audit = await openAuditLog(settings, ports)
   const cutoffs = new RepairCutoffs(2 ** partitionBits, partitionsMaxOf(settings))
@@ -245,7 +251,11 @@ async function openParts(
   )
   const spare = new SpareSpace(dataDirectory, ports)
   const damage = new DamageWatch()
-  const hooks = { onFatal, onDamage: () => damage.note() }
+  let selfRepair: SelfRepair | undefined
+  const onDamage = () => {
+    damage.note()
+    selfRepair?.onBlockDamage()
+  }
   let stamper: Stamper | undefined
   let journal: ChangeJournal | undefined
   const passedMs = () => stamper?.passedMs ?? 0
@@ -256,7 +266,9 @@ async function openParts(
     passedMs: () => journal?.expiries?.removableUntilMs(passedMs()) ?? passedMs(),
     beforePurge: (times) => purges.beforePurge(times),
   }
-  const store = await spare.use(() => openNodeStore(settings, ports, proof, hooks))
+  const store = await check.openStore(() =>
+    spare.use(() => openNodeStore(settings, ports, proof, { onFatal, onDamage })),
+  )
   const time = new LoopTime(ports.clock)
   const turnClock = new TurnClock(ports.timers, time)
   const counters = new Counters()
@@ -267,6 +279,7 @@ async function openParts(
     // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
     await identity.commit()
+    await check.finish()
     await purges.save()
     const { reserveAheadMs, clockAheadMaxMs } = settings
     const newest = store.newestStamp()
@@ -300,6 +313,14 @@ async function openParts(
     local.reserved = new ReservedKeys(store, settings.partitionBits)
     local.keep = (promise) => log.keep(promise)
     const calls = new PeerCalls(ports.timers, time)
+    selfRepair = new SelfRepair({
+      check,
+      store,
+      local,
+      repairState,
+      calls,
+      onDamage: () => damage.note(),
+    })
     const serial = new SerialService({
       store,
       local,
@@ -340,6 +361,7 @@ async function openParts(
       serial,
       transactions,
       damage,
+      selfRepair,
       audit,
       tracing,
     }

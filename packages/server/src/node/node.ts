@@ -164,6 +164,14 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return this.lifecycle.willRejoin
   }
 
+  /**
+   * Whether this node has stopped because its data directory is an old copy, and will repair it at
+   * its next start. Final once `close` has resolved.
+   */
+  get willRepair(): boolean {
+    return this.lifecycle.willRepair
+  }
+
   // The following getters exist for programs written for earlier releases.
 
   get membersEpoch(): number {
@@ -210,6 +218,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
     return (
       unreadiness(view, this.parts.stamper, level) ??
       replacementReason(view!) ??
+      this.parts.selfRepair.progress ??
       peerReadiness.reason(view, this.parts.time.nowMs)
     )
   }
@@ -234,6 +243,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       ...(COMMIT === undefined ? {} : { commit: COMMIT }),
       featureLevelMax: settings.featureLevelMax,
       ...this.services.redis.remoteSubscribers.welcome(hello),
+      ...(hello.role === 'peer' && this.membership.ownDisk),
       ...ABILITIES,
       ...(serial.areAllUpgraded ? { areAllSerial: true } : {}),
     }
@@ -311,6 +321,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
 
   onView(view: ClusterView): void {
     this.services.keyspaces.setMap(view.map)
+    this.parts.selfRepair.setView(view)
     if (!view.isSoleEverywhere) this.parts.local.recent.isPaused = false
     this.parts.carrier.view = view
     this.services.relay.setView(view)

@@ -1,6 +1,6 @@
 import { type Disk, type Ports, sleep } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, pack, unpack } from '@cassiopeia/protocol'
-import { readRecord, removeIfThere, syncDirectory, writeRecord } from '@cassiopeia/storage'
+import { readRecord, removeIfThere, syncDirectory, writeRecord, damageOfRecord } from '@cassiopeia/storage'
 import type { NodeSettings } from '../base/common/options'
 import type { NodeTls } from '../base/transport/node-tls'
 import {
@@ -50,6 +50,7 @@ const RECORDS: readonly string[] = [
   'MANIFEST',
   'clock',
   'keyspaces',
+  'losses',
   'mark',
   'promises',
   'purged',
@@ -57,7 +58,7 @@ const RECORDS: readonly string[] = [
   'repair',
   'repair-keyspaces',
 ]
-const RECORD_NAME = /^([^.]+)(\.entries|\.generation-\d+)?(\.aside)?$/
+const RECORD_NAME = /^([^.]+)(\.entries|\.recent|\.damaged-\d+|\.generation-\d+)?(\.aside)?$/
 /** The name of a folder of hints: the id of a node, or the hash of a datacenter's name. */
 const HINTED = /^([0-9a-f-]{36}|datacenter-[0-9a-f]{32})$/
 
@@ -99,6 +100,8 @@ export async function eraseIfLeft(
   const { disk, logger } = ports
   const { dataDirectory: directory } = settings
   const path = leftPath(settings)
+  // With a damaged record, the node learns of its removal again.
+  if ((await damageOfRecord(disk, path)) !== undefined) return
   if ((await readRecord(disk, path)) === undefined) return
   const spare = new SpareSpace(directory, ports)
   const lock = await spare.use(() => disk.lock(`${directory}/LOCK`))

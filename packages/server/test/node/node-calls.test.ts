@@ -10,7 +10,7 @@ const RELEASED_CALLS = `
   leases map members move-damage move-fences move-report page page-by-key publish refusals repair
   repair-apply repair-begin repair-commit repair-digests repair-fetch repair-leaves repair-list
   repair-mark repair-prepare repair-promise repair-promises repair-sums resp scan scan-by-key
-  serial serial-accept serial-accept-change serial-look serial-many serial-past serial-prepare
+  serial serial-accept serial-accept-change serial-look serial-many serial-prepare
   sql-apply-schema sql-changes sql-plan-schema sql-query sql-schema sql-state sql-subscribe
   sql-unsubscribe sql-write status subscribers sweep-keys token touch traffic transaction users
   vote watch whoami

@@ -2,6 +2,7 @@ import { type Disk, type DiskFile, isDiskFull, type Logger } from '@cassiopeia/e
 import { CassioError, cellFault, invariant } from '@cassiopeia/protocol'
 import { segmentName, segmentNumberOf } from '../file-names'
 import { removeIfThere, syncDirectory, syncFile } from '../file-operations'
+import { watermarksOf } from '../watermarks'
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
@@ -129,11 +130,16 @@ export class LogReplay {
       if (segment !== undefined) segments.push(segment)
     }
     const last = segments.at(-1)
+    this.checkWatermark((last?.number ?? this.first - 1) + 1, 0)
     if (last === undefined) return []
     // The manifest records a new `first` before any header does, so no header's can be higher.
     if (last.header.first > this.first) {
       const says = `it says that segments below ${last.header.first} are no longer needed`
-      throw damaged(last.path, 0, `${says}, but the manifest is older and needs ${this.first}`)
+      throw new LogDamage(
+        last.path,
+        0,
+        `${says}, but the manifest is older and needs ${this.first}`,
+      )
     }
     segments.forEach((segment, index) => {
       this.checkOrder(segment, this.first + index, segments[index - 1])
@@ -157,7 +163,7 @@ export class LogReplay {
         return { path, number, bytes, header, seed }
       }
       const claim = `segment ${header.number}, which needs those from ${header.first} on`
-      throw damaged(path, 0, `its header says that it is ${claim}`)
+      throw new LogDamage(path, 0, `its header says that it is ${claim}`)
     }
     // Batches are appended only once the header is durable. So only the last segment can have an
     // unfinished header, and only if nothing follows that header.
@@ -167,7 +173,15 @@ export class LogReplay {
       this.tornBytes += bytes
       return undefined
     }
-    throw damaged(path, 0, reading.fault)
+    throw new LogDamage(path, 0, reading.fault)
+  }
+
+  /** Refuses a log that ends here, although more than a closing batch had been synced after it. */
+  private checkWatermark(number: number, bytes: number): void {
+    const end = [number, bytes + BATCH_HEADER_BYTES]
+    if (watermarksOf(this.ports.disk)?.isShort(this.directory, end) !== true) return
+    const path = `${this.directory}/${segmentName(number)}`
+    throw new LogDamage(path, bytes, 'the log ends here, but more had been synced', true)
   }
 
   private checkOrder(
@@ -178,11 +192,15 @@ export class LogReplay {
     const { number, header } = segment
     if (number !== expected) {
       const missing = `${this.directory}/${segmentName(expected)}`
-      throw damaged(missing, 0, 'the file is missing, and later ones need it')
+      throw new LogDamage(missing, 0, 'the file is missing, and later ones need it')
     }
     if (previous !== undefined && previous.bytes < header.previousBytes) {
       const needed = `its successor needs ${header.previousBytes}`
-      throw damaged(previous.path, previous.bytes, `it has ${previous.bytes} bytes, but ${needed}`)
+      throw new LogDamage(
+        previous.path,
+        previous.bytes,
+        `it has ${previous.bytes} bytes, but ${needed}`,
+      )
     }
   }
 
@@ -195,12 +213,12 @@ export class LogReplay {
         segment,
         new SegmentReader(file, durableBytes, segment.seed),
       )
-      if (end.fault !== undefined) throw damaged(segment.path, end.validBytes, end.fault)
+      if (end.fault !== undefined) throw new LogDamage(segment.path, end.validBytes, end.fault)
       // Only an empty batch, zeros or the remains of a write to a full disk may follow.
       const rest = new SegmentReader(file, segment.bytes, segment.seed)
       if (await rest.hasCellsFrom(durableBytes)) {
         const surplus = `cells follow, though its successor knows only ${durableBytes} bytes`
-        throw damaged(segment.path, durableBytes, surplus)
+        throw new LogDamage(segment.path, durableBytes, surplus)
       }
       return { number: segment.number, durableBytes, fileBytes: segment.bytes }
     })
@@ -213,11 +231,12 @@ export class LogReplay {
       const reader = new SegmentReader(file, segment.bytes, segment.seed)
       const { validBytes, closed, fault } = await this.replayBatches(segment, reader)
       const isTorn = fault !== undefined && !(await reader.isBlank(validBytes))
+      // If a later batch shows that these bytes had been synced, no crash caused the damage.
+      if (isTorn && (await reader.durableAfter(validBytes)) > validBytes) {
+        throw new LogDamage(path, validBytes, fault)
+      }
+      this.checkWatermark(number, validBytes)
       if (isTorn) {
-        // If a later batch shows that these bytes had been synced, no crash caused the damage.
-        if ((await reader.durableAfter(validBytes)) > validBytes) {
-          throw damaged(path, validBytes, fault)
-        }
         const tornBytes = segment.bytes - validBytes
         this.tornBytes += tornBytes
         // No acknowledged write is lost: a torn end is normal after a crash or a kill.
@@ -253,13 +272,13 @@ export class LogReplay {
     while (at < to) {
       const next = to - at < CELL_SIZE_BYTES ? to : at + bytes.readUInt32BE(at)
       const fault = next > to ? 'a cell is longer than its batch' : cellFault(bytes, at, next)
-      if (fault !== undefined) throw damaged(segment.path, batch.offset, fault)
+      if (fault !== undefined) throw new LogDamage(segment.path, batch.offset, fault)
       cells += 1
       at = next
     }
     if (cells !== batch.cells) {
       const counts = `a batch holds ${cells} cells instead of ${batch.cells}`
-      throw damaged(segment.path, batch.offset, counts)
+      throw new LogDamage(segment.path, batch.offset, counts)
     }
     this.target.cells(bytes, from, to, batch.offset + BATCH_HEADER_BYTES)
     this.cells += cells
@@ -351,11 +370,25 @@ export class LogReplay {
   }
 }
 
-function damaged(path: string, offset: number, what: string): CassioError {
-  return new CassioError(
-    'CASSIO_CORRUPT',
-    `${path} is damaged at byte ${offset}: ${what}. Acknowledged writes may be lost, so it was ` +
-      'left unchanged. Restore the file from a copy. In a cluster do not empty the directory: the ' +
-      'other nodes refuse a node that has lost its data, and continue without it.',
-  )
+/** Damage to the commit log that no crash explains. */
+export class LogDamage extends CassioError {
+  /** The name of the segment's file. */
+  readonly file: string
+  readonly finding: string
+
+  /** @param isOnlyShort Only the watermark shows the damage: without it, the log would open. */
+  constructor(
+    path: string,
+    offset: number,
+    what: string,
+    readonly isOnlyShort = false,
+  ) {
+    const finding = `${path} is damaged at byte ${offset}: ${what}`
+    super(
+      'CASSIO_CORRUPT',
+      `${finding}. Acknowledged writes may be lost, so it was left unchanged.`,
+    )
+    this.file = path.slice(path.lastIndexOf('/') + 1)
+    this.finding = finding
+  }
 }

@@ -4,6 +4,7 @@ import { segmentName } from '../file-names'
 import { removeIfThere } from '../file-operations'
 import { InlineWrites } from '../inline-writes'
 import type { SyncMode } from '../options'
+import { watermarksOf } from '../watermarks'
 import {
   BATCH_HEADER_BYTES,
   type Checksums,
@@ -335,6 +336,10 @@ export class LogWriter {
       throw error
     }
     this.syncs += 1
+    watermarksOf(this.ports.disk)?.note(this.settings.directory, [
+      segment.number,
+      segment.durableBytes,
+    ])
   }
 
   private async timed(work: () => Promise<void>): Promise<void> {

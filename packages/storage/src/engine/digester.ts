@@ -91,7 +91,10 @@ export class Digester {
       ...limits,
       ...inputs,
     }))
-    return digests
+    const { distrusted } = this.parts.tables.damage
+    return digests.map((each) =>
+      distrusted.has(each.partition) ? { ...each, damaged: true } : each,
+    )
   }
 
   /**

@@ -42,7 +42,7 @@ import { Scanner } from './scan/scanner'
 import { takeSnapshot } from './snapshot'
 import { largestStamp, smallestStamp } from './stamps'
 import { statsOf } from './stats'
-import { asStorageError, closed } from './store-errors'
+import { asStorageError, closed, distrusted } from './store-errors'
 import { Committer } from './write/committer'
 import { Throttle } from './write/throttle'
 import { WAITING_MAX } from './write/write-delay'
@@ -81,6 +81,7 @@ export class StoreEngine implements CellStore {
   private readonly memory: MemoryBudget
   /** Created by the first call of `hold`. */
   private pins: Pins | undefined
+  private hasDistrusted = false
   private failure: CassioError | undefined
   private closing: Promise<void> | undefined
 
@@ -266,8 +267,8 @@ export class StoreEngine implements CellStore {
     sink: ReadSink,
     token: CallToken,
   ): void {
-    if (this.closing !== undefined) {
-      sink.onReadFailed(token, closed())
+    if (!this.serves(partition)) {
+      sink.onReadFailed(token, this.readRefusal())
       return
     }
     this.reads += 1
@@ -283,7 +284,7 @@ export class StoreEngine implements CellStore {
     sink: ReadSink,
     token: CallToken,
   ): boolean {
-    if (this.closing !== undefined) return false
+    if (!this.serves(partition)) return false
     if (!this.reader.readNow(key, from, to, partition, hash, sink, token)) return false
     this.reads += 1
     return true
@@ -306,8 +307,8 @@ export class StoreEngine implements CellStore {
     sink: ReadSink,
     token: CallToken,
   ): void {
-    if (this.closing !== undefined) {
-      sink.onReadFailed(token, closed())
+    if (!this.serves(partition)) {
+      sink.onReadFailed(token, this.readRefusal())
       return
     }
     this.reads += 1
@@ -315,12 +316,12 @@ export class StoreEngine implements CellStore {
   }
 
   readRange(range: ShortRange, sink: RangeSink, token: CallToken): void {
-    if (this.closing === undefined) this.ranges.read(range, sink, token)
-    else sink.onRangeFailed(token, closed())
+    if (this.serves(range.partition)) this.ranges.read(range, sink, token)
+    else sink.onRangeFailed(token, this.readRefusal())
   }
 
   readRangeNow(range: ShortRange, sink: RangeSink, token: CallToken): boolean {
-    return this.closing === undefined && this.ranges.readNow(range, sink, token)
+    return this.serves(range.partition) && this.ranges.readNow(range, sink, token)
   }
 
   scan(...args: Parameters<CellStore['scan']>): Promise<void> {
@@ -385,6 +386,7 @@ export class StoreEngine implements CellStore {
 
   async hold(limitMs: number): Promise<StoreHold> {
     this.checkOpen()
+    if (this.hasDistrusted) throw distrusted()
     const loaded = require('./pins/pins') as typeof import('./pins/pins')
     this.pins ??= new loaded.Pins(this.parts, this.committer, this.scanner)
     return this.pins.hold(limitMs)
@@ -440,6 +442,24 @@ export class StoreEngine implements CellStore {
 
   damagedPartitions(): Promise<number[]> {
     return this.parts.tables.damage.partitions()
+  }
+
+  damagedFiles(): string[] {
+    return this.parts.tables.damagedFiles()
+  }
+
+  distrust(partitions: ReadonlySet<Partition>): void {
+    this.parts.tables.damage.distrusted = partitions
+    this.hasDistrusted = partitions.size > 0
+  }
+
+  private serves(partition: Partition): boolean {
+    if (this.hasDistrusted && this.parts.tables.damage.distrusted.has(partition)) return false
+    return this.closing === undefined
+  }
+
+  private readRefusal(): CassioError {
+    return this.closing === undefined ? distrusted() : closed()
   }
 
   stats(): StoreStats {

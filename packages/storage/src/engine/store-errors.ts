@@ -22,3 +22,7 @@ export function asStorageError(what: string, error: unknown): CassioError {
   const code = isCorrupt ? 'CASSIO_CORRUPT' : isFull ? 'CASSIO_DISK_FULL' : 'CASSIO_STORAGE'
   return new CassioError(code, `${what}: ${messageOf(error)}`, {}, { cause: error })
 }
+
+export function distrusted(): CassioError {
+  return new CassioError('CASSIO_CORRUPT', 'this replica may have lost data, and is being rebuilt')
+}

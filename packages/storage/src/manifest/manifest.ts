@@ -48,9 +48,7 @@ export class Manifest {
       throw new CassioError(
         'CASSIO_CORRUPT',
         `${path} is missing, but the directory has other files of a store (${files[0]}, …). Only ` +
-          'the missing file says which of them are valid: restore it from a copy. In a cluster ' +
-          'do not empty the directory: the other nodes refuse a node that has lost its data, and ' +
-          'continue without it.',
+          'the missing file says which of them are valid: restore a backup.',
       )
     }
     const drops = Drops.none

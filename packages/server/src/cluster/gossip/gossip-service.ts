@@ -200,7 +200,7 @@ export class GossipService {
 
   /**
    * Returns this node's state, and the states of members that are down. Those members cannot be
-   * asked, but operators need their loads. `refuseOldCopy` also needs their `diskMark`, to detect a
+   * asked, but operators need their loads. `DiskMark` also needs their `diskMark`, to detect a
    * member that returns with an old copy of its disk.
    */
   states(): EndpointState[] {

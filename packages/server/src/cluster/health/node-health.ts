@@ -37,6 +37,8 @@ export interface HealthParts {
   readonly bucket: () => { findings(nowMs: number): readonly Finding[] }
   /** Problems with keys that an old release stored under a prefix that is now reserved. */
   readonly leftovers: () => readonly Finding[]
+  /** The repair of a damaged data directory. */
+  readonly selfRepair: { findings(node: string): readonly Finding[] }
   /** Problems with CQL tables. */
   readonly tables: (nowMs: number) => readonly Finding[]
   readonly tls?: Pick<NodeTls, 'chain' | 'authorities' | 'failure' | 'hasFiles'> | undefined
@@ -78,7 +80,16 @@ export class NodeHealth {
     const ofTls = findTlsProblems(address, this.parts.tls, isRequired, stamper.reading.wallMs)
     const ofNode = findOwnProblems({ address, store: store.stats(), clock })
     const ofKeys = [...this.parts.bucket().findings(nowMs), ...this.parts.leftovers()]
-    this.own.update([...ofNode, ...ofTls, ...ofKeys, ...this.parts.tables(nowMs)], nowMs)
+    this.own.update(
+      [
+        ...ofNode,
+        ...this.parts.selfRepair.findings(address),
+        ...ofTls,
+        ...ofKeys,
+        ...this.parts.tables(nowMs),
+      ],
+      nowMs,
+    )
     if (view === undefined) return
     const members = view.everyone.map((seat) => {
       const peer = view.peers[seat]

@@ -9,9 +9,10 @@ import {
   parseAddress,
 } from '@cassiopeia/protocol'
 import { MEMBERS_MAX } from '../../base/common/members-max'
+import type { NodeSettings } from '../../base/common/options'
 import { removedError } from '../topology/admission'
 import { levelRefusal } from '../topology/feature-gate'
-import { ACCESS_FORMAT } from '../topology/map-format'
+import { ACCESS_FORMAT, MAP_FORMAT } from '../topology/map-format'
 import { refuse } from './plan/plan-input'
 
 /**
@@ -65,6 +66,11 @@ export function joinedMap(
       : { ...known, address }
   const others = map.members.filter((each) => each.id !== id)
   return { epoch: map.epoch, members: [...others, member] }
+}
+
+export function joinParamsOf(settings: NodeSettings, id: string): JoinParams {
+  const { advertise: address, rack, datacenter, weight, featureLevelMax } = settings
+  return { id, address, rack, datacenter, weight, mapFormat: MAP_FORMAT, featureLevelMax }
 }
 
 function parseJoin(who: Partial<JoinParams> | null): JoinParams {

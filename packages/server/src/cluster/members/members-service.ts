@@ -40,7 +40,7 @@ import { changeOnce, editOnce } from '../access/edit-once'
 import type { MemberLoads } from '../gossip/member-loads'
 import type { ClusterView } from '../topology/cluster-view'
 import { seatsBehind } from '../topology/has-map'
-import { checkAllReadAccess, MAP_FORMAT } from '../topology/map-format'
+import { checkAllReadAccess } from '../topology/map-format'
 import type { Membership } from '../topology/membership'
 import type { NodeIdentity } from '../topology/node-identity'
 import { chooseVoters, votersOf } from '../topology/voters'
@@ -55,7 +55,7 @@ import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds
 import { DatacenterSurvey } from './datacenter-survey'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
 import { type FactSources, gatherFacts } from './gather-facts'
-import { joinedMap } from './join'
+import { joinedMap, joinParamsOf } from './join'
 import {
   BAD_REPORT,
   type KeyspaceEditCall,
@@ -185,16 +185,7 @@ export class MembersService {
 
   /** This node's own entry for the cluster map. */
   get own(): JoinParams {
-    const { advertise: address, rack, datacenter, weight } = this.parts.settings
-    return {
-      id: this.parts.identity.nodeId,
-      address,
-      rack,
-      datacenter,
-      weight,
-      mapFormat: MAP_FORMAT,
-      featureLevelMax: this.parts.settings.featureLevelMax,
-    }
+    return joinParamsOf(this.parts.settings, this.parts.identity.nodeId)
   }
 
   /** @param from The id of the node that asks; empty for a client. */

@@ -41,7 +41,14 @@ const RETRY_TICKS = 25
 /** `recover` adds this to the term and index. Neither grows this much between recoveries. */
 const RECOVERY_STEP = 1_000_000
 
-type RaftState = State<Buffer, Buffer>
+export type RaftState = State<Buffer, Buffer>
+
+/** The answer to the call `voter-state`. */
+export interface VoterState {
+  readonly state: RaftState
+  /** The voters of the node's latest configuration, and the next ones during a change. */
+  readonly voters: readonly string[]
+}
 
 export interface AuthorityOwner {
   /** Called with each committed map. `change` is undefined if the map came from a snapshot. */
@@ -91,6 +98,8 @@ export interface AuthorityPorts {
 export class Authority {
   /** The latest committed map that this voter knows. */
   map: ClusterMap | undefined
+  /** Set before `open` if the saved state is lost. The node then takes no part until `adopt`. */
+  hasLostState = false
   private raft: Raft<Buffer, Buffer> | undefined
   /** Pending proposals, keyed by their encoded command. Raft's log holds the same buffer. */
   private readonly proposals = new Map<Buffer, Proposal>()
@@ -125,6 +134,7 @@ export class Authority {
 
   /** Continues from the saved state. @throws CassioError CASSIO_CORRUPT. */
   async open(): Promise<void> {
+    if (this.hasLostState) return
     const bytes = await readRecord(this.ports.disk, this.path)
     if (bytes === undefined) return
     const record = unpack(bytes) as { format?: unknown; state?: unknown } | null
@@ -137,7 +147,7 @@ export class Authority {
 
   /** Starts Raft in a new cluster if this node is one of its first voters. */
   found(map: ClusterMap): void {
-    if (this.raft !== undefined || map.epoch !== 1) return
+    if (this.raft !== undefined || this.hasLostState || map.epoch !== 1) return
     const voters = foundingVoters(map)
     if (voters.includes(this.nodeId)) this.begin(foundingState(voters, encodeClusterMap(map)))
   }
@@ -156,7 +166,7 @@ export class Authority {
   onMessage(from: string, body: Buffer): void {
     const message = unpack(body) as { from?: unknown } | null
     if (message?.from !== from) throw new RangeError('a Raft message names another sender')
-    if (this.isRecovering) return
+    if (this.isRecovering || this.hasLostState) return
     // A message for a node without state comes from a leader that wants to make it a voter.
     if (this.raft === undefined) this.begin(joiningState(Buffer.alloc(0)))
     this.step({ type: 'message', message })
@@ -264,12 +274,28 @@ export class Authority {
     if (!this.closed) this.begin(recovered)
   }
 
+  /** For a voter that has lost its state: see `lost-votes.ts`. Null if this node has none to give. */
+  get voterState(): VoterState | null {
+    const { raft, saved } = this
+    if (raft === undefined || saved === undefined || saved.outdated) return null
+    const { voters, next } = raft.configuration
+    return { state: saved, voters: [...voters, ...(next ?? [])] }
+  }
+
+  /** Continues from this state in place of the lost one. @throws the disk's error. */
+  async adopt(state: RaftState): Promise<void> {
+    if (!this.hasLostState || this.isRecovering || this.closed) return
+    await writeRecord(this.ports.disk, this.path, pack({ format: 1, state }))
+    if (!this.closed) this.begin(state)
+  }
+
   close(): void {
     this.closed = true
     this.rejectAll(new CassioError('CASSIO_CLOSED', 'the node is stopping', { applied: 'unknown' }))
   }
 
   private begin(state: RaftState): void {
+    this.hasLostState = false
     this.saved = state
     this.raft = new Raft(
       {

@@ -1,78 +1,177 @@
 import type { Disk } from '@cassiopeia/env'
-import { CassioError, type Hello, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
-import { readRecord, writeRecord } from '@cassiopeia/storage'
+import { type CassioError, type Hello, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
+import { readRecord, type Watermark, Watermarks, writeRecord } from '@cassiopeia/storage'
 
 /** While a node receives writes, its `DiskMark` rises this often. */
 const RISE_EVERY_MS = 10_000
+/** Without writes, changes are synced after this time, long before a record's counter wraps. */
+const IDLE_SYNC_MS = 3_600_000
+const RECENT_SUFFIX = '.recent'
 
-/**
- * A number on a node's disk that rises while the node receives writes. Other nodes learn it by
- * gossip. If a node comes back with a lower number, its disk is an old copy, and lacks writes that
- * the node has acknowledged.
- */
-export class DiskMark {
-  private risenMs = 0
-  private seenWrites = 0
-  private isWriting = false
-
-  private constructor(
-    private readonly path: string,
-    private readonly disk: Disk,
-    /** The number on the disk when this node started. */
-    readonly born: number,
-    /** The number on the disk now. */
-    public value: number,
-  ) {}
-
-  static async open(path: string, disk: Disk): Promise<DiskMark> {
-    const bytes = await readRecord(disk, path)
-    const record = bytes && (unpack(bytes) as { readonly mark: number })
-    const value = record?.mark ?? 0
-    return new DiskMark(path, disk, value, value)
-  }
-
-  /** Called with each heartbeat. @param writes The number of cells written since the start. */
-  tick(nowMs: number, writes: number): void {
-    if (this.isWriting || writes === this.seenWrites || nowMs < this.risenMs + RISE_EVERY_MS) return
-    this.seenWrites = writes
-    this.risenMs = nowMs
-    this.isWriting = true
-    const next = this.value + 1
-    writeRecord(this.disk, this.path, pack({ mark: next }))
-      .then(() => {
-        this.value = next
-      })
-      // A later tick tries again. Other parts of the node report a full or failing disk.
-      .catch(() => {})
-      .finally(() => {
-        this.isWriting = false
-      })
-  }
-}
+export const OLD_COPY_TEXT =
+  "this node's data directory is an old copy of itself, and lacks writes that it has acknowledged " +
+  'since: at its next start it copies its data from the other replicas'
 
 export interface KnownNode {
   readonly generation: number
   readonly load: NodeLoad
 }
 
-/**
- * Refuses a node whose disk is an old copy: its generation or mark is below what gossip knows.
- * @throws CassioError CASSIO_CORRUPT.
- */
-export function refuseOldCopy(
-  { nodeId, address, generation, diskMark }: Hello,
-  known: KnownNode | undefined,
-): void {
-  if (known === undefined || diskMark === undefined) return
-  const isOld =
-    generation! < known.generation ||
-    (generation! > known.generation && diskMark < (known.load.diskMark ?? 0))
-  if (isOld) throw new CassioError('CASSIO_CORRUPT', oldCopyText(nodeId!, address!))
+/** What a peer's handshake says about its disk. */
+type PeerDisk = Pick<Hello, 'nodeId' | 'generation' | 'diskMark' | 'startedMs'>
+
+/** The latest known state of a peer's disk. `startedMs` is 0 if it is unknown. */
+type PeerMark = readonly [generation: number, mark: number, startedMs: number]
+
+/** Releases up to 0.5.0 write and read only `mark`. */
+interface MarkRecord {
+  readonly mark: number
+  readonly generation?: number
+  readonly files?: readonly [string, Watermark][]
+  readonly peers?: readonly [string, PeerMark][]
 }
 
-export function oldCopyText(nodeId: string, address: string): string {
-  return (
-    "this node's data directory is an old copy of itself, and lacks writes that it has acknowledged since: start it with an empty " +
-    `directory and --join, then type: cassio members --replace ${nodeId.slice(0, 8)}=${address}`
-  )
+/**
+ * The evidence by which a loss of data is noticed:
+ *
+ * - The `Watermarks` of this node's files reveal a single file that has lost something.
+ * - A number, the mark, rises while the node receives writes. Other nodes learn it by gossip, and
+ *   store it here. It reveals an old copy of a whole directory.
+ *
+ * The record `mark` is synced each time that the number rises. In between, `mark.recent` is written
+ * once a second without a sync. It survives a kill, and is ignored if a power cut has torn it.
+ */
+export class DiskMark {
+  readonly watermarks: Watermarks
+  /** The node's generation when the watermarks were stored. */
+  readonly storedGeneration: number
+  /** The number on the disk when this node started. */
+  born: number
+  /** The number on the disk now. */
+  value: number
+  private readonly peers: Map<string, PeerMark>
+  private peerChanges = 0
+  private storedChanges = -1
+  private risenMs = Number.NEGATIVE_INFINITY
+  private seenWrites = 0
+  private writing: Promise<void> | undefined
+
+  private constructor(
+    private readonly path: string,
+    private readonly disk: Disk,
+    { mark, generation = 0, files, peers }: MarkRecord,
+  ) {
+    this.watermarks = new Watermarks(path.replace(/.mark$/, ''), new Map(files))
+    this.storedGeneration = generation
+    this.peers = new Map(peers)
+    this.born = mark
+    this.value = mark
+  }
+
+  /** If both records are lost, the other nodes take the directory for an old copy. */
+  static async open(path: string, disk: Disk): Promise<DiskMark> {
+    const synced = (await readMark(disk, path)) ?? { mark: 0 }
+    const recent = await readMark(disk, path + RECENT_SUFFIX)
+    return new DiskMark(
+      path,
+      disk,
+      recent !== undefined && recent.mark >= synced.mark ? recent : synced,
+    )
+  }
+
+  /** Before the start: continues with a number that is at least `mark`. */
+  raise(mark: number): void {
+    this.value = Math.max(this.value, mark)
+    this.born = this.value
+  }
+
+  /** Called once a second. @param writes The number of cells written since the start. */
+  tick(nowMs: number, writes: number, generation: number): void {
+    const hasWrites = writes !== this.seenWrites
+    const isDue = nowMs >= this.risenMs + (hasWrites ? RISE_EVERY_MS : IDLE_SYNC_MS)
+    if (this.writing !== undefined || !(this.isChanged || (isDue && hasWrites))) return
+    if (isDue) {
+      this.seenWrites = writes
+      this.risenMs = nowMs
+    }
+    this.writing = this.write(generation, isDue).finally(() => {
+      this.writing = undefined
+    })
+  }
+
+  /** Call it after the last `tick`. With `generation`, it stores the final watermarks. */
+  async close(generation?: number): Promise<void> {
+    await this.writing
+    if (generation !== undefined && this.isChanged) await this.write(generation, false)
+  }
+
+  /** Remembers the marks that gossip has brought, and forgets nodes that are no members any more. */
+  follow(members: readonly string[], heardOf: (id: string) => KnownNode | undefined): void {
+    for (const id of members) this.hear(id, heardOf(id))
+    if (this.peers.size <= members.length) return
+    for (const id of this.peers.keys()) if (!members.includes(id)) this.peers.delete(id)
+  }
+
+  /** Whether a peer has started from an earlier state of its disk than this node has seen. */
+  isOldCopy(peer: PeerDisk, heard: KnownNode | undefined): boolean {
+    const { nodeId = '', generation = 0, diskMark, startedMs = 0 } = peer
+    if (diskMark === undefined) return false
+    this.hear(nodeId, heard)
+    const [knownGeneration = 0, knownMark = 0, knownStartMs = 0] = this.peers.get(nodeId) ?? []
+    const isOld =
+      generation === knownGeneration
+        ? knownStartMs !== 0 && startedMs !== knownStartMs
+        : generation < knownGeneration || diskMark < knownMark
+    if (!isOld) this.remember(nodeId, [generation, Math.max(diskMark, knownMark), startedMs])
+    return isOld
+  }
+
+  private hear(id: string, heard: KnownNode | undefined): void {
+    const [generation = 0, mark = 0, startedMs = 0] = this.peers.get(id) ?? []
+    const heardMark = heard?.load.diskMark ?? -1
+    // A lower mark comes from an old copy that a node without this knowledge has let in.
+    if (heard === undefined || heard.generation < generation || heardMark < mark) return
+    this.remember(id, [
+      heard.generation,
+      heardMark,
+      heard.generation === generation ? startedMs : 0,
+    ])
+  }
+
+  private remember(id: string, mark: PeerMark): void {
+    if (this.peers.get(id)?.every((number, i) => number === mark[i])) return
+    this.peers.set(id, mark)
+    this.peerChanges += 1
+  }
+
+  private get isChanged(): boolean {
+    return this.watermarks.changes + this.peerChanges !== this.storedChanges
+  }
+
+  private async write(generation: number, isSynced: boolean): Promise<void> {
+    const changes = this.watermarks.changes + this.peerChanges
+    const mark = this.value + Number(isSynced)
+    const record = { mark, generation, files: [...this.watermarks.byName], peers: [...this.peers] }
+    try {
+      await writeRecord(
+        this.disk,
+        this.path + (isSynced ? '' : RECENT_SUFFIX),
+        pack(record),
+        isSynced,
+      )
+      this.value = mark
+      // After a synced write, the next tick renews the other record, so that either one is enough.
+      this.storedChanges = isSynced ? -1 : changes
+    } catch {
+      // A later tick tries again. Other parts of the node report a full or failing disk.
+    }
+  }
+}
+
+async function readMark(disk: Disk, path: string): Promise<MarkRecord | undefined> {
+  const bytes = await readRecord(disk, path).catch((error: CassioError) => {
+    if (error.code !== 'CASSIO_CORRUPT') throw error
+    return undefined
+  })
+  return bytes && (unpack(bytes) as MarkRecord)
 }

@@ -1,6 +1,6 @@
 import type { Disk } from '@cassiopeia/env'
 import { pack, unpack } from '@cassiopeia/protocol'
-import { readRecord, writeRecord } from '@cassiopeia/storage'
+import { damageOfRecord, readRecord, writeRecord } from '@cassiopeia/storage'
 
 /**
  * The file `known-cluster` records that a node has seen a cluster, but has no map of it yet. Such a
@@ -16,6 +16,7 @@ export function rememberCluster(disk: Disk, directory: string, clusterId: string
 
 /** @returns the cluster's id; undefined if the node has seen none. */
 export async function readKnownCluster(disk: Disk, directory: string): Promise<string | undefined> {
+  if ((await damageOfRecord(disk, knownClusterPath(directory))) !== undefined) return 'unknown'
   const bytes = await readRecord(disk, knownClusterPath(directory))
   return bytes && (unpack(bytes) as { readonly clusterId: string }).clusterId
 }

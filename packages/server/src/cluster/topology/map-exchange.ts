@@ -4,7 +4,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { Authority, type AuthorityOwner } from './authority'
 import type { ClusterView } from './cluster-view'
-import { oldCopyText } from './disk-mark'
+import { OLD_COPY_TEXT } from './disk-mark'
 import { CHANGING_FORMAT } from './map-format'
 import { decodeMapUpdate, MapUpdates } from './map-updates'
 
@@ -44,8 +44,8 @@ export class MapExchange implements AuthorityOwner {
   private readonly epochs = new WeakMap<PeerLink, number>()
 
   constructor(
-    private readonly nodeId: string,
-    private readonly settings: { readonly dataDirectory: string; readonly advertise: string },
+    nodeId: string,
+    settings: { readonly dataDirectory: string },
     private readonly owner: MapExchangeOwner,
     private readonly ports: MapExchangePorts,
   ) {
@@ -136,8 +136,7 @@ export class MapExchange implements AuthorityOwner {
   }
 
   onOutdated(): void {
-    const { nodeId, settings } = this
-    this.owner.onFatal(new CassioError('CASSIO_CORRUPT', oldCopyText(nodeId, settings.advertise)))
+    this.owner.onFatal(new CassioError('CASSIO_CORRUPT', OLD_COPY_TEXT))
   }
 
   onFatal(error: CassioError): void {

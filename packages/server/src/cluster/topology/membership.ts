@@ -22,7 +22,7 @@ import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import { checkMember, removedError } from './admission'
 import { ClusterView } from './cluster-view'
-import { type KnownNode, refuseOldCopy } from './disk-mark'
+import { type KnownNode, OLD_COPY_TEXT } from './disk-mark'
 import { FeatureGate, levelRefusal } from './feature-gate'
 import { Founding, type FoundingOwner, sendMap } from './founding'
 import type { FoundingMessage } from './founding-core'
@@ -63,6 +63,8 @@ export interface MembershipOwner {
 export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwner, FoundingOwner {
   view: ClusterView | undefined
   readonly features: FeatureGate
+  /** For handshakes with peers: see `DiskMark.isOldCopy`. */
+  readonly ownDisk: { readonly diskMark: number; readonly startedMs: number }
   private readonly byAddress = new Map<string, PeerLink>()
   private readonly mapStore: MapStore
   private readonly founding: Founding
@@ -84,6 +86,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     private readonly ports: TransportPorts & Pick<Ports, 'disk' | 'tuning'>,
   ) {
     const { members } = settings
+    this.ownDisk = { diskMark: identity.diskMark.born, startedMs: ports.time.wallMs }
     const scheme = foundingScheme(settings)
     const replicas = scheme === undefined ? settings.replicationFactor : describeScheme(scheme)
     this.features = new FeatureGate(this, settings.featureLevelMax)
@@ -227,7 +230,9 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
     }
     checkVersion(this.view?.map, address!, hello)
-    refuseOldCopy(hello, this.owner.heardOf(nodeId!))
+    if (this.identity.diskMark.isOldCopy(hello, this.owner.heardOf(nodeId!))) {
+      throw new CassioError('CASSIO_CORRUPT', OLD_COPY_TEXT)
+    }
     if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
     // Founding settings are compared only while neither node has a map. They may change later.
     if (clusterId === '' && founding !== this.foundingText && this.view === undefined) {
@@ -290,9 +295,16 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   /** Checks by its node id that the peer is a member. @throws CassioError if it is not. */
-  private judgeAnswer(peer: PeerLink, { nodeId, clusterId, epoch }: Welcome): void {
+  private judgeAnswer(peer: PeerLink, welcome: Welcome): void {
+    const { nodeId, clusterId, epoch } = welcome
     checkVersion(this.view?.map, peer.name, peer)
     checkMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
+    if (this.identity.diskMark.isOldCopy(welcome, this.owner.heardOf(nodeId))) {
+      throw new CassioError(
+        'CASSIO_CONNECTION',
+        `${peer.name} has started from an old copy of its data`,
+      )
+    }
     this.view?.bind(peer)
   }
 
@@ -329,6 +341,14 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     } else {
       this.founding.onMessage(from, message)
     }
+  }
+
+  /** Stores the watermarks of this node's files, and the marks of the other members. */
+  keepMarks(nowMs: number, writes: number): void {
+    const { diskMark, generation, nodeId } = this.identity
+    const others = this.view?.map.members.flatMap(({ id }) => (id === nodeId ? [] : id))
+    if (others !== undefined) diskMark.follow(others, (id) => this.owner.heardOf(id))
+    diskMark.tick(nowMs, writes, generation)
   }
 
   /** Called with each heartbeat. */
@@ -461,7 +481,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       founding: this.foundingText,
       clusterId: this.view?.map.clusterId ?? '',
       epoch: this.epoch,
-      diskMark: identity.diskMark.born,
+      ...this.ownDisk,
       mapFormat: MAP_FORMAT,
       featureLevelMax: settings.featureLevelMax,
     })

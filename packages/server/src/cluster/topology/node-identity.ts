@@ -25,7 +25,7 @@ export interface GivenPlace {
   readonly rack?: string | undefined
 }
 
-interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {}
+export interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {}
 
 export function identityPath(dataDirectory: string): string {
   return `${dataDirectory}/identity`
@@ -56,6 +56,7 @@ export async function openIdentity(
   founding: FoundingSettings,
   ports: { disk: Disk; random: Random },
   place: GivenPlace = {},
+  checked?: { readonly diskMark: DiskMark; readonly generationMin: number },
 ): Promise<NodeIdentity & { commit(): Promise<void> }> {
   const { disk, random } = ports
   const path = identityPath(dataDirectory)
@@ -65,10 +66,10 @@ export async function openIdentity(
   if (known !== undefined) refuseOtherFounding(known, founding, map, dataDirectory)
   if (known !== undefined && map !== undefined) refuseOtherPlace(map, known.nodeId, place)
   const generations = known === undefined ? [] : await readGenerationFiles(disk, dataDirectory)
-  const diskMark = await DiskMark.open(`${dataDirectory}/mark`, disk)
+  const diskMark = checked?.diskMark ?? (await DiskMark.open(`${dataDirectory}/mark`, disk))
   const identity = {
     nodeId: known?.nodeId ?? newNodeId(random),
-    generation: Math.max(known?.generation ?? 0, ...generations) + 1,
+    generation: Math.max(known?.generation ?? 0, checked?.generationMin ?? 0, ...generations) + 1,
   }
   const record: IdentityRecord = { ...founding, ...identity }
   const commit = async (): Promise<void> => {
@@ -84,6 +85,15 @@ export async function openIdentity(
       await removeIfThere(disk, generationPath(dataDirectory, generation))
   }
   return { ...identity, diskMark, commit }
+}
+
+/** Returns the generation of the node's latest start. */
+export async function readLastGeneration(
+  disk: Disk,
+  dataDirectory: string,
+  known: IdentityRecord,
+): Promise<number> {
+  return Math.max(known.generation, ...(await readGenerationFiles(disk, dataDirectory)))
 }
 
 const GENERATION_FILE = /^identity\.generation-(\d{1,15})$/

@@ -439,7 +439,7 @@ const REFUSALS: Readonly<Record<number, readonly [ErrorCode, string]>> = Object.
   [ReplicaOutcome.invalid]: ['CASSIO_INVALID', 'the replica found the request malformed'],
   [ReplicaOutcome.storage]: ['CASSIO_STORAGE', "the replica's disk has failed"],
   [ReplicaOutcome.diskFull]: ['CASSIO_DISK_FULL', "the replica's disk is full"],
-  [ReplicaOutcome.damaged]: ['CASSIO_CORRUPT', 'the replica has a damaged block there'],
+  [ReplicaOutcome.damaged]: ['CASSIO_CORRUPT', 'the replica has damaged data there'],
   [ReplicaOutcome.belowRepairCutoff]: [
     'CASSIO_STAMP_OLD',
     'the replicas take no more writes this old',

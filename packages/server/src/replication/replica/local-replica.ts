@@ -88,6 +88,8 @@ export interface PlacedCell {
 export class LocalReplica {
   /** Partitions whose replicas this node is joining, and that are not ready for writes yet. */
   readonly closed = new Set<number>()
+  /** Partitions of which this node may have lost cells or promises: see `SelfRepair`. */
+  distrusted: ReadonlySet<Partition> = new Set()
   readonly retiredTables: RetiredTables = new RetiredTables()
   readonly recent: RecentCells = new RecentCells()
   keyspaces: KeyspaceCells = NO_KEYSPACES
@@ -172,8 +174,8 @@ export class LocalReplica {
     parent?: StampText,
   ): ReplicaOutcome | undefined {
     const { cutoffs, closed } = this
-    const foreign = this.keyspaceRefusal(cell, at, partition)
-    if (foreign !== undefined) return foreign
+    const refusal = this.partitionRefusal(cell, at, partition)
+    if (refusal !== undefined) return refusal
     if (this.reserved?.isMisplaced(cell, at, partition, hash)) return ReplicaOutcome.invalid
     if (closed.size > 0 && closed.has(partition)) return ReplicaOutcome.overloaded
     const verdict = cutoffs.verdictOn(partition, mode, cell, at + CELL_STAMP_AT)
@@ -199,15 +201,16 @@ export class LocalReplica {
     sink: WriteSink,
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
-    const foreign = this.keyspaceRefusal(cell, 0, partition)
-    return foreign ?? this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    const refusal = this.partitionRefusal(cell, 0, partition)
+    return refusal ?? this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
   }
 
-  private keyspaceRefusal(
+  private partitionRefusal(
     cell: Buffer,
     at: Offset,
     partition: Partition,
   ): ReplicaOutcome | undefined {
+    if (this.distrusted.size > 0 && this.distrusted.has(partition)) return ReplicaOutcome.damaged
     if (partition < this.cutoffs.blockSize) return undefined
     return this.keyspaces.refusalOf(cell, at, partition)
   }
@@ -295,8 +298,8 @@ export class LocalReplica {
     sink: WriteSink,
   ): ReplicaOutcome | CassioError | undefined {
     for (const { cell, partition, hash } of cells) {
-      const foreign = this.keyspaceRefusal(cell, 0, partition)
-      if (foreign !== undefined) return foreign
+      const refusal = this.partitionRefusal(cell, 0, partition)
+      if (refusal !== undefined) return refusal
       if (this.closed.has(partition)) return ReplicaOutcome.overloaded
       const verdict = this.cutoffs.verdictOn(partition, WriteMode.write, cell, CELL_STAMP_AT)
       if (verdict !== CutoffVerdict.free) return ReplicaOutcome.belowRepairCutoff

@@ -14,6 +14,8 @@ import {
   invariant,
   keyHash,
   STAMP_BYTES,
+  stampCounter,
+  stampMs,
   writeUint16,
   writeUint32,
 } from '@cassiopeia/protocol'
@@ -24,8 +26,10 @@ import {
   removeIfThere,
   syncDirectory,
   syncFile,
+  type Watermark,
+  watermarksOf,
 } from '@cassiopeia/storage'
-import type { OpenPromise, Promises } from './promises'
+import { isLater, type OpenPromise, type Promises } from './promises'
 
 /**
  * Stores Paxos promises durably, in the file `promises`:
@@ -40,6 +44,9 @@ import type { OpenPromise, Promises } from './promises'
  *
  * Everything after the first incomplete record was never confirmed, and is ignored. When the file
  * has grown large, it is written again with only the open promises: those that are still in force.
+ *
+ * The file's `Watermark` is its highest ballot, and then its size. A new file is shorter, so it is
+ * begun only with a higher ballot than the old one has.
  */
 const HEADER = Buffer.from('4350524d00010000', 'hex')
 const BALLOT_AT = 10
@@ -58,6 +65,9 @@ export class PromiseLog {
   private waiting: Batch | undefined
   private writing: Promise<void> | undefined
   private closed = false
+  /** The promise with the highest ballot so far, and the highest one that the file has. */
+  private highest: OpenPromise | undefined
+  private highestWritten: OpenPromise | undefined
 
   private constructor(
     private readonly disk: Disk,
@@ -100,14 +110,18 @@ export class PromiseLog {
     const kept = (await unlessMissing(disk.readFile(path))) ?? HEADER
     for (const promise of decode(kept, path)) promises.add(promise)
     const isUpgraded = kept[UPGRADED_AT] === 1
-    const begun = writeNewFile(disk, path, promises, isUpgraded).catch((error) => {
+    const begun = writeNewFile(disk, path, [...promises.all()], isUpgraded).catch((error) => {
       if (!isDiskFull(error)) throw error
       return { file: undefined, bytes: Number.POSITIVE_INFINITY }
     })
     const { file, bytes } = await begun
     const max = tuningOf(ports).threshold('replica.promise-log-bytes', FILE_BYTES_MAX, 256)
     const rest = [isUpgraded, inline, max, ports.timers] as const
-    return new PromiseLog(disk, path, promises, isSynced, file, bytes, ...rest)
+    const log = new PromiseLog(disk, path, promises, isSynced, file, bytes, ...rest)
+    log.highest = highestOf(promises.all())
+    log.highestWritten = log.highest
+    watermarksOf(disk)?.note(path, file === undefined ? [] : watermarkOf(log.highest, bytes))
+    return log
   }
 
   /** Records that all nodes support SERIAL operations. */
@@ -150,7 +164,8 @@ export class PromiseLog {
       const batch = this.waiting
       this.waiting = undefined
       try {
-        await this.append(encode(batch.promises))
+        this.highest = highestOf(batch.promises, this.highest)
+        await this.append(batch.promises)
         batch.resolve()
       } catch (error) {
         batch.reject(isDiskFull(error) ? diskFull(error) : error)
@@ -159,14 +174,19 @@ export class PromiseLog {
     this.writing = undefined
   }
 
-  private async append(records: Buffer): Promise<void> {
+  private async append(promises: readonly OpenPromise[]): Promise<void> {
+    const records = encode(promises)
     if (this.closed) throw new CassioError('CASSIO_CLOSED', 'the node is stopping')
-    if (this.bytes > this.bytesMax) {
+    const { highest } = this
+    const isHigher =
+      highestOf(highest ? [highest] : [], this.highestWritten) !== this.highestWritten
+    if (this.bytes > this.bytesMax && (isHigher || this.bytes === Number.POSITIVE_INFINITY)) {
       const before = this.file
       // Windows cannot replace a file that is open. After a failure, the next call begins again.
       this.file = undefined
       await before?.close()
-      Object.assign(this, await writeNewFile(this.disk, this.path, this.promises, this.isUpgraded))
+      const kept = [...(isHigher ? [highest!] : []), ...this.promises.all()]
+      Object.assign(this, await writeNewFile(this.disk, this.path, kept, this.isUpgraded))
       if (this.isSynced) await this.preallocate(this.file!)
     }
     const { file } = this
@@ -182,7 +202,10 @@ export class PromiseLog {
       throw error
     }
     this.bytes += bytes
-    if (this.isSynced) await syncFile(file)
+    this.highestWritten = highestOf(promises, this.highestWritten)
+    if (!this.isSynced) return
+    await syncFile(file)
+    watermarksOf(this.disk)?.note(this.path, watermarkOf(this.highestWritten, this.bytes))
   }
 
   /** Pads the file with zeros, which mark the end. A file that does not grow syncs faster. */
@@ -192,10 +215,44 @@ export class PromiseLog {
   }
 }
 
+/** Like `damageOfRecord`, for the file of promises. */
+export async function damageOfPromises(disk: Disk, path: string): Promise<string | undefined> {
+  const bytes = await unlessMissing(disk.readFile(path))
+  const watermarks = watermarksOf(disk)
+  // Without a watermark, another header may be that of a later release.
+  if (watermarks?.isShort(path, []) !== true) return undefined
+  if (bytes === undefined) return 'it is missing'
+  if (!hasHeader(bytes)) return 'its header is invalid'
+  const promises = [...decode(bytes, path)]
+  const found = watermarkOf(highestOf(promises), HEADER.length + bytesOf(promises))
+  return watermarks.isShort(path, found) ? 'it lacks promises that had been synced' : undefined
+}
+
+function watermarkOf(highest: OpenPromise | undefined, bytes: number): Watermark {
+  const ballot = highest?.ballot
+  return ballot === undefined ? [0, 0, bytes] : [stampMs(ballot, 0), stampCounter(ballot, 0), bytes]
+}
+
+function highestOf(promises: Iterable<OpenPromise>, known?: OpenPromise): OpenPromise | undefined {
+  let highest = known
+  for (const each of promises) {
+    if (highest === undefined || isLater(each.ballot, 0, highest.ballot, 0)) highest = each
+  }
+  return highest
+}
+
+function hasHeader(bytes: Buffer): boolean {
+  return bytes.subarray(0, UPGRADED_AT).equals(HEADER.subarray(0, UPGRADED_AT))
+}
+
+function bytesOf(promises: readonly OpenPromise[]): number {
+  return promises.reduce((sum, { key }) => sum + KEY_AT + key.length, 0)
+}
+
 async function writeNewFile(
   disk: Disk,
   path: string,
-  promises: Promises,
+  promises: readonly OpenPromise[],
   isUpgraded: boolean,
 ): Promise<{ readonly file: DiskFile; readonly bytes: number }> {
   const aside = `${path}.aside`
@@ -203,7 +260,7 @@ async function writeNewFile(
   const written = await disk.open(aside, 'create')
   const header = Buffer.from(HEADER)
   header[UPGRADED_AT] = Number(isUpgraded)
-  const parts = [header, encode([...promises.all()])]
+  const parts = [header, encode(promises)]
   try {
     await written.append(parts)
     await syncFile(written)
@@ -220,9 +277,7 @@ async function writeNewFile(
 }
 
 function encode(promises: readonly OpenPromise[]): Buffer {
-  const records = Buffer.allocUnsafe(
-    promises.reduce((sum, { key }) => sum + KEY_AT + key.length, 0),
-  )
+  const records = Buffer.allocUnsafe(bytesOf(promises))
   let at = 0
   for (const { partition, key, ballot } of promises) {
     const end = at + KEY_AT + key.length
@@ -237,8 +292,8 @@ function encode(promises: readonly OpenPromise[]): Buffer {
 }
 
 function* decode(bytes: Buffer, path: string): Generator<OpenPromise> {
-  if (!bytes.subarray(0, UPGRADED_AT).equals(HEADER.subarray(0, UPGRADED_AT))) {
-    const message = `${path} is damaged, or of a later version. Restore the file from a copy.`
+  if (!hasHeader(bytes)) {
+    const message = `${path} is damaged, or of a later version`
     throw new CassioError('CASSIO_CORRUPT', message)
   }
   for (let at = HEADER.length; at + KEY_AT <= bytes.length; ) {

@@ -7,7 +7,7 @@ import {
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { RepairCutoffs } from '../replica/repair-cutoffs'
+import type { LocalReplica } from '../replica/local-replica'
 import type { MoverPorts } from './mover-ports'
 import type { MovingRows, RowTask } from './moving-rows'
 import type { StepResult } from './work-loop'
@@ -145,7 +145,7 @@ const TIMEOUT_MS = 10_000
  * not hold.
  */
 export function answerCutoffs(
-  cutoffs: RepairCutoffs,
+  { cutoffs, distrusted }: Pick<LocalReplica, 'cutoffs' | 'distrusted'>,
   view: ClusterView,
   params: unknown,
 ): MoveCutoffs {
@@ -154,6 +154,7 @@ export function answerCutoffs(
     Number.isInteger(partition) &&
     (partition as number) >= 0 &&
     (partition as number) < cutoffs.partitions &&
+    !distrusted.has(partition as number) &&
     view.rowOf(partition as number).holders.includes(view.ownIndex)
   if (!Array.isArray(partitions) || partitions.length === 0 || !partitions.every(isHeld)) {
     throw new CassioError('CASSIO_INVALID', 'the request for repair cutoffs is malformed')

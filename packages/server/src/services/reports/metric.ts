@@ -15,6 +15,7 @@ export interface MetricSources {
   readonly requests: readonly RequestSeries[]
   /** Estimates how many requests the keyspace with this id has had so far. */
   readonly requestsIn: (keyspaceId: number) => number
+  readonly replicasToRebuild: number
   readonly stalledRequests: number
   readonly loopDelays: TimeSample
   /** undefined until the cluster has formed. */

@@ -30,7 +30,7 @@ import type { PlainCount } from '../../base/transport/plain-callers'
 import type { QuotaUsage } from '../../cluster/access/user-quotas'
 import type { GossipCore } from '../../cluster/gossip/gossip-core'
 import type { MemberLoads } from '../../cluster/gossip/member-loads'
-import { NodeHealth } from '../../cluster/health/node-health'
+import { type HealthParts, NodeHealth } from '../../cluster/health/node-health'
 import type { Finding } from '../../cluster/health/own-problems'
 import { type PartitionStates, PartitionWatch } from '../../cluster/health/partition-states'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
@@ -70,6 +70,7 @@ export interface ReportParts {
     findings(nowMs: number): readonly Finding[]
   }
   readonly leftovers: () => readonly Finding[]
+  readonly selfRepair: HealthParts['selfRepair'] & { readonly replicasLeft: number }
   readonly tables: (nowMs: number) => readonly Finding[]
   readonly keyspaceBytes: () => KeyspaceBytes
   readonly keyspaces: () => readonly KeyspaceInfo[] | undefined
@@ -300,6 +301,7 @@ export class NodeReports {
     return metricsText({
       status: this.status(),
       store: store.stats(),
+      replicasToRebuild: this.parts.selfRepair.replicasLeft,
       memory: settings.memory,
       requests: coordinator.shared.times.series(),
       requestsIn: (id) => coordinator.shared.hotKeys.requestsIn(id),

@@ -87,4 +87,9 @@ export const STORE_METRICS: readonly Metric[] = [
     'Damaged blocks that are quarantined.',
     ({ store }) => store.damages.length,
   ),
+  gauge(
+    'cassiopeia_self_repair_partitions',
+    'Partitions that the node must still rebuild after damage to its data directory.',
+    ({ replicasToRebuild }) => replicasToRebuild,
+  ),
 ]

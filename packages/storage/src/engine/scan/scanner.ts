@@ -8,6 +8,7 @@ import { Visit } from '../../store'
 import type { BlockCache } from '../../table/block-cache'
 import type { MemtableWithLog } from '../memtable-with-log'
 import { InlineReads } from '../read/inline-reads'
+import { distrusted } from '../store-errors'
 import type { TableSet } from '../versions/table-set'
 import type { Version } from '../versions/version'
 import { MemtableCursor } from './memtable-cursor'
@@ -115,6 +116,9 @@ export class Scanner {
     this.check()
     if (span.isEmpty) return
     const { tables } = this.parts
+    for (const partition of source.withoutTables ? [] : tables.damage.distrusted) {
+      if (span.overlaps(partition, partition)) throw distrusted()
+    }
     const { version, aboveMs } = source
     const memtables = source.memtables.filter(
       ({ memtable }) => aboveMs < 0 || memtable.maxStampMs > aboveMs,

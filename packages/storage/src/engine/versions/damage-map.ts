@@ -40,6 +40,8 @@ interface Piece {
 export class DamageMap {
   /** The numbers of the tables that have lost cells. Compaction does not use these tables. */
   readonly tables = new Set<number>()
+  /** See `CellStore.distrust`. */
+  distrusted: ReadonlySet<number> = new Set()
   private readonly pieces = new Map<number, Piece[]>()
   private reading: Promise<void> | undefined
 
@@ -64,7 +66,7 @@ export class DamageMap {
   /** Partitions that may lack cells, in rising order. */
   async partitions(): Promise<number[]> {
     await this.idle()
-    const reached = new Set<number>()
+    const reached = new Set(this.distrusted)
     for (const live of this.parts.live()) {
       for (const { reach } of this.pieces.get(live.entry.info.number) ?? []) {
         for (const partition of visibleIn(live, reach)) reached.add(partition)

@@ -285,6 +285,15 @@ export class TableSet {
     this.backlog = this.backlogNow()
   }
 
+  /** The damaged tables' files. For a damaged value: the value files to which its table refers. */
+  damagedFiles(): string[] {
+    return this.damage.damages.flatMap(({ table, partition }) => {
+      if (partition === undefined) return [this.pathOf(table)]
+      const values = this.opened.get(table)?.table.info.values ?? []
+      return values.map(({ file }) => this.values.pathOf(file))
+    })
+  }
+
   /** Resolves when all unused files are removed. */
   async removed(): Promise<void> {
     await this.removing

@@ -56,6 +56,7 @@ export class SerialReplica {
     // cells from an earlier time when this node held it, which may have been deleted elsewhere
     // since.
     else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
+    else if (this.parts.local.distrusted.has(partition)) sink.onFailed(token, beingEmptied())
     else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
     else new Reading(this.parts, step, hash, sink, token).begin()
   }

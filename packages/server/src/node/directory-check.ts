@@ -1,0 +1,331 @@
+import { type Ports, systemCode, unlessMissing } from '@cassiopeia/env'
+import {
+  CassioError,
+  type ClusterMap,
+  decodeClusterMap,
+  encodeClusterMap,
+  pack,
+  unpack,
+} from '@cassiopeia/protocol'
+import {
+  type CellStore,
+  damageOfRecord,
+  LogDamage,
+  readRecord,
+  removeIfThere,
+  syncDirectory,
+  WatermarkedDisk,
+  writeRecord,
+} from '@cassiopeia/storage'
+import type { NodeSettings } from '../base/common/options'
+import type { NodeTls } from '../base/transport/node-tls'
+import { joinParamsOf } from '../cluster/members/join'
+import { isAloneInGroup } from '../cluster/members/rebalance/row-moves'
+import { ClusterView } from '../cluster/topology/cluster-view'
+import { DiskMark } from '../cluster/topology/disk-mark'
+import { Joining } from '../cluster/topology/joining'
+import {
+  clusterMapPath,
+  type IdentityRecord,
+  readIdentity,
+  readLastGeneration,
+} from '../cluster/topology/node-identity'
+import { votersOf } from '../cluster/topology/voters'
+import { damageOfPromises } from '../replication/replica/promise-log'
+import { SetAside } from './set-aside'
+import { SpareSpace } from './spare-space'
+
+/**
+ * What a node may have forgotten. 'replicas': cells, Paxos promises or repair cutoffs. 'votes': its
+ * state as a Raft voter. 'map': the latest cluster map. 'starts': its generation and its mark.
+ */
+export type Loss = 'replicas' | 'votes' | 'map' | 'starts'
+
+/** The payload of the record file `losses`. */
+export interface LossRecord {
+  readonly losses: readonly Loss[]
+  readonly cause?: string
+  /** The partitions to rebuild, and the epoch at which they were listed. Absent at first: all. */
+  readonly replicas?: {
+    readonly partitions: readonly number[]
+    readonly epoch: number
+    readonly total: number
+  }
+  /** The least generation and mark with which the node starts. */
+  readonly floor?: { readonly generation: number; readonly mark: number }
+}
+
+/** The files that are checked at each start, and what is lost with each. */
+const LOSSES: Readonly<Record<string, readonly Loss[]>> = Object.freeze({
+  identity: ['starts'],
+  'cluster-map': ['map'],
+  raft: ['votes'],
+  MANIFEST: ['replicas'],
+  promises: ['replicas'],
+  repair: ['replicas'],
+  'repair-keyspaces': ['replicas'],
+  keyspaces: ['replicas'],
+  losses: ['replicas', 'votes', 'starts'],
+  // The node continues above its newest cell, and by the clocks of the others.
+  clock: [],
+  // Without it, the node assumes that any tombstone may have been purged.
+  purged: [],
+})
+
+/** These steps pass what the other nodes have seen. If they do not, the node is refused again. */
+const GENERATION_STEP = 10_000
+const MARK_STEP = 10_000_000
+/** An operator creates this file to make one start trust whatever can be read. */
+const ACCEPT_FILE = 'accept-damage'
+const OF_STORE = /^\d{16}\./
+
+/**
+ * Makes a damaged data directory fit for a start. `SelfRepair` does the rest while the node runs.
+ *
+ * 1. Each file is checked by its checksums and its watermark (`DiskMark`).
+ * 2. If the cluster map is lost, the Raft leader's is fetched. By an old map, the node would delete
+ *    partitions that it holds now.
+ * 3. If no other node has what is lost, the start fails, and nothing is changed.
+ * 4. The losses are recorded, and only then are the damaged files set aside. So after a crash the
+ *    next start finds either the damage or the record.
+ */
+export class DirectoryCheck {
+  record: LossRecord = { losses: [] }
+  readonly aside: SetAside
+  private readonly directory: string
+  private isAccepted = false
+
+  private constructor(
+    private readonly settings: NodeSettings,
+    /** The node's ports from now on. Their disk notes watermarks. */
+    readonly ports: Ports,
+    private readonly tls: NodeTls | undefined,
+    readonly mark: DiskMark,
+  ) {
+    this.directory = settings.dataDirectory
+    this.aside = new SetAside(ports.disk, this.directory, ports.clock.wallMs())
+  }
+
+  /** @throws CassioError CASSIO_CORRUPT if the node cannot repair itself; system errors. */
+  static async run(
+    settings: NodeSettings,
+    ports: Ports,
+    tls: NodeTls | undefined,
+  ): Promise<DirectoryCheck> {
+    const mark = await DiskMark.open(`${settings.dataDirectory}/mark`, ports.disk)
+    const disk = new WatermarkedDisk(ports.disk, mark.watermarks)
+    const check = new DirectoryCheck(settings, { ...ports, disk }, tls, mark)
+    await check.checkFiles()
+    mark.raise(check.record.floor?.mark ?? 0)
+    return check
+  }
+
+  /** Calls `open`, and again without a damaged segment of the commit log and those after it. */
+  async openStore(open: () => Promise<CellStore>): Promise<CellStore> {
+    for (let previous = ''; ; ) {
+      try {
+        return await open()
+      } catch (error) {
+        if (!(error instanceof LogDamage) || error.finding === previous) throw error
+        previous = error.finding
+        await this.recover(error.finding, ['replicas'], async () => {
+          this.mark.watermarks.byName.delete('commit-log')
+          if (error.isOnlyShort && this.isAccepted) return
+          await this.aside.move('/commit-log', (name) => OF_STORE.test(name) && name >= error.file)
+        })
+      }
+    }
+  }
+
+  /** Called once the store is open. An operator's acceptance holds for this start alone. */
+  async finish(): Promise<void> {
+    if (!this.isAccepted) return
+    await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)
+    await syncDirectory(this.ports.disk, this.directory)
+  }
+
+  async save(record: LossRecord): Promise<void> {
+    await writeRecord(this.ports.disk, `${this.directory}/losses`, pack(record))
+    this.record = record
+  }
+
+  private async checkFiles(): Promise<void> {
+    const { directory, mark } = this
+    const { disk } = this.ports
+    const names = (await unlessMissing(disk.list(directory))) ?? []
+    const isMember = names.includes('cluster-map')
+    this.isAccepted = names.includes(ACCEPT_FILE)
+    const identity = await this.readIdentity(isMember)
+    // A later run has changed the files without storing watermarks, as an earlier release does.
+    const isStale =
+      identity === undefined ||
+      mark.storedGeneration < (await readLastGeneration(disk, directory, identity))
+    if (isStale) mark.watermarks.byName.clear()
+    const damages = new Map<string, string>()
+    if (isMember && !names.includes('MANIFEST')) damages.set('MANIFEST', 'it is missing')
+    for (const name of Object.keys(LOSSES)) {
+      const check = name === 'promises' ? damageOfPromises : damageOfRecord
+      const damage = await check(disk, `${directory}/${name}`)
+      if (damage !== undefined) damages.set(name, damage)
+    }
+    if (names.includes('losses') && !damages.has('losses')) {
+      this.record = unpack((await readRecord(disk, `${directory}/losses`))!) as LossRecord
+    }
+    if (damages.size === 0 && !this.record.losses.includes('map') && !this.isAccepted) return
+    const causes = [...damages].map(
+      ([name, damage]) => `${directory}/${name} is damaged: ${damage}`,
+    )
+    const losses = [...damages.keys()].flatMap((name) => LOSSES[name]!)
+    await this.recover(causes.join('; ') || (this.record.cause ?? ''), losses, async () => {
+      // Only the manifest says which of the store's files count.
+      for (const folder of damages.has('MANIFEST') ? (['/commit-log', '/tables'] as const) : []) {
+        await this.aside.move(folder, (name) => OF_STORE.test(name))
+        mark.watermarks.byName.delete('commit-log')
+      }
+      const rewritten = ['identity', 'cluster-map', 'losses']
+      await this.aside.move('', (name) => damages.has(name) && !rewritten.includes(name))
+    })
+  }
+
+  /** Without its id, a node cannot know whose replicas and votes these files are. */
+  private async readIdentity(isMember: boolean): Promise<IdentityRecord | undefined> {
+    const refusal = (why: string) =>
+      new CassioError('CASSIO_CORRUPT', `${this.directory}/identity is damaged: ${why}`, {
+        advice: `Start the node with an empty directory and --join, then type: cassio members --replace ${this.settings.advertise}=${this.settings.advertise}`,
+      })
+    const identity = await readIdentity(this.ports.disk, this.directory).catch((error) => {
+      throw systemCode(error) === 'CASSIO_CORRUPT' ? refusal('it cannot be read') : error
+    })
+    if (identity === undefined && isMember) throw refusal('it is missing')
+    return identity
+  }
+
+  /** Steps 2 to 4, under the directory's lock. */
+  private async recover(
+    cause: string,
+    found: readonly Loss[],
+    setAside: () => Promise<void>,
+  ): Promise<void> {
+    const { directory, ports, isAccepted } = this
+    const spare = new SpareSpace(directory, ports)
+    const lock = await spare
+      .use(() => ports.disk.lock(`${directory}/LOCK`))
+      .catch((error) => {
+        if (systemCode(error) !== 'ELOCKED') throw error
+        throw new CassioError('CASSIO_LOCKED', `the store in ${directory} is in use`)
+      })
+    try {
+      const losses = new Set([...this.record.losses, ...found])
+      const identity = await this.readIdentity(false)
+      if (identity === undefined) throw new CassioError('CASSIO_CORRUPT', cause)
+      const stored = await this.readMap()
+      const needsMap = losses.delete('map') && !(isAccepted && stored !== undefined)
+      const map = needsMap ? await this.fetchMap(cause, identity, stored) : stored
+      const { replicas, floor: oldFloor } = this.record
+      const floor = losses.delete('starts') ? this.floorAfter(identity) : oldFloor
+      if (isAccepted) losses.clear()
+      else if (losses.size > 0) this.refuseOnlyCopy(cause, losses, map, identity.nodeId)
+      const isListed =
+        replicas !== undefined && losses.has('replicas') && !found.includes('replicas')
+      await spare.use(async () => {
+        if (needsMap) {
+          await this.aside.move('', (name) => name === 'cluster-map' && stored === undefined)
+          await writeRecord(ports.disk, clusterMapPath(directory), encodeClusterMap(map!))
+        }
+        await this.save({
+          losses: [...losses],
+          cause,
+          ...(isListed && { replicas }),
+          ...(floor && { floor }),
+        })
+      })
+      await setAside()
+      const event = isAccepted ? 'the damage is accepted' : 'the node repairs itself'
+      ports.logger.error(`the data directory is damaged; ${event}`, {
+        cause,
+        lost: [...losses].join(),
+      })
+    } finally {
+      await lock.release()
+    }
+  }
+
+  private floorAfter({ generation }: IdentityRecord): LossRecord['floor'] {
+    const known = Math.max(generation, this.mark.storedGeneration)
+    return { generation: known + GENERATION_STEP, mark: this.mark.value + MARK_STEP }
+  }
+
+  private async readMap(): Promise<ClusterMap | undefined> {
+    const bytes = await readRecord(this.ports.disk, clusterMapPath(this.directory)).catch(
+      (error) => {
+        if (systemCode(error) !== 'CASSIO_CORRUPT') throw error
+        return undefined
+      },
+    )
+    return bytes && decodeClusterMap(bytes)
+  }
+
+  /** Waits for as long as the Raft leader cannot be reached. */
+  private async fetchMap(
+    cause: string,
+    identity: IdentityRecord,
+    stored: ClusterMap | undefined,
+  ): Promise<ClusterMap> {
+    const { settings, ports } = this
+    const listed = stored?.members.map(({ address }) => address) ?? []
+    const seeds = new Set([...settings.join, ...settings.members, ...listed])
+    seeds.delete(identity.address)
+    if (seeds.size === 0) {
+      const advice =
+        'Start the node with --join and the address of another member, or restore a backup.'
+      throw new CassioError('CASSIO_CORRUPT', cause, { advice })
+    }
+    ports.logger.warn('the node needs the cluster map of the other members', {
+      cause,
+      advice: this.acceptAdvice,
+    })
+    const joining = new Joining({ ...settings, join: [...seeds] }, ports, this.tls)
+    try {
+      const { map } = await joining.find()
+      if (!map.seats.includes(identity.nodeId)) {
+        throw new CassioError('CASSIO_IDENTITY', 'the cluster map does not know this node')
+      }
+      // The leader answers a member's join with its whole map, and changes nothing.
+      const address =
+        map.members.find(({ id }) => id === identity.nodeId)?.address ?? identity.address
+      return await joining.join({ ...joinParamsOf(settings, identity.nodeId), address })
+    } finally {
+      joining.close()
+    }
+  }
+
+  private refuseOnlyCopy(
+    cause: string,
+    losses: ReadonlySet<Loss>,
+    map: ClusterMap | undefined,
+    nodeId: string,
+  ): void {
+    const isAlone =
+      map === undefined ||
+      (losses.has('votes') && votersOf(map).every((id) => id === nodeId)) ||
+      (losses.has('replicas') && hasOnlyCopy(new ClusterView(map, nodeId, new Map())))
+    if (!isAlone) return
+    const message = `${cause}. This node has the only copy of some data, so nothing was changed`
+    throw new CassioError('CASSIO_CORRUPT', message, { advice: this.acceptAdvice })
+  }
+
+  get acceptAdvice(): string {
+    return `To start with what can be read, and lose the rest, type: touch ${this.directory}/${ACCEPT_FILE}`
+  }
+}
+
+/** A datacenter's only replica counts too: its latest writes may not have left it. */
+function hasOnlyCopy(view: ClusterView): boolean {
+  const own = view.ownIndex
+  const isOther = (seat: number) => seat !== own && view.memberAt(seat) !== undefined
+  return view.allRows.some(
+    (row) =>
+      row.holders.includes(own) &&
+      (!row.holders.some(isOther) || isAloneInGroup(row, own, row.sites?.of)),
+  )
+}

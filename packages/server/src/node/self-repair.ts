@@ -1,0 +1,180 @@
+import type { CellStore } from '@cassiopeia/storage'
+import type { PeerCalls } from '../base/transport/peer-calls'
+import type { Finding } from '../cluster/health/own-problems'
+import type { Authority } from '../cluster/topology/authority'
+import type { ClusterView } from '../cluster/topology/cluster-view'
+import { relearnVotes } from '../cluster/topology/lost-votes'
+import type { RepairState } from '../replication/repair/repair-state'
+import type { LocalReplica } from '../replication/replica/local-replica'
+import type { DirectoryCheck, Loss } from './directory-check'
+
+const LOG_EVERY_MS = 10_000
+
+export interface SelfRepairParts {
+  readonly check: DirectoryCheck
+  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles'>
+  readonly local: Pick<LocalReplica, 'distrusted'>
+  readonly repairState: Pick<RepairState, 'leave'>
+  readonly calls: Pick<PeerCalls, 'call'>
+  /** Has `DamageWatch` ask the store for its damaged partitions. */
+  readonly onDamage: () => void
+}
+
+/**
+ * Gets back what `DirectoryCheck` has found lost, while the node runs.
+ *
+ * A replica that may have forgotten something is *distrusted*. Its reads fail like those of a
+ * damaged block, and it refuses writes, so it counts for no quorum. `DamagedReplicas` then rebuilds
+ * it as usual: the node leaves the partition, the other replicas compare their cells and promises,
+ * and the node joins again, empty. So nothing of its old data is used, not even a deleted value.
+ *
+ * If the node was only joining a partition, it finishes that move first. The present replicas decide
+ * meanwhile. It is rebuilt afterwards, since a report from before the damage may end the move early.
+ */
+export class SelfRepair {
+  /** The partitions of which this node's replica is still to be rebuilt. */
+  private left: readonly number[] = []
+  private epoch: number | undefined
+  private total = 0
+  private view: ClusterView | undefined
+  private hasBlockDamage = true
+  private loggedMs = Number.NEGATIVE_INFINITY
+  private working: Promise<void> | undefined
+
+  constructor(private readonly parts: SelfRepairParts) {}
+
+  has(loss: Loss): boolean {
+    return this.parts.check.record.losses.includes(loss)
+  }
+
+  /** Call it before any other part of the node uses the map. */
+  setView(view: ClusterView): void {
+    this.view = view
+    if (!this.has('replicas')) return
+    const { store, local, onDamage } = this.parts
+    if (this.epoch === undefined) this.begin(view)
+    const own = view.ownIndex
+    this.left = this.left.filter((partition) => {
+      if (partition >= view.map.versions.length) return false
+      const { targets, move, version } = view.rowOf(partition)
+      const isEmptiedAnew =
+        move?.joiner === own && move.stage === 'copying' && version > this.epoch!
+      return targets.includes(own) && !isEmptiedAnew
+    })
+    local.distrusted = new Set(this.left.filter((each) => view.rowOf(each).holders.includes(own)))
+    store.distrust(local.distrusted)
+    onDamage()
+  }
+
+  /** The number of this node's replicas that are distrusted, or not yet filled again. */
+  get replicasLeft(): number {
+    const { view } = this
+    if (view === undefined || !this.has('replicas')) return 0
+    const own = view.ownIndex
+    const owed = [...view.map.rows].filter(
+      ([partition, { holders }]) => !holders.includes(own) && view.isPlaced(partition, own),
+    )
+    return Math.min(this.total, this.left.length + owed.length)
+  }
+
+  /** Says how far the repair has come; undefined if there is none. */
+  get progress(): string | undefined {
+    const { losses, cause } = this.parts.check.record
+    if (losses.length === 0) return undefined
+    const step = this.has('replicas')
+      ? `${this.total - this.replicasLeft} of ${this.total} partitions are rebuilt`
+      : 'it asks all other voters for their state'
+    return `the node repairs itself, ${step} (${cause})`
+  }
+
+  findings(node: string): Finding[] {
+    const message = this.progress
+    const advice = `The repair needs all other replicas. Check the disk. If the others are lost too: ${this.parts.check.acceptAdvice}`
+    return message === undefined ? [] : [{ kind: 'data-damaged', node, message, advice }]
+  }
+
+  /** Called when the store has found a damaged block. */
+  onBlockDamage(): void {
+    this.hasBlockDamage = true
+  }
+
+  /** Called once a second. It costs nothing without damage. */
+  tick(nowMs: number, authority: Authority, generation: number): void {
+    const { view } = this
+    const isNeeded = this.hasBlockDamage || this.parts.check.record.losses.length > 0
+    if (view === undefined || !isNeeded) return
+    // After a failure, the next tick tries again.
+    this.working ??= this.work(view, nowMs, authority, generation)
+      .catch(() => {})
+      .finally(() => {
+        this.working = undefined
+      })
+  }
+
+  /**
+   * Call it after the last `tick`.
+   * @param oldCopy Set if the other nodes have found that the directory is an old copy.
+   * @returns whether that was recorded for the next start.
+   */
+  async close(oldCopy: boolean): Promise<boolean> {
+    await this.working
+    if (!oldCopy) return false
+    const losses = ['replicas', 'votes', 'map', 'starts'] as const
+    const saved = this.parts.check.save({ losses, cause: 'its data directory is an old copy' })
+    return saved.then(
+      () => true,
+      () => false,
+    )
+  }
+
+  private begin(view: ClusterView): void {
+    const { replicas } = this.parts.check.record
+    const { versions, epoch } = view.map
+    const isOwn = (each: number) =>
+      each < versions.length && view.rowOf(each).targets.includes(view.ownIndex)
+    this.left = (replicas?.partitions ?? [...versions.keys()]).filter(isOwn)
+    this.epoch = replicas?.epoch ?? epoch
+    this.total = replicas?.total ?? this.left.length
+    for (const partition of this.left) {
+      // This makes a joiner empty its replica again.
+      if (view.rowOf(partition).move?.joiner === view.ownIndex)
+        this.parts.repairState.leave(partition)
+    }
+  }
+
+  private async work(
+    view: ClusterView,
+    nowMs: number,
+    authority: Authority,
+    generation: number,
+  ): Promise<void> {
+    const { check, store, calls } = this.parts
+    const { logger } = check.ports
+    const damages = this.hasBlockDamage ? store.damagedFiles() : []
+    this.hasBlockDamage = false
+    await check.aside.link(damages)
+    const { replicas, ...record } = check.record
+    if (record.losses.length === 0) return damages.length > 0 ? check.aside.trim() : undefined
+    if (authority.hasLostState) await relearnVotes(authority, view, calls, generation)
+    const losses = record.losses.filter((loss) =>
+      loss === 'votes' ? authority.hasLostState : this.replicasLeft > 0,
+    )
+    const { left: partitions, epoch = 0, total } = this
+    if (
+      losses.length < record.losses.length ||
+      partitions.length !== (replicas?.partitions.length ?? 0)
+    ) {
+      if (losses.length === 0) await check.aside.trim()
+      await check.save({
+        ...record,
+        losses,
+        ...(losses.includes('replicas') && { replicas: { partitions, epoch, total } }),
+      })
+    }
+    if (losses.length === 0) logger.info('the node has repaired itself', { partitions: total })
+    else if (nowMs >= this.loggedMs + LOG_EVERY_MS) {
+      this.loggedMs = nowMs
+      logger.info('self-repair', { progress: this.progress })
+    }
+  }
+}

@@ -1,0 +1,120 @@
+import { SetAside } from '../../../packages/server/src/node/set-aside'
+import { copyOf, damageFile } from './damages'
+import { Scene } from './scene'
+
+const newestSegment = (scene: Scene) =>
+  scene.disk
+    .paths()
+    .sort()
+    .findLast((path) => path.endsWith('.log'))!
+
+test('an old copy of a directory is noticed after all nodes have restarted', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    await scene.prepare()
+    for (const path of disk.paths()) disk.unlink(path)
+    for (const [path, bytes] of scene.older) disk.put(path, bytes)
+    await scene.restart()
+    expect(cluster.isRunning(0)).toBe(false)
+    await cluster.restart(0)
+    await scene.expectRepair()
+    expect(scene.lost).toBe('replicas,votes')
+  }))
+
+test('the repair is shown, and survives power cuts and damage to its own record', () =>
+  Scene.run(async (scene) => {
+    const { cluster, client, disk } = scene
+    await scene.prepare()
+    for (const name of ['MANIFEST', 'raft']) disk.flipBit(`/data/${name}`, 200)
+    await cluster.restart(2)
+    for (let ms = 0.25; ms < 200; ms *= 1.2) {
+      cluster.restart(0).catch(() => {})
+      await scene.sleep(ms)
+      cluster.powerCut(0)
+    }
+    await cluster.restart(0)
+    await scene.sleep(5_000)
+    await scene.read()
+    const progress = /repairs itself, 0 of \d+ partitions/
+    expect(JSON.stringify(cluster.node(0).unreadiness())).toMatch(progress)
+    expect(JSON.stringify(await client.status(cluster.contactPoints[0]))).toMatch(progress)
+    expect(JSON.stringify(cluster.machine(0).logLines())).toMatch(progress)
+    expect(cluster.node(0).reports.metrics()).toMatch(
+      /^cassiopeia_self_repair_partitions\S* [1-9]/m,
+    )
+    cluster.kill(0)
+    disk.unlink('/data/losses')
+    await scene.restart()
+    for (let ms = 300; ms < 3_000; ms *= 1.3) {
+      await scene.sleep(ms)
+      await scene.change()
+      cluster.powerCut(0)
+      await cluster.restart(0)
+      await scene.read()
+    }
+    await scene.expectRepair()
+    expect(cluster.node(0).reports.metrics()).toMatch(/^cassiopeia_self_repair_partitions\S* 0/m)
+  }))
+
+test('a power cut of all nodes is no damage: two of them serve at once', () =>
+  Scene.run(async (scene) => {
+    const { cluster } = scene
+    for (let round = 0; round < 6; round += 1) {
+      await scene.change()
+      const changing = scene.change()
+      await scene.sleep(round)
+      for (const node of [0, 1, 2]) cluster.powerCut(node)
+      await changing
+      await Promise.all([cluster.restart(0), cluster.restart(1)])
+      await scene.sleep(1_500)
+      expect(await scene.read()).toBe(0)
+      await cluster.restart(2)
+    }
+    expect(scene.lost).toBe('')
+  }))
+
+test('a node with the only copy changes nothing until an operator accepts the damage', () =>
+  Scene.run(async (scene) => {
+    const { cluster, client, disk } = scene
+    await scene.change()
+    await client.set('last', 'x'.repeat(2_000))
+    await scene.sleep(2_000)
+    cluster.kill(0)
+    damageFile(disk, newestSegment(scene), 'flip', new Map(), 0.9)
+    const segment = copyOf(disk).get(newestSegment(scene))
+    for (let i = 0; i < 2; i += 1) {
+      await expect(cluster.restart(0)).rejects.toMatchObject({
+        code: 'CASSIO_CORRUPT',
+        advice: expect.stringContaining('touch /data/accept-damage'),
+      })
+    }
+    expect(copyOf(disk).get(newestSegment(scene))).toEqual(segment)
+    disk.put('/data/accept-damage', Buffer.alloc(0))
+    await cluster.restart(0)
+    await scene.sleep(2_000)
+    expect(await scene.read()).toBe(0)
+    expect(disk.paths()).not.toContain('/data/accept-damage')
+  }, 1))
+
+test('damage to the records of rare events keeps no node from serving', () =>
+  Scene.run(async (scene) => {
+    await scene.change()
+    scene.cluster.kill(0)
+    for (const name of ['left', 'known-cluster', 'recovery']) {
+      scene.disk.put(`/data/${name}`, Buffer.from('damaged'))
+    }
+    await scene.cluster.restart(0, {
+      rejoin: true,
+      members: [],
+      join: scene.cluster.contactPoints.slice(1),
+    })
+    await scene.expectRepair()
+  }))
+
+test('only the newest damaged files are kept', () =>
+  Scene.run(async ({ cluster, disk }) => {
+    const paths = Array.from({ length: 300 }, (_, i) => `/data/raft.damaged-${1_000 + i}`)
+    for (const path of paths) disk.put(path, Buffer.from('x'))
+    await new SetAside(cluster.machine(0).ports.disk, '/data', 0).trim()
+    expect(paths.filter((path) => disk.paths().includes(path))).toEqual(paths.slice(-256))
+  }, 1))
