@@ -224,6 +224,11 @@ export class NodeLives {
   private adopt(node: number): void {
     const running = this.cluster.node(node)
     if (this.keepsCopies) this.copies.set(node, copyOf(this.cluster.machine(node).disk))
+    const unreadiness = JSON.stringify(running.unreadiness() ?? '')
+    if (unreadiness.includes('repairs itself')) {
+      if (node === this.damagedNode) this.note(`${nodeName(node)} repairs itself`)
+      else this.incident('restart', `${nodeName(node)} is not damaged, but says ${unreadiness}`)
+    }
     this.gauges.adopt(node, running)
     this.proofs.adopt(node, running)
     watchClock(node, running, this.history)

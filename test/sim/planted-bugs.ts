@@ -11,6 +11,7 @@ import { CLOCK_BUGS } from './planted/clocks'
 import { COLLECTION_BUGS } from './planted/collections'
 import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
+import { DAMAGE_BUGS } from './planted/damage'
 import { DATACENTER_BUGS } from './planted/datacenters'
 import { FILE_BUGS } from './planted/files'
 import { GENERATION_BUGS } from './planted/generations'
@@ -36,6 +37,7 @@ import { WRITE_BUGS } from './planted/writes'
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...WRITE_BUGS,
+  ...DAMAGE_BUGS,
   ...READ_BUGS,
   ...PARTITION_BUGS,
   ...QUORUM_BUGS,

@@ -60,8 +60,8 @@ const SEEN: Readonly<Record<string, readonly [string, (history: History) => numb
     ],
     recreations: ['a deleted key was written again', countRecreations],
     damagedStarts: [
-      'a node refused to start on damaged files',
-      ({ faults }) => faults.filter(({ what }) => what.includes('refuses to start')).length,
+      'a node started on damaged files, and repaired itself',
+      ({ faults }) => faults.filter(({ what }) => what.includes('repairs itself')).length,
     ],
     diskFullErrors: ['a call failed as disks were full', countErrors('CASSIO_DISK_FULL')],
     clockErrors: ['a call failed as clocks were apart', countErrors('CASSIO_STAMP_AHEAD')],

@@ -1,4 +1,5 @@
 import { SetAside } from '../../../packages/server/src/node/set-aside'
+import { deepTest } from '../../tiers'
 import { copyOf, damageFile } from './damages'
 import { Scene } from './scene'
 
@@ -21,7 +22,7 @@ test('an old copy of a directory is noticed after all nodes have restarted', () 
     expect(scene.lost).toBe('replicas,votes')
   }))
 
-test('the repair is shown, and survives power cuts and damage to its own record', () =>
+deepTest('the repair is shown, and survives power cuts and damage to its own record', () =>
   Scene.run(async (scene) => {
     const { cluster, client, disk } = scene
     await scene.prepare()
@@ -54,7 +55,8 @@ test('the repair is shown, and survives power cuts and damage to its own record'
     }
     await scene.expectRepair()
     expect(cluster.node(0).reports.metrics()).toMatch(/^cassiopeia_self_repair_partitions\S* 0/m)
-  }))
+  }),
+)
 
 test('a power cut of all nodes is no damage: two of them serve at once', () =>
   Scene.run(async (scene) => {

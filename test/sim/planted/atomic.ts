@@ -220,7 +220,7 @@ export const ATOMIC_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     name: 'a plain write that meets an atomic one is only stamped again',
     suites: ['packages/server/test/replication/coordinator/write-core'],
-    plant: () => replaceGetter(WriteCore, 'again', () => () => WriteStep.restamp),
+    plant: () => replace(WriteCore, 'judgeConflict', () => () => WriteStep.restamp),
   },
   {
     // Seeds show it too seldom: three rounds must meet.

@@ -96,7 +96,7 @@ describe('members', () => {
     })
   })
 
-  it('members: a disk is put back from an old copy: its node is refused, and says what to do', async () => {
+  it('members: a disk is put back from an old copy: its node is refused, and says what follows', async () => {
     await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
       const client = await connectClient(cluster)
       const { disk } = cluster.machine(2)
@@ -115,7 +115,9 @@ describe('members', () => {
       await cluster.run(cluster.restart(2))
       await cluster.advance(5_000)
       expect(cluster.isRunning(2)).toBe(false)
-      expect(cluster.fatalErrors[0]!.message).toMatch(/an old copy of itself.*members --replace/)
+      expect(cluster.fatalErrors[0]!.message).toMatch(
+        /an old copy of itself.*from the other replicas/,
+      )
     })
   })
 
