@@ -185,7 +185,8 @@ export class PromiseLog {
       // Windows cannot replace a file that is open. After a failure, the next call begins again.
       this.file = undefined
       await before?.close()
-      const kept = [...(isHigher ? [highest!] : []), ...this.promises.all()]
+      // The watermark names the highest ballot, so the file keeps it even if it has been lifted.
+      const kept = [...(highest ? [highest] : []), ...this.promises.all()]
       Object.assign(this, await writeNewFile(this.disk, this.path, kept, this.isUpgraded))
       if (this.isSynced) await this.preallocate(this.file!)
     }
