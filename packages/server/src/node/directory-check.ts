@@ -30,7 +30,7 @@ import {
   readIdentity,
   readLastGeneration,
 } from '../cluster/topology/node-identity'
-import { votersOf } from '../cluster/topology/voters'
+import { isOnlyVoter } from '../cluster/topology/voters'
 import { damageOfPromises } from '../replication/replica/promise-log'
 import { SetAside } from './set-aside'
 import { SpareSpace } from './spare-space'
@@ -161,6 +161,8 @@ export class DirectoryCheck {
       identity === undefined ||
       mark.storedGeneration < (await readLastGeneration(disk, directory, identity))
     if (isStale) mark.watermarks.byName.clear()
+    // `PurgeRecord` removes its file when the disk is full.
+    if (!names.includes('purged')) mark.watermarks.byName.delete('purged')
     const damages = new Map<string, string>()
     if (isMember && !names.includes('MANIFEST')) damages.set('MANIFEST', 'it is missing')
     for (const name of Object.keys(LOSSES)) {
@@ -223,8 +225,11 @@ export class DirectoryCheck {
       const map = needsMap ? await this.fetchMap(cause, identity, stored) : stored
       const { replicas, floor: oldFloor } = this.record
       const floor = losses.delete('starts') ? this.floorAfter(identity) : oldFloor
-      if (isAccepted) losses.clear()
-      else if (losses.size > 0) this.refuseOnlyCopy(cause, losses, map, identity.nodeId)
+      if (isAccepted) {
+        losses.delete('replicas')
+        // No leader will send the only voter a state, so `relearnVotes` must make one.
+        if (map === undefined || !isOnlyVoter(map, identity.nodeId)) losses.delete('votes')
+      } else if (losses.size > 0) this.refuseOnlyCopy(cause, losses, map, identity.nodeId)
       const isListed =
         replicas !== undefined && losses.has('replicas') && !found.includes('replicas')
       await spare.use(async () => {
@@ -307,7 +312,7 @@ export class DirectoryCheck {
   ): void {
     const isAlone =
       map === undefined ||
-      (losses.has('votes') && votersOf(map).every((id) => id === nodeId)) ||
+      (losses.has('votes') && isOnlyVoter(map, nodeId)) ||
       (losses.has('replicas') && hasOnlyCopy(new ClusterView(map, nodeId, new Map())))
     if (!isAlone) return
     const message = `${cause}. This node has the only copy of some data, so nothing was changed`

@@ -6,6 +6,7 @@ import {
   COLOCATED_TOKEN_AT,
   formatAddress,
   nodeTag,
+  parseStamp,
   stampMs,
   whitespaceIn,
 } from '@cassiopeia/protocol'
@@ -303,6 +304,10 @@ async function openParts(
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
     local.recent.isPaused = true
     if (newest !== undefined) local.recent.forget(newest, 0)
+    if (check.record.losses.includes('replicas')) {
+      // The lost cells may be newer than all that the store still has.
+      local.recent.forget(parseStamp(Math.ceil(stamper.hybridMs + clockAheadMaxMs)), 0)
+    }
     const path = `${dataDirectory}/promises`
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const isSynced = settings.sync === 'group'

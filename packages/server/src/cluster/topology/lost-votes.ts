@@ -1,7 +1,7 @@
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Authority, RaftState, VoterState } from './authority'
 import type { ClusterView } from './cluster-view'
-import { votersOf } from './voters'
+import { isOnlyVoter, votersOf } from './voters'
 
 const TIMEOUT_MS = 5_000
 /** More than a node saves in one run. `RollbackDetector` needs a number above all earlier ones. */
@@ -26,6 +26,8 @@ export async function relearnVotes(
   generation: number,
 ): Promise<void> {
   const own = view.map.seats[view.ownIndex]!
+  // The only voter starts only if an operator has accepted the loss. It continues from its map.
+  if (isOnlyVoter(view.map, own)) return authority.recover(view.map)
   const voters = new Set(votersOf(view.map))
   const states: RaftState[] = []
   for (const id of voters) {

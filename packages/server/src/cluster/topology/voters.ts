@@ -16,6 +16,10 @@ export function votersOf(map: ClusterMap): readonly string[] {
   return map.voters.length > 0 ? map.voters : foundingVoters(map)
 }
 
+export function isOnlyVoter(map: ClusterMap, nodeId: string): boolean {
+  return votersOf(map).every((id) => id === nodeId)
+}
+
 /**
  * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
  * over racks. With a `scheme` (replicas per datacenter), they are first divided among datacenters.

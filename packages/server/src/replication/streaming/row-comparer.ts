@@ -107,6 +107,9 @@ export class RowComparer {
     { row, partition }: RowTask,
     usesAvoided: boolean,
   ): readonly number[] | undefined {
+    // A comparison without other nodes reads nothing, so it would succeed. The leaving node would
+    // then delete what may be the only copy.
+    if (this.ports.local.distrusted.has(partition)) return undefined
     const nowMs = this.ports.clock.monotonicMs()
     // A node may leave a partition although the placement still assigns the partition to it. That
     // means that its replica is damaged. The node joins again once that replica is emptied.
