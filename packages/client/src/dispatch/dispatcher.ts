@@ -397,8 +397,11 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     const { operation, connection } = attempt
     const nowMs = connection.receivedMs
     if (operation.isDone) {
-      // In a chain, a result may also mean that the call came early.
-      if (type !== MessageType.FAULT && !operation.follows) this.order.noteLateSuccess(attempt)
+      if (type === MessageType.FAULT) return
+      const { follows, shape, key } = operation
+      const late = follows && (readAnswer(shape, key, type, buffer, from, to) as SerialAnswer)
+      // In a chain, a result may also mean that an earlier attempt can still take effect.
+      if (late?.early !== 'unknown') this.order.noteLateSuccess(attempt)
       return
     }
     try {

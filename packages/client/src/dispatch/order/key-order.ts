@@ -156,7 +156,7 @@ export class KeyOrder {
     return lanes.some(({ id }) => !guarded.has(id))
   }
 
-  /** Called when a write succeeds after its caller has given up. */
+  /** Called when a write's outcome becomes known after its caller has given up. */
   noteLateSuccess(attempt: Attempt): void {
     for (const lane of attempt.operation.lanes!) {
       lane.strays = lane.strays.filter((each) => each !== attempt)

@@ -59,13 +59,13 @@ export class CallChains {
         }
         let result = effect.result as SerialAnswer
         if ((result.found?.bytes.length ?? 0) > KEPT_VALUE_BYTES_MAX) {
-          result = { applied: false, isValueLost: true }
+          result = { applied: false, stamp: keyState.changed, isValueLost: true }
           wholeAnswers.set(result, effect.result as SerialAnswer)
         }
         return { ...effect, result, isKept: true }
       })
       link.isDecided = answer !== early && answer.outcome === undefined
-      return wholeAnswers.get(answer) ?? checkWhole(answer)
+      return wholeAnswers.get(answer) ?? answer
     } finally {
       link.stamp = undefined
       this.links.delete(token)
@@ -81,8 +81,12 @@ function hasRun(link: Link | undefined, key: Buffer, changed: StampText, now: St
   )
 }
 
-function checkWhole(answer: SerialAnswer): SerialAnswer {
-  if (!answer.isValueLost) return answer
-  const message = 'the condition was false, but the answer was lost, and was too large to be kept'
+/**
+ * Completes a recorded answer that lacks its value, from a new read of the key.
+ * @throws CassioError CASSIO_FAILED if the key has changed since.
+ */
+export function withLostValue(recorded: SerialAnswer, current: SerialAnswer): SerialAnswer {
+  if (current.found && current.stamp === recorded.stamp) return { ...current, applied: false }
+  const message = 'the condition was false, but the answer was lost, and the key has changed since'
   throw new CassioError('CASSIO_FAILED', message)
 }

@@ -22,7 +22,7 @@ import type { ForwardedCall } from '../../replication/paxos/forwarder'
 import type { Effect, KeyState, Task } from '../../replication/paxos/operations/advance'
 import { found, type KeyCommand, perform } from '../../replication/paxos/operations/commands'
 import type { SerialService } from '../../replication/paxos/serial-service'
-import { CallChains } from './call-chains'
+import { CallChains, withLostValue } from './call-chains'
 import type { LineEdits, RunOnKey } from './line-edits'
 
 const STAMP_TEXT = /^[0-9a-f]{32}$/
@@ -157,6 +157,7 @@ async function carryOut(
     // 'fence' changes only the key's fencing token, which `runUnlessIdle` would not notice.
     answer = await runInOrder(operation, isConditional && command.do !== 'fence')
   }
+  if (answer.isValueLost) return withLostValue(answer, await findSerial(serial, key, options))
   if (answer.outcome !== 'none') return answer
   throw new CassioError(
     'CASSIO_ABORTED',
