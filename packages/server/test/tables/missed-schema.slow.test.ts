@@ -144,3 +144,18 @@ test.each(['TABLE t', `KEYSPACE ${KEYSPACE}`])(
       expect(await whileBehind(cluster, drop, insert)).not.toBe('ok')
     }),
 )
+
+test('tables, schema: most voters hang: writes with a default TTL do not wait for them', async () => {
+  const expiring = [`${schema[0]} WITH default_time_to_live = 60`]
+  await withTables({ nodes: 5, schema: expiring }, async (world, cluster) => {
+    const [connection, { clock }] = [await world.connect(4), cluster.clientPorts()]
+    await cluster.advance(10_000)
+    for (const node of [0, 1, 2]) cluster.pause(node)
+    await cluster.advance(7_000)
+    const startMs = clock.monotonicMs()
+    const insert = (k: number) =>
+      connection.query(`INSERT INTO t (k, v) VALUES (${k}, 1)`, [], QUORUM)
+    await cluster.run(Promise.any(KEYS.map(insert)))
+    expect(clock.monotonicMs() - startMs).toBeLessThan(500)
+  })
+})

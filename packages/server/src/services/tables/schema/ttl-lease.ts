@@ -10,6 +10,7 @@
  * Rejected: a change that needs all members, as `TRUNCATE` does. It would fail while one is down.
  */
 import { CqlLevel, type Plan } from '@cassiopeia/cql'
+import { reachesVoters } from '../../../cluster/topology/confirm-map'
 import { isNewestMap } from '../../../cluster/topology/has-map'
 import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
 import { type CatchUpParts, catchUp } from './schema-catch-up'
@@ -48,8 +49,11 @@ export class TtlLease {
 
   private async renew(): Promise<void> {
     const { parts } = this
-    const askedMs = parts.node.nowMs()
-    const isNewest = await isNewestMap(parts, parts.membership.epoch)
+    let askedMs = parts.node.nowMs()
+    const isNewest =
+      reachesVoters(parts.node.view) && (await isNewestMap(parts, parts.membership.epoch))
+    // The wait for silent voters must not use up the lease that the peers give.
+    if (!isNewest) askedMs = parts.node.nowMs()
     if (isNewest || (await catchUp(parts))) this.confirmedMs = askedMs
     this.renewal = undefined
   }
