@@ -1,4 +1,4 @@
-import { withCluster } from '../../node/support'
+import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from './resp-client'
 
 const OPTIONS = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
@@ -66,3 +66,15 @@ test('resp: FLUSHDB of many keys amid a MULTI: the commands run, and the node wa
     }
     expect(warn.mock.calls.filter(([event]) => event.includes('not atomic'))).toHaveLength(1)
   }))
+
+test.each([1e30, '5', 1e9])(
+  'resp: a lock record has the delay %p: FLUSHDB limits it',
+  (lockDelayMs) =>
+    withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
+      const [sdk, client] = [await connectClient(cluster), await RespClient.dial(cluster)]
+      await cluster.run(sdk.set('_consul/keys/k', { holder: { session: 's', lockDelayMs } }))
+      expect(await cluster.run(client.ask('FLUSHDB'))).toBe('OK')
+      await cluster.advance(61_000)
+      expect(await cluster.run(client.ask('KEYS', '*'))).toEqual([])
+    }),
+)

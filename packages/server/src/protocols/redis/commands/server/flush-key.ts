@@ -16,6 +16,8 @@ import { prefixOf } from '../../whole-keys'
 
 const RECORDS = `${KEY_KINDS.consul.prefix}keys/`
 const DELAYS = `${KEY_KINDS.consul.prefix}delays/`
+/** Consul's longest lock delay. Only a record that no agent has written can exceed it. */
+const DELAY_MS_MAX = 60_000
 
 /** Whether `flushKey` may differ from a plain delete. */
 export function isLockKey(key: Buffer): boolean {
@@ -41,7 +43,7 @@ function delayOf({ kind, bytes }: StoredValue, wallMs: number): StoredValue | un
   try {
     const record = decodeValue(kind, bytes) as { holder?: { session: string; lockDelayMs: number } }
     const { session, lockDelayMs = 0 } = record.holder ?? {}
-    const expiryMs = Math.ceil(wallMs + lockDelayMs)
+    const expiryMs = Math.ceil(wallMs + Math.min(lockDelayMs, DELAY_MS_MAX))
     return lockDelayMs > 0 ? { ...encodeValue(session), expiryMs } : undefined
   } catch {
     // Any client may have written the value.
