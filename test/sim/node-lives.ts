@@ -181,7 +181,7 @@ export class NodeLives {
       this.startLater(node)
     }
     this.damagedNode = node
-    this.starts.set(node, { promise: this.cluster.node(node).stop().then(damage, damage), token })
+    this.starts.set(node, { promise: this.cluster.node(node).close().then(damage, damage), token })
     return [`${nodeName(node)} stops`]
   }
 
@@ -224,7 +224,7 @@ export class NodeLives {
   private adopt(node: number): void {
     const running = this.cluster.node(node)
     if (this.keepsCopies) this.copies.set(node, copyOf(this.cluster.machine(node).disk))
-    const unreadiness = JSON.stringify(running.unreadiness() ?? '')
+    const unreadiness = running.unreadiness() ?? ''
     if (unreadiness.includes('repairs itself')) {
       if (node === this.damagedNode) this.note(`${nodeName(node)} repairs itself`)
       else this.incident('restart', `${nodeName(node)} is not damaged, but says ${unreadiness}`)

@@ -216,9 +216,9 @@ export class Node implements AcceptorOwner, MembershipOwner {
     const { view } = this.membership
     const { peerReadiness } = this.services.gossipService
     return (
+      this.parts.selfRepair.progress ??
       unreadiness(view, this.parts.stamper, level) ??
       replacementReason(view!) ??
-      this.parts.selfRepair.progress ??
       peerReadiness.reason(view, this.parts.time.nowMs)
     )
   }
