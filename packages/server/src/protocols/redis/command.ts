@@ -93,6 +93,14 @@ export interface CommandSpec {
    * requests then wait for the command.
    */
   readonly alone?: boolean
+  /** Only flushes have it: returns a command that does their work within a transaction. */
+  readonly atomicFlush?: (
+    session: RespSession,
+    command: Command,
+    args: Buffer[],
+    selected: ClientKeyspace,
+    used: readonly Buffer[],
+  ) => Promise<Command | undefined>
   /**
    * Whether the command is a transaction, whatever its keys are. A connection's transactions take
    * effect in order.

@@ -14,7 +14,6 @@ import { READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
 import { Command, type MultiKeyOperation } from './command'
-import { atomicFlush } from './commands/server/flush'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
@@ -414,7 +413,7 @@ function warnNotAtomic({ gateway, remote }: RespSession): void {
 }
 
 function isFlush({ command: { spec } }: Queued): boolean {
-  return spec.name === 'flushdb' || spec.name === 'flushall'
+  return spec.atomicFlush !== undefined
 }
 
 function runsEarly({ command }: Queued): boolean {
@@ -439,7 +438,13 @@ async function withAtomicFlushes(
   for (const [i, queued] of queue.slice(0, queue.findLastIndex(isOnKeys) + 1).entries()) {
     if (!isFlush(queued)) continue
     used ??= queue.flatMap(({ command, args }) => keysOf(command.spec, args))
-    const command = await atomicFlush(session, queued.command, queued.args, queued.keyspace, used)
+    const command = await queued.command.spec.atomicFlush!(
+      session,
+      queued.command,
+      queued.args,
+      queued.keyspace,
+      used,
+    )
     if (command === undefined) return undefined
     result[i] = { ...queued, command }
   }

@@ -26,6 +26,7 @@ export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].ma
   arguments: [MODE],
   summary: `Deletes all keys of ${name === 'flushdb' ? 'the keyspace' : 'all keyspaces'}, one by one. Returns OK when all are deleted, even with ASYNC.`,
   run: (session, args) => flush(name, session, args),
+  atomicFlush,
 }))
 
 /** Checks and audits a flush, and returns the keyspaces that it empties. */
@@ -84,7 +85,7 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
  * @param used The keys that the transaction names. They are deleted even if they were not listed.
  * @returns undefined if there are too many keys.
  */
-export async function atomicFlush(
+async function atomicFlush(
   session: RespSession,
   { spec }: Command,
   args: Buffer[],
