@@ -38,6 +38,8 @@ interface Rank {
   readonly index: number
   /** The number of the client's answered writes that this call must follow. */
   readonly turn: number
+  /** The index of the client's last successful write before this call. */
+  readonly previous: number
 }
 
 /** A `KeyModel` that also keeps the order of each client's calls. */
@@ -55,10 +57,12 @@ export class ProgramModel implements Model<State, ProgramCall> {
     const clients = [...new Set(calls.map(({ client }) => client))]
     const zeros = clients.map(() => 0)
     const turns = [...zeros]
+    const previous = zeros.map(() => -1)
     for (const [index, call] of calls.entries()) {
       const slot = clients.indexOf(call.client)
       const turn = turns[slot]!
-      this.ranks.set(call, { slot, index, turn })
+      this.ranks.set(call, { slot, index, turn, previous: previous[slot]! })
+      if (call.outcome === 'ok' && call.verb !== 'read') previous[slot] = index
       if (holdsLaterCalls(call)) turns[slot] = turn + 1
     }
     this.initial = this.intern({ value: null, isPlain: false, turns: zeros, latest: zeros })
@@ -92,7 +96,11 @@ export class ProgramModel implements Model<State, ProgramCall> {
     const isRead = call.verb === 'read' || call.outcome === 'refused'
     // The search tries a repeat only after another call with this trait. `applyAgain` decides.
     const mayPrecedeRepeat = call.isPlain === true || (mayUndoAtomic && !isRead)
-    return { isRead, mayActAgain: mayRepeat !== undefined && mayPrecedeRepeat }
+    const traits = { isRead, mayActAgain: mayRepeat !== undefined && mayPrecedeRepeat }
+    if (call.verb !== 'increment' || call.outcome !== 'unknown') return traits
+    // A client's unknown increments between the same answered writes are interchangeable.
+    const { slot, turn, previous } = this.ranks.get(call)!
+    return { ...traits, name: [slot, turn, previous, call.mayBeOvertaken, call.by].join() }
   }
 
   formatOperation(call: ProgramCall): string {
