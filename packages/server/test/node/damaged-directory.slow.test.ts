@@ -69,3 +69,28 @@ test('self-repair: the node has removed `purged` on a full disk: that is no dama
     await cluster.restart(0)
     expect(JSON.stringify(cluster.machine(0).logLines())).not.toContain('is damaged')
   }))
+
+test('self-repair: one of two replicas is damaged while the other moves: both end', async () => {
+  const node = { partitionBits: 10, replicationFactor: 2, antiEntropy: false }
+  const cluster = await startCluster({ simulated: true, seed: 1, nodes: 3, node })
+  const { simulation, contactPoints } = cluster
+  const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
+  const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`)
+  const rows = () => [...cluster.node(1).membership.view!.map.rows.values()]
+  await cluster.run(async () => {
+    await client.connect()
+    await Promise.all(keys.map((key) => client.set(key, key)))
+    cluster.add().catch(() => {})
+    while (!rows().some(({ move }) => move !== undefined)) await simulation.sleep(2)
+    cluster.kill(1)
+    cluster.machine(1).disk.unlink('/data/MANIFEST')
+    await cluster.restart(1)
+    while (cluster.node(1).unreadiness() !== undefined || rows().length > 0) {
+      expect(simulation.nowMs).toBeLessThan(240_000)
+      await simulation.sleep(1_000)
+    }
+    expect(await Promise.all(keys.map((key) => client.get(key)))).toEqual(keys)
+    await client.disconnect()
+  })
+  await cluster.close()
+})

@@ -69,7 +69,7 @@ import { MapProposer } from './map-proposer'
 import { isMoving, MoveWatch } from './move-watch'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
-import { DamagedReplicas } from './rebalance/damaged-replicas'
+import { blocksMove, DamagedReplicas } from './rebalance/damaged-replicas'
 import type { RebalancerFacts } from './rebalance/node-liveness'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalance/rebalancer'
 import { isAloneInGroup, isSchemeMove } from './rebalance/row-moves'
@@ -254,7 +254,8 @@ export class MembersService {
       const row = view?.rowOf(partition)
       if (row === undefined) return false
       const isAlone = isAloneInGroup(row, view!.ownIndex, row.sites?.of)
-      if (row.move !== undefined && !isSchemeMove(row.move) && !isAlone) return false
+      const mayInterrupt = isSchemeMove(row.move) || isAlone || blocksMove(row, view!.ownIndex)
+      if (row.move !== undefined && !mayInterrupt) return false
       return row.holders.length > 1 && row.holders.includes(view!.ownIndex)
     })
     if (own.length === 0) return

@@ -117,7 +117,7 @@ export class Scanner {
     if (span.isEmpty) return
     const { tables } = this.parts
     for (const partition of source.withoutTables ? [] : tables.damage.distrusted) {
-      if (span.overlaps(partition, partition)) throw distrusted()
+      if (span.next(partition) === partition) throw distrusted()
     }
     const { version, aboveMs } = source
     const memtables = source.memtables.filter(

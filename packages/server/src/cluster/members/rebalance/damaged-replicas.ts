@@ -16,6 +16,7 @@ import {
   atRest,
   isAloneInGroup,
   isSchemeMove,
+  type MovingRow,
   type SiteOf,
   withFactor,
   withoutDatacenter,
@@ -41,6 +42,7 @@ const ROWS_MAX = 64
  *
  * If the row is already moving, the rebuild waits, since that move can do without the damaged
  * replica. But a change of the scheme may depend on that replica, so the rebuild interrupts it.
+ * The same goes for a move that replaces the only other replica: see `blocksMove`.
  *
  * A replica that is alone in its group cannot simply leave. An **exclusion** replaces step 1: the
  * usual scheme changes remove the replica's datacenter from the row, and move the home if
@@ -71,7 +73,9 @@ export class DamagedReplicas {
       if (rows.length >= ROWS_MAX) break
       const present = map.rows.get(partition)
       const isAlone = present !== undefined && isAloneInGroup(present, seat, siteOf)
-      if (map.rows.size >= ROWS_MAX && !isSchemeMove(present?.move) && !isAlone) continue
+      const isBlocked = present !== undefined && blocksMove(present, seat)
+      const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked
+      if (map.rows.size >= ROWS_MAX && !isUrgent) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
@@ -88,12 +92,21 @@ export class DamagedReplicas {
         rows.push([partition, present ? atRest(present) : firstStep(goal, seat, siteOf)])
         continue
       }
-      if (present !== undefined && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
+      if (present && !isBlocked && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
       const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)
       if (row !== undefined) rows.push([partition, row])
     }
     return rows.length === 0 ? undefined : { epoch: map.epoch, rows }
   }
+}
+
+/**
+ * Whether the row's move replaces the healthy one of two replicas. Such a move cannot end, because
+ * a majority of the next two replicas includes the damaged one.
+ */
+export function blocksMove({ holders, move }: MovingRow, damaged: number): boolean {
+  if (move === undefined || move.joiner < 0 || move.leaver < 0) return false
+  return holders.length === 2 && move.leaver !== damaged
 }
 
 /** Starts an exclusion for a row that matches the placement: adds the first move to it. */

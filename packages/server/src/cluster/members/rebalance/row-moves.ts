@@ -130,8 +130,12 @@ export function differenceOf(row: ReplicaRow, wanted: readonly number[]): RowDif
 
 /** Whether a row's move takes out a damaged replica, which comes back afterwards. */
 export function isForDamage({ row, missing, surplus }: RowDifference): boolean {
-  const { joiner, factor } = row.move!
-  return joiner < 0 && factor === row.holders.length - 1 && missing.length + surplus.length === 0
+  const { joiner, leaver, factor } = row.move!
+  if (joiner >= 0 || factor !== row.holders.length - 1) return false
+  // The only other replica cannot be replaced before the damaged one has left: see `blocksMove`.
+  const isOtherReplaced =
+    factor === 1 && missing.length === 1 && surplus.length === 1 && surplus[0] !== leaver
+  return isOtherReplaced || missing.length + surplus.length === 0
 }
 
 /** Whether a row's move brings it nearer to the placement, or takes out a damaged replica. */
