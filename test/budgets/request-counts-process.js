@@ -53,6 +53,8 @@ async function connectByCql(cluster) {
     "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
   )
   await cql.query('CREATE TABLE k.t (k text PRIMARY KEY, v text)')
+  // The nodes take up the new keyspace at their next tick, which is no cost of a request.
+  await cluster.simulation.sleep(1_500)
   return cql
 }
 

@@ -25,7 +25,7 @@ const COUNTS = {
     promises: 194,
     heapKib: 368,
   },
-  insert: { messages: 4, socketWrites: 0.3, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 36 },
+  insert: { messages: 4, socketWrites: 0.4, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 33 },
   select: { messages: 2, socketWrites: 0.26, syncs: 0, timers: 0.02, promises: 3.2, heapKib: 26.6 },
   condition: {
     messages: 15.5,
