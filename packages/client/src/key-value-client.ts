@@ -47,12 +47,10 @@ import { Watch, type WatchOptions } from './watch/watch'
 
 type CallsOnKeys = Pick<KeyValueClient, keyof KeyValueClient>
 
-/**
- * The calls of `CassioClient` that read and write keys.
- *
- * A plain `set` checks its options and encodes a cell (`keys/values`). `Caller.write` adds the
- * client's defaults, `Dispatcher` chooses a replica and retries, and `NodeConnection` sends.
- */
+// A plain `set` checks its options and encodes a cell (`keys/values`). `Caller.write` adds the
+// client's defaults, `Dispatcher` chooses a replica and retries, and `NodeConnection` sends.
+
+/** The calls of `CassioClient` that read and write keys. */
 export abstract class KeyValueClient {
   /** @internal */
   protected readonly core: ClientCore
