@@ -98,6 +98,16 @@ test('a node with the only copy changes nothing until an operator accepts the da
     expect(disk.paths()).not.toContain('/data/accept-damage')
   }, 1))
 
+test('damage is noticed after a run that was too short for a tick', () =>
+  Scene.run(async (scene) => {
+    await scene.change()
+    await scene.cluster.restart(0)
+    scene.cluster.kill(0)
+    scene.disk.unlink('/data/promises')
+    await scene.cluster.restart(0)
+    expect(scene.lost).toBe('replicas')
+  }))
+
 test('damage to the records of rare events keeps no node from serving', () =>
   Scene.run(async (scene) => {
     await scene.change()

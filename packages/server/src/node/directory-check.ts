@@ -320,7 +320,7 @@ export class DirectoryCheck {
   }
 
   get acceptAdvice(): string {
-    return `To start with what can be read, and lose the rest, type: touch ${this.directory}/${ACCEPT_FILE}`
+    return `To go on without what is damaged, type this and start the node again: touch ${this.directory}/${ACCEPT_FILE}`
   }
 }
 

@@ -208,7 +208,7 @@ export class Lifecycle {
       if (this.failed) await stamper.abandon()
       else await stamper.close()
     } finally {
-      await parts.identity.diskMark.close(this.failed ? undefined : parts.identity.generation)
+      await parts.identity.diskMark.flush(this.failed ? undefined : parts.identity.generation)
       await parts.store.close()
       if (spansSent !== undefined) await spansSent
     }

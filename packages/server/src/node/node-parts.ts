@@ -312,6 +312,8 @@ async function openParts(
     const inline = new InlineWrites(ports.clock, settings.inlineWriteBytesMax)
     const isSynced = settings.sync === 'group'
     const log = await PromiseLog.open(disk, path, local.promises, isSynced, inline, ports)
+    // Watermarks count only for the latest generation, also if this start goes no further.
+    await check.mark.flush(identity.generation)
     await restoreLocks(store, local.promises)
     local.purges = purges
     local.atomicShare = new AtomicShare(pendingBytesFor(settings.memoryBytesMax))

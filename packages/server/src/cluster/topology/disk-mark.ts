@@ -99,10 +99,12 @@ export class DiskMark {
     })
   }
 
-  /** Call it after the last `tick`. With `generation`, it stores the final watermarks. */
-  async close(generation?: number): Promise<void> {
+  /** Call it before the first `tick` or after the last. With `generation`, it stores the watermarks. */
+  async flush(generation?: number): Promise<void> {
     await this.writing
     if (generation !== undefined && this.isChanged) await this.write(generation, false)
+    // The first tick must still sync them.
+    this.storedChanges = -1
   }
 
   /** Remembers the marks that gossip has brought, and forgets nodes that are no members any more. */
