@@ -286,7 +286,8 @@ class FaultDrawer {
     return this.times(2, () => {
       const kill = this.window({ type: 'kill', node }, 3_000)
       const draw = random.unit()
-      const where: RotPlace = draw < 0.3 ? 'tables' : draw < 0.7 ? 'any' : draw < 0.9 ? 'log' : 'hints'
+      const where: RotPlace =
+        draw < 0.3 ? 'tables' : draw < 0.7 ? 'any' : draw < 0.9 ? 'log' : 'hints'
       const draws = Array.from({ length: 2 * (1 + random.below(4)) }, () => random.unit())
       const action = { type: 'rot', node, where, draws } as const
       if (where === 'any') return [{ kind, atMs: kill.atMs, forMs: 0, action }]

@@ -30,7 +30,11 @@ interface Range {
  *
  * @returns what was damaged, in words; empty when there was nothing to damage.
  */
-export function rot(disk: SimFileSystem, where: keyof typeof DIRECTORIES, draws: readonly number[]): string[] {
+export function rot(
+  disk: SimFileSystem,
+  where: keyof typeof DIRECTORIES,
+  draws: readonly number[],
+): string[] {
   const paths = disk.paths().filter((path) => path.startsWith(DIRECTORIES[where]))
   const ranges = where === 'log' ? durableRanges(disk, paths) : wholeFiles(disk, paths)
   const done: string[] = []

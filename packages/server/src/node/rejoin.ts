@@ -1,6 +1,12 @@
 import { type Disk, type Ports, sleep } from '@cassiopeia/env'
 import { CassioError, type ClusterMap, pack, unpack } from '@cassiopeia/protocol'
-import { readRecord, removeIfThere, syncDirectory, writeRecord, damageOfRecord } from '@cassiopeia/storage'
+import {
+  damageOfRecord,
+  readRecord,
+  removeIfThere,
+  syncDirectory,
+  writeRecord,
+} from '@cassiopeia/storage'
 import type { NodeSettings } from '../base/common/options'
 import type { NodeTls } from '../base/transport/node-tls'
 import {
