@@ -133,7 +133,7 @@ export class Scene {
       await this.change()
       await this.read()
       const node = cluster.node(0)
-      const isReady = node.unreadiness() === undefined && node.membership.view!.map.rows.size === 0
+      const isReady = node.unreadiness() === undefined && node.context.view!.map.rows.size === 0
       isWhole = isReady && (await this.read('ALL')) === 0
     }
     cluster.kill(1)

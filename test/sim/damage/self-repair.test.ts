@@ -117,7 +117,6 @@ test('damage to the records of rare events keeps no node from serving', () =>
     }
     await scene.cluster.restart(0, {
       rejoin: true,
-      members: [],
       join: scene.cluster.contactPoints.slice(1),
     })
     await scene.expectRepair()

@@ -39,7 +39,7 @@ test('self-repair: both of two replicas are damaged: neither gives up its data',
     await lose(cluster, 'MANIFEST', 'promises')
     await Promise.all([cluster.restart(0), cluster.restart(1)])
     await cluster.simulation.sleep(25_000)
-    const rows = [...cluster.node(0).membership.view!.map.rows.values()]
+    const rows = [...cluster.node(0).context.view!.map.rows.values()]
     expect(rows.filter(({ holders }) => holders.length < 2)).toHaveLength(0)
   }))
 
@@ -76,7 +76,7 @@ test('self-repair: one of two replicas is damaged while the other moves: both en
   const { simulation, contactPoints } = cluster
   const client = new CassioClient({ contactPoints, ports: cluster.clientPorts() })
   const keys = Array.from({ length: 50 }, (_, i) => `key-${i}`)
-  const rows = () => [...cluster.node(1).membership.view!.map.rows.values()]
+  const rows = () => [...cluster.node(1).context.view!.map.rows.values()]
   await cluster.run(async () => {
     await client.connect()
     await Promise.all(keys.map((key) => client.set(key, key)))

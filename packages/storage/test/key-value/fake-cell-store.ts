@@ -273,6 +273,12 @@ export class FakeCellStore implements CellStore {
     }
   }
 
+  distrust(): void {}
+
+  damagedFiles(): string[] {
+    return []
+  }
+
   async damagedPartitions(): Promise<number[]> {
     return []
   }
