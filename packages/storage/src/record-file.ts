@@ -33,7 +33,7 @@ export async function readRecord(disk: Disk, path: string): Promise<Buffer | und
   if (bytes === undefined) return undefined
   const fault = damageOf(bytes) ?? versionFaultOf(bytes)
   if (fault === undefined) return bytes.subarray(HEADER_BYTES)
-  throw new CassioError('CASSIO_CORRUPT', `${path} is damaged: ${fault}`)
+  throw new CassioError('CASSIO_CORRUPT', `${path} is damaged: ${fault}. Restore a backup.`)
 }
 
 /**

@@ -118,7 +118,7 @@ const LOG_BYTES = SEGMENT_HEADER_BYTES + CELLS.length * BATCH_BYTES
 function expectRefused(result: RecoveryReport | CassioError, ...words: (string | RegExp)[]): void {
   expect(result).toMatchObject({ code: 'CASSIO_CORRUPT' })
   for (const word of words) expect((result as CassioError).message).toMatch(word)
-  expect((result as CassioError).message).toMatch(/Restore the file/)
+  expect((result as CassioError).message).toMatch(/Restore a backup/)
 }
 
 describe('recovery', () => {

@@ -386,7 +386,7 @@ export class LogDamage extends CassioError {
     const finding = `${path} is damaged at byte ${offset}: ${what}`
     super(
       'CASSIO_CORRUPT',
-      `${finding}. Acknowledged writes may be lost, so it was left unchanged.`,
+      `${finding}. Acknowledged writes may be lost, so it was left unchanged. Restore a backup.`,
     )
     this.file = path.slice(path.lastIndexOf('/') + 1)
     this.finding = finding
