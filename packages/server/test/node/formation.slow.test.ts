@@ -374,7 +374,21 @@ describe('restart', () => {
     await founders.simulation.run(node.close())
   })
 
-  it.each(['identity', 'cluster-map', 'clock'])(
+  it('restart: one bit of clock has flipped: the file is set aside, and stamps still rise', async () => {
+    await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('key', 'old'))
+      cluster.kill(0)
+      const { disk } = cluster.machine(0)
+      disk.flipBit('/data/clock', 0)
+      await cluster.run(cluster.restart(0))
+      expect(disk.paths().some((path) => path.startsWith('/data/clock.damaged-'))).toBe(true)
+      await cluster.run(client.set('key', 'new'))
+      expect(await cluster.run(client.get('key'))).toBe('new')
+    })
+  })
+
+  it.each(['identity', 'cluster-map'])(
     'restart: one bit of %s has flipped: CASSIO_CORRUPT',
     async (file) => {
       await withCluster({ nodes: 1, seed: 7 }, async (cluster) => {

@@ -230,7 +230,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
     }
     checkVersion(this.view?.map, address!, hello)
-    if (this.identity.diskMark.isOldCopy(hello, this.owner.heardOf(nodeId!))) {
+    if (this.isOldCopy(hello)) {
       throw new CassioError('CASSIO_CORRUPT', OLD_COPY_TEXT)
     }
     if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
@@ -294,12 +294,18 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.owner.onPeerFound(peer, welcome)
   }
 
+  private isOldCopy(peer: Hello | Welcome): boolean {
+    // Before the founding, two starts with one node id are a mistake that has its own error.
+    if (peer.clusterId === '' && this.view === undefined) return false
+    return this.identity.diskMark.isOldCopy(peer, this.owner.heardOf(peer.nodeId!))
+  }
+
   /** Checks by its node id that the peer is a member. @throws CassioError if it is not. */
   private judgeAnswer(peer: PeerLink, welcome: Welcome): void {
     const { nodeId, clusterId, epoch } = welcome
     checkVersion(this.view?.map, peer.name, peer)
     checkMember(this.view?.map, this.own, { nodeId, address: peer.name, clusterId, epoch })
-    if (this.identity.diskMark.isOldCopy(welcome, this.owner.heardOf(nodeId))) {
+    if (this.isOldCopy(welcome)) {
       throw new CassioError(
         'CASSIO_CONNECTION',
         `${peer.name} has started from an old copy of its data`,
