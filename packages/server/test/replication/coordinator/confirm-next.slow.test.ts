@@ -2,6 +2,7 @@ import { partitionOfKey } from '@cassiopeia/placement'
 import type { CassioError, ClusterMap } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
+import { Rebalancer } from '../../../src/cluster/members/rebalance/rebalancer'
 import { Membership } from '../../../src/cluster/topology/membership'
 import { Scanner } from '../../../src/replication/coordinator/scanner'
 import { connectClient, withCluster } from '../../node/support'
@@ -162,6 +163,8 @@ test('a move has ended, and a quorum of the old replicas has missed that: a watc
 test('a move goes on, and a replica is down: the newcomer confirms that there is nothing', () =>
   withMove(true, async (move) => {
     const { cluster, behind, ahead } = move
+    // Otherwise the voters may finish the drain, and the leaving node stops.
+    jest.spyOn(Rebalancer.prototype, 'next').mockReturnValue(undefined)
     cluster.kill(ahead[0])
     await cluster.advance(5_000)
     for (const index of [behind, LEAVER, ahead[1]]) {
