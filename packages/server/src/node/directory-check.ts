@@ -164,7 +164,8 @@ export class DirectoryCheck {
     // `PurgeRecord` removes its file when the disk is full.
     if (!names.includes('purged')) mark.watermarks.byName.delete('purged')
     const damages = new Map<string, string>()
-    if (isMember && !names.includes('MANIFEST')) damages.set('MANIFEST', 'it is missing')
+    const hasStore = isMember && names.includes('commit-log') && !isStale
+    if (hasStore && !names.includes('MANIFEST')) damages.set('MANIFEST', 'it is missing')
     for (const name of Object.keys(LOSSES)) {
       const check = name === 'promises' ? damageOfPromises : damageOfRecord
       const damage = await check(disk, `${directory}/${name}`)
