@@ -61,7 +61,12 @@ describe('publish: nodes restart, join, are cut off and pause', () => {
   ])('publish: planted bug: %s: found', async (_, faults, plant) => {
     const takeOut = plant()
     try {
-      expect(await runPublishWorld(1, faults)).not.toEqual([])
+      // A bug that needs a race does not show in every schedule.
+      let violations = 0
+      for (let seed = 1; seed <= 8 && violations === 0; seed += 1) {
+        violations = (await runPublishWorld(seed, faults)).length
+      }
+      expect(violations).toBeGreaterThan(0)
     } finally {
       takeOut()
     }
