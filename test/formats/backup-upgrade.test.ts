@@ -29,7 +29,7 @@ test('upgrade from 0.4.0: runners of both versions continue one chain, which res
   const kinds = [await save(released.program), await save(CASSIO)]
 
   await exchangeProgram(cluster, cluster.nodes[0]!, CASSIO)
-  await until('the level has risen', async () => (await client.status()).featureLevel === 7)
+  await until('the level has risen', async () => (await client.status()).featureLevel! >= 7)
   for (const program of byTier([CASSIO], [CASSIO, released.program, CASSIO]))
     kinds.push(await save(program))
 

@@ -79,7 +79,7 @@ export const FeatureLevel = Object.freeze({
 })
 
 /** The highest level that this release supports. */
-export const FEATURE_LEVEL_MAX: number = FeatureLevel.cqlTables
+export const FEATURE_LEVEL_MAX: number = 8
 
 /** The manifest has two bytes for a level. */
 const LEVEL_LIMIT = 0xffff
