@@ -18,10 +18,11 @@ import { type Goal, GoalRows, hasSameTables, isSameBlockGoal } from './goal-rows
  * moves nothing: a partition keeps its replicas until a change sets its row (its list of replicas).
  * Only a new keyspace gets its replicas immediately, since it has no data. Pure.
  *
+ * @param isDraft The result is only looked at, so its `versions` need only the right length.
  * @returns the same map if the change was made for another epoch.
  * @throws RangeError for a change that is invalid for every map.
  */
-export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
+export function applyChange(map: ClusterMap, change: MapChange, isDraft = false): ClusterMap {
   if (change.epoch !== map.epoch) return map
   const epoch = map.epoch + 1
   const members = [...(change.members ?? map.members)].sort((a, b) => (a.id < b.id ? -1 : 1))
@@ -32,7 +33,13 @@ export function applyChange(map: ClusterMap, change: MapChange): ClusterMap {
   const goal = new GoalRows(target, seats)
   const hasNewGoal = GOAL_FIELDS.some((field) => change[field] !== undefined)
   const rows = hasNewGoal ? keptRows(map, target, goal) : new Map(map.rows)
-  const versions = versionsAfter(map, target, epoch)
+  // The versions of many keyspaces have megabytes, so maps share them where they can.
+  const count = partitionCountOf({ ...target, partitionBits: map.partitionBits })
+  const keepsVersions = isDraft ? count <= map.versions.length : target.keyspaces === map.keyspaces
+  const versions =
+    keepsVersions && change.rows === undefined
+      ? map.versions.subarray(0, count)
+      : versionsAfter(map, target, epoch)
   for (const [partition, row] of change.rows ?? []) {
     rows.set(partition, row)
     versions[partition] = epoch

@@ -45,6 +45,8 @@ export class RepairState {
   private readonly rows: (RepairRows | undefined)[] = []
   /** The durable proofs, as of the last record that was written. `proofs` returns a copy. */
   private kept: Buffer
+  /** The end of the last proof in `kept`, which has megabytes if there are many keyspaces. */
+  private keptEnd = 0
   private saving: Promise<void> | undefined
   private next: Promise<void> | undefined
 
@@ -73,6 +75,7 @@ export class RepairState {
     if (keyspacesRecord !== undefined) state.decode(keyspacesRecord)
     state.updateChangedRows()
     state.kept = cutoffs.proofs()
+    state.findKeptEnd(cutoffs.partitions)
     return state
   }
 
@@ -81,16 +84,15 @@ export class RepairState {
    * Only durable proofs count. Otherwise the store might purge a tombstone, and a crash would lose
    * the proof that allowed it. A proof also counts only once the cells that were accepted before it
    * are visible: a read repair among them may carry a deleted value, which its tombstone must hide.
+   * The result ends with the last partition that has a proof.
    */
   proofs(): Uint8Array {
-    return Buffer.from(this.kept)
+    return Buffer.from(this.kept.subarray(0, this.keptEnd))
   }
 
   /** Whether any partition has a durable proof. */
   get hasProofs(): boolean {
-    const { kept } = this
-    for (let at = 0; at < kept.length; at += STAMP_BYTES) if (stampMs(kept, at) > 0) return true
-    return false
+    return this.keptEnd > 0
   }
 
   /** The partitions of keyspaces other than 0 that had anything to record at the last `save`. */
@@ -258,6 +260,8 @@ export class RepairState {
       () => {
         this.kept.set(proofs)
         this.keepLater(changed, keyspaceProofs)
+        const proven = changed.filter((each) => stampMs(this.kept, each * STAMP_BYTES) > 0)
+        this.findKeptEnd(proven.reduce((end, each) => Math.max(end, each + 1), blockSize))
       },
       // The store has failed. It purges nothing, so it needs no new proofs.
       () => {},
@@ -272,6 +276,13 @@ export class RepairState {
       const from = i * STAMP_BYTES
       copyBytes(proofs, from, from + STAMP_BYTES, this.kept, partition * STAMP_BYTES)
     })
+  }
+
+  /** @param partitions All new proofs belong to partitions below this one. */
+  private findKeptEnd(partitions: number): void {
+    let end = Math.max(this.keptEnd, partitions * STAMP_BYTES)
+    while (end > 0 && stampMs(this.kept, end - STAMP_BYTES) === 0) end -= STAMP_BYTES
+    this.keptEnd = end
   }
 
   /** The record of the blocks from `from` to below `to`. */

@@ -80,3 +80,18 @@ test('repair state: a cell is on its way into the store: a new proof allows no p
     expect(state.proofs()).not.toEqual(before)
   })
 })
+
+test('repair state: keyspaces without proofs: the store gets no bytes for them', async () => {
+  const simulation = new Simulation({ seed: SEED })
+  const { disk } = simulation.process('node').ports
+  await simulation.run(async () => {
+    const state = await RepairState.open(disk, '/repair', new RepairCutoffs(10, PARTITIONS))
+    state.cover(PARTITIONS)
+    state.verify(12, 5, 6)
+    await state.save()
+    expect([state.hasProofs, state.proofs().length]).toEqual([true, 13 * STAMP_BYTES])
+    state.reset(1)
+    await state.save()
+    expect([state.hasProofs, state.proofs().length]).toEqual([false, 0])
+  })
+})

@@ -31,7 +31,7 @@ export class MapDraft {
   apply(step: MapChange | undefined): void {
     if (step === undefined) return
     this.steps = { ...this.steps, ...step }
-    this.map = { ...applyChange(this.map, step), epoch: this.original.epoch }
+    this.map = { ...applyChange(this.map, step, true), epoch: this.original.epoch }
   }
 
   /**
