@@ -112,7 +112,9 @@ export class StatementRequest implements Execution, Waiter {
   private span: Span | undefined
   private expectedBytes = 0
   private hasPassedGate = false
-  private hasCaughtUp = false
+  /** The schema of the latest plan, and the latest one for which the node has asked its peers. */
+  private schema: Schema | undefined
+  private doubtedSchema: Schema | undefined
   private hasYielded = false
 
   constructor(
@@ -230,6 +232,7 @@ export class StatementRequest implements Execution, Waiter {
     try {
       if (session.connection.closed) throw overloaded(refusalError('late'))
       const schema = context.tables.schema.current
+      this.schema = schema
       let terms = 0
       for (const statement of this.statements) {
         terms += statement.planFor(schema)?.terms ?? 0
@@ -249,13 +252,19 @@ export class StatementRequest implements Execution, Waiter {
       else this.wait()
     } catch (error) {
       const isUnknownName = !isPlanned && (error as CqlError).code === CqlErrorCode.invalid
-      if (!(isUnknownName || needsNewerMap(error)) || this.hasCaughtUp) this.fail(error)
+      if (!(isUnknownName || needsNewerMap(error)) || !this.mayCatchUp) this.fail(error)
       else void this.attemptAfterCatchUp()
     }
   }
 
+  /** A migration changes the schema many times, and each change may overtake the statement. */
+  private get mayCatchUp(): boolean {
+    if (this.doubtedSchema === undefined) return true
+    return this.doubtedSchema !== this.schema && this.context.node.nowMs() < this.deadlineMs
+  }
+
   private async attemptAfterCatchUp(): Promise<void> {
-    this.hasCaughtUp = true
+    this.doubtedSchema = this.schema
     this.session.ungated += 1
     await catchUp(this.context.tables.parts)
     this.session.ungated -= 1
@@ -392,7 +401,7 @@ export class StatementRequest implements Execution, Waiter {
       (error: unknown) => {
         countEnd(node, plan, this.level, outcomeOfError(error), startedMs)
         if (this.mayBeginAgain(plan, error)) this.attempt()
-        else if (needsNewerMap(error) && !this.hasCaughtUp) void this.attemptAfterCatchUp()
+        else if (needsNewerMap(error) && this.mayCatchUp) void this.attemptAfterCatchUp()
         else this.fail(this.deadlineMs < this.lastDeadlineMs ? error : longReadError(error), plan)
       },
     )
