@@ -74,14 +74,14 @@ describe('select: pages', () => {
       const pages = await pagesOf(store, text, { pageSize })
       expect(pages.flat()).toEqual(all)
       for (const page of pages.slice(0, -1)) expect(page).toHaveLength(pageSize)
-      const late = await pagesOf(store, text, { pageSize, isHalfOver: () => true })
+      const late = await pagesOf(store, text, { pageSize, isLate: () => true })
       expect(late.flat()).toEqual(all)
     }
   })
 
-  test('a filter has used half of its time: the page is empty only if the client takes that', async () => {
+  test('a filter runs out of time: the page is empty only if the client takes that', async () => {
     const run = prepare('SELECT k FROM t WHERE v = 9 ALLOW FILTERING')
-    const options = { pageSize: 10, isHalfOver: () => true }
+    const options = { pageSize: 10, isLate: () => true }
     expect(await run(store, options)).toMatchObject({ rows: [], pagingState: undefined })
     const late = await run(store, { ...options, takesEmptyPages: true })
     expect(late).toMatchObject({ rows: [], pagingState: expect.any(Buffer) })
@@ -92,7 +92,7 @@ describe('select: pages', () => {
     const run = prepare('SELECT k FROM t WHERE k IN (6, 7, 8, 9, 10, 11)')
     const empty = new MemoryTables()
     const reads = jest.spyOn(empty, 'readPartition')
-    await run(empty, { pageSize: 2, isHalfOver: () => true })
+    await run(empty, { pageSize: 2, isLate: () => true })
     expect(reads.mock.calls.map(([{ rowsMax }]) => rowsMax)).toEqual([2, 2, 2, 2, 2, 2])
   })
 })

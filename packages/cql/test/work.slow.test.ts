@@ -137,7 +137,7 @@ describe('a page of the store whose rows together exceed the limit', () => {
     const pause = jest.fn(async () => {})
     expect(numbersOf(await run(store, { pause, work: new DearWork() }))).toEqual(expected)
     expect(pause).toHaveBeenCalled()
-    const late = { pageSize: 100, isHalfOver: () => true, work: new DearWork() }
+    const late = { pageSize: 100, isLate: () => true, work: new DearWork() }
     const pages = await allPages(run, store, late)
     expect(pages.flat()).toEqual(expected)
     expect(pages.length > 1).toBe(expected.length > 1)

@@ -4,6 +4,7 @@ import type { OnlyRow, PartitionRead, RowPage, RowWrite, TokenRead } from '../ro
 import type { Table } from '../schema'
 import type { Bindings } from '../terms'
 import type { ColumnSpec, Value } from '../types'
+import type { PackedRows } from '../wire/packed-rows'
 
 /** The consistency levels, with their numbers in the native protocol. */
 export const CqlLevel = Object.freeze({
@@ -30,10 +31,12 @@ export interface Execution extends Bindings {
   /** The most rows of the result; 0 or less if the client wants no pages. */
   readonly pageSize: number
   readonly pagingState: Buffer | undefined
+  /** A page ends early at this size on the wire. Default: `PAGE_BYTES_MAX`. */
+  readonly pageBytesMax?: number
   /** On the node's monotonic clock. `onProgress` may move it. */
   readonly deadlineMs: number
-  /** Whether half of the time until the first deadline has passed. A page then ends early. */
-  isHalfOver?(): boolean
+  /** Whether the time is nearly over. A page then ends early. */
+  isLate?(): boolean
   /** A `SELECT` calls this before it reads on. @throws if its client has gone. */
   onProgress?(): void
   /** Whether a page may end early without any row. Some drivers would stop there. */
@@ -72,8 +75,9 @@ export interface TableStore extends TableReader {
 export interface RowsResult {
   readonly columns: readonly ColumnSpec[]
   readonly rows: readonly (readonly Value[])[]
-  /** If set, the same rows in a form that is cheaper to encode. */
+  /** If set, the same rows in a form that is cheaper to encode: `packedRows`, then `storedRows`. */
   readonly storedRows?: readonly (readonly ResultValue[])[]
+  readonly packedRows?: PackedRows | undefined
   readonly pagingState: Buffer | undefined
 }
 

@@ -155,7 +155,7 @@ export class BodyWriter {
 }
 
 /** @returns the offset behind the row. */
-function writeRow(target: Buffer, from: number, row: Rows[number], width: number): number {
+export function writeRow(target: Buffer, from: number, row: Rows[number], width: number): number {
   let at = from
   /** The values before this index have been copied. */
   let copied = 0

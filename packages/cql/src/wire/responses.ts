@@ -116,7 +116,7 @@ export function encodeRows(
   known?: ResultMetadata,
   skipsMetadata = false,
 ): Buffer {
-  const { columns, pagingState } = result
+  const { columns, pagingState, packedRows } = result
   const rows = result.storedRows ?? result.rows
   const metadata = known?.columns === columns ? known : new ResultMetadata(columns)
   const specs = skipsMetadata ? undefined : metadata.specs(to.version)
@@ -129,12 +129,14 @@ export function encodeRows(
   }
   const width = columns.length
   const valuesSize = rowsBytes(rows, width)
-  size += valuesSize
+  size += valuesSize + (packedRows?.bytes ?? 0)
 
   const writer = begin(to, CqlOpcode.result, size).int(ResultKind.rows).int(flags).int(width)
   if (pagingState !== undefined) writer.bytes(pagingState)
   if (specs !== undefined) writer.raw(specs)
-  return writer.int(rows.length).rows(rows, width, valuesSize).finishFrame()
+  writer.int(rows.length + (packedRows?.count ?? 0))
+  if (packedRows !== undefined) for (const chunk of packedRows.chunks) writer.raw(chunk)
+  return writer.rows(rows, width, valuesSize).finishFrame()
 }
 
 export function encodePrepared(to: ReplyTo, prepared: PreparedResult): Buffer {

@@ -22,3 +22,20 @@ test('select: columns are added and written while it reads: it succeeds', async 
     await cluster.run(Promise.all([read(), migrate()]))
   })
 })
+
+test('select: many nulls, or large rows: a page is full up to its size, and warns beyond', async () => {
+  const columns = upTo(200).map((at) => `v${at} int`)
+  const schema = [`CREATE TABLE t (k int, c int, data blob, ${columns}, PRIMARY KEY (k, c))`]
+  const node = { totalMemoryBytes: 384 * 2 ** 20 }
+  await withTables({ nodes: 1, schema, node }, async (world, cluster) => {
+    const firstPage = (text: string) =>
+      cluster.run(world.session.query(text, [], { pageSize: 5000 }))
+    await world.run('UPDATE t SET v0 = 1 WHERE k = 0 AND c IN ?', [upTo(1500)])
+    const full = await firstPage('SELECT * FROM t WHERE k = 0')
+    expect([full.rows.length, full.warnings]).toEqual([1500, []])
+    const data = Buffer.alloc(2 ** 16)
+    await world.run('UPDATE t SET data = ? WHERE k = 1 AND c IN ?', [data, upTo(30)])
+    const cut = await firstPage(`SELECT ${upTo(16).map(() => 'data')} FROM t WHERE k = 1`)
+    expect([cut.rows.length, cut.warnings]).toEqual([24, [expect.stringContaining('its size')]])
+  })
+})

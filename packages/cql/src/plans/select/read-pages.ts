@@ -1,7 +1,7 @@
 /**
  * Reads pages from the store until the collector is full or the rows end. A page of the store may
- * be short or empty, so one page of a result can take many. When half of the request's time has
- * passed, the result's page ends where it is, or behind its first row. A request without pages
+ * be short or empty, so one page of a result can take many. When the request's time is nearly
+ * over, the result's page ends where it is, or behind its first row. A request without pages
  * goes on until a read fails at the deadline, which `Execution.onProgress` may move.
  */
 import type { ClusteringRange, PartitionRead, RowPage } from '../../rows'
@@ -45,7 +45,7 @@ async function takeRest({ collector, execution }: Reading, page: RowPage): Promi
   for (let rest: RowPage | undefined = page; rest !== undefined; rest = collector.take(rest)) {
     execution.onProgress?.()
     await execution.pause?.()
-    if (execution.isHalfOver?.()) collector.endSoon()
+    if (execution.isLate?.()) collector.endSoon()
   }
 }
 
@@ -53,8 +53,9 @@ async function takeRest({ collector, execution }: Reading, page: RowPage): Promi
 function beforeNextRead(reading: Reading, key: Buffer | undefined, after: Buffer | undefined) {
   const { collector, execution } = reading
   if (collector.isFull) return
+  collector.result.pack()
   execution.onProgress?.()
-  if (execution.isHalfOver?.()) collector.endEarly(key, after)
+  if (execution.isLate?.()) collector.endEarly(key, after)
 }
 
 /** Reads the partitions in the order of `keys`. */

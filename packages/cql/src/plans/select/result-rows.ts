@@ -3,19 +3,17 @@ import { invalid } from '../../common/errors'
 import type { Work } from '../../common/work'
 import type { SelectedRow } from '../../terms'
 import { type ColumnSpec, compareValues, type Value } from '../../types'
+import { PackedRows } from '../../wire/packed-rows'
 import type { RowsResult } from '../plan'
 import type { Order } from './order-and-groups'
 import type { Query } from './query'
 
-/**
- * A page ends early once it has this size. It lets a usual page of 5,000 rows of a kilobyte be
- * full, and keeps the time to encode a page short.
- */
+/** A page ends early at this size on the wire, unless `Execution.pageBytesMax` allows more. */
 export const PAGE_BYTES_MAX = 8 * 2 ** 20
 /** The size above which a result without pages is refused, since it is held in memory at once. */
 export const RESULT_BYTES_MAX = 64 * 2 ** 20
-/** What each row and each value counts beside its bytes, so that tiny rows are bounded too. */
-const OVERHEAD_BYTES = 32
+/** What each value of a sorted row takes in memory beside its bytes, and the row itself twice. */
+const SORTED_VALUE_BYTES = 128
 
 interface SortedRow {
   readonly values: readonly ResultValue[]
@@ -23,8 +21,9 @@ interface SortedRow {
   readonly clustering: readonly Buffer[] | undefined
 }
 
+/** Returns the size of a row on the wire. */
 function sizeOf(values: readonly ResultValue[]): number {
-  let bytes = OVERHEAD_BYTES * (1 + values.length)
+  let bytes = 4 * values.length
   for (let at = 0; at < values.length; at++) bytes += values[at]?.length ?? 0
   return bytes
 }
@@ -35,33 +34,45 @@ class StoredResult implements RowsResult {
 
   constructor(
     readonly columns: readonly ColumnSpec[],
+    readonly packedRows: PackedRows | undefined,
     readonly storedRows: readonly (readonly ResultValue[])[],
     readonly pagingState: Buffer | undefined,
   ) {}
 
   get rows(): readonly (readonly Value[])[] {
-    this.views ??= this.storedRows.map((row) => row.map(viewOf))
+    this.views ??= [
+      ...(this.packedRows?.unpack() ?? []),
+      ...this.storedRows.map((row) => row.map(viewOf)),
+    ]
     return this.views
   }
 }
 
 /** The rows of one answer. */
 export class ResultRows {
+  /** The size of the rows on the wire. */
   bytes = 0
-  private readonly rows: (readonly ResultValue[])[] = []
+  private packed: PackedRows | undefined
+  private rows: (readonly ResultValue[])[] = []
   private sorted: SortedRow[] | undefined
 
   /**
    * @param limit How many rows are kept if they are sorted.
-   * @param copies Whether values are copied. A value that is a part of a page of the store keeps
-   *   that page in memory, which matters if few of its rows are taken.
+   * @param isPaged Whether the caller ends the result by its size. Then only each row is limited.
    */
   constructor(
     private readonly query: Query,
     private readonly limit: number,
-    private readonly copies: boolean,
+    private readonly isPaged: boolean,
     private readonly work: Work | undefined,
   ) {}
+
+  /** The memory that the rows take once they are packed. */
+  get heldBytes(): number {
+    const { selection, table } = this.query
+    const values = 2 + selection.resultColumns.length + table.clustering.length
+    return this.bytes + (this.sorted?.length ?? 0) * values * SORTED_VALUE_BYTES
+  }
 
   /** @param first The row from which the values come, or the first row of their group. */
   add(selected: ResultValue[], first: SelectedRow | undefined): void {
@@ -73,7 +84,7 @@ export class ResultRows {
     if (toJsonRow !== undefined) {
       values = toJsonRow(values.map(viewOf), this.work)
       bytes = this.checkedSize(values)
-    } else if (this.copies) values = values.map((value) => value && Buffer.from(viewOf(value)!))
+    } else if (order) values = values.map((value) => value && Buffer.from(viewOf(value)!))
     this.bytes += bytes
     if (order === undefined) {
       this.rows.push(values)
@@ -85,6 +96,14 @@ export class ResultRows {
     if (this.sorted.length >= 2 * this.limit) this.trim(order, this.sorted)
   }
 
+  /** Copies the rows out of their pages of the store, which they would otherwise keep in memory. */
+  pack(): void {
+    if (this.rows.length === 0) return
+    this.packed ??= new PackedRows(this.query.selection.resultColumns.length)
+    this.packed.add(this.rows, this.bytes - this.packed.bytes)
+    this.rows = []
+  }
+
   finish(pagingState: Buffer | undefined): RowsResult {
     const { sortOrder, selection } = this.query
     let { rows } = this
@@ -92,12 +111,12 @@ export class ResultRows {
       this.trim(sortOrder, this.sorted)
       rows = this.sorted.map(({ values }) => values)
     }
-    return new StoredResult(selection.resultColumns, rows, pagingState)
+    return new StoredResult(selection.resultColumns, this.packed, rows, pagingState)
   }
 
   private checkedSize(values: readonly ResultValue[]): number {
     const bytes = sizeOf(values)
-    if (this.bytes + bytes <= RESULT_BYTES_MAX) return bytes
+    if ((this.isPaged ? 0 : this.bytes) + bytes <= RESULT_BYTES_MAX) return bytes
     throw invalid(
       `The result is larger than ${RESULT_BYTES_MAX / 2 ** 20} MiB. Set a page size, use LIMIT, ` +
         'or select fewer columns.',

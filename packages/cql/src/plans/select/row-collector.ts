@@ -59,10 +59,11 @@ export class RowCollector {
   isFull = false
   /** The most rows that are needed of one partition. */
   readonly partitionRowsMax: number
-  private readonly result: ResultRows
+  readonly result: ResultRows
   private readonly partitionTest: RowTest | undefined
   private readonly rowTest: RowTest | undefined
   private readonly isPaged: boolean
+  private readonly bytesMax: number
   /** Whether the result may have far fewer rows than are read. */
   private readonly isSparse: boolean
   private readonly partitionLimit: number
@@ -92,13 +93,13 @@ export class RowCollector {
     this.partitionTest = bindFilter(where.partitionFilter, execution)
     this.rowTest = bindFilter(where.rowFilter, execution)
     this.isSparse = isGrouped || this.rowTest !== undefined || this.partitionTest !== undefined
-    const copies = this.isSparse || sortOrder !== undefined
-    this.result = new ResultRows(query, limit, copies, execution.work)
     // A sorted result applies `LIMIT` at its end. No partition can give it more rows than that.
     this.remaining = sortOrder ? UNLIMITED : Math.min(limit, state?.remaining ?? limit)
     this.partitionLimit = sortOrder ? Math.min(limit, partitionLimit) : partitionLimit
     const isOneGroup = isGrouped && query.grouping === undefined
     this.isPaged = execution.pageSize > 0 && sortOrder === undefined && !isOneGroup
+    this.result = new ResultRows(query, limit, this.isPaged, execution.work)
+    this.bytesMax = this.isPaged ? (execution.pageBytesMax ?? PAGE_BYTES_MAX) : Infinity
     this.wanted = this.isPaged ? Math.min(execution.pageSize, this.remaining) : this.remaining
     this.isFull = this.wanted === 0
     if (query.hasOneRowPerPartition) this.partitionRowsMax = 1
@@ -222,6 +223,13 @@ export class RowCollector {
       this.remaining > 0 &&
       !(position.isPartitionFinished && lastKey && position.partitionKey?.equals(lastKey))
     const state = hasMore ? encodePagingState(query.table, position, this.remaining) : undefined
+    if (hasMore && this.wanted > 0) {
+      const limit = this.result.bytes >= this.bytesMax ? 'size' : 'time'
+      this.execution.warn(
+        `The page has reached the node's limit on its ${limit}, and has fewer rows than were ` +
+          'asked for. Fetch the next page for the rest.',
+      )
+    }
     return this.result.finish(state)
   }
 
@@ -315,7 +323,7 @@ export class RowCollector {
     this.hasRows = true
     this.remaining--
     if (++open.count >= this.partitionLimit) open.isFinished = true
-    const isLarge = this.isPaged && this.result.bytes >= PAGE_BYTES_MAX
+    const isLarge = this.result.bytes >= this.bytesMax
     this.isFull = --this.wanted === 0 || this.endsSoon || isLarge
     if (!this.isFull && !this.query.isGrouped) return
     this.position = {

@@ -28,10 +28,12 @@ import {
   encodePrepared,
   encodeRows,
   encodeVoid,
+  PAGE_BYTES_MAX,
   type Plan,
   parseStatement,
   planBatch,
   type QueryParameters,
+  RESULT_BYTES_MAX,
   type RowsResult,
   type Schema,
   type UniqueSource,
@@ -85,6 +87,8 @@ const HOME_LEVELS: readonly CqlLevel[] = [CqlLevel.QUORUM, CqlLevel.SERIAL, CqlL
 const SCHEMA_TIMEOUT_MS = 20_000
 /** A `SELECT` that makes progress may take this many timeouts, as Cassandra's scans may. */
 const LONG_READ_TIMEOUTS = 2
+/** A page may have this share of the node's memory. It exists twice while it is encoded. */
+const PAGE_SHARE = 1 / 16
 /** An EXECUTE within these limits takes microseconds to begin, unless its `Work` is large. */
 const SMALL_BYTES = 512
 const SMALL_TERMS = 64
@@ -107,6 +111,8 @@ export class StatementRequest implements Execution, Waiter {
   private writeType: WriteType | undefined
   private readonly parameters: QueryParameters
   private readonly startedMs: number
+  /** When the plan last began to run. */
+  private executedMs = 0
   /** One statement, or those of a BATCH. */
   private statements: readonly ClientStatement[] = []
   private span: Span | undefined
@@ -144,9 +150,20 @@ export class StatementRequest implements Execution, Waiter {
     return false
   }
 
-  isHalfOver(): boolean {
+  get pageBytesMax(): number {
+    const share = this.context.node.settings.memory.totalBytes * PAGE_SHARE
+    return Math.min(RESULT_BYTES_MAX, Math.max(PAGE_BYTES_MAX, share))
+  }
+
+  /**
+   * Many programs read only the first page. So a page ends early only to avoid a timeout, and only
+   * if its own reads have used up the time. Waiting at a busy node must not shorten it.
+   */
+  isLate(): boolean {
     const { node } = this.context
-    return 2 * (node.nowMs() - this.startedMs) >= node.settings.respTimeoutMs
+    const { respTimeoutMs } = node.settings
+    const nowMs = node.nowMs()
+    return nowMs - this.executedMs >= respTimeoutMs && this.deadlineMs - nowMs <= respTimeoutMs / 2
   }
 
   /** Gives the next read of the store one timeout. The sweep relies on no read taking longer. */
@@ -371,6 +388,7 @@ export class StatementRequest implements Execution, Waiter {
     this.work.reset()
     this.reserveAnswer()
     this.wallMs = node.transport.time.wallMs
+    this.executedMs = node.transport.time.nowMs
     this.writeType = plan.writeType
     if (plan.writeType !== undefined) {
       this.timestamp = this.parameters.timestamp ?? clock.timestamp()

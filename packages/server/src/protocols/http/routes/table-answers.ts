@@ -102,11 +102,11 @@ export class TableAnswers {
 
   private timeLimitOf(
     timeoutMs: number | undefined,
-  ): Pick<Execution, 'deadlineMs' | 'isHalfOver' | 'takesEmptyPages'> {
+  ): Pick<Execution, 'deadlineMs' | 'isLate' | 'takesEmptyPages'> {
     const { node } = this.services
     const deadlineMs = this.services.deadlineMs(timeoutMs)
     const halfMs = (node.nowMs() + deadlineMs) / 2
-    return { deadlineMs, isHalfOver: () => node.nowMs() >= halfMs, takesEmptyPages: true }
+    return { deadlineMs, isLate: () => node.nowMs() >= halfMs, takesEmptyPages: true }
   }
 
   private planOf(table: Table, hasKey: boolean): Plan {
