@@ -24,7 +24,11 @@ export class Work {
 
   /** All that was counted since the last reset, as a cost in microseconds. */
   get cost(): number {
-    return this.elements + (this.bytes + this.allowance) / COST_BYTES
+    return this.elements + this.countedBytes / COST_BYTES
+  }
+
+  get countedBytes(): number {
+    return this.bytes + this.allowance
   }
 
   /** Whether the work so far has taken only microseconds. */

@@ -5,6 +5,7 @@ import type { Table } from '../schema'
 import type { Bindings } from '../terms'
 import type { ColumnSpec, Value } from '../types'
 import type { PackedRows } from '../wire/packed-rows'
+import type { BoundLists } from './where/bound-lists'
 
 /** The consistency levels, with their numbers in the native protocol. */
 export const CqlLevel = Object.freeze({
@@ -33,6 +34,8 @@ export interface Execution extends Bindings {
   readonly pagingState: Buffer | undefined
   /** A page ends early at this size on the wire. Default: `PAGE_BYTES_MAX`. */
   readonly pageBytesMax?: number
+  /** Executions with the same values may share these. */
+  readonly lists?: BoundLists | undefined
   /** On the node's monotonic clock. `onProgress` may move it. */
   readonly deadlineMs: number
   /** Whether the time is nearly over. A page then ends early. */
@@ -101,6 +104,8 @@ export interface Plan {
   readonly keptTerms: number
   /** Whether the statement reads a range of tokens. */
   readonly isScan?: boolean
+  /** Whether the statement is a `SELECT` with `IN`, and so has a use for `Execution.lists`. */
+  readonly hasLists?: boolean
   /** A conditional statement has a 'read' beside its 'write'. */
   readonly uses: readonly TableUse[]
   /** What a timeout reports; undefined for a `SELECT`. */

@@ -1,6 +1,9 @@
+import { BoundLists } from '@cassiopeia/cql'
 import { withTables } from './cluster'
 
 const upTo = (length: number) => Array.from({ length }, (_, at) => at)
+
+afterEach(() => jest.restoreAllMocks())
 
 test('select: columns are added and written while it reads: it succeeds', async () => {
   const schema = ['CREATE TABLE t (k int PRIMARY KEY, v int)']
@@ -37,5 +40,31 @@ test('select: many nulls, or large rows: a page is full up to its size, and warn
     await world.run('UPDATE t SET data = ? WHERE k = 1 AND c IN ?', [data, upTo(30)])
     const cut = await firstPage(`SELECT ${upTo(16).map(() => 'data')} FROM t WHERE k = 1`)
     expect([cut.rows.length, cut.warnings]).toEqual([24, [expect.stringContaining('its size')]])
+  })
+})
+
+test('select: a long IN in pages: it is bound once, unless it depends on the time', async () => {
+  const schema = ['CREATE TABLE t (k int, c int, v int, PRIMARY KEY (k, c))']
+  await withTables({ nodes: 1, schema }, async (world, cluster) => {
+    const all = upTo(300)
+    await world.run('UPDATE t SET v = 1 WHERE k = -1 AND c IN ?', [all])
+    await world.run('UPDATE t SET v = 1 WHERE k IN ? AND c = 0', [all])
+    const bound = jest.spyOn(BoundLists.prototype, 'of')
+    const count = async (where: string, values: unknown[]) =>
+      (await world.session.run(`SELECT v FROM t WHERE ${where}`, values, { pageSize: 80 })).length
+    for (const [where, values, times] of [
+      ['k IN ?', [all], 1],
+      [`k IN (${all})`, [], 1],
+      ['k = -1 AND c IN ?', [all], 1],
+      ['k = -1 AND v IN ? ALLOW FILTERING', [all], 1],
+      ['k IN ? AND token(k) > -9223372036854775807 + to_unix_timestamp(now())', [all], 4],
+    ] as const) {
+      bound.mockClear()
+      expect(await cluster.run(count(where, [...values]))).toBe(300)
+      const lists = bound.mock.results.map(({ value }) => value).filter(({ length }) => length > 1)
+      expect([where, new Set(lists).size]).toEqual([where, times])
+    }
+    const both = [all, all.map((k) => k + 100)].map((keys) => count('k IN ?', [keys]))
+    expect(await cluster.run(Promise.all(both))).toEqual([300, 200])
   })
 })

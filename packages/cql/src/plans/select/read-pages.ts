@@ -10,7 +10,7 @@ import type { Execution, RowsResult, TableReader } from '../plan'
 import type { TokenRange } from '../where/key-values'
 import { badPagingState, type Position } from './paging-state'
 import type { Query } from './query'
-import type { RowCollector } from './row-collector'
+import { isSameKey, type RowCollector } from './row-collector'
 
 /** The most partitions of an `IN` that are read at the same time. Each may hold a page. */
 const CONCURRENT_READS_MAX = 16
@@ -64,7 +64,7 @@ export async function readKeys(reading: Reading, keys: readonly Buffer[]): Promi
   let at = 0
   let after = start?.after
   if (start !== undefined) {
-    at = keys.findIndex((key) => start.partitionKey?.equals(key))
+    at = keys.findIndex((key) => start.partitionKey && isSameKey(start.partitionKey, key))
     if (at < 0) throw badPagingState()
     if (collector.isPartitionFinished) {
       collector.closePartition()

@@ -336,7 +336,7 @@ export class RowCollector {
 }
 
 /** Nearly all keys that are compared differ, which a loop finds sooner than `equals` does. */
-function isSameKey(a: Buffer, b: Buffer): boolean {
+export function isSameKey(a: Buffer, b: Buffer): boolean {
   return a.length === b.length && haveSameBytes(a, b, 0, a.length)
 }
 

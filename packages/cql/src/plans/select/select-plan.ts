@@ -1,7 +1,8 @@
 import { invalid } from '../../common/errors'
+import type { ClusteringRange } from '../../rows'
 import type { Column, Schema } from '../../schema'
 import type { Marker, SelectStatement } from '../../syntax'
-import { TermScope } from '../../terms'
+import { type Bindings, TermScope } from '../../terms'
 import { CqlLevel, type Execution, type Plan, type RowsResult, type TableReader } from '../plan'
 import { ALL_ROWS, rangesOf } from '../where/clustering-ranges'
 import { checkPartitionKeys, keysWithin, partitionKeysOf, tokenRangeOf } from '../where/key-values'
@@ -36,6 +37,7 @@ export function planSelect(
     resultColumns: query.selection.resultColumns,
     hasOpenResult: query.selection.hasOpenResult,
     isScan: query.where.keys === undefined,
+    hasLists: statement.where.some(({ operator }) => operator === 'IN'),
     uses: [{ table, use: 'read' }],
     writeType: undefined,
     execute: (execution, store) => Promise.resolve(executeNow(execution, store)),
@@ -65,7 +67,7 @@ function execute(
   const { leading, slice } = where.clustering
   // Without any partition, Cassandra does not look at the values of the clustering columns.
   const hasRanges = (leading.length > 0 || slice !== undefined) && keys?.length !== 0
-  const ranges = hasRanges ? rangesOf(where.clustering, execution) : ALL_ROWS
+  const ranges = hasRanges ? boundRanges(query, execution) : ALL_ROWS
   const isEmpty = ranges.length === 0 || keys?.length === 0
   // Cassandra makes the next checks only if it reads something. If an `IN` names no row, it still
   // reads static columns.
@@ -99,9 +101,18 @@ function execute(
 
 /** Returns the partition keys that the statement names, or undefined if it scans. */
 function keysOf({ where }: Query, execution: Execution): Buffer[] | undefined {
-  if (where.keys === undefined) return undefined
-  const keys = partitionKeysOf(where.keys, execution)
-  return where.token === undefined ? keys : keysWithin(where.token, keys, execution)
+  const { keys: restrictions, token } = where
+  if (restrictions === undefined) return undefined
+  const bind = (bindings: Bindings) => {
+    const keys = partitionKeysOf(restrictions, bindings)
+    return token === undefined ? keys : keysWithin(token, keys, bindings)
+  }
+  return execution.lists?.of(restrictions, execution, bind) ?? bind(execution)
+}
+
+function boundRanges({ where: { clustering } }: Query, execution: Execution): ClusteringRange[] {
+  const bind = (bindings: Bindings) => rangesOf(clustering, bindings)
+  return execution.lists?.of(clustering, execution, bind) ?? bind(execution)
 }
 
 /** Like Cassandra, a paged `IN` reads each partition by itself at SERIAL, and is no snapshot. */

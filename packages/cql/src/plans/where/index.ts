@@ -8,6 +8,8 @@
  * - `index-support.ts` says which restrictions an index permits.
  * - `restrict-keys.ts` has the rules for `UPDATE` and `DELETE`, `restrict-rows.ts` for `SELECT`.
  */
+
+export { BoundLists } from './bound-lists'
 export { ALL_ROWS } from './clustering-ranges'
 export { COMBINATIONS_MAX } from './key-values'
 export { type KeyRestrictions, restrictKeys } from './restrict-keys'

@@ -8,6 +8,7 @@ import {
   compareValues,
   splitCollection,
 } from '../../types'
+import type { Execution } from '../plan'
 import { distinctChoices } from './key-values'
 import { type Bound, firstColumn, type Member, type Restriction } from './restriction'
 
@@ -17,14 +18,14 @@ type Comparison = (value: Buffer) => number
 /** Returns a test of all the restrictions, or undefined if there is none. Null passes no test. */
 export function bindFilter(
   restrictions: readonly Restriction[],
-  bindings: Bindings,
+  bindings: Execution,
 ): RowTest | undefined {
   if (restrictions.length === 0) return undefined
   const tests = restrictions.flatMap((restriction) => testsOf(restriction, bindings))
   return tests.length === 1 ? tests[0] : (row) => tests.every((test) => test(row))
 }
 
-function testsOf(restriction: Restriction, bindings: Bindings): RowTest[] {
+function testsOf(restriction: Restriction, bindings: Execution): RowTest[] {
   const column = firstColumn(restriction)
   switch (restriction.kind) {
     case 'equal': {
@@ -36,15 +37,10 @@ function testsOf(restriction: Restriction, bindings: Bindings): RowTest[] {
     }
     case 'in': {
       if (restriction.columns.length > 1) throw invalid('Multicolumn IN filters are not supported')
-      const choices = distinctChoices(
-        restriction.columns,
-        restriction.choices(bindings),
-        bindings.work,
-      )
-      const sorted = choices.map(([choice]) => comparing(column.type, choice as Buffer, bindings))
-      // The choices are in the table's order.
-      if (column.isDescending) sorted.reverse()
-      return [testOf(column, (value) => isAmong(sorted, value))]
+      const bind = (given: Bindings) =>
+        distinctChoices(restriction.columns, restriction.choices(given), given.work)
+      const choices = bindings.lists?.of(restriction, bindings, bind) ?? bind(bindings)
+      return [testOf(column, (value) => isAmong(column, choices, value, bindings))]
     }
     case 'slice': {
       if (restriction.isTuple) {
@@ -90,12 +86,19 @@ function boundTest(column: Column, bound: Bound, sign: 1 | -1, bindings: Binding
   })
 }
 
-function isAmong(sorted: readonly Comparison[], value: Buffer): boolean {
+/** @param sorted In the table's order. */
+function isAmong(
+  column: Column,
+  sorted: readonly Buffer[][],
+  value: Buffer,
+  { work }: Bindings,
+): boolean {
+  const sign = column.isDescending ? -1 : 1
   let low = 0
   let high = sorted.length
   while (low < high) {
     const middle = (low + high) >>> 1
-    const order = (sorted[middle] as Comparison)(value)
+    const order = sign * compareValues(column.type, value, sorted[middle]![0]!, work)
     if (order === 0) return true
     if (order < 0) high = middle
     else low = middle + 1

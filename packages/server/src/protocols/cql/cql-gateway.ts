@@ -7,6 +7,7 @@ import { connectionErrorOf, stoppingError } from './client-errors'
 import { ClusterEvents } from './cluster-events'
 import { CqlConnection } from './cql-connection'
 import { CqlSession, type SessionContext } from './cql-session'
+import { PagedLists } from './paged-lists'
 import { PreparedStatements } from './prepared-statements'
 import { StatementClock } from './statement-clock'
 import { MemberAddresses } from './system/member-addresses'
@@ -19,7 +20,7 @@ import { SystemRows } from './system/system-rows'
  * - `CqlConnection` reads frames and sends answers, within the node's budgets;
  * - `CqlSession` serves the handshake and the login;
  * - `StatementRequest` is one statement. Its comment lists the steps;
- * - `PreparedStatements` keeps the statements that drivers have prepared;
+ * - `PreparedStatements` keeps the statements that drivers have prepared, `PagedLists` long `IN`s;
  * - `ClusterEvents` tells drivers about changes, and `system/` makes the system tables.
  *
  * @see docs/internals/tables.md
@@ -28,6 +29,7 @@ export class CqlGateway implements SessionContext, TablePart {
   readonly node: NodeContext
   readonly connections = new Set<CqlConnection>()
   readonly prepared: PreparedStatements
+  readonly paged: PagedLists
   readonly clock: StatementClock
   readonly system: SystemRows
   readonly events: ClusterEvents
@@ -38,6 +40,7 @@ export class CqlGateway implements SessionContext, TablePart {
     const addresses = new MemberAddresses(node.transport)
     this.node = node
     this.prepared = new PreparedStatements(node.settings.memory.totalBytes)
+    this.paged = new PagedLists(node.settings.memory.totalBytes)
     const { time, random } = node.transport
     this.clock = new StatementClock(time, random, node.coordinator.shared.stamper)
     this.system = new SystemRows(node, addresses, tables.sizes)
@@ -64,7 +67,8 @@ export class CqlGateway implements SessionContext, TablePart {
     this.events.check()
   }
 
-  tick(): void {
+  tick(nowMs: number): void {
+    this.paged.tick(nowMs)
     this.events.check()
   }
 

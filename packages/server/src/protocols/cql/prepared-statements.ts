@@ -35,7 +35,7 @@ import { BoundedMap, KeyMap } from '@cassiopeia/protocol'
 const ID_BYTES = 16
 /** An estimate of the memory of a tree and a plan: a fixed part, and a part for each character. */
 const STATEMENT_BYTES = 4_096
-const BYTES_PER_CHARACTER = 48
+export const BYTES_PER_CHARACTER = 48
 /** A short text can have a large plan, such as `SELECT *` of a wide table. */
 const BYTES_PER_TERM = 256
 /** A longer statement has its values in its text, and would evict hundreds of useful ones. */

@@ -6,6 +6,7 @@ import type { NodeContext } from '../../services/keys/node-context'
 import type { TableService } from '../../services/tables/table-service'
 import { clientErrorOf, type FailedRequest, NOT_BEGUN } from './client-errors'
 import type { CqlConnection } from './cql-connection'
+import type { PagedLists } from './paged-lists'
 import type { KnownLayouts, PreparedStatements } from './prepared-statements'
 import type { StatementClock } from './statement-clock'
 import type { SystemRows } from './system/system-rows'
@@ -15,6 +16,7 @@ export interface StatementContext {
   readonly node: NodeContext
   readonly tables: TableService
   readonly prepared: PreparedStatements
+  readonly paged: PagedLists
   readonly clock: StatementClock
   readonly system: SystemRows
   /** The statements that are not answered, also those of closed connections. */

@@ -15,6 +15,7 @@
  * plan's `Execution`, the waiter at the gate, and the address of the answer.
  */
 import {
+  type BoundLists,
   type BoundValue,
   CqlError,
   CqlErrorCode,
@@ -98,6 +99,7 @@ export class StatementRequest implements Execution, Waiter {
   readonly stream: number
   warnings: string[] | undefined
   values: readonly BoundValue[] = NO_VALUES
+  lists: BoundLists | undefined
   readonly level: CqlLevel
   readonly serialLevel: CqlLevel
   readonly pageSize: number
@@ -236,7 +238,8 @@ export class StatementRequest implements Execution, Waiter {
     }
     if (request.kind === 'query') {
       node.counters.cqlQueries += 1
-      return [new ClientStatement(parseStatement(request.text), keyspace)]
+      const known = this.pagingState && this.context.paged.statementOf(request.text, keyspace)
+      return [known ?? new ClientStatement(parseStatement(request.text), keyspace)]
     }
     node.counters.cqlBatches += 1
     return prepared.ofBatch(request.items, keyspace)
@@ -386,6 +389,8 @@ export class StatementRequest implements Execution, Waiter {
     this.checkGuards(plan)
     // A statement that begins again binds its values again.
     this.work.reset()
+    if (plan.hasLists === true)
+      this.lists ??= this.context.paged.take(this.statements[0]!, this.values)
     this.reserveAnswer()
     this.wallMs = node.transport.time.wallMs
     this.executedMs = node.transport.time.nowMs
@@ -508,7 +513,15 @@ export class StatementRequest implements Execution, Waiter {
       return
     }
     if (this.span !== undefined) endSpan(this.span, plan, undefined)
+    if (this.lists !== undefined && result?.pagingState !== undefined) this.keepLists(this.lists)
     this.answer(response)
+  }
+
+  private keepLists(lists: BoundLists): void {
+    const { context, request, values } = this
+    const text = request.kind === 'query' ? request.text : undefined
+    const paged = { statement: this.statements[0]!, text, values }
+    context.paged.keep(lists, paged, this.bytes, context.node.nowMs())
   }
 
   private fail(thrown: unknown, plan?: Plan): void {
