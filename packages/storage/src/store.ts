@@ -3,6 +3,7 @@ import type { DigestRequest, PartitionDigest } from './digest/digest'
 import type { DigestPage, DigestPageRequest } from './digest/digest-page'
 import type { RangeSink, ShortRange } from './engine/range/short-range'
 import type { ScanRange } from './engine/scan/scan-span'
+import type { StoreView } from './engine/store-view'
 import type { TableDamage, VerifyResult } from './jobs/job'
 
 /** Tells a scan how to continue after a cell. */
@@ -154,7 +155,7 @@ export interface CellStore {
    * memory, otherwise later. The range is copied before this call returns.
    *
    * The page shows the store at one moment between the call and the answer. So it has either all or
-   * none of a `group`'s cells in its range. Each page has its own moment.
+   * none of a `group`'s cells in its range. Pages have the same moment only if they share a `view`.
    */
   readRange(range: ShortRange, sink: RangeSink, token: CallToken): void
 
@@ -164,6 +165,12 @@ export interface CellStore {
    * @returns false when the sink will not be called; call `readRange` then.
    */
   readRangeNow(range: ShortRange, sink: RangeSink, token: CallToken): boolean
+
+  /**
+   * Keeps the present state of a partition for several calls of `readRange`. The caller releases
+   * the view when the last one has answered. @returns undefined if these calls will fail.
+   */
+  view(partition: Partition): StoreView | undefined
 
   /**
    * Visits the newest cell of each key of the partitions `from` to `to`, both included, in order.

@@ -43,6 +43,7 @@ import { takeSnapshot } from './snapshot'
 import { largestStamp, smallestStamp } from './stamps'
 import { statsOf } from './stats'
 import { asStorageError, closed, distrusted } from './store-errors'
+import { StoreView } from './store-view'
 import { Committer } from './write/committer'
 import { Throttle } from './write/throttle'
 import { WAITING_MAX } from './write/write-delay'
@@ -322,6 +323,11 @@ export class StoreEngine implements CellStore {
 
   readRangeNow(range: ShortRange, sink: RangeSink, token: CallToken): boolean {
     return this.serves(range.partition) && this.ranges.readNow(range, sink, token)
+  }
+
+  view(partition: Partition): StoreView | undefined {
+    if (!this.serves(partition)) return undefined
+    return new StoreView(this.parts.memtables, this.parts.tables.version, partition, partition)
   }
 
   scan(...args: Parameters<CellStore['scan']>): Promise<void> {

@@ -17,6 +17,7 @@ import {
 import type { Arena } from './arena'
 import { ChunkPool } from './chunk-pool'
 import { sameBytes } from './key-bytes'
+import { MemtableView } from './memtable-view'
 
 /** A local constant, because calls through a package's exports are slower outside the bundle. */
 const mix = mix32
@@ -84,6 +85,7 @@ export class Memtable {
   private partitionHeads = new Uint32Array(64)
   /** Never read. Storing the result keeps the compiler from removing the reads of `prefetch`. */
   prefetched = 0
+  private readonly views: MemtableView[] = []
   private readonly prefetchLinks = new Uint32Array(PREFETCH_MAX)
 
   /** @param pool Provides the memory, and takes it back after `release`. */
@@ -225,12 +227,27 @@ export class Memtable {
     const oldOffset = page[at + SLOT_OFFSET]!
     const oldCell = this.arena.buffers[oldChunk]!
     if (reconcile(cell, offset, oldCell, oldOffset) < 0) return slot
+    const { views } = this
+    for (let i = 0; i < views.length; i += 1)
+      views[i]!.onReplaced(partition, slot, oldCell, oldOffset)
     page[at + SLOT_CHUNK] = chunk
     page[at + SLOT_OFFSET] = offset
     this.count(oldCell, oldOffset, -1)
     invariant(this.cellBytes >= 0 && this.tombstones >= 0, 'a replaced cell was counted')
     this.count(cell, offset, 1)
     return NO_SLOT
+  }
+
+  /** Keeps the present cells of the partitions `first` to `last` readable until `closeView`. */
+  openView(first: Partition, last: Partition): MemtableView {
+    const view = new MemtableView(this, first, last)
+    this.views.push(view)
+    return view
+  }
+
+  closeView(view: MemtableView): void {
+    const last = this.views.pop()!
+    if (last !== view) this.views[this.views.indexOf(view)] = last
   }
 
   /** The buffer that holds the slot's current cell, at `offsetOf(slot)`. */

@@ -217,6 +217,10 @@ export class FakeCellStore implements CellStore {
     })
   }
 
+  view(): undefined {
+    return undefined
+  }
+
   readRangeNow(): boolean {
     return false
   }

@@ -1,4 +1,5 @@
 import type { Memtable } from '../../memtable/memtable'
+import type { SlotCells } from '../../memtable/memtable-view'
 import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
 import { UNSORTED_SLOTS_MAX } from '../../memtable/sorted-slots'
 import type { RangeBounds, RangeCursor } from './range-cursor'
@@ -15,7 +16,7 @@ export class MemtableRangeCursor implements RangeCursor {
   buffer: Buffer = NO_MEMORY
   at = 0
   isAtHorizon = false
-  private memtable: Memtable | undefined
+  private cells: SlotCells | undefined
   /** Undefined while the cursor walks the list. */
   private tree: SlotTree | undefined
   /** The current entry of the tree, or index in the list. */
@@ -30,20 +31,21 @@ export class MemtableRangeCursor implements RangeCursor {
   constructor(private readonly bounds: RangeBounds) {}
 
   /** @param tree Must contain all slots of the partition. */
-  openTree(memtable: Memtable, tree: SlotTree): void {
+  openTree(cells: SlotCells, tree: SlotTree): void {
     const { lower, upper, reverse } = this.bounds
-    this.memtable = memtable
+    this.cells = cells
     this.tree = tree
     this.enterTree(reverse ? tree.lastBelow(upper) : tree.firstFrom(lower, 0, lower.length))
   }
 
   /** For a partition with few cells: lists those that are in the range, by insertion sort. */
-  openUnsorted(memtable: Memtable): void {
+  openUnsorted(memtable: Memtable, cells: SlotCells): void {
     const { bounds, buffers, offsets } = this
     let link = memtable.firstLink(bounds.partition)
     for (; link !== 0; link = memtable.linkAfter(link - 1)) {
-      const cell = memtable.cellOf(link - 1)
-      const at = memtable.offsetOf(link - 1)
+      if (link > cells.keys) continue
+      const cell = cells.cellOf(link - 1)
+      const at = cells.offsetOf(link - 1)
       if (!bounds.has(cell, at)) continue
       let i = this.listed
       this.listed += 1
@@ -91,7 +93,7 @@ export class MemtableRangeCursor implements RangeCursor {
   /** Releases all references to the memtable. */
   close(): void {
     this.buffer = NO_MEMORY
-    this.memtable = undefined
+    this.cells = undefined
     this.tree = undefined
     this.isCut = false
     this.isAtHorizon = false
@@ -104,14 +106,23 @@ export class MemtableRangeCursor implements RangeCursor {
     }
   }
 
-  private enterTree(entry: number): void {
-    this.entry = entry
-    this.ended = entry === NO_ENTRY
-    if (this.ended) return
-    const slot = this.tree!.slotAt(entry)
-    this.buffer = this.memtable!.cellOf(slot)
-    this.at = this.memtable!.offsetOf(slot)
-    this.ended = this.bounds.isBeyond(this.buffer, this.at)
+  private enterTree(first: number): void {
+    const { bounds } = this
+    const tree = this.tree!
+    const cells = this.cells!
+    this.ended = true
+    for (let entry = first; entry !== NO_ENTRY; ) {
+      const slot = tree.slotAt(entry)
+      this.buffer = cells.cellOf(slot)
+      this.at = cells.offsetOf(slot)
+      if (bounds.isBeyond(this.buffer, this.at)) return
+      if (slot < cells.keys) {
+        this.entry = entry
+        this.ended = false
+        return
+      }
+      entry = bounds.reverse ? tree.previous(entry) : tree.next(entry)
+    }
   }
 
   private enterList(index: number): void {

@@ -7,6 +7,7 @@ import { Find } from '../../table/table'
 import { isReference, locationOf, reconcileStored } from '../../values/reference'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { Loadable } from '../read/lookup'
+import type { StoreView } from '../store-view'
 import type { ValueFiles } from '../versions/value-files'
 import type { Version } from '../versions/version'
 import { MemtableRangeCursor } from './memtable-range-cursor'
@@ -41,6 +42,7 @@ export class RangeMerge {
   /** Set when `step` returns false: what must be loaded, and the estimated size of that read. */
   source: Loadable | undefined
   wantedBytes = 0
+  view: StoreView | undefined
   /** The passed tombstones that wait only for a full merge, whether the page has them or not. */
   tombstones = 0
   private readonly outlines = new RangeOutlines(this.bounds)
@@ -73,6 +75,7 @@ export class RangeMerge {
     invariant(range.cellsMax >= 1, 'a page has space for a cell')
     this.bounds.set(range.partition, range.lower, range.upper, range.reverse === true)
     this.outlines.reset()
+    this.view = range.view
     this.cellsMax = range.cellsMax
     this.bytesMax = range.bytesMax
     this.withTombstones = range.withTombstones === true
@@ -90,8 +93,9 @@ export class RangeMerge {
       if (this.memtables === inMemory.length) inMemory.push(new MemtableRangeCursor(bounds))
       const cursor = inMemory[this.memtables]!
       const order = orders.get(partition)
-      if (order === undefined) cursor.openUnsorted(memtable)
-      else cursor.openTree(memtable, order.tree)
+      const cells = this.view?.cells[i] ?? memtable
+      if (order === undefined) cursor.openUnsorted(memtable, cells)
+      else cursor.openTree(cells, order.tree)
       this.memtables += 1
       this.use(cursor)
     }
@@ -181,6 +185,7 @@ export class RangeMerge {
     this.wallMs = -1
     this.retained = undefined
     this.version = undefined
+    this.view = undefined
     this.source = undefined
   }
 

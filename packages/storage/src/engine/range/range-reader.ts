@@ -116,7 +116,7 @@ export class RangeReader {
 
   /** Does steps 1 and 2. @returns false when `slotsLeft` was not enough. */
   private open(merge: RangeMerge): boolean {
-    const { memtables, tables } = this.parts
+    const { memtables } = merge.view ?? this.parts
     const { partition } = merge.bounds
     for (const { memtable, orders } of memtables) {
       let order = orders.get(partition)
@@ -127,7 +127,7 @@ export class RangeReader {
       if (orders.bytes > bytes) this.onSorted()
       if (!order.isComplete) return false
     }
-    merge.open(memtables, tables.version)
+    merge.open(memtables, (merge.view ?? this.parts.tables).version)
     return true
   }
 
@@ -168,7 +168,7 @@ export class RangeReader {
       this.answer(merge, sink, token)
       return
     }
-    merge.detach(this.parts.memtables)
+    merge.detach((merge.view ?? this.parts).memtables)
     this.waiting += 1
     merge.source!.load({ onLoaded: (error) => this.resume({ merge, sink, token }, error) })
   }

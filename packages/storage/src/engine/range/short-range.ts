@@ -1,4 +1,5 @@
 import type { CassioError } from '@cassiopeia/protocol'
+import type { StoreView } from '../store-view'
 
 /**
  * A page of a range read covers at most this many keys, including keys whose cells it skips.
@@ -23,6 +24,8 @@ export interface ShortRange {
   readonly withTombstones?: boolean | undefined
   /** Whether cells come without their values, as from `cellWithoutValue`. Default false. */
   readonly keysOnly?: boolean | undefined
+  /** The moment to read, from `CellStore.view`. Default: now. */
+  readonly view?: StoreView | undefined
 }
 
 /** The first cells of a range, in its direction. */

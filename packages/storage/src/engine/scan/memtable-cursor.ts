@@ -1,6 +1,7 @@
 import { nextTurn, type Timers } from '@cassiopeia/env'
 import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
 import type { Memtable } from '../../memtable/memtable'
+import type { SlotCells } from '../../memtable/memtable-view'
 import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
 import {
   compareSlots,
@@ -22,7 +23,8 @@ const TURN_SLOTS = 8_192
 
 /**
  * Walks over a memtable's cells within a `ScanSpan`. The memtable may receive cells meanwhile: in
- * each partition, the cursor visits the cells that exist when it reaches that partition.
+ * each partition, the cursor visits the cells that exist when it reaches that partition,
+ * unless it reads them through a `MemtableView`.
  */
 export class MemtableCursor implements SkippingCursor {
   ended = true
@@ -49,6 +51,7 @@ export class MemtableCursor implements SkippingCursor {
     private readonly orders: PartitionOrders,
     private readonly span: ScanSpan,
     private readonly timers: Timers,
+    private readonly cells: SlotCells = memtable,
   ) {}
 
   skipTo(partition: number, key: Buffer): boolean {
@@ -158,15 +161,21 @@ export class MemtableCursor implements SkippingCursor {
    * @returns false when the partition has no more cells in the span.
    */
   private choose(): boolean {
-    const { memtable, tree, entry } = this
-    if (tree === undefined ? entry >= this.slots.length : entry === NO_ENTRY) return false
-    const slot = tree === undefined ? this.slots[entry]! : tree.slotAt(entry)
+    const { cells, tree } = this
     const { upper } = this.span
-    if (upper !== undefined && this.compareToKey(slot, upper) >= 0) return false
-    this.buffer = memtable.cellOf(slot)
-    this.at = memtable.offsetOf(slot)
-    this.ended = false
-    return true
+    for (;;) {
+      const { entry } = this
+      if (tree === undefined ? entry >= this.slots.length : entry === NO_ENTRY) return false
+      const slot = tree === undefined ? this.slots[entry]! : tree.slotAt(entry)
+      if (upper !== undefined && this.compareToKey(slot, upper) >= 0) return false
+      if (slot < cells.keys) {
+        this.buffer = cells.cellOf(slot)
+        this.at = cells.offsetOf(slot)
+        this.ended = false
+        return true
+      }
+      this.entry = tree === undefined ? entry + 1 : tree.next(entry)
+    }
   }
 
   /**

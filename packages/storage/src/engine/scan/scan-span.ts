@@ -17,6 +17,8 @@ export interface ScanRange {
    * show old versions whose overwrite or delete was lost. Default false.
    */
   readonly skipsDamage?: boolean | undefined
+  /** Whether the scan ignores all cells that are written after its start. Default false. */
+  readonly isSnapshot?: boolean | undefined
 }
 
 const NO_KEY = Buffer.alloc(0)
@@ -30,7 +32,7 @@ export class ScanSpan {
   private constructor(
     private readonly partitions: readonly number[] | undefined,
     readonly first: number,
-    private readonly last: number,
+    readonly last: number,
     lower: Buffer | undefined,
     readonly upper: Buffer | undefined,
   ) {

@@ -9,6 +9,7 @@ import type { BlockCache } from '../../table/block-cache'
 import type { MemtableWithLog } from '../memtable-with-log'
 import { InlineReads } from '../read/inline-reads'
 import { distrusted } from '../store-errors'
+import { StoreView } from '../store-view'
 import type { TableSet } from '../versions/table-set'
 import type { Version } from '../versions/version'
 import { MemtableCursor } from './memtable-cursor'
@@ -19,7 +20,7 @@ import { ScannedCells, ScanValues } from './scan-values'
 import { TimeSlice } from './time-slice'
 
 type OnCell = (cell: Buffer, at: number, partition: number, isKept: boolean) => Visit
-type ScanOptions = Pick<ScanRange, 'afterKey' | 'withoutValues' | 'except' | 'skipsDamage'>
+type ScanOptions = Omit<ScanRange, 'partitions' | 'lower' | 'upper'>
 /** Returns whether the scan continues after this error. */
 type IsSkipped = (error: unknown) => boolean
 
@@ -109,7 +110,7 @@ export class Scanner {
   private async scanSpan(
     source: ScanSource,
     span: ScanSpan,
-    { afterKey, withoutValues, except, skipsDamage }: ScanOptions,
+    { afterKey, withoutValues, except, skipsDamage, isSnapshot }: ScanOptions,
     visit: OnCell,
     keeps = false,
   ): Promise<void> {
@@ -123,14 +124,14 @@ export class Scanner {
     const memtables = source.memtables.filter(
       ({ memtable }) => aboveMs < 0 || memtable.maxStampMs > aboveMs,
     )
-    for (const mem of memtables) mem.retain()
-    version.retain()
+    // A view of no partitions only retains the memtables and tables.
+    const view = new StoreView(memtables, version, span.first, isSnapshot ? span.last : -1)
     this.running += 1
     const slice = new TimeSlice(this.parts.ports.timers, this.check)
     const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
     let merged: SkippingMerge | undefined
     try {
-      const inMemory = await this.memoryCursors(span, memtables, slice)
+      const inMemory = await this.memoryCursors(span, view, isSnapshot === true, slice)
       const inTables = source.withoutTables ? [] : this.runCursors(span, source, slice, isSkipped)
       merged = new SkippingMerge([...inMemory, ...inTables])
       const values = new ScanValues(version, tables.values, this.inlineReads, slice, keeps)
@@ -144,8 +145,7 @@ export class Scanner {
       try {
         await merged?.close()
       } finally {
-        version.release()
-        for (const mem of memtables) mem.release()
+        view.release()
         this.running -= 1
         if (this.running === 0) for (const resolve of this.whenIdle.splice(0)) resolve()
       }
@@ -161,15 +161,17 @@ export class Scanner {
 
   private async memoryCursors(
     span: ScanSpan,
-    memtables: readonly MemtableWithLog[],
+    view: StoreView,
+    isSnapshot: boolean,
     slice: TimeSlice,
   ): Promise<SkippingCursor[]> {
     const { timers } = this.parts.ports
     const cursors: SkippingCursor[] = []
-    for (const mem of memtables) {
+    for (const [i, mem] of view.memtables.entries()) {
       const { memtable, orders } = mem
+      const cells = isSnapshot ? view.cells[i]! : memtable
       const wanted = await this.narrow(span, mem, slice)
-      if (!wanted.isEmpty) cursors.push(new MemtableCursor(memtable, orders, wanted, timers))
+      if (!wanted.isEmpty) cursors.push(new MemtableCursor(memtable, orders, wanted, timers, cells))
     }
     return cursors
   }
