@@ -21,6 +21,7 @@ export const TINY_PAGES: PageLimits = Object.freeze({
   cellsMin: 2,
   cellsMax: 3,
   rangesMax: 2,
+  snapshotBytesMax: 1_500,
 })
 
 const TAG = Buffer.alloc(8, 1)

@@ -7,6 +7,8 @@ export interface CellRange {
   readonly isReverse: boolean
   /** The most cells, tombstones included; 1 or more. */
   readonly cellsMax: number
+  /** Set for a range of rows: how many cells a `PartitionSnapshot` should fetch for the reader. */
+  readonly cellsExpected?: number
 }
 
 /** The first cells of a range, in its direction, with tombstones. Each buffer is one whole cell. */
@@ -23,7 +25,10 @@ export interface CellAnswer {
 
 /** Provides the cells of one CQL partition. Readers keep views of the cells. */
 export interface CellSource {
-  read(ranges: readonly CellRange[]): Promise<CellAnswer>
+  /** All pages show the same moment. @param bytesMax Limits the answer, beyond its first cell. */
+  read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer>
+  /** Hands over cells that were read earlier, after a pause if the event loop needs one. */
+  pace?(answer: CellAnswer): Promise<CellAnswer>
 }
 
 /** Provides the cells of a whole table. */
@@ -60,8 +65,23 @@ export class CellList implements TableSource {
     return { cells, isComplete: count === to - from }
   }
 
-  async read(ranges: readonly CellRange[]): Promise<CellAnswer> {
-    return { pages: ranges.map((range) => this.page(range)) }
+  async read(
+    ranges: readonly CellRange[],
+    bytesMax = Number.POSITIVE_INFINITY,
+  ): Promise<CellAnswer> {
+    const pages: CellPage[] = []
+    let bytes = 0
+    for (const range of ranges) {
+      const page = this.page(range)
+      const count = page.cells.findIndex(({ length }) => {
+        bytes += length
+        return bytes > length && bytes > bytesMax
+      })
+      if (count !== 0)
+        pages.push(count < 0 ? page : { cells: page.cells.slice(0, count), isComplete: false })
+      if (count >= 0) break
+    }
+    return { pages }
   }
 
   async scan(range: CellRange): Promise<CellPage> {
@@ -79,8 +99,9 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
   if (cells.length === 0) return source
   const extra = new CellList(cells)
   return {
-    read: async (ranges) => {
-      const { pages } = await source.read(ranges)
+    pace: async (answer) => source.pace?.(answer) ?? answer,
+    read: async (ranges, bytesMax) => {
+      const { pages } = await source.read(ranges, bytesMax)
       return { pages: pages.map((page, i) => mergePages(page, extra.page(ranges[i]!), ranges[i]!)) }
     },
   }
@@ -92,8 +113,12 @@ export class RecordingSource implements CellSource {
 
   constructor(private readonly source: CellSource) {}
 
-  async read(ranges: readonly CellRange[]): Promise<CellAnswer> {
-    const answer = await this.source.read(ranges)
+  async pace(answer: CellAnswer): Promise<CellAnswer> {
+    return this.source.pace?.(answer) ?? answer
+  }
+
+  async read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer> {
+    const answer = await this.source.read(ranges, bytesMax)
     for (const page of answer.pages) for (const cell of page.cells) this.cells.push(cell)
     return answer
   }

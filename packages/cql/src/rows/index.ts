@@ -30,6 +30,7 @@ export {
   readPartitionPage,
   wholePartition,
 } from './partition-reader'
+export { PartitionSnapshot, SnapshotChanged } from './partition-snapshot'
 export { renumberedCells } from './renumber'
 export * from './row'
 export * from './row-key'

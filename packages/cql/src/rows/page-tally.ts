@@ -10,8 +10,10 @@ export interface PageLimits {
   readonly cellsMin: number
   /** How many cells a request asks for at most. Merging them takes a few milliseconds. */
   readonly cellsMax: number
-  /** How many ranges of rows one request has at most. */
+  /** How many ranges one request has, unless the reader knows that it needs more. */
   readonly rangesMax: number
+  /** A read of a CQL partition is isolated if it fetches no more bytes of cells than this. */
+  readonly snapshotBytesMax: number
 }
 
 export const PAGE_LIMITS: PageLimits = Object.freeze({
@@ -20,6 +22,7 @@ export const PAGE_LIMITS: PageLimits = Object.freeze({
   cellsMin: 16,
   cellsMax: 2_048,
   rangesMax: 64,
+  snapshotBytesMax: 4 * 1024 * 1024,
 })
 
 export interface PageOptions {

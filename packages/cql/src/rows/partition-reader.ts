@@ -6,8 +6,9 @@ import { invalidCursor, parseCursor } from './cursor'
 import { NEVER } from './hides'
 import { mergeRow } from './merge-row'
 import { type PageLimits, type PageOptions, PageTally } from './page-tally'
+import { PartitionSnapshot, SnapshotChanged, SnapshotFull } from './partition-snapshot'
 import { applyDeletes, DeleteFinder } from './range-deletes'
-import type { PartitionRead, PartitionRows, Row, RowContent, RowPage } from './row'
+import type { PartitionRead, PartitionRows, Read, Row, RowContent, RowPage } from './row'
 import {
   BEHIND_PARTS,
   KeyPart,
@@ -20,6 +21,10 @@ import {
 import { appended, completeRow, type StoredRow, splitRows } from './stored-row'
 
 const NO_CELLS: readonly Buffer[] = Object.freeze([])
+/** A slice has no more ranges. */
+const RANGES_MAX = 8_192
+/** A further request asks for this many times the cells that the missing rows probably have. */
+const SLACK = 1.25
 
 /**
  * Reads a page of one CQL partition.
@@ -46,12 +51,16 @@ export async function readPartitionPage(
   let isRead = false
   if (table.clustering.length === 0 && spans.length > 0) {
     // The CQL partition has a single row, so one range usually returns all its cells.
-    const { cells, isComplete } =
-      whole ?? (await source.read([wholePartition(table, partitionKey, tally.limits)])).pages[0]!
-    if (isComplete) reader.mergeAll(cells, 0, cells.length, undefined)
-    isRead = isComplete
+    const range = wholePartition(table, partitionKey, tally.limits)
+    const page = whole ?? (await source.read([range], tally.limits.snapshotBytesMax)).pages[0]!
+    if (page.isComplete) reader.mergeAll(page.cells, 0, page.cells.length, undefined)
+    else reader.keepWhole(page)
+    isRead = page.isComplete
   }
-  if (!isRead) await reader.read(source, partitionPrefix(table, partitionKey), spans, isReverse)
+  if (!isRead) {
+    const prefix = partitionPrefix(table, partitionKey)
+    await reader.read(source, prefix, spans, isReverse, read)
+  }
   return pageOf(reader, partitionKey, tally)
 }
 
@@ -99,7 +108,7 @@ export function onlyRowOf({ partitions, hiddenCells, bytes }: RowPage): OnlyRow 
 }
 
 function pageOf(
-  { result, next }: PartitionReader,
+  { result, next, snapshot }: PartitionReader,
   partitionKey: Buffer,
   tally: PageTally,
 ): RowPage {
@@ -107,6 +116,7 @@ function pageOf(
     partitions: result === undefined ? [] : [result],
     next,
     openPartitionKey: next && partitionKey,
+    snapshot: next && snapshot,
     hiddenCells: tally.hiddenCells,
     bytes: tally.bytes,
   }
@@ -146,12 +156,16 @@ function headRange(prefix: Buffer, { limits }: PageTally): CellRange {
  *    `DeleteFinder` reads those that matter to these rows.
  * 4. The rows are merged. The page ends if it has enough rows, or has cost enough.
  *
- * A page always ends between two rows, and has passed at least one.
+ * A page always ends between two rows, and has passed at least one. All requests go through a
+ * `PartitionSnapshot`, so the page shows one moment.
  */
 export class PartitionReader {
   rows: Row[] = []
   /** The cursor at which the read continues; undefined if the spans have no further rows. */
   next: Buffer | undefined = undefined
+  snapshot: PartitionSnapshot | undefined = undefined
+  /** A cell of the last row that was merged. */
+  private passed: Buffer | undefined = undefined
   private statics: RowContent | undefined = undefined
   /** The highest timestamp of a delete of the whole CQL partition. */
   private deleted: bigint = NEVER
@@ -204,27 +218,78 @@ export class PartitionReader {
     this.mergeRows(rows, false)
   }
 
-  /** @param sorted In the table's order, also if the read is reverse. */
+  /** Begins the snapshot with a page of `wholePartition`. */
+  keepWhole(page: CellPage): void {
+    const { table, partitionKey, tally } = this
+    this.snapshot = new PartitionSnapshot(partitionPrefix(table, partitionKey), tally.limits, 0)
+    this.snapshot.hold([wholePartition(table, partitionKey, tally.limits)], [page])
+  }
+
+  /**
+   * @param sorted In the table's order, also if the read is reverse.
+   * @throws SnapshotChanged if `earlier` no longer shows the present cells.
+   */
   async read(
     source: CellSource,
     prefix: Buffer,
     sorted: readonly ReadSpan[],
     isReverse: boolean,
+    { snapshot: earlier, rowsAhead = 0, restarts = 0 }: Omit<Read, 'rowsMax'>,
+  ): Promise<void> {
+    const { tally } = this
+    const { bytes, hiddenCells } = tally
+    this.snapshot ??= earlier
+    for (;;) {
+      this.snapshot ??= new PartitionSnapshot(prefix, tally.limits, restarts)
+      const { snapshot } = this
+      snapshot.source = source
+      snapshot.mayEnd = snapshot === earlier
+      try {
+        return await this.readSpans(snapshot, prefix, sorted, isReverse, this.rowsMax + rowsAhead)
+      } catch (error) {
+        if (error instanceof SnapshotFull) {
+          this.snapshot = undefined
+          this.next = this.passed && cursorOf(this.passed)
+          if (this.next !== undefined) return
+        } else if (!(error instanceof SnapshotChanged) || snapshot === earlier) throw error
+      }
+      Object.assign(tally, { bytes, hiddenCells })
+      this.rows = []
+      this.passed = undefined
+      this.statics = undefined
+      this.deleted = NEVER
+      this.deletes = NO_CELLS
+    }
+  }
+
+  private async readSpans(
+    source: PartitionSnapshot,
+    prefix: Buffer,
+    sorted: readonly ReadSpan[],
+    isReverse: boolean,
+    rowsExpected: number,
   ): Promise<void> {
     const { tally } = this
     const { cellsMin, rangesMax } = tally.limits
     const spans = isReverse ? sorted.toReversed() : [...sorted]
     let finder: DeleteFinder | undefined
-    let cellsMax = tally.cellsFor(this.rowsMax)
+    let cellsPassed = 0
     let done = 0
     for (let isFirst = true; isFirst || done < spans.length; isFirst = false) {
+      const live = this.rows.length
+      const cellsOfRow = cellsPassed === 0 ? 1 : (SLACK * cellsPassed) / Math.max(live, 1 / 2)
+      const cellsMax = tally.cellsFor(Math.ceil((this.rowsMax - live) * cellsOfRow))
+      const expected = Math.ceil((rowsExpected - live) * cellsOfRow) + tally.cellsFor(0)
+      const wanted = Math.max(rangesMax, 3 * done, spans[done]?.isRow ? rowsExpected - live : 0)
+      const count = Math.min(RANGES_MAX, wanted * source.growth)
       const ranges = isFirst ? [headRange(prefix, tally)] : []
-      for (const { lower, upper, isRow } of spans.slice(done, done + rangesMax)) {
+      for (const { lower, upper, isRow } of spans.slice(done, done + count)) {
         ranges.push({
           lower: keyWithin(prefix, KeyPart.rows, lower),
           upper: keyWithin(prefix, KeyPart.rows, upper),
           isReverse,
           cellsMax: isRow ? cellsMin : cellsMax,
+          cellsExpected: isRow ? cellsMin : expected,
         })
       }
       const { pages } = await source.read(ranges)
@@ -252,7 +317,9 @@ export class PartitionReader {
       if (finder === undefined) applyDeletes(this.deletes, ascending)
       else await finder.cover(ascending)
       if (this.mergeRows(rows, done < spans.length)) return
-      cellsMax = tally.moreThan(cellsMax)
+      for (const row of rows) cellsPassed += row.count
+      this.passed = rows.at(-1)?.last ?? this.passed
+      source.mayEnd ||= this.passed !== undefined
     }
   }
 

@@ -1,5 +1,6 @@
 import type { Table } from '../schema'
 import type { Value } from '../types'
+import type { PartitionSnapshot } from './partition-snapshot'
 
 /**
  * The rows between two bounds, in the table's clustering order. So on a descending column, `start`
@@ -92,7 +93,7 @@ export interface PartitionRows {
   readonly rows: readonly Row[]
 }
 
-interface Read {
+export interface Read {
   readonly table: Table
   /** Sorted and disjoint, in the table's order. If empty, only static columns are read. */
   readonly ranges: readonly ClusteringRange[]
@@ -100,6 +101,12 @@ interface Read {
   readonly after: Buffer | undefined
   /** A page has at most this many rows; 1 or more. */
   readonly rowsMax: number
+  /** How many rows the caller will probably read behind this page. */
+  readonly rowsAhead?: number | undefined
+  /** That of the previous page. The read then shows the same moment, or throws `SnapshotChanged`. */
+  readonly snapshot?: PartitionSnapshot | undefined
+  /** How often the caller has begun again after `SnapshotChanged`. */
+  readonly restarts?: number | undefined
 }
 
 export interface PartitionRead extends Read {
@@ -125,6 +132,8 @@ export interface RowPage {
   readonly next: Buffer | undefined
   /** The CQL partition in which `next` lies, if that partition may have further rows. */
   readonly openPartitionKey: Buffer | undefined
+  /** The cells of that CQL partition, for the next page. Undefined if they have become too many. */
+  readonly snapshot?: PartitionSnapshot | undefined
   /** How many cells were read that contribute nothing to the page. */
   readonly hiddenCells: number
   /** The size of the cells that were read. */

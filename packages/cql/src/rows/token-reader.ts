@@ -61,8 +61,8 @@ class TokenReader {
       const left = place === undefined || read.skipsPartition ? [] : spansAfter(spans, place, false)
       if (left.length > 0 && prefix.compare(upper) < 0) {
         const reader = this.readerOf(partitionKey)
-        await reader.read(source, prefix, left, false)
-        if (this.take(reader)) return this.end(reader.next, partitionKey)
+        await reader.read(source, prefix, left, false, read)
+        if (this.take(reader)) return this.end(reader.next, partitionKey, reader)
         if (this.isFull) return this.endBefore(lower)
       }
     }
@@ -85,12 +85,16 @@ class TokenReader {
         const reader = this.readerOf(partitionKey)
         if (isCut) {
           hasCut = true
-          await reader.read(source, first.subarray(CELL_HEADER_BYTES, partAt), spans, false)
+          const prefix = first.subarray(CELL_HEADER_BYTES, partAt)
+          await reader.read(source, prefix, spans, false, { ...read, snapshot: undefined })
           // If the next CQL partition is large too, its scanned cells are dropped. So a scan asks
           // for no more than the reader has just found to be useful.
           cellsMax = tally.cellsFor(Math.max(tally.limits.cellsMin, 2 * reader.rows.length))
         } else reader.mergeAll(cells, from, to, filter)
-        if (this.take(reader)) return this.end(reader.next, partitionKey)
+        if (this.take(reader)) {
+          if (!isCut) reader.keepWhole({ cells: cells.slice(from, to), isComplete: true })
+          return this.end(reader.next, partitionKey, reader)
+        }
         from = to
       }
       if (isComplete && from === cells.length) break
@@ -129,9 +133,14 @@ class TokenReader {
     return this.end(key.subarray(COLOCATED_TOKEN_AT), undefined)
   }
 
-  private end(next: Buffer | undefined, openPartitionKey: Buffer | undefined): RowPage {
+  private end(
+    next: Buffer | undefined,
+    openPartitionKey: Buffer | undefined,
+    reader?: PartitionReader,
+  ): RowPage {
+    const snapshot = reader?.snapshot
     const { hiddenCells, bytes } = this.tally
-    return { partitions: this.partitions, next, openPartitionKey, hiddenCells, bytes }
+    return { partitions: this.partitions, next, openPartitionKey, snapshot, hiddenCells, bytes }
   }
 }
 

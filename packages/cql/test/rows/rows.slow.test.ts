@@ -302,11 +302,12 @@ describe('rows: what a read costs', () => {
     }
   })
 
-  test('a queue: reading from its deleted start costs each cell about once', async () => {
+  test('a queue: reading from its deleted start costs each cell a few times', async () => {
     const replica = queueOf(QUEUE)
     const [found] = await replica.rows(QUEUE, { rowsMax: LIVE })
     expect(found!.rows).toHaveLength(LIVE)
-    expect(replica.cellsRead).toBeLessThan(2 * replica.cells.length)
+    // Isolation: the request for the deletes fetches the rows again, as does that for more rows.
+    expect(replica.cellsRead).toBeLessThan(4 * replica.cells.length)
   })
 
   test('deletes under other prefixes are not read; a condition still finds its own', async () => {
@@ -331,7 +332,8 @@ describe('rows: what a read costs', () => {
     }
     const [found] = await replica.rows(QUEUE, { ranges: [between([1], [1])], isReverse })
     expect(columnValue(QUEUE.columnsByName.get('a')!, found!.rows[0]!.content)).toEqual(int(249))
-    expect(replica.cellsRead).toBeLessThan(40)
+    // Three requests for 16 cells at most, of which the later ones repeat the earlier ones.
+    expect(replica.cellsRead).toBeLessThanOrEqual(3 * 16)
   })
 
   test('a row of one cell takes one request', async () => {

@@ -76,6 +76,8 @@ export const FeatureLevel = Object.freeze({
    * 'keyspaces' takes an `EditId`.
    */
   restoreRuns: 7,
+  /** A slice may name the size of its answer, and then have more ranges. */
+  sizedSlices: 8,
 })
 
 /** The highest level that this release supports. */

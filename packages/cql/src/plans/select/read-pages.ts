@@ -4,7 +4,7 @@
  * over, the result's page ends where it is, or behind its first row. A request without pages
  * goes on until a read fails at the deadline, which `Execution.onProgress` may move.
  */
-import type { ClusteringRange, PartitionRead, RowPage } from '../../rows'
+import type { ClusteringRange, PartitionSnapshot, RowPage } from '../../rows'
 import { tokenOf } from '../../types'
 import type { Execution, RowsResult, TableReader } from '../plan'
 import type { TokenRange } from '../where/key-values'
@@ -26,18 +26,34 @@ export interface Reading {
   readonly collector: RowCollector
   /** Where the previous page has ended. */
   readonly start: Position | undefined
+  /** How often this page has begun again, because a partition changed between two of its reads. */
+  readonly restarts: number
 }
 
 function ignore(): void {}
 
-function readOf(reading: Reading, partitionKey: Buffer, after: Buffer | undefined): PartitionRead {
-  const { query, collector, ranges } = reading
+function readPartition(
+  reading: Reading,
+  partitionKey: Buffer,
+  after?: Buffer,
+  snapshot?: PartitionSnapshot,
+): Promise<RowPage> {
+  const { query, collector, ranges, restarts } = reading
+  const { table, isReverse } = query
   const rowsMax = Math.min(collector.rowsToRead(), collector.partitionRowsMax)
-  return { table: query.table, partitionKey, ranges, isReverse: query.isReverse, after, rowsMax }
-}
-
-function readPartition(reading: Reading, partitionKey: Buffer, after?: Buffer): Promise<RowPage> {
-  return reading.reader.readPartition(readOf(reading, partitionKey, after), reading.execution)
+  const rowsAhead = collector.rowsAhead()
+  const read = {
+    table,
+    partitionKey,
+    ranges,
+    isReverse,
+    after,
+    rowsMax,
+    rowsAhead,
+    snapshot,
+    restarts,
+  }
+  return reading.reader.readPartition(read, reading.execution)
 }
 
 /** Takes the rest of a page of the store whose rows are too dear for one turn. */
@@ -80,9 +96,11 @@ export async function readKeys(reading: Reading, keys: readonly Buffer[]): Promi
     namesRows ? reading.ranges.length : collector.rowsToRead() / FIRST_CONCURRENT_READS,
   )
   let rows = 0
+  let snapshot: PartitionSnapshot | undefined
   while (at < keys.length && !collector.isFull) {
     const key = keys[at] as Buffer
-    const next = (after === undefined && ahead.shift()) || readPartition(reading, key, after)
+    const next =
+      (after === undefined && ahead.shift()) || readPartition(reading, key, after, snapshot)
     if (after === undefined) {
       const reads = Math.min(CONCURRENT_READS_MAX, collector.rowsToRead() / expectedRows)
       while (ahead.length + 1 < reads && at + ahead.length + 1 < keys.length) {
@@ -100,6 +118,7 @@ export async function readKeys(reading: Reading, keys: readonly Buffer[]): Promi
     if (pause !== undefined) await pause
     rows += page.partitions[0]?.rows.length ?? 0
     after = collector.isPartitionFinished ? undefined : page.next
+    snapshot = after && page.snapshot
     if (after === undefined) {
       collector.closePartition()
       expectedRows = Math.max(1, rows)
@@ -120,6 +139,7 @@ export async function readTokens(reading: Reading, tokens: TokenRange): Promise<
   // A partition that has only static columns has no cursor. The scan begins again at its token.
   let passedKey = after === undefined ? start?.partitionKey : undefined
   if (passedKey !== undefined && tokenOf(passedKey) > lowest) lowest = tokenOf(passedKey)
+  let snapshot: PartitionSnapshot | undefined
   while (!collector.isFull && lowest <= highest) {
     const page: RowPage = await reading.reader.readTokens(
       {
@@ -130,6 +150,9 @@ export async function readTokens(reading: Reading, tokens: TokenRange): Promise<
         after,
         skipsPartition: after !== undefined && collector.isPartitionFinished,
         rowsMax: collector.rowsToRead(),
+        rowsAhead: collector.rowsAhead(),
+        snapshot,
+        restarts: reading.restarts,
         partitionRowsMax: collector.partitionRowsMax,
       },
       execution,
@@ -147,6 +170,7 @@ export async function readTokens(reading: Reading, tokens: TokenRange): Promise<
     const rest = collector.take(partitions === page.partitions ? page : { ...page, partitions })
     if (rest !== undefined) await takeRest(reading, rest)
     after = page.next
+    snapshot = page.snapshot
     if (after === undefined) break
     const pause = collector.pauseIfDue()
     if (pause !== undefined) await pause

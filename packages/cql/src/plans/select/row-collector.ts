@@ -77,6 +77,8 @@ export class RowCollector {
   private sparseRows = FIRST_SPARSE_ROWS
   /** What the pages since the last pause have cost, in terms. */
   private spent = 0
+  /** How many rows of the store this page has looked at. */
+  private rowsTaken = 0
   private open: OpenPartition | undefined
   private group: Group | undefined
   /** Where the next page would begin. Only kept up to date for groups, and when the page ends. */
@@ -128,6 +130,12 @@ export class RowCollector {
     )
   }
 
+  /** How many rows of a large partition will probably be read after the next read. */
+  rowsAhead(): number {
+    if (this.partitionRowsMax !== Number.POSITIVE_INFINITY) return 0
+    return Math.max(0, this.wanted - this.rowsToRead(), this.isSparse ? this.rowsTaken : 0)
+  }
+
   /**
    * Takes rows until they have cost a turn of the event loop. So the limits of `Work` can refuse a
    * single row, but never a page for the number of its rows.
@@ -140,6 +148,7 @@ export class RowCollector {
       const partition = partitions[at]!
       const left = this.takePartition(partition)
       if (this.isFull) return undefined
+      this.rowsTaken += partition.rows.length - left
       this.spent += (partition.rows.length || 1) * this.query.selection.terms
       if (left === 0 && !this.isTurnOver) continue
       const rest = partitions.slice(at + 1)

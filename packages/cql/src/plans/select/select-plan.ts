@@ -1,5 +1,5 @@
 import { invalid } from '../../common/errors'
-import type { ClusteringRange } from '../../rows'
+import { type ClusteringRange, SnapshotChanged } from '../../rows'
 import type { Column, Schema } from '../../schema'
 import type { Marker, SelectStatement } from '../../syntax'
 import { type Bindings, TermScope } from '../../terms'
@@ -94,9 +94,15 @@ function execute(
     if (keys === undefined && fetchesStatics(query)) tokenRangeOf(where.token, execution)
     return collector.finish(undefined)
   }
-  const reading: Reading = { query, execution, reader, ranges, collector, start }
-  if (keys !== undefined) return readKeys(reading, keys)
-  return readTokens(reading, tokenRangeOf(where.token, execution))
+  const tokens = keys === undefined ? tokenRangeOf(where.token, execution) : undefined
+  const read = (collector: RowCollector, restarts: number): Promise<RowsResult> => {
+    const reading: Reading = { query, execution, reader, ranges, collector, start, restarts }
+    return (tokens ? readTokens(reading, tokens) : readKeys(reading, keys!)).catch((error) => {
+      if (!(error instanceof SnapshotChanged)) throw error
+      return read(new RowCollector(query, execution, limit, partitionLimit, start), restarts + 1)
+    })
+  }
+  return read(collector, 0)
 }
 
 /** Returns the partition keys that the statement names, or undefined if it scans. */

@@ -119,7 +119,8 @@ export class SliceCoordinator {
   private start(read: SliceOperation, excluded = 0): void {
     const { shared } = this
     shared.placeReplicas(read, shared.view!, read.level, true)
-    read.core = new SliceCore(read.slice, read.quorum, this.bytesMax, excluded)
+    const bytesMax = read.slice.bytesMax ?? this.bytesMax
+    read.core = new SliceCore(read.slice, read.quorum, bytesMax, excluded)
     if (!shared.isPossible(read)) {
       shared.fail(read, shared.unavailable(read))
       return

@@ -1,5 +1,5 @@
 import { type ConsistencyCode, cellSize, copyOf, isTombstone } from '@cassiopeia/protocol'
-import type { RangePage, RangeSink } from '@cassiopeia/storage'
+import { RANGE_KEYS_MAX, type RangePage, type RangeSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { SlicePage, SliceRange } from '../replica/slice'
 import { sliceLimitsOf } from '../replica/slice-reader'
@@ -21,9 +21,9 @@ const NO_PAGES: SlicePage[] = []
 export class SlicesAtHand implements RangeSink {
   private readonly isOn: boolean
   private readonly bytesMax: number
-  /** The pages of the read in progress, their size, and their tombstones. */
+  /** The pages of the read in progress, the bytes that may follow, and their tombstones. */
   private pages = NO_PAGES
-  private bytes = 0
+  private bytesLeft = 0
   private tombstones = 0
 
   constructor(private readonly shared: Coordination) {
@@ -43,18 +43,21 @@ export class SlicesAtHand implements RangeSink {
     partition: number,
     ranges: readonly SliceRange[],
     level: ConsistencyCode,
+    answerBytesMax: number = this.bytesMax,
   ): SlicePage[] | undefined {
     const { shared } = this
     if (!this.covers(partition, level) || !shared.isServing()) return undefined
     this.pages = NO_PAGES
-    this.bytes = 0
+    this.bytesLeft = answerBytesMax
     this.tombstones = 0
     let isRead = true
     for (let i = 0; isRead && i < ranges.length && this.pages.length === i; i += 1) {
       const { lower, upper, isReverse: reverse, cellsMax } = ranges[i]!
-      const bytesMax = Math.max(1, this.bytesMax - this.bytes)
+      const bytesMax = Math.max(1, this.bytesLeft)
       const range = { partition, lower, upper, reverse, cellsMax, bytesMax, withTombstones: true }
       isRead = shared.store.readRangeNow(range, this, 0)
+      // The store's pages end there, and only `readSlice` reads on.
+      if (this.pages[i]?.cells.length === RANGE_KEYS_MAX) isRead = false
     }
     const { pages } = this
     this.pages = NO_PAGES
@@ -66,8 +69,8 @@ export class SlicesAtHand implements RangeSink {
 
   onRange(_token: number, { cells: source, bytes, isComplete }: RangePage): void {
     const { pages } = this
-    if (pages.length > 0 && this.bytes + bytes > this.bytesMax) return
-    this.bytes += bytes
+    if (pages.length > 0 && bytes > this.bytesLeft) return
+    this.bytesLeft -= bytes
     const cells = cellsOf(source, bytes)
     for (const cell of cells) if (isTombstone(cell, 0)) this.tombstones += 1
     const page = { cells, isComplete }

@@ -44,7 +44,9 @@ export async function readPage(
   let last = -1
   const except = params.withHidden === true ? undefined : hiddenFrom(params)
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
-  await store.scanRange(wanted, (cell, at, partition) => {
+  // The cells of a CQL statement must be seen together. Other keys have one cell each.
+  const isSnapshot = params.withHidden === true
+  await store.scanRange({ ...wanted, isSnapshot }, (cell, at, partition) => {
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
     // The first cell is always returned, whatever its size.
     if (cells.count > 0 && isTooLarge) {

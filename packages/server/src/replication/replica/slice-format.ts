@@ -14,7 +14,7 @@ import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
  *
  * A slice has the partition, the number of keys, and the number of ranges. Then come the keys, each
  * as its length and its bytes. Then each range has: 1 if it is reverse, its limit of cells, its
- * lower key, and its upper key.
+ * lower key, and its upper key. A *sized* slice ends with the most bytes of its answer.
  *
  * An answer has the number of keys, and the number of pages. Then comes the cell of each key, or 0.
  * Then each page has: 1 if it is complete, the size of its cells in bytes, and these cells.
@@ -28,6 +28,9 @@ export const SLICE_BYTES_MAX: number = 1024 * 1024
 /** The most keys and ranges in one message. Reading them takes some milliseconds. */
 export const SLICE_KEYS_MAX = 1024
 export const SLICE_RANGES_MAX = 256
+/** The limits of a sized slice. Its answer fits into a frame, as the largest value does. */
+export const SIZED_BYTES_MAX: number = 16 * 1024 * 1024
+const SIZED_RANGES_MAX = 8_192
 
 const WORD = 4
 const ANSWER_HEADER_BYTES = 2 * WORD
@@ -45,12 +48,13 @@ export function firstPartOf(slice: Slice): Slice {
     bytes += key.length
     return bytes <= SLICE_BYTES_MAX
   })
-  if (keys !== slice.keys) return { partition: slice.partition, keys, ranges: [] }
-  const ranges = leading(slice.ranges, SLICE_RANGES_MAX, ({ lower, upper }) => {
+  if (keys !== slice.keys) return { ...slice, keys, ranges: [] }
+  const rangesMax = slice.bytesMax === undefined ? SLICE_RANGES_MAX : SIZED_RANGES_MAX
+  const ranges = leading(slice.ranges, rangesMax, ({ lower, upper }) => {
     bytes += lower.length + upper.length
-    return bytes <= SLICE_BYTES_MAX
+    return bytes <= Math.max(SLICE_BYTES_MAX, (slice.bytesMax ?? 0) / 2)
   })
-  return ranges === slice.ranges ? slice : { partition: slice.partition, keys, ranges }
+  return ranges === slice.ranges ? slice : { ...slice, ranges }
 }
 
 function leading<T>(all: readonly T[], countMax: number, fits: (each: T) => boolean): readonly T[] {
@@ -59,15 +63,16 @@ function leading<T>(all: readonly T[], countMax: number, fits: (each: T) => bool
   return count === all.length ? all : all.slice(0, count)
 }
 
-export function sliceBytes({ keys, ranges }: Slice): number {
-  let bytes = 3 * WORD
+export function sliceBytes({ keys, ranges, bytesMax }: Slice): number {
+  let bytes = (bytesMax === undefined ? 3 : 4) * WORD
   for (const key of keys) bytes += WORD + key.length
   for (const { lower, upper } of ranges) bytes += 4 * WORD + lower.length + upper.length
   return bytes
 }
 
 /** Writes `sliceBytes(slice)` bytes to `target[from]`. */
-export function writeSlice(target: Buffer, from: number, { partition, keys, ranges }: Slice): void {
+export function writeSlice(target: Buffer, from: number, slice: Slice): void {
+  const { partition, keys, ranges, bytesMax } = slice
   writeUint32(target, from, partition)
   writeUint32(target, from + WORD, keys.length)
   writeUint32(target, from + 2 * WORD, ranges.length)
@@ -78,6 +83,7 @@ export function writeSlice(target: Buffer, from: number, { partition, keys, rang
     writeUint32(target, at + WORD, Math.min(cellsMax, 0xffff_ffff))
     at = writeKey(target, writeKey(target, at + 2 * WORD, lower), upper)
   }
+  if (bytesMax !== undefined) writeUint32(target, at, bytesMax)
 }
 
 function writeKey(target: Buffer, at: number, key: Buffer): number {
@@ -92,7 +98,7 @@ export function decodeSlice(source: Buffer, from: number, to: number): Slice | u
   const partition = reader.word()
   const keyCount = reader.word()
   const rangeCount = reader.word()
-  if (keyCount > SLICE_KEYS_MAX || rangeCount > SLICE_RANGES_MAX) return undefined
+  if (keyCount > SLICE_KEYS_MAX || rangeCount > SIZED_RANGES_MAX) return undefined
   const keys: Buffer[] = []
   while (keys.length < keyCount) {
     const key = reader.key()
@@ -106,7 +112,11 @@ export function decodeSlice(source: Buffer, from: number, to: number): Slice | u
     if (cellsMax === 0) return undefined
     ranges[i] = { lower: reader.key(), upper: reader.key(), isReverse, cellsMax }
   }
-  return reader.at === to ? { partition, keys, ranges } : undefined
+  if (reader.at === to)
+    return rangeCount <= SLICE_RANGES_MAX ? { partition, keys, ranges } : undefined
+  const bytesMax = reader.word()
+  const isValid = reader.at === to && bytesMax > 0 && bytesMax <= SIZED_BYTES_MAX
+  return isValid ? { partition, keys, ranges, bytesMax } : undefined
 }
 
 /** Reads the parts of a slice. Beyond `to`, words are 0, and `at` shows the overrun. */
@@ -135,6 +145,7 @@ export class AnswerWriter {
   pages = 0
   bytes: number = ANSWER_HEADER_BYTES
   private buffer = Buffer.allocUnsafe(ANSWER_BYTES_MIN)
+  private pageAt = 0
 
   /** Adds the cell of the next key, which lies at `cell[at]`. */
   addCell(cell: Buffer | undefined, at: number): void {
@@ -147,11 +158,18 @@ export class AnswerWriter {
 
   /** Adds the page of the next range, whose cells are `cells[0..bytes)`. */
   addPage(cells: Buffer, bytes: number, isComplete: boolean): void {
-    const to = this.reserve(PAGE_HEADER_BYTES + bytes)
-    writeUint32(this.buffer, to, Number(isComplete))
-    writeUint32(this.buffer, to + WORD, bytes)
-    copyBytes(cells, 0, bytes, this.buffer, to + PAGE_HEADER_BYTES)
+    this.pageAt = this.reserve(PAGE_HEADER_BYTES)
     this.pages += 1
+    this.extendPage(cells, bytes, isComplete)
+  }
+
+  /** Adds further cells to the last page. */
+  extendPage(cells: Buffer, bytes: number, isComplete: boolean): void {
+    const { pageAt } = this
+    const to = this.reserve(bytes)
+    writeUint32(this.buffer, pageAt, Number(isComplete))
+    writeUint32(this.buffer, pageAt + WORD, this.bytes - pageAt - PAGE_HEADER_BYTES)
+    copyBytes(cells, 0, bytes, this.buffer, to)
   }
 
   finish(): Buffer {

@@ -1,8 +1,15 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import { type CassioError, cellSize, invariant, keyHash } from '@cassiopeia/protocol'
-import type { CellStore, RangePage, RangeSink, ReadSink } from '@cassiopeia/storage'
+import {
+  type CellStore,
+  RANGE_KEYS_MAX,
+  type RangePage,
+  type RangeSink,
+  type ReadSink,
+  type StoreView,
+} from '@cassiopeia/storage'
 import { BEHIND, readOrShed } from './read-or-shed'
-import type { Slice } from './slice'
+import type { Slice, SliceRange } from './slice'
 import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 
 /** A slice is a read of several keys and ranges. This many of its keys are read concurrently. */
@@ -32,19 +39,24 @@ export interface SliceSink {
 
 /**
  * Reads this replica's answer to a slice: first the keys, then one range after the other, until the
- * answer is full. Each range's page is a snapshot, but the answer as a whole is not. The sink is
+ * answer is full. All ranges are read from one snapshot; the keys are not part of it. The sink is
  * called once, and synchronously if all cells are in memory.
  *
- * @param bytesMax The most bytes of the answer, unless its first cell is larger.
+ * @param bytesMax The most bytes of the answer, unless its first cell is larger or the slice has
+ * its own limit.
  */
 export function readSlice(store: CellStore, slice: Slice, bytesMax: number, sink: SliceSink): void {
-  new SliceReader(store, slice, bytesMax, sink).proceed()
+  new SliceReader(store, slice, slice.bytesMax ?? bytesMax, sink).proceed()
 }
 
 class SliceReader implements ReadSink, RangeSink {
   private readonly answer = new AnswerWriter()
   private keysAsked = 0
-  private rangesAsked = 0
+  /** The range that the store is reading. */
+  private asked: SliceRange | undefined
+  /** What is left of the last page's range, if the store has ended its page at `RANGE_KEYS_MAX`. */
+  private rest: SliceRange | undefined
+  private view: StoreView | undefined
   /** Copies of the cells that the store has returned out of order, by the index of their key. */
   private early: Map<number, Buffer | undefined> | undefined
   private isFull = false
@@ -66,13 +78,14 @@ class SliceReader implements ReadSink, RangeSink {
     this.isProceeding = true
     while (!this.isFull && !this.hasEnded) {
       if (this.keysAsked < keys.length && this.keysAsked - answer.keys < READS_MAX) this.askKey()
-      else if (answer.keys < keys.length || answer.pages < this.rangesAsked) break
-      else if (this.rangesAsked < ranges.length) this.askRange()
+      else if (answer.keys < keys.length || this.asked !== undefined) break
+      else if (this.rest !== undefined || answer.pages < ranges.length) this.askRange()
       else this.isFull = true
     }
     this.isProceeding = false
     if (!this.isFull || this.hasEnded) return
     this.hasEnded = true
+    this.view?.release()
     this.sink.onSlice(answer.finish())
   }
 
@@ -93,15 +106,22 @@ class SliceReader implements ReadSink, RangeSink {
     this.proceed()
   }
 
-  onRange(_token: number, { cells, bytes, count, isComplete }: RangePage): void {
+  onRange(_token: number, page: RangePage): void {
+    const { cells, bytes, count, isComplete } = page
     invariant(isComplete || count > 0, 'a page with tombstones skips no cells')
-    if (this.takes(bytes)) this.answer.addPage(cells, bytes, isComplete)
+    if (this.takes(bytes)) {
+      if (this.rest === undefined) this.answer.addPage(cells, bytes, isComplete)
+      else this.answer.extendPage(cells, bytes, isComplete)
+    }
+    this.rest = restOf(this.asked!, page)
+    this.asked = undefined
     this.proceed()
   }
 
   onReadFailed(_token: number, error: CassioError): void {
     if (this.hasEnded) return
     this.hasEnded = true
+    this.view?.release()
     this.sink.onSliceFailed(error)
   }
 
@@ -119,8 +139,10 @@ class SliceReader implements ReadSink, RangeSink {
 
   private askRange(): void {
     const { store, slice } = this
-    const { lower, upper, isReverse, cellsMax } = slice.ranges[this.rangesAsked]!
-    this.rangesAsked += 1
+    this.asked = this.rest ?? slice.ranges[this.answer.pages]!
+    const { lower, upper, isReverse, cellsMax } = this.asked
+    const isOneRead = slice.ranges.length === 1 && cellsMax <= RANGE_KEYS_MAX
+    if (!isOneRead) this.view ??= store.view(slice.partition)
     const range = {
       partition: slice.partition,
       lower,
@@ -129,6 +151,7 @@ class SliceReader implements ReadSink, RangeSink {
       cellsMax,
       bytesMax: Math.max(1, this.bytesMax - this.answer.bytes),
       withTombstones: true,
+      view: this.view,
     }
     if (store.isBehindWithReads !== true) store.readRange(range, this, 0)
     else if (!store.readRangeNow(range, this, 0)) this.onReadFailed(0, BEHIND)
@@ -145,4 +168,11 @@ class SliceReader implements ReadSink, RangeSink {
     this.isFull = !isFirst && answer.bytes + bytes > this.bytesMax
     return !this.isFull
   }
+}
+
+function restOf(range: SliceRange, page: RangePage): SliceRange | undefined {
+  const cellsMax = range.cellsMax - page.count
+  if (page.isComplete || page.count < RANGE_KEYS_MAX || cellsMax === 0) return undefined
+  if (range.isReverse) return { ...range, upper: page.lastKey(), cellsMax }
+  return { ...range, lower: Buffer.concat([page.lastKey(), Buffer.of(0)]), cellsMax }
 }

@@ -14,7 +14,10 @@ export interface SliceRange {
 export interface Slice {
   readonly partition: number
   readonly keys: readonly Buffer[]
+  /** Each replica reads all of them from one snapshot. */
   readonly ranges: readonly SliceRange[]
+  /** The most bytes of the answer, instead of `SLICE_BYTES_MAX`. Needs `FeatureLevel.sizedSlices`. */
+  readonly bytesMax?: number | undefined
 }
 
 /** The first cells of a range, in its direction, with tombstones. */

@@ -147,7 +147,7 @@ export class GroupRound {
     for (const job of jobs) {
       if (job.request.kind !== 'read') continue
       const reading = readPartitionPage(source, job.request.subject, { wallMs }).then(
-        (page) => this.outcomes.set(job, { kind: 'page', page }),
+        (page) => this.outcomes.set(job, { kind: 'page', page: { ...page, snapshot: undefined } }),
         (error) => this.refuse(job, error),
       )
       work.push(reading)

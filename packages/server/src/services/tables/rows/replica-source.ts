@@ -15,6 +15,8 @@ import {
   type ConsistencyCode,
   cellKey,
   consistencyName,
+  FeatureLevel,
+  featureLevelOf,
   readUint32,
 } from '@cassiopeia/protocol'
 import type { Span } from '../../../base/telemetry/tracing'
@@ -110,8 +112,13 @@ export class ReplicaSource implements TableSource {
     private readonly span?: Span,
   ) {}
 
-  read(ranges: readonly CellRange[]): Promise<CellAnswer> {
-    return this.slice(this.partitionOf(ranges[0]!.lower), ranges)
+  read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer> {
+    const isSized = featureLevelOf(this.context.node.view.map) >= FeatureLevel.sizedSlices
+    return this.slice(this.partitionOf(ranges[0]!.lower), ranges, isSized ? bytesMax : undefined)
+  }
+
+  pace(answer: CellAnswer): Promise<CellAnswer> {
+    return this.counted(answer)
   }
 
   /** Like `read`, for one range of few cells. @returns the page itself if it is at hand. */
@@ -253,16 +260,20 @@ export class ReplicaSource implements TableSource {
     return this.context.node.coordinator.slicesAtHand.read(partition, [range], this.level)?.[0]
   }
 
-  private slice(partition: number, ranges: readonly CellRange[]): Promise<CellAnswer> {
+  private slice(
+    partition: number,
+    ranges: readonly CellRange[],
+    bytesMax?: number,
+  ): Promise<CellAnswer> {
     const { context, level, deadlineMs } = this
     if (this.isLate) return Promise.reject(notInTime())
     this.partition = partition
     const { partitions, slicesAtHand } = context.node.coordinator
-    const pages = slicesAtHand.read(partition, ranges, level)
+    const pages = slicesAtHand.read(partition, ranges, level, bytesMax)
     this.span?.carry(ranges[0]!)
     const answer =
       pages === undefined
-        ? partitions.slice({ partition, keys: NO_KEYS, ranges }, level, deadlineMs)
+        ? partitions.slice({ partition, keys: NO_KEYS, ranges, bytesMax }, level, deadlineMs)
         : Promise.resolve({ pages })
     let cellsMax = 0
     for (const range of ranges) cellsMax += range.cellsMax
@@ -271,7 +282,7 @@ export class ReplicaSource implements TableSource {
     return answer
   }
 
-  private async counted(asked: Promise<CellAnswer>): Promise<CellAnswer> {
+  private async counted(asked: CellAnswer | Promise<CellAnswer>): Promise<CellAnswer> {
     const { context } = this
     const answer = await asked
     while (context.pause !== undefined) await context.pause

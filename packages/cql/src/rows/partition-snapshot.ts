@@ -1,0 +1,183 @@
+import { CELL_HEADER_BYTES } from '@cassiopeia/protocol'
+import type { CellAnswer, CellPage, CellRange, CellSource } from './cell-source'
+import { beyond, HeldCells } from './held-cells'
+import type { PageLimits } from './page-tally'
+import { haveSameBytes, KeyPart, keyWithin, placeEndOf } from './row-key'
+
+/** Cells that the reader may have used have changed, so it must begin again. */
+export class SnapshotChanged extends Error {}
+
+/** The next row does not fit into the snapshot, so it needs a new one. */
+export class SnapshotFull extends Error {}
+
+/** More cells than fit into any answer. */
+const ALL_CELLS = 2 ** 24
+/** After each change, the snapshot fetches this many times more than before. */
+const CHANGE_GROWTH = 4
+/** The same for a statement that begins again, which costs more. */
+const RESTART_GROWTH = 16
+/** Without a good estimate, a range is continued by this many times the cells held before it. */
+const BLIND_GROWTH = 5
+/** Each new range asks for at least this share of the held cells. */
+const HELD_SHARE = 1 / 4
+
+/**
+ * Shows a reader one moment of a CQL partition, however many requests the reader makes.
+ *
+ * A replica stores a mutation atomically, and reads a slice from one snapshot. So one answer has
+ * all or nothing of each mutation, also if it was merged from several replicas. This class holds
+ * the cells of exactly one answer:
+ *
+ * 1. The first request fetches what the reader expects to need. That is enough for most reads.
+ * 2. Later requests are served from the held cells.
+ * 3. If these do not suffice, one request fetches the held intervals again, together with the new
+ *    ranges. Its answer replaces the held one. If the intervals are unchanged, everything that the
+ *    reader has seen is part of the new answer too. Otherwise the reader begins again on it.
+ * 4. Once an answer has reached `snapshotBytesMax`, the snapshot is full, and isolation ends. The
+ *    reader goes on with a new snapshot, from the start of a row.
+ *
+ * The requests grow geometrically, so all together cost a small multiple of the last one. They grow
+ * faster after each change, so writers cannot starve a reader.
+ *
+ * Rejected: snapshots that replicas keep between requests. They would tie a read to its first
+ * replicas, and hold memtables for coordinators that have died.
+ */
+export class PartitionSnapshot implements CellSource {
+  /** Set for each page, because each has its own deadline. */
+  source: CellSource | undefined
+  /** Whether the reader has passed a row. Before that, a new snapshot would get no further. */
+  mayEnd = false
+  /** How many times more is fetched than the reader expects to need. */
+  growth: number
+  private isFull = false
+  private wasExtended = false
+  private ranges: readonly CellRange[] | undefined
+  private pages: readonly CellPage[] | undefined
+  private indexed: HeldCells | undefined
+
+  constructor(
+    private readonly prefix: Buffer,
+    private readonly limits: PageLimits,
+    restarts: number,
+  ) {
+    this.growth = RESTART_GROWTH ** restarts
+  }
+
+  /** Replaces the held cells by those of one answer. */
+  hold(ranges: readonly CellRange[], pages: readonly CellPage[]): void {
+    this.ranges = ranges
+    this.pages = pages
+    this.indexed = undefined
+  }
+
+  /** A page may have more cells than were asked for. @throws SnapshotChanged, SnapshotFull */
+  async read(wanted: readonly CellRange[]): Promise<CellAnswer> {
+    const source = this.source!
+    if (this.pages === undefined) {
+      const ranges = wanted.map((range) => widened(range, (range.cellsExpected ?? 0) * this.growth))
+      const pages = this.useful(ranges, await source.read(ranges, this.limits.snapshotBytesMax))
+      this.hold(ranges, pages)
+      let count = 0
+      for (const { cells } of pages) count += cells.length
+      return { pages: count <= this.limits.cellsMax ? pages : this.serve(wanted, true) }
+    }
+    let pages = this.serve(wanted, this.isFull)
+    if (pages.length === 0 && !this.isFull) {
+      await this.extend(wanted)
+      pages = this.serve(wanted, true)
+    }
+    if (pages.length > 0) return source.pace?.({ pages }) ?? { pages }
+    if (this.mayEnd && this.partOf(wanted[0]!) === KeyPart.rows) throw new SnapshotFull()
+    return source.read(wanted, this.limits.snapshotBytesMax)
+  }
+
+  private get held(): HeldCells {
+    this.indexed ??= new HeldCells(this.ranges!, this.pages!)
+    return this.indexed
+  }
+
+  /** Step 2. @param takesAny Whether even the beginning of a single row is worth a page. */
+  private serve(wanted: readonly CellRange[], takesAny: boolean): CellPage[] {
+    const pages: CellPage[] = []
+    let left = this.limits.cellsMax
+    for (const range of wanted) {
+      const page = this.held.page(range, Math.max(range.cellsMax, left))
+      if (page === undefined || (!takesAny && isCut(range, page) && isOneRow(page))) break
+      pages.push(page)
+      left -= page.cells.length
+      if (left <= 0 || endsRows(range, page)) break
+    }
+    return pages
+  }
+
+  /** Step 3. */
+  private async extend(wanted: readonly CellRange[]): Promise<void> {
+    const { held, growth, limits } = this
+    const ranges: CellRange[] = held.intervals.map(({ lower, upper }) => {
+      return { lower, upper, isReverse: false, cellsMax: ALL_CELLS }
+    })
+    const least = Math.ceil(held.count * HELD_SHARE)
+    for (const range of wanted) {
+      const begun = held.intervalAt(range)
+      const rest = begun === undefined ? range : beyond(begun, range)
+      const isBlind = range.cellsExpected === undefined || this.wasExtended
+      const guess = isBlind ? BLIND_GROWTH * (begun?.cells.length ?? 0) : 0
+      const cells = Math.max(guess, least, (range.cellsExpected ?? range.cellsMax) * growth)
+      if (rest !== undefined) ranges.push(widened(rest, cells))
+    }
+    if (this.partOf(wanted[0]!) === KeyPart.ranges && (growth > 1 || least > limits.cellsMin)) {
+      const cellsMax = Math.min(
+        ALL_CELLS,
+        Math.max(least, limits.cellsMin * growth) / wanted.length,
+      )
+      for (const range of wanted) ranges.push(...this.marginsOf(range, Math.ceil(cellsMax)))
+    }
+    const pages = this.useful(ranges, await this.source!.read(ranges, limits.snapshotBytesMax))
+    this.wasExtended = true
+    if (pages.length <= held.intervals.length) return
+    this.hold(ranges, pages)
+    if (held.equals(pages)) return
+    this.growth *= CHANGE_GROWTH
+    throw new SnapshotChanged()
+  }
+
+  /** Returns the deletes on both sides of a range. Further or changed rows will need those next. */
+  private marginsOf({ lower, upper }: CellRange, cellsMax: number): CellRange[] {
+    return [
+      { lower: keyWithin(this.prefix, KeyPart.ranges), upper: lower, isReverse: true, cellsMax },
+      { lower: upper, upper: keyWithin(this.prefix, KeyPart.rows), isReverse: false, cellsMax },
+    ]
+  }
+
+  /** Returns the pages that the reader can use, and notes whether they have filled the answer. */
+  private useful(ranges: readonly CellRange[], { pages }: CellAnswer): readonly CellPage[] {
+    for (let i = 0; i < pages.length; i += 1) {
+      this.isFull = isCut(ranges[i]!, pages[i]!)
+      if (this.isFull || endsRows(ranges[i]!, pages[i]!)) return pages.slice(0, i + 1)
+    }
+    this.isFull = pages.length < ranges.length
+    return pages
+  }
+
+  private partOf({ lower }: CellRange): number {
+    return lower[this.prefix.length]!
+  }
+}
+
+function widened(range: CellRange, cells: number): CellRange {
+  return cells <= range.cellsMax ? range : { ...range, cellsMax: Math.min(cells, ALL_CELLS) }
+}
+
+/** Whether the page has ended before its range and its limit of cells. */
+function isCut({ cellsMax }: CellRange, { cells, isComplete }: CellPage): boolean {
+  return !isComplete && cells.length < cellsMax
+}
+
+/** The reader takes rows in order, so it cannot use the pages behind an incomplete one. */
+function endsRows(range: CellRange, page: CellPage): boolean {
+  return !page.isComplete && range.cellsExpected !== undefined
+}
+
+function isOneRow({ cells }: CellPage): boolean {
+  return haveSameBytes(cells[0]!, cells.at(-1)!, CELL_HEADER_BYTES, placeEndOf(cells[0]!))
+}
