@@ -2,6 +2,7 @@ import { CassioClient } from '@cassiopeia/client'
 import {
   BATCH_ID_BYTES,
   batchRecordCell,
+  batchRecordKey,
   type CqlConnection,
   CqlErrorCode,
   cellsOfBatchRecord,
@@ -16,7 +17,7 @@ import {
   loadClient,
   microsOfCell,
   parseRowKey,
-  recordOfBatch,
+  recordKeysOf,
   stampAsRecent,
   writeContent,
 } from '@cassiopeia/cql'
@@ -105,7 +106,10 @@ function encodedAgain(cell: Buffer): Buffer {
   const key = cellKey(cell, 0)
   if (isBatchRecordKey(key)) {
     const id = key.subarray(-BATCH_ID_BYTES)
-    const record = batchRecordCell(key.readUInt32BE(KEYSPACE_ID_AT), id, cellsOfBatchRecord(cell)!)
+    const record = batchRecordCell(
+      batchRecordKey(key.readUInt32BE(KEYSPACE_ID_AT), id),
+      cellsOfBatchRecord(cell)!,
+    )
     expect(cellKey(record, 0)).toEqual(key)
     return cellValue(record, 0)
   }
@@ -143,14 +147,26 @@ describe('formats: CQL tables, version 1', () => {
     expect(encodeHeader(decodeHeader(bytes))).toEqual(bytes)
   })
 
+  test.each(['050000000000000102', '0600000000000001020000000000000003'])(
+    'formats: the header %s: is lasting',
+    (hex) => {
+      const header = decodeHeader(Buffer.from(hex, 'hex'))
+      expect(header).toMatchObject({ timestamp: 258n, cells: [], isLasting: true })
+      expect(encodeHeader(header).toString('hex')).toBe(hex)
+    },
+  )
+
   test('formats: the record of a batch across keyspaces: lies early in keyspace 0', async () => {
     await withFixture(async ({ node }) => {
       const all = await cellsOf(node)
       const cells = [all[0]!, all.at(-1)!]
-      const record = recordOfBatch(Buffer.alloc(BATCH_ID_BYTES, 0xaa), cells)
+      const record = batchRecordCell(recordKeysOf(cells)(Buffer.alloc(BATCH_ID_BYTES, 0xaa)), cells)
       const key = `ff0063617373696f706569612d6700000000ffffffff02${'aa'.repeat(15)}`
       expect(cellKey(record, 0).toString('hex')).toBe(key)
       expect(cellValue(record, 0)).toEqual(Buffer.concat([Buffer.of(1), ...cells]))
+      const lasting = batchRecordCell(cellKey(record, 0), cells, true)
+      expect(cellValue(lasting, 0)).toEqual(Buffer.concat([Buffer.of(2), ...cells]))
+      expect(cellsOfBatchRecord(lasting)).toEqual(cells)
     })
   })
 

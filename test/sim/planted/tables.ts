@@ -17,10 +17,13 @@ import { MutationCoordinator } from '../../../packages/server/src/replication/co
 import { ConditionRules } from '../../../packages/server/src/services/tables/conditions/condition-rules'
 import { ConditionService } from '../../../packages/server/src/services/tables/conditions/condition-service'
 import { HeaderStore } from '../../../packages/server/src/services/tables/conditions/header-store'
+import { NamedRows } from '../../../packages/server/src/services/tables/conditions/named-rows'
+import { BatchHold } from '../../../packages/server/src/services/tables/rows/batch-hold'
 import { BatchLog } from '../../../packages/server/src/services/tables/rows/batch-log'
 import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
 import { SchemaLeader } from '../../../packages/server/src/services/tables/schema/schema-leader'
 import { SchemaService } from '../../../packages/server/src/services/tables/schema/schema-service'
+import { PartitionPasses } from '../../../packages/server/src/services/tables/sweep/partition-passes'
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
 import { isSmallPlan } from '../small-plan'
@@ -29,6 +32,7 @@ import { all, type ClusterBug, type PlantedBug, replace } from './planted-bug'
 
 const WRONG_ROWS = ['acknowledged-write-lost', 'stale-row']
 const CONDITIONS = ['packages/server/test/tables/conditions']
+const WHOLE_BATCHES = ['packages/server/test/tables/whole-batches']
 const SCENARIOS = ['test/sim/tables/scenarios']
 
 /** Selects small runs that have only this workload, and an ambush at the step if one is given. */
@@ -149,7 +153,7 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     rig: 'tests',
     suites: CONDITIONS,
     tests: 'a leader lost at each step',
-    plant: () => replace(ConditionRules, 'isSettled', () => () => true),
+    plant: () => replace(ConditionRules, 'lacking', () => async () => []),
   },
   {
     // Seeds show it too seldom: a lost leader, and then a comparison that breaks off.
@@ -163,7 +167,7 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
         HeaderStore,
         'complete',
         () =>
-          function (this: HeaderStore, place, cells, deadlineMs) {
+          function (this: HeaderStore, place, { cells }, _isProven, deadlineMs) {
             return this.write(place, cells, deadlineMs).catch((error: CassioError) => {
               if (error.code !== 'CASSIO_STAMP_OLD') throw error
             })
@@ -252,6 +256,29 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     seedsMax: 20,
     rules: ['batch-torn'],
     plant: () => replace(BatchLog, 'tick', () => () => {}),
+  },
+  {
+    // Few seeds keep a record from being finished for minutes, while repair goes on.
+    name: 'tables: the sweep removes deletes that an unfinished batch needs',
+    rig: 'tests',
+    suites: WHOLE_BATCHES,
+    tests: 'after the grace period',
+    plant: () => replace(BatchHold, 'heldAfterMs', () => async () => undefined),
+  },
+  {
+    // In seeds, another round comes long before the sweep.
+    name: 'tables: the sweep removes the header of an incomplete change',
+    rig: 'tests',
+    suites: WHOLE_BATCHES,
+    tests: 'a proof covers a part',
+    plant: () => replace(PartitionPasses, 'isComplete', () => async () => true),
+  },
+  {
+    name: 'tables: a conditional batch ignores the timestamps of rows that it does not test',
+    ...inRunsOf('conditions'),
+    seedsMax: 12,
+    rules: ['batch-torn'],
+    plant: () => replace(NamedRows, 'readWithWritten', () => NamedRows.prototype.read),
   },
   {
     name: 'tables: a batch that has its record is reported as not applied',

@@ -11,8 +11,9 @@ const LOOK_EVERY_MS = 5_000
 
 /**
  * Clients write logged batches to several partitions of two tables. In the end each batch has all
- * its rows or none: all if it was acknowledged, and none if it has failed. Every second row is
- * written by an addition to a list, which must have one item however often the batch is replayed.
+ * its rows or none: all if it was acknowledged or its timeout had the type BATCH, and none if it has
+ * failed. Every second row is written by an addition to a list, which must have one item however
+ * often the batch is replayed. The tables have the shortest grace period.
  */
 export function batches(stage: Stage): TableWorkload {
   const { scene } = stage
@@ -26,6 +27,13 @@ export function batches(stage: Stage): TableWorkload {
     const mayLose = plan.mood === 'members' || plan.staysDead !== undefined
     const isLost = level === 'LOCAL_QUORUM' ? stage.has('loseSpareSite') : level.endsWith('ONE')
     return mayLose && isLost ? 'QUORUM' : level
+  }
+
+  /** Whether the batch was promised, by a record that no fault of this run may have lost. */
+  function hasRecord(call: Call, read: Call): boolean {
+    const quorum = plan.sites === undefined ? 'QUORUM' : 'LOCAL_QUORUM'
+    const level = call.level.endsWith('ONE') ? call.level : quorum
+    return call.isLogged === true && stage.mustSee({ ...call, level, outcome: 'ok' }, read)
   }
 
   /** @returns the violations that a read of both tables shows now. */
@@ -43,11 +51,12 @@ export function batches(stage: Stage): TableWorkload {
       if (count > 0 && call.outcome === 'fail') return [['failed-write-appeared', message]]
       if (count === size) return []
       if (stage.mustSee(call, reads[0]!)) return [['acknowledged-write-lost', message]]
-      return count > 0 ? [['batch-torn', message]] : []
+      return count > 0 || hasRecord(call, reads[0]!) ? [['batch-torn', message]] : []
     })
   }
 
-  const definition = '(p int, c int, v text, l list<text>, PRIMARY KEY (p, c))'
+  const definition =
+    '(p int, c int, v text, l list<text>, PRIMARY KEY (p, c)) WITH gc_grace_seconds = 0'
   return {
     tables: Object.fromEntries(TABLES.map((name) => [name, definition])),
     async step(client) {

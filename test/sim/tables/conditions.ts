@@ -17,6 +17,8 @@ interface Operation extends Timed {
 const STATIC = 0
 const ROWS = [1, 2]
 const PARTITIONS_MAX = 3
+/** A plain write may be this far ahead. A later conditional batch must still replace it. */
+const AHEAD_MS = 3_000
 const NOTHING: Operation['shown'] = new Map()
 
 const MODEL: Model<string, Operation> = {
@@ -103,6 +105,22 @@ export function conditions(stage: Stage): TableWorkload {
     }
   }
 
+  /** In a new CQL partition, a batch replaces a plain write in a row that it does not test. */
+  async function overwrite(client: CqlClient): Promise<void> {
+    const p = PARTITIONS_MAX + Number(scene.unique())
+    const insert = (c: number, v: string) =>
+      `INSERT INTO conditions (p, c, v) VALUES (${p}, ${c}, '${v}')`
+    const timestamp = BigInt(Math.floor((stage.wallMs + random.below(2) * AHEAD_MS) * 1_000))
+    if ((await client.run(insert(2, stage.newValue()), { timestamp })).outcome !== 'ok') return
+    const value = stage.newValue()
+    const batch = await client.run(
+      `BEGIN BATCH ${insert(1, value)} IF NOT EXISTS; ${insert(2, value)} APPLY BATCH`,
+    )
+    const { rows } = await client.run(select(p), { level: 'SERIAL' })
+    if (rows.filter(({ v }) => v === value).length !== 1) return
+    scene.wrong('batch-torn', `one of two rows shows ${inWords(batch)}`)
+  }
+
   const select = (p: number) => `SELECT c, s, v FROM conditions WHERE p = ${p}`
   return {
     tables: {
@@ -111,6 +129,9 @@ export function conditions(stage: Stage): TableWorkload {
     },
     async step(client) {
       const partition = scene.pick(partitions)
+      if (random.chance(0.05)) return overwrite(client)
+      // The repair of one row may copy a part of a batch that has timed out.
+      if (random.chance(0.1)) await client.run(`${select(partition.p)} AND c = ${scene.pick(ROWS)}`)
       if (random.chance(0.7)) return change(client, partition)
       noteRead(partition, await client.run(select(partition.p), { level: 'SERIAL' }))
     },

@@ -28,6 +28,8 @@ export interface Call extends Span {
   readonly rows: readonly Record<string, unknown>[]
   readonly warnings: readonly string[]
   readonly error: string | undefined
+  /** Whether a timeout has said that the batch will be finished. */
+  readonly isLogged?: boolean
 }
 
 export interface CallOptions {
@@ -92,12 +94,14 @@ export class CqlClient {
     const pages: CqlResult[] = []
     let outcome: Outcome = 'ok'
     let error: string | undefined
+    let isLogged = false
     let connection: CqlConnection | undefined
     try {
       connection = await this.connect(address)
       await this.readPages(connection, text, options, pages)
     } catch (caught) {
       error = (caught as Error).message
+      isLogged = caught instanceof CqlError && caught.details?.writeType === 'BATCH'
       outcome = connection === undefined ? 'fail' : this.outcomeOf(caught, text, options)
       if (!(caught instanceof CqlError)) connection?.close()
       this.address = undefined
@@ -114,7 +118,7 @@ export class CqlClient {
     if (outcome !== 'ok') await scene.sleep(FAILURE_PAUSE_MS)
     const call = { text, level, datacenter, ...span, answeredMs: span.completeMs }
     const past = this.restored && ({ ...this.restored, level: 'QUORUM' } as const)
-    return { ...call, ...past, outcome, rows, warnings, error }
+    return { ...call, ...past, outcome, rows, warnings, error, isLogged }
   }
 
   /** Repeats a statement until it succeeds. Without faults it must do so within a minute. */
@@ -125,7 +129,7 @@ export class CqlClient {
       const call = await this.run(text, options)
       if (call.outcome === 'ok') return call
       if (scene.nowMs > limitMs) {
-        if (!this.stage.excuses(call)) scene.wrong('liveness', `${text}: ${call.error}`)
+        scene.wrong('liveness', `${text}: ${call.error}`)
         return call
       }
       await scene.sleep(PERSIST_PAUSE_MS)

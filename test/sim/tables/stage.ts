@@ -79,12 +79,6 @@ export class Stage {
     return this.promises.meet(recordOf(earlier), recordOf(later))
   }
 
-  /** An interrupted conditional write may block its partition while a replica is dead. */
-  excuses({ error }: Call): boolean {
-    const isDead = this.scene.plan.staysDead !== undefined
-    return isDead && error?.includes('waits for a comparison') === true
-  }
-
   datacenterAt(address: string): string | undefined {
     const { plan, world } = this.scene
     const node = world.cluster.contactPoints.indexOf(address)

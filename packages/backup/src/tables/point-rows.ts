@@ -19,7 +19,6 @@ import {
   KeyMap,
   kindOfCell,
   liveValueOf,
-  stampMs,
 } from '@cassiopeia/protocol'
 import type { CellSource, Moment } from '../cells/cell-source'
 import { keyspaceCells } from '../cells/keyspace-cells'
@@ -146,10 +145,9 @@ export class RowTranslator {
   }
 
   private addBatch(record: Buffer): void {
-    const recordMs = stampMs(record, CELL_STAMP_AT)
     for (const cell of cellsOfBatchRecord(record) ?? []) {
       const route = this.routes.get(parseRowKey(cellKey(cell, 0))?.tableNumber ?? 0)
-      if (route !== undefined && mayCompleteBatch(recordMs, this.takenAtMs, route.saved)) {
+      if (route !== undefined && mayCompleteBatch(record, this.takenAtMs, route.saved)) {
         this.addRow(cell)
       }
     }

@@ -1,5 +1,6 @@
 import {
   batchRecordCell,
+  batchRecordKey,
   CellList,
   cellsOfWrites,
   contentOfCell,
@@ -140,6 +141,9 @@ test.each([
   [300_000, []],
 ])("point rows: a batch's record of %i ms in another keyspace", async (ageMs, rows) => {
   const cells = [set('9', 'a', 'far', ageMs, FAR), set('1', 'a', 'x', ageMs)]
-  const record = stamped(batchRecordCell(FAR.keyspaceId, Buffer.alloc(16, 7), cells), ageMs)
+  const record = stamped(
+    batchRecordCell(batchRecordKey(FAR.keyspaceId, Buffer.alloc(16, 7)), cells),
+    ageMs,
+  )
   expect(await rowsOf(await restored([record]))).toEqual(rows)
 })

@@ -46,6 +46,8 @@ export interface Execution extends Bindings {
   readonly takesEmptyPages?: boolean
   /** Resolves in a later turn of the event loop. Fails if the deadline has passed by then. */
   pause?(): Promise<void>
+  /** The store calls this once a batch has its record, and so will be finished. */
+  onLogged?(): void
   /** Adds a warning to the answer. */
   warn(message: string): void
 }

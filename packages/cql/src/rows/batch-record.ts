@@ -1,5 +1,6 @@
 import {
   CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
   COLOCATED_TABLE_AT,
   COLOCATED_TOKEN_AT,
   isColocatedKey,
@@ -7,10 +8,11 @@ import {
   keyspaceIdOfKey,
   packedCellsFault,
   readUint32,
+  stampMs,
   unpackCells,
 } from '@cassiopeia/protocol'
 import { batchWindowMs, optionOf, type StoredTable } from '../schema'
-import { BATCH_TABLE_NUMBER, keyEndOf, writeTablePrefix } from './row-key'
+import { BATCH_TABLE_NUMBER, keyEndOf, tablePrefix } from './row-key'
 import { allocateCell } from './write-cells'
 
 /**
@@ -20,26 +22,28 @@ import { allocateCell } from './write-cells'
  * @see docs/internals/formats/rows.md
  */
 export const BATCH_ID_BYTES = 16
-const VERSION = 1
+/** A *lasting* record is finished at any age, because the sweep keeps the deletes that it needs. */
+const Version = Object.freeze({ expiring: 1, lasting: 2 })
 const KEY_BYTES = COLOCATED_TOKEN_AT + BATCH_ID_BYTES
 /** The records of batches that span keyspaces lie in the first 64th of keyspace 0's partitions. */
 const SPANNING_BITS = 6
 
 /**
- * Returns the record of a batch, without a stamp.
+ * Returns a function that makes a key for the record of a batch, from random bytes.
  *
  * A batch within one keyspace has its record there, so it needs no other replicas. A batch that
  * spans keyspaces has it in keyspace 0, like a transaction. Any other keyspace could be purged with
  * the record, and the remaining keyspaces would keep only a part of the batch.
- *
- * @param id Random bytes. They are changed.
  */
-export function recordOfBatch(id: Buffer, cells: readonly Buffer[]): Buffer {
+export function recordKeysOf(cells: readonly Buffer[]): (id: Buffer) => Buffer {
   const keyspaceOf = (cell: Buffer) => keyspaceIdOfKey(cell, CELL_HEADER_BYTES, keyEndOf(cell))
   const first = keyspaceOf(cells[0]!)
-  if (cells.every((cell) => keyspaceOf(cell) === first)) return batchRecordCell(first, id, cells)
-  id[0]! >>= SPANNING_BITS
-  return batchRecordCell(0, id, cells)
+  const isSpanning = cells.some((cell) => keyspaceOf(cell) !== first)
+  return (id) => {
+    const key = batchRecordKey(isSpanning ? 0 : first, id)
+    if (isSpanning) key[COLOCATED_TOKEN_AT]! >>= SPANNING_BITS
+    return key
+  }
 }
 
 /**
@@ -50,23 +54,33 @@ export function spanningRecordPartitions(partitionBits: number): number {
   return 2 ** (partitionBits - SPANNING_BITS)
 }
 
+export function batchRecordKey(keyspaceId: number, id: Buffer): Buffer {
+  return Buffer.concat([tablePrefix({ keyspaceId, number: BATCH_TABLE_NUMBER }), id], KEY_BYTES)
+}
+
 /** Returns the record's cell, without a stamp. */
-export function batchRecordCell(keyspaceId: number, id: Buffer, cells: readonly Buffer[]): Buffer {
+export function batchRecordCell(key: Buffer, cells: readonly Buffer[], isLasting = false): Buffer {
   const valueBytes = cells.reduce((sum, { length }) => sum + length, 1)
   const record = allocateCell(KEY_BYTES, valueBytes)
-  writeTablePrefix(record, CELL_HEADER_BYTES, { keyspaceId, number: BATCH_TABLE_NUMBER })
-  id.copy(record, CELL_HEADER_BYTES + COLOCATED_TOKEN_AT, 0, BATCH_ID_BYTES)
-  let at = record.writeUInt8(VERSION, CELL_HEADER_BYTES + KEY_BYTES)
+  key.copy(record, CELL_HEADER_BYTES)
+  const version = isLasting ? Version.lasting : Version.expiring
+  let at = record.writeUInt8(version, CELL_HEADER_BYTES + KEY_BYTES)
   for (const cell of cells) at += cell.copy(record, at)
   return record
 }
 
-/** Whether a record's cells of this table may still be written. Both times are those of stamps. */
+export function isLastingRecord(record: Buffer): boolean {
+  return record[keyEndOf(record)] === Version.lasting
+}
+
+/** Whether a record's cells of this table may still be written. `nowMs` is a time of stamps. */
 export function mayCompleteBatch(
-  recordMs: number,
+  record: Buffer,
   nowMs: number,
   { options, batchesFromMs = 0 }: Pick<StoredTable, 'options' | 'batchesFromMs'>,
 ): boolean {
+  if (isLastingRecord(record)) return true
+  const recordMs = stampMs(record, CELL_STAMP_AT)
   const windowMs = batchWindowMs(Number(optionOf(options, 'gc_grace_seconds')))
   return recordMs >= batchesFromMs && nowMs - recordMs < windowMs
 }
@@ -77,12 +91,13 @@ export function isBatchRecordKey(key: Buffer): boolean {
 }
 
 /**
- * Returns views of a record's cells. Their stamps mean nothing: write them as `datedCell`s.
+ * Returns views of a record's cells. Their stamps may be too old: write them as `datedCell`s.
  * @returns undefined for a tombstone, or a format that this version does not know.
  */
 export function cellsOfBatchRecord(record: Buffer): Buffer[] | undefined {
   const valueAt = keyEndOf(record)
-  if (isTombstone(record, 0) || record[valueAt] !== VERSION) return undefined
+  const isKnown = record[valueAt] === Version.expiring || isLastingRecord(record)
+  if (isTombstone(record, 0) || !isKnown) return undefined
   const cells = record.subarray(valueAt + 1)
   return packedCellsFault(cells) === undefined ? unpackCells(cells) : undefined
 }

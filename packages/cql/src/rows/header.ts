@@ -6,7 +6,7 @@ import { timestampOfCell } from './cell-value'
  * The *header* of a CQL partition is the value of an atomic key: see `headerKeyOf`. Conditional
  * writes and changes of counters take effect by replacing it.
  *
- *    0  u8   the form: 2 if the header has replaced another one, and otherwise 1
+ *    0  u8   the form: 2 if the header has replaced another one, and otherwise 1; plus `LASTING`
  *    1  i64  the highest timestamp that these writes have used
  *    9  i64  only in form 2: the lowest timestamp of the replaced header
  *            the listed cells, one after the other, each with its stamp
@@ -15,27 +15,34 @@ import { timestampOfCell } from './cell-value'
  */
 export interface PartitionHeader {
   readonly timestamp: bigint
-  /** The cells of the last change. They are written as one mutation, and never get other stamps. */
+  /** The cells of the last change. They are written as one mutation. */
   readonly cells: readonly Buffer[]
   /**
    * The `lowestTimestamp` of the header that this one replaces. A replica cannot tell whether its
    * header was decided. If it was not, the replaced header may become the present one again.
    */
   readonly replacedLowest?: bigint | undefined
+  /**
+   * Whether the change is completed at any age. Below feature level 8, a change is given up if a
+   * proof finds none of its cells, and a SERIAL read may have reported that.
+   */
+  readonly isLasting?: boolean | undefined
 }
 
 const Form = Object.freeze({ first: 1, replacing: 2 })
+const LASTING = 4
 const REPLACED_AT = 9
 
-function fixedBytesOf(form: number | undefined): number {
+function fixedBytesOf(form: number): number {
   if (form !== Form.first && form !== Form.replacing) throw unreadable()
   return form === Form.first ? REPLACED_AT : REPLACED_AT + 8
 }
 
-export function encodeHeader({ timestamp, cells, replacedLowest }: PartitionHeader): Buffer {
+export function encodeHeader(header: PartitionHeader): Buffer {
+  const { timestamp, cells, replacedLowest, isLasting } = header
   const form = replacedLowest === undefined ? Form.first : Form.replacing
   const fixed = Buffer.allocUnsafe(fixedBytesOf(form))
-  fixed[0] = form
+  fixed[0] = isLasting ? form | LASTING : form
   fixed.writeBigInt64BE(timestamp, 1)
   if (replacedLowest !== undefined) fixed.writeBigInt64BE(replacedLowest, REPLACED_AT)
   return Buffer.concat([fixed, ...cells])
@@ -47,7 +54,7 @@ export function encodeHeader({ timestamp, cells, replacedLowest }: PartitionHead
  * @throws CqlError if the value has an unknown format.
  */
 export function decodeHeader(value: Buffer): PartitionHeader {
-  const cellsAt = fixedBytesOf(value[0])
+  const cellsAt = fixedBytesOf((value[0] ?? 0) & ~LASTING)
   if (value.length < cellsAt) throw unreadable()
   const cells: Buffer[] = []
   for (let at = cellsAt; at < value.length; ) {
@@ -57,7 +64,8 @@ export function decodeHeader(value: Buffer): PartitionHeader {
     at += size
   }
   const replacedLowest = cellsAt > REPLACED_AT ? value.readBigInt64BE(REPLACED_AT) : undefined
-  return { timestamp: value.readBigInt64BE(1), cells, replacedLowest }
+  const header = { timestamp: value.readBigInt64BE(1), cells, replacedLowest }
+  return value[0]! & LASTING ? { ...header, isLasting: true } : header
 }
 
 /** Returns the time of the newest stamp among the listed cells; 0 if there are none. */

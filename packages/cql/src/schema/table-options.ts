@@ -190,8 +190,8 @@ function oneOf(name: string, text: string, ...known: string[]): string {
 export const GRACE_MS_MIN = 60_000
 
 /**
- * Returns the age up to which a failed logged batch is still finished: half of the grace period.
- * After that period the sweep may remove a delete, and the batch would bring the deleted row back.
+ * Returns how late a logged batch can be finished without holding back the sweep: half of the grace
+ * period. After that period the sweep may remove a delete that hides a row of the batch.
  */
 export function batchWindowMs(gcGraceSeconds: number): number {
   return Math.max(gcGraceSeconds * 1_000, GRACE_MS_MIN) / 2

@@ -5,6 +5,7 @@ import { byTier } from '../../../../test/tiers'
 import { CqlErrorCode } from '../../src/common/errors'
 import {
   batchRecordCell,
+  batchRecordKey,
   CellList,
   type CellRange,
   type ClusteringRange,
@@ -441,7 +442,7 @@ describe('rows: keys and values', () => {
       ...{ part: KeyPart.rows, place, isDated: true },
     })
     expect(datedCell(copy)).toEqual(copy)
-    const record = batchRecordCell(0, Buffer.alloc(16, 3), [cell, copy])
+    const record = batchRecordCell(batchRecordKey(0, Buffer.alloc(16, 3)), [cell, copy])
     expect(cellsOfBatchRecord(record)).toEqual([cell, copy])
     expect([record, cell].map((each) => isBatchRecordKey(cellKey(each, 0)))).toEqual([true, false])
     expect(parseRowKey(cellKey(record, 0))).toBeUndefined()

@@ -369,7 +369,7 @@ test.each<[string, WriteTarget, Entry]>([
       world.sweep()
     }
     const { live } = world.leader
-    expect(live).not.toContain(listed[0])
+    expect(live).toContain(listed[0])
     // A restore adds the listed cells that are missing.
     expect(await world.read([...live, listed[0]!])).toBe(await world.read(live))
   },

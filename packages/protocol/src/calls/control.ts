@@ -117,6 +117,7 @@ export type ControlMethod =
   | 'watch'
   | 'watch-hurry'
   | 'table-pile'
+  | 'table-batches'
   | 'table-sizes'
   | 'changes'
   | 'poll'

@@ -78,6 +78,8 @@ export const FeatureLevel = Object.freeze({
   restoreRuns: 7,
   /** A slice may name the size of its answer, and then have more ranges. */
   sizedSlices: 8,
+  /** Logged batches and decided conditional writes of CQL are finished at any age. */
+  lastingBatches: 8,
 })
 
 /** The highest level that this release supports. */

@@ -230,7 +230,7 @@ test('conditions: a leader lost at each step: a change applies as a whole or nev
     }
     await loseLeader('replace', [])
     await expectFound(
-      () => jest.spyOn(ConditionRules.prototype, 'isSettled').mockReturnValue(true),
+      () => jest.spyOn(ConditionRules.prototype, 'lacking').mockResolvedValue([]),
       () => loseLeader('write', [1, 1]),
     )
     await loseLeader('remember', [1, 1])
@@ -281,37 +281,49 @@ deepTest(
   },
 )
 
-deepTest('conditions: cutoffs refuse listed cells: the partition waits for a proof', async () => {
-  await withTables({ schema, node: { repairLagMs: 1_000 } }, async (world, cluster) => {
-    let k = 0
-    const waitsForProof = async () => {
-      k += 1
-      const timeout = new CassioError('CASSIO_TIMEOUT', 'lost')
-      const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(timeout)
-      expect(codeNameOf(await world.failure(STEP, stepOf(k, 0)))).toBe('writeTimeout')
-      const [{ partition }] = write.mock.calls[0]!
-      const leader = partsOf(write.mock.contexts[0] as HeaderStore)
-      write.mockRestore()
-      await cluster.advance(2_000)
-      // A comparison has raised the cutoffs, and has then broken off.
-      const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
-      const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
-      const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
-      expect(outcome).toBe('unavailable')
-      const provenMs = leader.local.cutoffs.provenOf(partition)
-      for (let i = 0; i < 60 && leader.local.cutoffs.provenOf(partition) === provenMs; i += 1) {
-        await cluster.advance(1_000)
-      }
-      refusal.mockRestore()
-      expect(await cluster.run(valuesIn(world.session, k))).toEqual([])
-      // A driver's timestamp that the cutoffs would refuse gives dated cells.
-      const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() - 4_500) * 1000)
-      expect(await world.run(STEP, stepOf(k, 0), { timestamp })).toEqual(APPLIED)
-    }
-    await waitsForProof()
-    jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue()
-    await expect(waitsForProof()).rejects.toHaveProperty('matcherResult')
+test('conditions: cutoffs refuse listed cells: they are written as dated ones', async () => {
+  await withTables({ schema, nodes: 1 }, async (world, cluster) => {
+    const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
+    jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValue(old)
+    expect(codeNameOf(await world.failure(STEP, stepOf(1, 0)))).toBe('writeTimeout')
+    expect(await cluster.run(valuesIn(world.session, 1))).toEqual([1, 1])
   })
+})
+
+deepTest('conditions: cutoffs refuse listed cells at level 7: it waits for a proof', async () => {
+  await withTables(
+    { schema, node: { repairLagMs: 1_000, featureLevelMax: 7 } },
+    async (world, cluster) => {
+      let k = 0
+      const waitsForProof = async () => {
+        k += 1
+        const timeout = new CassioError('CASSIO_TIMEOUT', 'lost')
+        const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(timeout)
+        expect(codeNameOf(await world.failure(STEP, stepOf(k, 0)))).toBe('writeTimeout')
+        const [{ partition }] = write.mock.calls[0]!
+        const leader = partsOf(write.mock.contexts[0] as HeaderStore)
+        write.mockRestore()
+        await cluster.advance(2_000)
+        // A comparison has raised the cutoffs, and has then broken off.
+        const old = new CassioError('CASSIO_STAMP_OLD', 'refused')
+        const refusal = jest.spyOn(leader.rows, 'writeStamped').mockRejectedValue(old)
+        const outcome = await cluster.run(valuesIn(world.session, k)).catch(codeNameOf)
+        expect(outcome).toBe('unavailable')
+        const provenMs = leader.local.cutoffs.provenOf(partition)
+        for (let i = 0; i < 60 && leader.local.cutoffs.provenOf(partition) === provenMs; i += 1) {
+          await cluster.advance(1_000)
+        }
+        refusal.mockRestore()
+        expect(await cluster.run(valuesIn(world.session, k))).toEqual([])
+        // A driver's timestamp that the cutoffs would refuse is not used.
+        const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() - 4_500) * 1000)
+        expect(await world.run(STEP, stepOf(k, 0), { timestamp })).toEqual(APPLIED)
+      }
+      await waitsForProof()
+      jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue()
+      await expect(waitsForProof()).rejects.toHaveProperty('matcherResult')
+    },
+  )
 })
 
 test('conditions: a caller outside the home: its local writes and reads stay in order', async () => {

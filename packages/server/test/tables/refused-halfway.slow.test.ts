@@ -1,5 +1,11 @@
 /** Batches and counters that fail halfway, and meet another feature: `test/feature-pairs.md`. */
-import { batchRecordCell, CqlLevel, type CqlSession, stampAsRecent } from '@cassiopeia/cql'
+import {
+  batchRecordCell,
+  batchRecordKey,
+  CqlLevel,
+  type CqlSession,
+  stampAsRecent,
+} from '@cassiopeia/cql'
 import { CassioError, ConsistencyLevel, cellKey, keyspaceNumber } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
@@ -51,7 +57,7 @@ async function storeEmptyRecords(cluster: SimulatedCluster, count: number): Prom
   const { context } = cluster.node(0)
   const { id } = context.keyspace.all().find(({ name }) => name === KEYSPACE)!
   const records = upTo(count).map((i) => {
-    const record = batchRecordCell(id, Buffer.from(`${i}`.padStart(16, '\0')), [])
+    const record = batchRecordCell(batchRecordKey(id, Buffer.from(`${i}`.padStart(16, '\0'))), [])
     stampAsRecent(record, Math.floor(context.transport.time.wallMs) * 1000)
     return record
   })
@@ -159,7 +165,8 @@ test('batches, schema: the grace period is raised: a swept delete stays in force
   const options = {
     schema: ['CREATE TABLE t (k int PRIMARY KEY) WITH gc_grace_seconds = 0'],
     nodes: 1,
-    node: { repairIntervalMs: 20_000, repairLagMs: 6_000 },
+    // From feature level 8 on, a record keeps the deletes from being swept.
+    node: { repairIntervalMs: 20_000, repairLagMs: 6_000, featureLevelMax: 7 },
   }
   await withTables(options, async (world, cluster) => {
     const stalled = jest.spyOn(BatchLog.prototype, 'tick').mockImplementation(() => {})

@@ -119,7 +119,9 @@ export class RowJudge {
       }
     }
     const { proofMs, leadMs } = rule.terms
-    const isSpentSoon = lastExpiry === 0 && graceEndMs > proofMs && graceEndMs <= proofMs + SOON_MS
+    // Unfinished batches extend the grace period from one proof to the next, for any length of time.
+    const isSpentSoon =
+      lastExpiry === 0 && graceEndMs > proofMs + 1 && graceEndMs <= proofMs + SOON_MS
     const isChanged =
       kept.length === 0 ||
       rule.isRewritten(hidden) ||

@@ -56,7 +56,8 @@ export class SweepRule {
 
   /** Returns the proof that ends the grace period of a cell that was written at this time. */
   graceEndMs(writtenMs: number): number {
-    return Math.max(writtenMs + this.terms.graceMs, this.terms.completeMs)
+    const { graceMs, completeMs, proofMs, batchesMs = writtenMs } = this.terms
+    return Math.max(writtenMs + graceMs, completeMs, writtenMs > batchesMs ? proofMs + 1 : 0)
   }
 
   /**
@@ -88,9 +89,9 @@ export class SweepRule {
   }
 
   /**
-   * Whether the header of a CQL partition may be removed. The cells that it lists are then on all
-   * replicas, or will never be on any. And the wall clock has passed the header's timestamp, so
-   * later conditional writes get higher timestamps without it.
+   * Whether the header of a CQL partition may be removed. The replicas then agree on the cells
+   * that it lists, and the caller checks that none is lacking. And the wall clock has passed the
+   * header's timestamp, so later conditional writes get higher timestamps without it.
    */
   isHeaderSpent(newestMs: number, timestampMs: number): boolean {
     const { proofMs, passedMs } = this.terms
@@ -122,6 +123,11 @@ export interface SweepTerms {
    * longer than any grace period, so all its cells must be proven first.
    */
   readonly completeMs: number
+  /**
+   * An entry that was written after this time may hide a cell of an unfinished logged batch. Its
+   * grace period lasts at least until the next proof.
+   */
+  readonly batchesMs?: number | undefined
   readonly isDead: (column: number) => boolean
 }
 

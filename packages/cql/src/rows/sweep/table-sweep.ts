@@ -5,6 +5,7 @@ import {
   cellKey,
   cellValue,
   isTombstone,
+  KeySet,
   stampMs,
 } from '@cassiopeia/protocol'
 import type { Table } from '../../schema'
@@ -103,7 +104,7 @@ export function* sweepTable(sweep: TableSweep): Reading<void> {
 class PartitionSweep implements Court {
   readonly table: Table
   readonly rule: SweepRule
-  readonly sink: SweepSink
+  sink: SweepSink
   heldFrom: bigint = AFTER_ALL
   /** The offset of the part in each cell. */
   private readonly partAt: number
@@ -165,7 +166,10 @@ class PartitionSweep implements Court {
     const timestampMs = Number(header.timestamp / 1_000n)
     const { proofMs, leadMs } = rule.terms
     if (rule.isHeaderSpent(newestMs, timestampMs)) sink.change(cell, tombstoneFor(cell, 0))
-    else sink.due(Math.max(proofMs + 1, newestMs, timestampMs + HEADER_MS + leadMs))
+    else {
+      sink.due(Math.max(proofMs + 1, newestMs, timestampMs + HEADER_MS + leadMs))
+      this.sink = keeping(header.cells, sink)
+    }
   }
 
   /** Step 3. @returns the deletes that are still to be judged, as `withoutHidden` does. */
@@ -290,6 +294,19 @@ class PartitionSweep implements Court {
       })
     }
     return judge
+  }
+}
+
+/** A listed cell stays as long as its header. Otherwise it would be taken for lost, and written. */
+function keeping(listed: readonly Buffer[], sink: SweepSink): SweepSink {
+  const nameOf = (cell: Buffer) => cellKey(cell, 0).toString('latin1')
+  const names = new KeySet()
+  for (const cell of listed) names.add(nameOf(cell))
+  return {
+    ...sink,
+    change(judged, change) {
+      if (!isTombstone(change, 0) || !names.has(nameOf(judged))) sink.change(judged, change)
+    },
   }
 }
 

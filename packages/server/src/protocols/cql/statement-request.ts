@@ -192,6 +192,10 @@ export class StatementRequest implements Execution, Waiter {
     })
   }
 
+  onLogged(): void {
+    this.writeType = 'BATCH'
+  }
+
   warn(message: string): void {
     this.warnings ??= []
     if (this.warnings.at(-1) !== message) this.warnings.push(message)
@@ -394,7 +398,8 @@ export class StatementRequest implements Execution, Waiter {
     this.reserveAnswer()
     this.wallMs = node.transport.time.wallMs
     this.executedMs = node.transport.time.nowMs
-    this.writeType = plan.writeType
+    // The type BATCH tells a driver that the batch will be finished, so it waits for `onLogged`.
+    this.writeType = plan.writeType === 'BATCH' ? 'SIMPLE' : plan.writeType
     if (plan.writeType !== undefined) {
       this.timestamp = this.parameters.timestamp ?? clock.timestamp()
     }

@@ -1,4 +1,4 @@
-import type { Schema, TableStore } from '@cassiopeia/cql'
+import type { TableStore } from '@cassiopeia/cql'
 import type { Ports } from '@cassiopeia/env'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
@@ -16,6 +16,7 @@ import type { KeyspaceLoader } from '../keyspaces/keyspace-loader'
 import { ConditionService } from './conditions/condition-service'
 import { FillingExpiry } from './restore/fillings'
 import { TableRestores } from './restore/table-restores'
+import { BatchHold } from './rows/batch-hold'
 import { RowStore } from './rows/row-store'
 import { SchemaService } from './schema/schema-service'
 import { TableSizes } from './sizes/table-sizes'
@@ -85,8 +86,13 @@ export class TableService {
       parts.membership.view !== undefined && this.schema.current.isRetired(number)
     this.rows = this.add(new RowStore({ ...parts, schema: () => this.schema.current }))
     const conditionParts = { ...parts, rows: this.rows, schema: () => this.schema.current }
-    this.store = this.add(new ConditionService(conditionParts))
-    const sweeper = this.add(new RowSweeper(sweepPartsOf(parts, () => this.schema.current)))
+    const conditions = this.add(new ConditionService(conditionParts))
+    this.store = conditions
+    const finishedMs = () => this.rows.batches.finishedMs
+    const batches = this.add(new BatchHold({ ...conditionParts, finishedMs }))
+    const sweeper = this.add(
+      new RowSweeper(sweepPartsOf({ ...conditionParts, batches, conditions })),
+    )
     this.rows.onHiddenCells = (partition, cells) => sweeper.noteHidden(partition, cells)
     this.restores = new TableRestores({ ...parts, schema: this.schema, rows: this.rows })
     this.sizes = this.add(new TableSizes({ ...parts, schema: () => this.schema.current }))
@@ -130,11 +136,12 @@ export class TableService {
   }
 }
 
-function sweepPartsOf(parts: TableServiceParts, schema: () => Schema): SweepParts {
+function sweepPartsOf(
+  parts: TableServiceParts & Pick<SweepParts, 'schema' | 'batches' | 'conditions'>,
+): SweepParts {
   const { node, time, membership } = parts
   return {
     ...parts,
-    schema,
     settings: node.settings,
     counters: node.counters,
     partitions: node.coordinator.partitions,

@@ -237,7 +237,7 @@ describe('the store of rows', () => {
     expect(keep).toHaveBeenCalledTimes(2)
   })
 
-  deepTest('replicas finish a logged batch that has failed, unless it is too old', async () => {
+  deepTest('replicas finish a logged batch that has failed, however old it is', async () => {
     await using world = await World.start(3)
     const { cluster } = world
     const failHalfway = async (keys: readonly number[]) => {
@@ -257,7 +257,7 @@ describe('the store of rows', () => {
     expect(await world.kinds(1)).toContain('record')
     await cluster.advance(17_000)
 
-    expect(linesOf(await world.scan(1))).toEqual(expected([late.batch[0]!, ...batch]))
+    expect(linesOf(await world.scan(1))).toEqual(expected([...late.batch, ...batch]))
     expect(await world.kinds(1)).not.toContain('record')
   })
 

@@ -78,6 +78,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'keyspace-edit': 'peer',
   'keyspace-sizes': 'peer',
   'schema-edit': 'peer',
+  'table-batches': 'peer',
   'table-pile': 'peer',
   'table-sizes': 'peer',
   page: 'peer',

@@ -1,4 +1,9 @@
-import { newestListedMs, type PartitionHeader, timestampOfCell } from '@cassiopeia/cql'
+import {
+  datedCell,
+  type PartitionChange,
+  type PartitionHeader,
+  timestampOfCell,
+} from '@cassiopeia/cql'
 import {
   CELL_STAMP_AT,
   type ConsistencyCode,
@@ -11,27 +16,43 @@ import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
 
 /** A condition's timestamp rises above those that it has read, unless they are further ahead. */
 const AHEAD_MS_MAX = 10_000
-/** A driver's timestamp is used if it is this close to the leader's clock. */
-const DRIVER_MS_MAX = 5_000
+/** A driver's timestamp may be this far behind the leader's clock, for the statement's way there. */
+const DRIVER_BEHIND_MS = 50
+/** It may be this far ahead, because drivers count within a millisecond. */
+const DRIVER_AHEAD_MS = 1
 /** Counters ignore timestamps above this one, so that their own stay within 64 bits. */
 const TIMESTAMP_MAX = 2n ** 63n - 2n ** 48n
+
+/** Returns the stored cell under the key of each given cell. Only its stamp is needed. */
+type FindCells = (cells: readonly Buffer[]) => Promise<readonly (Buffer | undefined)[]>
 
 /** The rules that the safety of conditions rests on. Pure. `group-round.ts` applies them. */
 export class ConditionRules {
   /**
-   * Whether the leader may skip the listed cells without looking for them. A proof covers a cell
-   * once all replicas have been compared up to its stamp. If any replica had the cell, all have it
-   * now; otherwise their cutoffs refuse it for ever. The cells are one mutation, which a replica
-   * stores as a whole, so all of them exist or none does. A cutoff alone is not enough: one
-   * replica may have the cells, and a later comparison would spread them.
+   * Returns the listed cells that must be written before a header is replaced or removed. A cell
+   * is stored if its key has that stamp or a later one, or if it has a dated copy.
+   *
+   * A proof does not show that all cells exist or none: a read may have copied some of them from
+   * a replica that was then lost. And finding none does not show that none existed, because a plain
+   * write may have replaced it. So a lasting change is always completed. That brings nothing back:
+   * while a header exists, the sweep keeps the deletes that may hide its cells.
+   *
+   * @param isProven Whether a proof covers the listed stamps, so that no replica takes them again.
    */
-  isSettled(header: PartitionHeader, provenMs: number): boolean {
-    return newestListedMs(header) <= provenMs
-  }
-
-  /** Whether a quorum has a listed cell, given what a slice has found and written back. */
-  isStored(listed: Buffer, found: Buffer | undefined): boolean {
-    return found !== undefined && compareStamps(found, CELL_STAMP_AT, listed, CELL_STAMP_AT) >= 0
+  async lacking(
+    { cells, isLasting }: PartitionHeader,
+    isProven: boolean,
+    find: FindCells,
+    findCopies: FindCells = find,
+  ): Promise<Buffer[]> {
+    const orders = (await find(cells)).map((found, at) =>
+      found === undefined ? -1 : compareStamps(found, CELL_STAMP_AT, cells[at]!, CELL_STAMP_AT),
+    )
+    const absent = cells.filter((_, at) => orders[at]! < 0)
+    const copies = await findCopies(absent.map((cell) => datedCell(cell)))
+    const lacking = absent.filter((_, at) => copies[at] === undefined)
+    const isBegun = orders.includes(0) || lacking.length < absent.length
+    return isLasting || isBegun || !isProven ? lacking : []
   }
 
   /**
@@ -59,13 +80,23 @@ export class ConditionRules {
   }
 
   /**
-   * Returns the timestamp of a change. The driver's is preferred, so that the same client's next
-   * plain write wins against the change even if the leader's clock is ahead.
+   * Returns the timestamp of a change, which is the leader's time. The driver's stands for that
+   * time if the two agree, so that the same client's next plain write wins against the change. A
+   * delete of a range or CQL partition covers rows that were not read, so it is never earlier.
    * @param above The timestamp of the previous change, or `highestRead` if that is higher.
    */
-  timestampAbove(above: bigint, driver: bigint, wallMs: number): bigint {
-    const isRecent = Math.abs(Number(driver) / 1000 - wallMs) < DRIVER_MS_MAX
-    const wanted = isRecent ? driver : microsOf(wallMs)
+  timestampAbove(
+    above: bigint,
+    driver: bigint,
+    wallMs: number,
+    { effects }: PartitionChange,
+  ): bigint {
+    const isWide = effects.some(
+      ({ target }) => target.kind === 'range' || target.kind === 'partition',
+    )
+    const aheadMs = Number(driver) / 1000 - wallMs
+    const agrees = aheadMs < DRIVER_AHEAD_MS && aheadMs > (isWide ? 0 : -DRIVER_BEHIND_MS)
+    const wanted = agrees ? driver : microsOf(wallMs)
     return wanted > above ? wanted : above + 1n
   }
 

@@ -71,16 +71,18 @@ const NO_CELLS: readonly Buffer[] = Object.freeze([])
  * @see docs/internals/conditions.md
  */
 export class ConditionService implements ConditionStore {
+  readonly rules = new ConditionRules()
   private readonly rows: RowStore
   private readonly schema: () => Schema
-  private readonly rules = new ConditionRules()
+  private readonly headers: HeaderStore
   private readonly leader: PartitionLeader
 
   constructor(private readonly parts: ConditionParts) {
     const { rules } = this
     this.rows = parts.rows
     this.schema = parts.schema
-    this.leader = new PartitionLeader({ ...parts, rules, headers: new HeaderStore(parts, rules) })
+    this.headers = new HeaderStore(parts, rules)
+    this.leader = new PartitionLeader({ ...parts, rules, headers: this.headers })
   }
 
   write(writes: readonly RowWrite[], type: WriteType, execution: Execution): Promise<void> {
@@ -117,7 +119,9 @@ export class ConditionService implements ConditionStore {
     // Counters have no plain writes.
     if (!subject.table.hasCounters && rules.sendsAlong(row)) {
       const local = this.localSource(deadlineMs)
-      await new NamedRows(subject.table, subject.partitionKey, wallMs).read(local, [subject])
+      await new NamedRows(subject.table, subject.partitionKey, wallMs).readWithWritten(local, [
+        subject,
+      ])
       sentAlong = local.cells
     }
     const request = { kind: 'change', subject, timestamp, sentAlong } as const
@@ -130,6 +134,11 @@ export class ConditionService implements ConditionStore {
       })
     }
     return APPLIED
+  }
+
+  /** Completes the change that the header with this key lists. */
+  async settle(key: Buffer, deadlineMs: number): Promise<void> {
+    await this.headers.settle(this.placeAt(key), deadlineMs)
   }
 
   answerPeer(
@@ -219,7 +228,10 @@ export class ConditionService implements ConditionStore {
   }
 
   private placeOf({ table, partitionKey }: LeaderRequest['subject']): HeaderPlace {
-    const key = headerKeyOf(table, partitionKey)
+    return this.placeAt(headerKeyOf(table, partitionKey))
+  }
+
+  private placeAt(key: Buffer): HeaderPlace {
     return { key, name: key.toString('latin1'), partition: this.rows.partitionOf(key) }
   }
 

@@ -18,10 +18,13 @@ import {
   CassioError,
   CELL_HEADER_BYTES,
   ConsistencyLevel,
+  FeatureLevel,
+  featureLevelOf,
   invariant,
   KeyMap,
 } from '@cassiopeia/protocol'
 import { BATCH_BYTES_MAX } from '../../../replication/replica/slice'
+import { sizeAsDated } from '../rows/cell-writer'
 import { tableGoneError } from '../rows/table-gone'
 import type { ConditionRules } from './condition-rules'
 import type { HeaderPlace, HeaderStore, SettledHeader } from './header-store'
@@ -60,7 +63,7 @@ const COST_MAX = 100_000
  *
  * A change is applied at most once: it is part of one proposed header at a time, and is decided
  * again only if Paxos has chosen another header in that one's place. Cells are never written before
- * their header is decided, and repeating them is harmless, because their stamps do not change.
+ * their header is decided, and repeating them is harmless, because their timestamps stay.
  *
  * @see docs/internals/conditions.md
  */
@@ -71,7 +74,7 @@ export class GroupRound {
   private readonly outcomes = new Map<Job, LeaderAnswer | CqlError>()
   /** The new cells, by row and shape. A later cell hides the earlier one, and replaces it here. */
   private readonly listed = new KeyMap<Buffer>()
-  /** The cells must fit into one mutation. */
+  /** The cells must fit into one mutation, also as dated ones. */
   private listedBytes = 0
   /** The timestamp of the last change that was decided. */
   private timestamp = 0n
@@ -118,7 +121,8 @@ export class GroupRound {
     if (applied.some((job) => job.isOver)) return false
     invariant(timestamp > read.timestamp, 'the timestamps of a header rise')
     const cells = [...this.listed.values()]
-    const next = { timestamp, cells, replacedLowest: read.lowest }
+    const isLasting = featureLevelOf(parts.node.view.map) >= FeatureLevel.lastingBatches
+    const next = { timestamp, cells, replacedLowest: read.lowest, isLasting }
     const mark = (mayBeApplied: boolean) => {
       for (const job of applied) job.mayBeApplied = mayBeApplied
     }
@@ -170,7 +174,7 @@ export class GroupRound {
     const recording = new RecordingSource(source)
     const stored = new NamedRows(table, partitionKey, wallMs)
     try {
-      await stored.read(
+      await stored.readWithWritten(
         recording,
         changes.map(({ change }) => change),
       )
@@ -189,7 +193,7 @@ export class GroupRound {
       if (cost >= COST_MAX) return
       const work = new Work()
       const above = this.timestamp > highestRead ? this.timestamp : highestRead
-      const timestamp = rules.timestampAbove(above, driver, wallMs)
+      const timestamp = rules.timestampAbove(above, driver, wallMs, change)
       try {
         let found = stored
         if (this.listed.size > 0) {
@@ -231,7 +235,7 @@ export class GroupRound {
   private async list(writes: readonly RowWrite[], work: Work): Promise<Buffer[] | undefined> {
     const { listed, parts } = this
     const cells = await parts.rows.stampedCells(writes, this.deadlineMs, work)
-    const bytes = cells.reduce((sum, { length }) => sum + length, 0)
+    const bytes = cells.reduce((sum, cell) => sum + sizeAsDated(cell), 0)
     invariant(bytes <= BATCH_BYTES_MAX, 'each change fits into a header by itself')
     if (this.listedBytes + bytes > BATCH_BYTES_MAX) return undefined
     this.listedBytes += bytes

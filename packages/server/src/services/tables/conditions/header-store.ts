@@ -1,4 +1,10 @@
-import { decodeHeader, encodeHeader, lowestTimestamp, type PartitionHeader } from '@cassiopeia/cql'
+import {
+  decodeHeader,
+  encodeHeader,
+  lowestTimestamp,
+  newestListedMs,
+  type PartitionHeader,
+} from '@cassiopeia/cql'
 import {
   BoundedMap,
   CassioError,
@@ -63,14 +69,19 @@ export class HeaderStore {
 
   /** Reads the header atomically, and makes sure that a quorum has the listed cells. */
   async settle(place: HeaderPlace, deadlineMs: number): Promise<SettledHeader> {
-    const { serial, local } = this.parts
+    const { serial, local, rows } = this.parts
     const { value, changed: version } = await serial.read(place.key, deadlineMs)
     if (value === undefined) return { version, timestamp: 0n, lowest: undefined }
     const header = decodeHeader(value.bytes)
-    const isSettled =
-      this.rules.isSettled(header, local.cutoffs.provenOf(place.partition)) ||
-      (await this.areStored(header.cells, deadlineMs))
-    if (!isSettled) await this.complete(place, header.cells, deadlineMs)
+    const isProven = newestListedMs(header) <= local.cutoffs.provenOf(place.partition)
+    const cells = await this.rules.lacking(header, isProven, (some) =>
+      rows.readCells(
+        some.map((cell) => cellKey(cell, 0)),
+        QUORUM,
+        deadlineMs,
+      ),
+    )
+    if (cells.length > 0) await this.complete(place, { ...header, cells }, isProven, deadlineMs)
     return { version, timestamp: header.timestamp, lowest: lowestTimestamp(header) }
   }
 
@@ -142,22 +153,27 @@ export class HeaderStore {
     this.remembered.setNewest(name, { version, timestamp, lowest, untilMs })
   }
 
-  /** Finishes another leader's change. It is never given up, even if a cutoff refuses it. */
-  async complete(place: HeaderPlace, cells: readonly Buffer[], deadlineMs: number): Promise<void> {
+  /**
+   * Writes the lacking cells of another leader's change; as dated ones if their stamps are too old.
+   * Unless the header is lasting, that needs a proof, by which an earlier release may give it up.
+   */
+  async complete(
+    place: HeaderPlace,
+    { cells, isLasting }: PartitionHeader,
+    isProven: boolean,
+    deadlineMs: number,
+  ): Promise<void> {
+    const writeDated = () => this.parts.rows.writeAsDated(cells, undefined, QUORUM, deadlineMs)
+    if (isProven) return writeDated()
     try {
       await this.write(place, cells, deadlineMs)
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_STAMP_OLD') throw error
+      if (isLasting) return writeDated()
       const message =
         'an interrupted conditional write of this partition waits for a comparison of its replicas'
       const advice = 'Start all replicas of the partition, and try again.'
       throw new CassioError('CASSIO_UNAVAILABLE', message, { advice }, { cause: error })
     }
-  }
-
-  private async areStored(cells: readonly Buffer[], deadlineMs: number): Promise<boolean> {
-    const keys = cells.map((cell) => cellKey(cell, 0))
-    const found = await this.parts.rows.readCells(keys, QUORUM, deadlineMs)
-    return cells.every((cell, at) => this.rules.isStored(cell, found[at]))
   }
 }

@@ -1,6 +1,7 @@
 import {
   type CellSource,
   type ClusteringRange,
+  CqlError,
   type FoundRows,
   invalid,
   type PartitionChange,
@@ -34,15 +35,35 @@ export class NamedRows implements FoundRows {
   }
 
   /**
+   * Like `read`, but also passes the rows that the changes only write, so that their timestamp can
+   * rise above these too. Such rows never get a change refused for their size.
+   */
+  async readWithWritten(source: CellSource, changes: readonly PartitionChange[]): Promise<this> {
+    const written = changes.flatMap(({ effects }) =>
+      effects.flatMap(({ target }) => (target.kind === 'row' ? [target.clustering] : [])),
+    )
+    try {
+      return await this.read(source, changes, written)
+    } catch (error) {
+      if (!(error instanceof CqlError) || changes.length > 1) throw error
+      this.rows.clear()
+      return this.read(source, changes)
+    }
+  }
+
+  /**
    * Reads the static columns, and the rows that the changes name.
    * @throws CqlError if the rows are too large, and the errors of the source.
    */
-  async read(source: CellSource, changes: readonly PartitionChange[]): Promise<this> {
+  async read(
+    source: CellSource,
+    changes: readonly PartitionChange[],
+    others: readonly (readonly Buffer[])[] = [],
+  ): Promise<this> {
     const { table, partitionKey, wallMs } = this
     const named = new KeyMap<readonly Buffer[]>()
-    for (const change of changes) {
-      for (const row of rowsReadBy(change)) named.set(rowName(table, row), row)
-    }
+    for (const row of [...changes.flatMap(rowsReadBy), ...others])
+      named.set(rowName(table, row), row)
     const ranges = [...named]
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([, row]) => ({ start: row, includesStart: true, end: row, includesEnd: true }))

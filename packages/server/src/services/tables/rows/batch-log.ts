@@ -1,16 +1,20 @@
 import {
   BATCH_ID_BYTES,
   BATCH_TABLE_NUMBER,
+  batchRecordCell,
+  batchWindowMs,
   CqlError,
   CqlErrorCode,
   CqlLevel,
   cellsOfBatchRecord,
   datedCell,
+  type Execution,
   isBatchRecordKey,
+  isLastingRecord,
   mayCompleteBatch,
   parseRowKey,
   type RowWrite,
-  recordOfBatch,
+  recordKeysOf,
   type Schema,
   spanningRecordPartitions,
   tablePrefix,
@@ -24,6 +28,8 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   cellKey,
+  FeatureLevel,
+  featureLevelOf,
   isTombstone,
   KeySet,
   keyspaceNumber,
@@ -45,7 +51,13 @@ const RECORDS_MAX = 1_024
 const REPLAYS_MAX = 8
 /** The deadline of each step that no client waits for. */
 const STEP_MS = 5_000
-const LEVEL = ConsistencyLevel.LOCAL_QUORUM
+/** From this age on, a batch may rely on `BatchHold`, whatever the grace periods are. */
+const OLD_MS = batchWindowMs(0)
+/** This many keys are drawn for a record, to find one whose replicas are live. */
+const DRAWS_MAX = 32
+const { ALL, EACH_QUORUM, LOCAL_QUORUM, ONE, QUORUM } = ConsistencyLevel
+/** A keyspace of a batch may have no replicas in this datacenter. */
+const QUORUMS = [LOCAL_QUORUM, QUORUM]
 
 export interface BatchLogParts {
   readonly node: NodeContext
@@ -58,19 +70,22 @@ export interface BatchLogParts {
 /**
  * Makes a batch of several mutations take effect as a whole:
  *
- * 1. The coordinator writes all cells as one record. `recordOfBatch` chooses its keyspace.
+ * 1. The coordinator writes all cells as one record. `placeRecord` chooses its replicas.
  * 2. It writes the mutations, and answers the client.
  * 3. It deletes the record in the background.
  *
  * Each node searches its own store for records that are older than `ABANDONED_MS`. It writes their
  * cells as dated ones, and deletes the record. Several replicas may do so, and the coordinator may
  * have finished: the copies have the same timestamps and entries, so readers see no difference.
- * A cell is dropped if the record is too old for its table: see `mayCompleteBatch`.
+ * `BatchHold` makes that safe at any age. Only a record from below feature level 8 can be too old
+ * for a table: see `mayCompleteBatch`.
  *
  * A table may be neither in use nor dead: its keyspace's drop can be undone, or this node's schema
  * is behind. The cells of the other tables are then written, and the record waits for a new schema.
  */
 export class BatchLog {
+  /** A time above the stamps with which this node has finished old batches. */
+  finishedMs = 0
   private nextSearchMs = Number.NEGATIVE_INFINITY
   /** `Counters.cellsTaken` before the last search, if that search has found no record. */
   private emptyAt: number | undefined
@@ -97,25 +112,33 @@ export class BatchLog {
     writes: readonly RowWrite[],
     mutations: Mutations,
     level: ConsistencyCode,
-    deadlineMs: number,
+    execution: Execution,
   ): Promise<void> {
+    const { deadlineMs } = execution
     const { writer } = this
     const cells = [...mutations.values()].flat()
     checkSize(cells)
-    const record = recordOfBatch(this.parts.ports.random.bytes(BATCH_ID_BYTES), cells)
+    const [key, recordLevel] = this.placeRecord(cells, level)
+    const isLasting = featureLevelOf(this.parts.node.view.map) >= FeatureLevel.lastingBatches
+    const record = batchRecordCell(key, cells, isLasting)
     await writer.stampAnew([record], deadlineMs)
     try {
-      await writer.mutate(writer.partitionOfCell(record), [record], LEVEL, deadlineMs)
+      await writer.mutate(writer.partitionOfCell(record), [record], recordLevel, deadlineMs)
     } catch (error) {
-      throw recordError(error, writes)
+      throw recordError(
+        error,
+        writes,
+        recordLevel === level ? execution.level : CqlLevel.LOCAL_QUORUM,
+      )
     }
+    execution.onLogged?.()
     try {
       await writer.writeAll(mutations, level, deadlineMs)
     } catch (error) {
       throw asUnknown(error)
     }
     // If this fails, the record's replicas write the batch once more.
-    this.remove(cellKey(record, 0)).catch(() => {})
+    this.remove(key).catch(() => {})
   }
 
   tick(nowMs: number): void {
@@ -139,6 +162,21 @@ export class BatchLog {
   async close(): Promise<void> {
     this.isClosed = true
     await this.running
+  }
+
+  /**
+   * Returns a key for a record, and the consistency level at which to write it. That is LOCAL_QUORUM
+   * if some partition has the replicas for it, and otherwise the batch's own.
+   */
+  private placeRecord(cells: readonly Buffer[], own: ConsistencyCode): [Buffer, ConsistencyCode] {
+    const { writer } = this
+    const keyOf = recordKeysOf(cells)
+    for (let draws = 1; ; draws += 1) {
+      const key = keyOf(this.parts.ports.random.bytes(BATCH_ID_BYTES))
+      const level = draws <= DRAWS_MAX ? LOCAL_QUORUM : own
+      const isLast = draws === 2 * DRAWS_MAX
+      if (isLast || writer.isAvailable(writer.partitionOfKey(key), level)) return [key, level]
+    }
   }
 
   private searchIfDue(nowMs: number): AsyncGenerator<void, void> | undefined {
@@ -174,14 +212,13 @@ export class BatchLog {
     const withRecords = new Set<number>()
     const withTables = new Set(schema().tables.map((table) => table.keyspaceId))
     for (const keyspaceId of [0, ...(node.view.map.keyspaces ?? []).map(({ id }) => id)]) {
-      const partitions = this.partitionsToSearch(keyspaceId, withTables)
-      if (partitions.length === 0) continue
-      const prefix = tablePrefix({ keyspaceId, number: BATCH_TABLE_NUMBER })
-      const range = { partitions, upper: afterPrefix(prefix), withoutValues: true }
+      const isWhole = this.searched?.has(keyspaceId) !== false || withTables.has(keyspaceId)
+      if (!isWhole && (keyspaceId !== 0 || withTables.size === 0)) continue
+      const range = rangeOfRecords(keyspaceId, node.view.table.partitionBits, isWhole)
       // A record's key begins with its token, so the keys rise from one partition to the next.
-      for (let lower = prefix; ; ) {
+      for (let { lower } = range; ; ) {
         const abandonedMs = this.stampTimeMs - ABANDONED_MS
-        await store.scanRange({ ...range, lower, skipsDamage: true }, (cell, at) => {
+        await store.scanRange({ ...range, lower, withoutValues: true }, (cell, at) => {
           if (this.isClosed || abandoned.length === RECORDS_MAX) return Visit.stop
           if (isTombstone(cell, at) || !isBatchRecordKey(cellKey(cell, at))) return Visit.next
           if (this.waiting.has(cellKey(cell, at).toString('latin1'))) return Visit.next
@@ -201,15 +238,6 @@ export class BatchLog {
     await this.replayAll(abandoned)
   }
 
-  private partitionsToSearch(keyspaceId: number, withTables: ReadonlySet<number>): number[] {
-    const { partitionBits } = this.parts.node.view.table
-    const isWhole = this.searched?.has(keyspaceId) !== false || withTables.has(keyspaceId)
-    if (!isWhole && (keyspaceId !== 0 || withTables.size === 0)) return []
-    const length = isWhole ? 2 ** partitionBits : spanningRecordPartitions(partitionBits)
-    const first = keyspaceNumber(keyspaceId) * 2 ** partitionBits
-    return Array.from({ length }, (_, i) => first + i)
-  }
-
   /** A record that fails, as when its replicas are down, stays for the next search. */
   private async replayAll(keys: readonly Buffer[]): Promise<void> {
     const replay = (key: Buffer) => this.replay(key).catch(() => {})
@@ -217,47 +245,89 @@ export class BatchLog {
   }
 
   private async replay(key: Buffer): Promise<void> {
-    const { writer } = this
-    const { node, schema, ports } = this.parts
-    // This replica may only have missed the record's delete.
-    const slice = { partition: writer.partitionOfKey(key), keys: [key], ranges: [] }
-    const [record] = (await node.coordinator.partitions.slice(slice, LEVEL, this.deadline())).cells
+    const { schema, ports, stamper } = this.parts
+    const deadlineMs = this.deadline() + STEP_MS
+    let record = await this.read(key, [...QUORUMS, ONE])
     const cells = record && cellsOfBatchRecord(record)
     if (record === undefined || cells === undefined) return
-    const [recordMs, nowMs] = [stampMs(record, CELL_STAMP_AT), this.stampTimeMs]
+    const nowMs = this.stampTimeMs
+    const isOld = cells.some((cell) => nowMs - stampMs(cell, CELL_STAMP_AT) >= OLD_MS)
+    // A hint may have brought the record ahead of its delete, long after the sweep has gone on.
+    if (isOld) record = await this.read(key, [ALL, EACH_QUORUM, ...QUORUMS])
+    if (record === undefined || isTombstone(record, 0)) return
     const dated: Buffer[] = []
+    const waiting: Buffer[] = []
     let dropped = 0
-    let isWaiting = false
-    for (const cell of cells) {
+    for (const cell of cellsOfBatchRecord(record) ?? []) {
       const number = parseRowKey(cellKey(cell, 0))?.tableNumber
       if (number === undefined || schema().isDead(number)) continue
       const table = schema().tableByNumber(number)
-      if (table === undefined) isWaiting = true
-      else if (mayCompleteBatch(recordMs, nowMs, table.stored)) dated.push(datedCell(cell))
+      if (table === undefined) waiting.push(cell)
+      else if (mayCompleteBatch(record, nowMs, table.stored)) dated.push(datedCell(cell))
       else dropped += 1
     }
-    await writer.stampAnew(dated, this.deadline())
-    const mutations = writer.mutationsOf(dated)
-    await writer.writeAll(mutations, LEVEL, this.deadline()).catch((error: CassioError) => {
-      // A keyspace of the batch may have no replicas in this datacenter.
-      if (error.code !== 'CASSIO_UNAVAILABLE') throw error
-      return writer.writeAll(mutations, ConsistencyLevel.QUORUM, this.deadline())
-    })
+    if (!(await this.writeCopies(dated, isOld, deadlineMs))) return
+    // Another replica of the record may be writing the same cells.
+    if (isOld && dated.length > 0) this.finishedMs = stamper.hybridMs + 2 * STEP_MS
     if (dropped > 0) {
       ports.logger.warn('an unfinished batch is older than half of gc_grace_seconds', {
         droppedWrites: dropped,
         advice: 'Only a part of the batch may have taken effect.',
       })
     }
-    if (isWaiting) this.waiting.add(key.toString('latin1'))
-    else await this.remove(key)
+    if (waiting.length === 0) return this.remove(key)
+    // The finished cells must not hold back the sweep of their tables.
+    if (dated.length > 0 && isLastingRecord(record)) {
+      await this.replace(batchRecordCell(key, waiting, true))
+    }
+    if (schema() === this.schema) this.waiting.add(key.toString('latin1'))
   }
 
-  private async remove(key: Buffer): Promise<void> {
+  /** Reads a record from its replicas, because this one may only have missed the delete. */
+  private async read(key: Buffer, levels: readonly ConsistencyCode[]): Promise<Buffer | undefined> {
+    const partition = this.writer.partitionOfKey(key)
+    const slice = { partition, keys: [key], ranges: [] }
+    const level = this.firstAvailable([partition], levels)
+    const { partitions } = this.parts.node.coordinator
+    return (await partitions.slice(slice, level, this.deadline())).cells[0]
+  }
+
+  /**
+   * Writes a record's cells. Without a quorum, the live replicas get them for the readers at ONE,
+   * but not again and again for the length of an outage.
+   * @returns whether quorums have the cells.
+   */
+  private async writeCopies(dated: Buffer[], isOld: boolean, deadlineMs: number): Promise<boolean> {
     const { writer } = this
-    const tombstone = [tombstoneOfKey(key)]
-    await writer.stampAnew(tombstone, this.deadline())
-    await writer.mutate(writer.partitionOfKey(key), tombstone, LEVEL, this.deadline())
+    const mutations = writer.mutationsOf(dated)
+    const level = this.firstAvailable([...mutations.keys()], [...QUORUMS, ONE])
+    if (level === ONE && isOld) return false
+    await writer.stampAnew(dated, deadlineMs)
+    await writer.writeAll(mutations, level, Math.min(deadlineMs, this.deadline()))
+    return level !== ONE
+  }
+
+  private remove(key: Buffer): Promise<void> {
+    return this.replace(tombstoneOfKey(key))
+  }
+
+  /** Writes a later version of a record, or its tombstone. */
+  private async replace(cell: Buffer): Promise<void> {
+    const { writer } = this
+    const partition = writer.partitionOfCell(cell)
+    const level = this.firstAvailable([partition], [LOCAL_QUORUM, ONE])
+    await writer.stampAnew([cell], this.deadline())
+    await writer.mutate(partition, [cell], level, this.deadline())
+  }
+
+  /** Returns the first consistency level that all the partitions can meet, or else the last. */
+  private firstAvailable(
+    partitions: readonly number[],
+    levels: readonly ConsistencyCode[],
+  ): ConsistencyCode {
+    const isMet = (level: ConsistencyCode) =>
+      partitions.every((each) => this.writer.isAvailable(each, level))
+    return levels.find(isMet) ?? levels.at(-1)!
   }
 
   private get stampTimeMs(): number {
@@ -269,16 +339,29 @@ export class BatchLog {
   }
 }
 
+/** @param isWhole If false, the range has only the records of batches that span keyspaces. */
+export function rangeOfRecords(
+  keyspaceId: number,
+  partitionBits: number,
+  isWhole: boolean,
+): Parameters<CellStore['scanRange']>[0] {
+  const length = isWhole ? 2 ** partitionBits : spanningRecordPartitions(partitionBits)
+  const first = keyspaceNumber(keyspaceId) * 2 ** partitionBits
+  const partitions = Array.from({ length }, (_, i) => first + i)
+  const lower = tablePrefix({ keyspaceId, number: BATCH_TABLE_NUMBER })
+  return { partitions, lower, upper: afterPrefix(lower), skipsDamage: true }
+}
+
 /**
  * Drivers repeat a batch after a timeout of the type BATCH_LOG. But the record may be stored, and
  * its batch is then finished too. That would add the items of lists twice, so such a batch gets a
  * timeout after which no driver repeats it or takes it for written.
  */
-function recordError(error: unknown, writes: readonly RowWrite[]): unknown {
+function recordError(error: unknown, writes: readonly RowWrite[], consistency: CqlLevel): unknown {
   if (!(error instanceof CassioError) || error.applied === 'none') return error
   const isRepeatable = !writes.some(changesListItems)
   return new CqlError(CqlErrorCode.writeTimeout, `${error.code}: ${error.message}`, {
-    consistency: CqlLevel.LOCAL_QUORUM,
+    consistency,
     required: error.required ?? 1,
     received: isRepeatable ? (error.received ?? 0) : 0,
     writeType: isRepeatable ? 'BATCH_LOG' : 'SIMPLE',

@@ -156,6 +156,13 @@ export class CellWriter {
     return this.node.coordinator.partitions.mutate(partition, cells, level, deadlineMs, true)
   }
 
+  /** Whether enough replicas of the partition are live for the consistency level. */
+  isAvailable(partition: number, level: ConsistencyCode): boolean {
+    const { view } = this.node
+    const row = view.rowOf(partition)
+    return quorumOf(row, level).joint.isMet(view.liveAmong(row.targets))
+  }
+
   /**
    * Refuses a write of several mutations before any of them begins.
    * @throws CassioError CASSIO_UNAVAILABLE if a partition has too few live replicas.
@@ -163,10 +170,10 @@ export class CellWriter {
   checkReplicas(mutations: Mutations, level: ConsistencyCode): void {
     const { view, coordinator } = this.node
     for (const partition of mutations.keys()) {
+      if (this.isAvailable(partition, level)) continue
       const row = view.rowOf(partition)
       const quorum = quorumOf(row, level)
       const members = row.targets
-      if (quorum.joint.isMet(view.liveAmong(members))) continue
       const { required } = quorum.present
       throw coordinator.shared.unavailable({ view, row, members, quorum, required })
     }
@@ -190,7 +197,7 @@ export function checkSize(cells: readonly Buffer[]): void {
   )
 }
 
-function sizeAsDated(cell: Buffer): number {
+export function sizeAsDated(cell: Buffer): number {
   return cell.length + (isDatedCell(cell) ? 0 : DATED_BYTES)
 }
 

@@ -66,7 +66,8 @@ export interface RowStoreParts {
  * `packages/cql/src/rows`. The parts of this folder connect them to the cluster:
  *
  * - `CellWriter` stamps cells as recent or dated, and writes one mutation for each partition.
- * - `BatchLog` keeps the records of logged batches, and finishes abandoned ones.
+ * - `BatchLog` keeps the records of logged batches, and finishes abandoned ones. `BatchHold`
+ *   tells the sweep which deletes they need.
  * - `ReplicaSource` provides the readers with cells, by slices and by the pages of scans.
  *
  * Mutations check neither quotas nor drops of keyspaces. Callers do.
@@ -77,9 +78,9 @@ export class RowStore implements TableStore {
   onHiddenCells: (partition: number, cells: number) => void = () => {}
   /** The limits for readers of `sourceAt`. */
   readonly limits: PageLimits
+  readonly batches: BatchLog
   private readonly node: NodeContext
   private readonly writer: CellWriter
-  private readonly batches: BatchLog
   private readonly sources: SourceContext
   /** Reserves the node's memory for answers while pages are read. */
   private readonly values: ValueBudget
@@ -184,7 +185,7 @@ export class RowStore implements TableStore {
   ): Promise<Buffer[]> {
     const cells = cellsOfWrites(writes, work)
     checkSize(cells)
-    // Listed cells cannot be written again as dated ones, so they keep well clear of the cutoffs.
+    // The caller may write listed cells again, so they keep well clear of the cutoffs.
     await this.writer.stamp(cells, deadlineMs, this.node.settings.repairLagMs / 2)
     return cells
   }
@@ -205,10 +206,11 @@ export class RowStore implements TableStore {
   /**
    * Copies live cells of rows into a table, as dated cells with new stamps. They keep their
    * timestamps, and the call may be repeated. The cells of one partition may have up to 4 MiB.
+   * @param table Undefined for the cells' own table.
    */
   async writeAsDated(
     cells: readonly Buffer[],
-    table: TableId,
+    table: TableId | undefined,
     level: ConsistencyCode,
     deadlineMs: number,
   ): Promise<void> {
@@ -246,7 +248,7 @@ export class RowStore implements TableStore {
     const mutations = writer.mutationsOf(cells)
     writer.checkReplicas(mutations, level)
     return type === 'BATCH' && mutations.size > 1
-      ? this.batches.write(writes, mutations, level, deadlineMs)
+      ? this.batches.write(writes, mutations, level, execution)
       : writer.writeAll(mutations, level, deadlineMs)
   }
 

@@ -150,7 +150,7 @@ export class ChangeWriter {
   }
 
   /** Returns a copy of the header of this replica's cell with the key of `change`. */
-  private headOf(partition: number, change: Buffer): Promise<Buffer | undefined> {
+  headOf(partition: number, change: Buffer): Promise<Buffer | undefined> {
     const key = cellKey(change, 0)
     return new Promise((resolve, reject) => {
       const sink = {

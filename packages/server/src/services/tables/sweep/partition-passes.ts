@@ -1,6 +1,9 @@
 import {
+  decodeHeader,
   GRACE_MS_MIN,
+  KeyPart,
   type KeySpan,
+  partAtOf,
   SWEEP_LIMITS,
   type SweepLimits,
   type SweepPage,
@@ -14,6 +17,8 @@ import { tuningOf } from '@cassiopeia/env'
 import {
   CELL_HEADER_BYTES,
   COLOCATED_TABLE_AT,
+  cellKey,
+  cellValue,
   isTombstone,
   readUint32,
   unpackCells,
@@ -22,7 +27,7 @@ import type { RangePage, ShortRange } from '@cassiopeia/storage'
 import { ChangeWriter, type WritingPass } from './change-writer'
 import type { KnownTables } from './known-tables'
 import { type Pacer, SEARCH_SHARE, WORK_SHARE } from './pacer'
-import type { SweepParts } from './sweep-parts'
+import { MUTATION_MS, type SweepParts } from './sweep-parts'
 import { mayJudge, type PassRecord, type SweepSchedule } from './sweep-schedule'
 
 /** Judging a page of this size takes a few milliseconds. */
@@ -133,6 +138,7 @@ export class PartitionPasses {
 
   private async sweep(pass: Pass, table: Table): Promise<void> {
     const { stamper, ports, store, counters, schema, monotonicMs } = this.parts
+    const batchesMs = await this.pacer.idle(this.parts.batches.heldAfterMs(table, pass.proofMs))
     const known = schema()
     const rule = new SweepRule({
       proofMs: pass.proofMs,
@@ -140,12 +146,15 @@ export class PartitionPasses {
       leadMs: Math.max(0, stamper.reading.stampTimeMs - ports.clock.wallMs()),
       graceMs: Math.max(GRACE_MS_MIN, table.gcGraceSeconds * 1_000),
       completeMs: this.tables.completeMsOf(table.number),
+      batchesMs,
       isDead: (column) => !table.columnsByNumber.has(column) && known.isDead(column),
     })
+    const headers: [judged: Buffer, tombstone: Buffer][] = []
     const sink: SweepSink = {
       change: (judged, change) => {
         // A full disk takes only tombstones.
         if (store.diskFull && !isTombstone(change, 0)) pass.dueMs = 0
+        else if (judged[partAtOf(judged)] === KeyPart.header) headers.push([judged, change])
         else this.writer.add(pass, rule, judged, change)
         this.tally.changed += 1
       },
@@ -158,12 +167,37 @@ export class PartitionPasses {
       const page = await this.readPage(pass.partition, step.value)
       const { changed } = this.tally
       step = reading.next(page)
+      for (const [judged, tombstone] of headers.splice(0)) {
+        if (await this.isComplete(pass, rule, judged))
+          this.writer.add(pass, rule, judged, tombstone)
+        else await this.complete(pass, judged)
+      }
       if (this.tally.changed > changed) this.changedMs = monotonicMs()
       this.tally.read += page.cells.length
       counters.rowCellsRead += page.cells.length
       await this.pace(page.cells.length)
       if (pass.hasFailed || this.pacer.isClosed) return
     }
+  }
+
+  /** Whether all replicas have the change that a proven header lists, so that the header may go. */
+  private async isComplete({ partition }: Pass, rule: SweepRule, cell: Buffer): Promise<boolean> {
+    const header = decodeHeader(cellValue(cell, 0))
+    const find = (cells: readonly Buffer[]) =>
+      Promise.all(cells.map((each) => this.writer.headOf(partition, each)))
+    const findProven = async (cells: readonly Buffer[]) =>
+      (await find(cells)).map((found) => (found && rule.isProven(found) ? found : undefined))
+    const lacking = await this.parts.conditions.rules.lacking(header, true, find, findProven)
+    return lacking.length === 0
+  }
+
+  /** Completes a header's change. The next pass looks again, also if this fails. */
+  private async complete(pass: Pass, header: Buffer): Promise<void> {
+    const { conditions, monotonicMs, onFailed } = this.parts
+    pass.dueMs = 0
+    if (this.pacer.isClosed) return
+    const settling = conditions.settle(Buffer.from(cellKey(header, 0)), monotonicMs() + MUTATION_MS)
+    await this.pacer.idle(settling.catch(onFailed))
   }
 
   private async pace(cells: number): Promise<void> {

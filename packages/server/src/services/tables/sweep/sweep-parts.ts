@@ -8,6 +8,8 @@ import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import type { RepairService } from '../../../replication/repair/repair-service'
 import type { PartitionAccess } from '../../../replication/replica/slice'
+import type { ConditionService } from '../conditions/condition-service'
+import type { BatchHold } from '../rows/batch-hold'
 
 /** The parts of a node that the sweep needs. */
 export interface SweepParts {
@@ -19,6 +21,8 @@ export interface SweepParts {
   readonly calls: PeerCalls
   readonly repair: Pick<RepairService, 'state' | 'markDirty' | 'hurry'>
   readonly partitions: Pick<PartitionAccess, 'mutate'>
+  readonly batches: Pick<BatchHold, 'heldAfterMs'>
+  readonly conditions: Pick<ConditionService, 'rules' | 'settle'>
   readonly view: () => ClusterView
   readonly schema: () => Schema
   readonly monotonicMs: () => number

@@ -1,0 +1,130 @@
+/** Logged and conditional batches take effect as a whole, however late they are finished. */
+import { CqlLevel } from '@cassiopeia/cql'
+import { CassioError } from '@cassiopeia/protocol'
+import { HeaderStore } from '../../src/services/tables/conditions/header-store'
+import { BatchLog } from '../../src/services/tables/rows/batch-log'
+import { CellWriter } from '../../src/services/tables/rows/cell-writer'
+import { type TableWorld, withTables } from './cluster'
+
+const schema = [
+  'CREATE TABLE t (k int, c int, v int, PRIMARY KEY (k, c)) WITH gc_grace_seconds = 0',
+]
+const FAST_REPAIR = { repairIntervalMs: 20_000, repairLagMs: 6_000 }
+const TIMEOUT = new CassioError('CASSIO_TIMEOUT', 'lost', { applied: 'unknown' })
+
+afterEach(() => jest.restoreAllMocks())
+
+const insert = (k: number, c: number, v = 1) => `INSERT INTO t (k, c, v) VALUES (${k}, ${c}, ${v})`
+const batchOf = (...statements: string[]) => `BEGIN BATCH ${statements.join('; ')}; APPLY BATCH`
+const replicas = (count: number) => `{'class': 'SimpleStrategy', 'replication_factor': ${count}}`
+
+async function valuesIn(world: TableWorld, k: number, level: CqlLevel = CqlLevel.QUORUM) {
+  return (await world.run('SELECT v FROM t WHERE k = ?', [k], { level })).map(({ v }) => v)
+}
+
+test('batches: finished after the grace period: whole, and deletes stay in force', async () => {
+  const options = { schema, nodes: 2, replication: replicas(1), node: FAST_REPAIR }
+  await withTables(options, async (world, cluster) => {
+    const removed = () =>
+      cluster.node(0).counters.rowCellsRemoved + cluster.node(1).counters.rowCellsRemoved
+    const keys = [1, 2, 3, 4, 5, 6]
+    const stalled = jest.spyOn(BatchLog.prototype, 'tick').mockReturnValue()
+    jest.spyOn(CellWriter.prototype, 'writeAll').mockRejectedValueOnce(TIMEOUT)
+    await world.failure(batchOf(...keys.flatMap((k) => [insert(k, 1, 1), insert(k, 2, 2)])))
+    await world.run(`DELETE FROM t WHERE k IN (${keys}) AND c = 1`)
+    await cluster.advance(150_000)
+    stalled.mockRestore()
+    await cluster.advance(7_000)
+    for (const k of keys) expect(await valuesIn(world, k)).toEqual([2])
+
+    // The hidden rows go, and then their deletes.
+    for (let i = 0; i < 20 && removed() < 2 * keys.length; i += 1) await cluster.advance(10_000)
+    expect(removed()).toBe(2 * keys.length)
+  })
+})
+
+test('batches: a timeout: has the type BATCH only if there is a record', async () => {
+  await withTables({ schema, nodes: 1 }, async (world) => {
+    jest.spyOn(CellWriter.prototype, 'writeAll').mockRejectedValue(TIMEOUT)
+    const detailsOf = async (k: number) =>
+      (await world.failure(batchOf(insert(1, 1), insert(k, 2)))).details
+    expect(await detailsOf(1)).toMatchObject({ writeType: 'SIMPLE' })
+    expect(await detailsOf(2)).toMatchObject({ writeType: 'BATCH' })
+    jest.spyOn(CellWriter.prototype, 'stampAnew').mockRejectedValue(TIMEOUT)
+    expect(await detailsOf(2)).toMatchObject({ writeType: 'SIMPLE' })
+  })
+})
+
+test.each([2, 3])('batches: two replicas, one of %i nodes is down: work at ONE', async (nodes) => {
+  await withTables({ schema, nodes, replication: replicas(2) }, async (world, cluster) => {
+    cluster.kill(1)
+    await cluster.advance(10_000)
+    const session = world.newSession([0], { level: CqlLevel.ONE })
+    const write = (k: number) => cluster.run(session.run(batchOf(insert(k, 1), insert(-k, 1))))
+    for (let k = 1; k < 8; k += 1) await write(k)
+    jest.spyOn(CellWriter.prototype, 'writeAll').mockRejectedValueOnce(TIMEOUT)
+    await expect(write(8)).rejects.toMatchObject({ details: { writeType: 'BATCH' } })
+    await cluster.advance(17_000)
+    expect(await cluster.run(session.run('SELECT k FROM t'))).toHaveLength(16)
+  })
+})
+
+test.each([7, 8])(
+  'conditions: a proof covers a part of a batch at level %i: completed',
+  async (level) => {
+    const node = { ...FAST_REPAIR, featureLevelMax: level }
+    await withTables({ schema, nodes: 1, node }, async (world, cluster) => {
+      const { write } = HeaderStore.prototype
+      const writeOnly = async (k: number, count: number) => {
+        jest.spyOn(HeaderStore.prototype, 'write').mockImplementationOnce(async function (
+          this: HeaderStore,
+          place,
+          cells,
+          deadlineMs,
+        ) {
+          await write.call(this, place, cells.slice(0, count), deadlineMs)
+          throw TIMEOUT
+        })
+        await world.failure(
+          batchOf(`${insert(k, 1, 1)} IF NOT EXISTS`, insert(k, 2, 2), insert(k, 3, 3)),
+        )
+        await world.run(`DELETE FROM t WHERE k = ${k} AND c = 3`)
+      }
+      await writeOnly(1, 1)
+      await writeOnly(2, 1)
+      await writeOnly(3, 0)
+      await cluster.advance(50_000)
+      expect(await valuesIn(world, 1, CqlLevel.SERIAL)).toEqual([1, 2])
+      // Below level 8, another leader may have reported that this change was not applied.
+      expect(await valuesIn(world, 3, CqlLevel.SERIAL)).toEqual(level === 8 ? [1, 2] : [])
+      // Without any round, the sweep completes the change before it removes the header.
+      expect(await valuesIn(world, 2)).toEqual([1])
+      await cluster.advance(150_000)
+      for (const k of [1, 2]) expect(await valuesIn(world, k)).toEqual([1, 2])
+    })
+  },
+)
+
+test("conditions: a client's clock is wrong: its changes keep their order", async () => {
+  await withTables({ schema, nodes: 1 }, async (world, cluster) => {
+    const { clock } = cluster.clientPorts()
+    const run = async (text: string, offMs = 0) => {
+      await cluster.advance(5)
+      await world.run(text, [], { timestamp: BigInt(Math.floor(clock.wallMs() + offMs)) * 1000n })
+    }
+    await run(insert(1, 2), 3_000)
+    await run(batchOf(`${insert(1, 1, 5)} IF NOT EXISTS`, insert(1, 2, 5)), -3_000)
+    expect(await valuesIn(world, 1)).toEqual([5, 5])
+
+    await run(`${insert(2, 1)} IF NOT EXISTS`, 3_000)
+    await run('DELETE FROM t WHERE k = 2')
+    expect(await valuesIn(world, 2)).toEqual([])
+
+    await run(insert(3, 2))
+    await run(
+      batchOf(`${insert(3, 1, 5)} IF NOT EXISTS`, 'DELETE FROM t WHERE k = 3 AND c > 1'),
+      -30,
+    )
+    expect(await valuesIn(world, 3)).toEqual([5])
+  })
+})
