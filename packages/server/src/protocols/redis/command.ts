@@ -99,8 +99,8 @@ export interface CommandSpec {
     command: Command,
     args: Buffer[],
     selected: ClientKeyspace,
-    used: readonly Buffer[],
-  ) => Promise<Command | undefined>
+    flushes: Flushes,
+  ) => Promise<Command>
   /**
    * Whether the command is a transaction, whatever its keys are. A connection's transactions take
    * effect in order.
@@ -199,4 +199,13 @@ export class Command {
   run(session: RespSession, args: Buffer[]): Reply | Promise<Reply> {
     return this.spec.run(session, args)
   }
+}
+
+/** What the flushes of one transaction share. */
+export interface Flushes {
+  /** The keys that the transaction names. They are deleted even if they were not listed. */
+  readonly named: readonly Buffer[]
+  /** The ids of the keyspaces whose keys have been listed. */
+  readonly listedIds: Set<number>
+  listedCount: number
 }

@@ -80,6 +80,12 @@ export class SessionLogin {
       })
   }
 
+  /** Goes back to an earlier login, or logs the client out if that login's user is at a limit. */
+  restore(login: Login): void {
+    if (login === this.login) return
+    this.replace(this.withinLimit(login))
+  }
+
   /** Goes back to the login of a new connection. */
   reset(): void {
     this.replace(this.withinLimit(initialLogin(this.access, this.origin)))

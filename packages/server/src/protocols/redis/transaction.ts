@@ -2,18 +2,19 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
-  KeySet,
   ownRefusal,
   type Permissions,
   refusal,
 } from '@cassiopeia/protocol'
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
+import { byName } from '../../replication/transactions/transaction-job'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
-import { Command, type MultiKeyOperation } from './command'
+import { Command, type Flushes, type MultiKeyOperation } from './command'
+import { EarlyCommands, MAY_RUN_EARLY } from './early-commands'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
@@ -28,6 +29,7 @@ import {
   TransactionScans,
 } from './transaction-scans'
 import { TurnLimit } from './turn-limit'
+import { wideOptions } from './wide-transaction'
 
 interface Queued {
   readonly command: Command
@@ -37,6 +39,8 @@ interface Queued {
   readonly keyspace: ClientKeyspace
   /** The value of `Transaction.level` when the command was queued. */
   readonly level: ConsistencyCode | undefined
+  /** The login at the command's place. Only `prepare` sets it. */
+  readonly login?: Login
 }
 
 /** The version that each watched key had at WATCH, by the key's bytes as a latin1 string. */
@@ -56,22 +60,6 @@ const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
 /** A reply up to this size is never replaced by `REPLY_DROPPED`, which is about as large. */
 const SMALL_REPLY_BYTES = 256
-/**
- * Commands that run before the commit. Most change what later commands may do or answer.
- * CASSIO.EXPLAIN must not show the changes of later commands.
- */
-const EARLY: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'cassio.explain'])
-/** Commands without keys that do the same for every user who may run them. */
-const SAME_FOR_ALL: ReadonlySet<string> = new Set([
-  'select',
-  'publish',
-  'ping',
-  'echo',
-  'cassio.consistency',
-])
-/** Limits the flushes within one transaction, since each keeps a list of keys. */
-const FLUSHES_MAX = 16
-const NOTHING_WATCHED: Watched = new Map()
 const REPLY_DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
@@ -85,9 +73,9 @@ export class Transaction {
   commandCount = 0
   /** The consistency level for commands queued from now on, if CASSIO.CONSISTENCY set one. */
   level: ConsistencyCode | undefined
-  private queue: Queued[] = []
-  /** Set by `part`. Another node could not run a part, so it is never forwarded. */
-  private isPart = false
+  private readonly queue: Queued[] = []
+  /** Set by `prepare`. Another node could not run its result, so that is never forwarded. */
+  private isPrepared = false
   /** The size of all arguments. */
   private bytes = 0
   /** The memory that the commands have taken from `account`, the connection's budget. */
@@ -151,7 +139,7 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. For the exceptions, see `runPrepared`.
+   * run after the commit. For the exceptions, see `early-commands.ts`.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
@@ -163,93 +151,53 @@ export class Transaction {
     invariant(!this.isAborted, 'a transaction with a refused command is not run')
     this.checkAgain(session, watched)
     if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
-    const keysEnd = queue.findLastIndex(isOnKeys) + 1
-    if (!keyService.isAtomic || keysEnd + watched.size === 0) return this.runEach(session, watched)
+    const usesKeys = watched.size > 0 || queue.some(isOnKeys)
+    if (!keyService.isAtomic || !usesKeys) return this.runEach(session, watched)
+    const end = queue.findLastIndex((each) => isOnKeys(each) || isFlush(each)) + 1
     const needsPreparing = queue.some(
-      (each, i) => i < keysEnd && (isFlush(each) || runsEarly(each)),
+      (each, i) => i < end && (isFlush(each) || MAY_RUN_EARLY.has(each.command.spec.name)),
     )
-    if (!needsPreparing) return this.runWhole(session, watched)
-    return this.runParts(session, watched, splitAtBarriers(queue, keysEnd))
+    return needsPreparing
+      ? this.runPrepared(session, watched, end)
+      : this.runWhole(session, watched)
   }
 
-  private part(queue: Queued[]): Transaction {
-    const part = new Transaction(this.account, this.keyspace)
-    part.queue = queue
-    part.bytes = this.bytes
-    part.commandCount = this.commandCount
-    part.isPart = true
-    return part
-  }
-
-  /** Runs each part as a transaction. The first part that uses data checks the watched keys. */
-  private async runParts(
-    session: RespSession,
-    watched: Watched,
-    parts: Queued[][],
-  ): Promise<Reply> {
-    // AUTH and the like cannot be undone, so check before they run too.
-    if (await hasChanged(session, watched)) return NO_ARRAY
-    const onData = parts.filter((part) => part.some((each) => isOnKeys(each) || isFlush(each)))
-    if (onData.length > 1) warnNotAtomic(session)
-    const replies: Reply[] = []
+  /** Prepares and runs the transaction. Unless it commits, AUTH and HELLO are undone. */
+  private async runPrepared(session: RespSession, watched: Watched, end: number): Promise<Reply> {
+    const { login, version, name } = session
+    let reply: Reply = NO_ARRAY
     try {
-      for (const part of parts) {
-        const guards = part === onData[0] ? watched : NOTHING_WATCHED
-        const more = await this.part(part).runPrepared(session, guards)
-        if (more === NO_ARRAY) return more
-        for (const reply of more as Reply[]) replies.push(reply)
+      await this.prepare(session, end).catch(abort)
+      reply = await this.runWhole(session, watched)
+      return reply
+    } finally {
+      if (reply === NO_ARRAY) {
+        session.auth.restore(login)
+        session.version = version
+        session.name = name
       }
-    } catch (error) {
-      throw partError(error)
     }
-    return replies
   }
 
   /**
-   * Runs a queue in which a command on keys may follow a flush or a command that `runsEarly`:
-   *
-   * 1. The early commands run.
-   * 2. Each flush becomes a delete of the present keys, and the queue runs as one transaction.
-   * 3. If that is too large, the flushes run on their own, with transactions between them.
-   * 4. If the node refuses such a transaction, its commands run one by one. An error would break
-   *    programs that were written for earlier releases.
+   * Checks the commands before `end` for the user at their place, and runs the early ones. A
+   * command that has run or is forbidden is replaced by its reply, and a flush by its atomic form.
    */
-  private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
-    if (!this.queue.some(isOnKeys)) return this.runEach(session, watched)
-    await this.runEarly(session)
-    try {
-      const queue = await withAtomicFlushes(session, this.queue).catch(() => undefined)
-      if (queue !== undefined) return await this.part(queue).runWhole(session, watched)
-    } catch (error) {
-      const { applied, code, message } = error as CassioError
-      if (code === 'CASSIO_TIMEOUT' || code === 'CASSIO_UNAVAILABLE') throw error
-      if (applied !== 'none' && !message.startsWith('EXECABORT')) throw error
-    }
-    if (this.queue.some(isFlush)) return this.runParts(session, watched, splitAtFlushes(this.queue))
-    warnNotAtomic(session)
-    return this.runEach(session, watched)
-  }
-
-  /**
-   * Runs the early commands, and checks the others for the user at their place in the queue. A
-   * command that has run or is forbidden is replaced by its reply.
-   */
-  private async runEarly(session: RespSession): Promise<void> {
+  private async prepare(session: RespSession, end: number): Promise<void> {
     const { queue } = this
-    const end = queue.findLastIndex(isOnKeys) + 1
+    const early = new EarlyCommands()
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
+    const named = queue.flatMap(namedKeys)
+    const flushes: Flushes = { named, listedIds: new Set(), listedCount: 0 }
+    this.isPrepared = true
     for (const [i, queued] of queue.slice(0, end).entries()) {
-      try {
-        if (runsEarly(queued)) {
-          queue[i] = answered(queued, await replyOf(session, queued, size, turn))
-        } else recheckIfPermissionsChanged(session.login, queued)
-      } catch (error) {
-        queue[i] = answered(queued, partError(error))
-      }
+      queue[i] = early.add(queued.command.spec, queued.args, session.login.user)
+        ? answered(queued, await replyOf(session, queued, size, turn))
+        : await admitted(session, { ...queued, login: session.login }, flushes)
     }
     const { permissions } = session.login
-    this.queue = queue.map((each, i) => (i < end ? { ...each, permissions } : each))
+    for (let i = 0; i < end; i += 1) queue[i] = { ...queue[i]!, permissions }
   }
 
   private runWhole(session: RespSession, watched: Watched): Promise<Reply> {
@@ -291,7 +239,8 @@ export class Transaction {
   private async runAtomically(session: RespSession, watched: Watched): Promise<Reply> {
     for (const queued of this.queue) checkKeyspace(queued)
     const operations = this.queue.map((queued) => {
-      return isOnKeys(queued) ? parseOperation(queued.command, session, queued.args) : undefined
+      if (!isOnKeys(queued)) return undefined
+      return parseOperation(queued.command, sessionAt(session, queued), queued.args)
     })
     const scans = this.scansAmongKeys()
     if (scans.length > 0) await addScans(session, scans, operations)
@@ -310,14 +259,17 @@ export class Transaction {
           )
         )
       })
+    /** The command that the node has refused, or that needs a scan. */
+    let stopped: Queued | undefined
     const operation = (keys: TransactionKeys): Reply[] | undefined => {
       const same = names.map((name) => keys.hasVersion(name, watched.get(name.toString('latin1'))!))
       if (same.includes(false)) return undefined
       let left = session.gateway.node.settings.outputBytesMax - session.outputBytes
       const turn = new TurnLimit(session.gateway.node.transport)
       const runner = new CommandRunner(keys)
-      const replies = operations.map((operation) => {
+      const replies = operations.map((operation, i) => {
         turn.check()
+        if (runner.refusal === undefined) stopped = this.queue[i]
         const reply = typeof operation === 'function' ? runner.run(operation) : operation
         left -= bytesIn(reply)
         if (left > 0) return reply
@@ -329,11 +281,12 @@ export class Transaction {
       return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
-      elsewhere: scans.length === 0 && !this.isPart ? forwarder : undefined,
+      elsewhere: scans.length === 0 && !this.isPrepared ? forwarder : undefined,
+      ...(this.isPrepared && wideOptions(session, byName(known).size)),
       line: session,
       client: session,
       supplyFor: (error) => {
-        const supply = supplyScan(session, error)
+        const supply = supplyScan(sessionAt(session, stopped), error)
         return supply && (() => supply().catch(abort))
       },
       level,
@@ -402,22 +355,8 @@ function forwardAll(
   return forward(session, passed, deadlineMs, keys)
 }
 
-/** The gateways that have logged the warning below. Each logs it once. */
-const warned = new WeakSet<object>()
-
-function warnNotAtomic({ gateway, remote }: RespSession): void {
-  if (warned.has(gateway)) return
-  warned.add(gateway)
-  const advice = 'Send FLUSHDB, FLUSHALL, AUTH, HELLO, ACL and CASSIO.EXPLAIN outside MULTI.'
-  gateway.repeatedLines.warn('a MULTI is not atomic: it runs in several steps', { remote, advice })
-}
-
 function isFlush({ command: { spec } }: Queued): boolean {
   return spec.atomicFlush !== undefined
-}
-
-function runsEarly({ command }: Queued): boolean {
-  return EARLY.has(command.spec.name)
 }
 
 /** Returns a stand-in for a command whose reply is known. Like PING, it needs no grant. */
@@ -427,76 +366,36 @@ function answered(queued: Queued, reply: Reply): Queued {
   return { ...queued, command: new Command(spec), args: [] }
 }
 
-/** Applies `atomicFlush` to the flushes that keys follow. Undefined if one is too large. */
-async function withAtomicFlushes(
-  session: RespSession,
-  queue: readonly Queued[],
-): Promise<Queued[] | undefined> {
-  if (queue.filter(isFlush).length > FLUSHES_MAX) return undefined
-  const result = [...queue]
-  let used: Buffer[] | undefined
-  for (const [i, queued] of queue.slice(0, queue.findLastIndex(isOnKeys) + 1).entries()) {
-    if (!isFlush(queued)) continue
-    used ??= queue.flatMap(({ command, args }) => keysOf(command.spec, args))
-    const command = await queued.command.spec.atomicFlush!(
-      session,
-      queued.command,
-      queued.args,
-      queued.keyspace,
-      used,
-    )
-    if (command === undefined) return undefined
-    result[i] = { ...queued, command }
+/** Returns a command in the form that the transaction runs. @throws if the node refuses it. */
+async function admitted(session: RespSession, queued: Queued, flushes: Flushes): Promise<Queued> {
+  const { command, args, keyspace } = queued
+  try {
+    recheckIfPermissionsChanged(session.login, queued)
+  } catch (error) {
+    return answered(queued, partError(error))
   }
-  return result
+  try {
+    const flush = await command.spec.atomicFlush?.(session, command, args, keyspace, flushes)
+    return flush === undefined ? queued : { ...queued, command: flush }
+  } catch (error) {
+    if (error instanceof ReplyError) return answered(queued, error)
+    throw error
+  }
 }
 
-function splitAtFlushes(queue: readonly Queued[]): Queued[][] {
-  const parts: Queued[][] = [[]]
-  for (const queued of queue) {
-    if (isFlush(queued)) parts.push([queued], [])
-    else parts.at(-1)!.push(queued)
-  }
-  return parts
+/** Returns a read-only view of the session, with the login that it had at a command's place. */
+function sessionAt(session: RespSession, queued: Queued | undefined): RespSession {
+  const { login = session.login } = queued ?? {}
+  return login === session.login ? session : Object.create(session, { login: { value: login } })
 }
 
-/**
- * Begins a new part where an early command must not overtake the commands before it. Most queues
- * stay in one part.
- *
- * - A change of the user waits for scripts, scans and others that check permissions as they run.
- * - CASSIO.EXPLAIN shows what replicas have stored, so it waits for possible writes of its key.
- */
-function splitAtBarriers(queue: readonly Queued[], keysEnd: number): Queued[][] {
-  const parts: Queued[][] = [[]]
-  let written = new KeySet()
-  let mayUseAnyKey = false
-  for (const [i, queued] of queue.entries()) {
-    const { name, group, flags, prefixesIn } = queued.command.spec
-    const mustWait: boolean =
-      name === 'cassio.explain'
-        ? mayUseAnyKey || written.has(queued.args[0]!.toString('latin1'))
-        : mayUseAnyKey && mayChangeLogin(queued)
-    if (mustWait && i < keysEnd) {
-      parts.push([])
-      written = new KeySet()
-      mayUseAnyKey = false
-    }
-    parts.at(-1)!.push(queued)
-    if (flags.includes('write')) for (const arg of queued.args) written.add(arg.toString('latin1'))
-    mayUseAnyKey ||= isOnKeys(queued)
-      ? group === 'scripting' || prefixesIn !== undefined
-      : !EARLY.has(name) && !SAME_FOR_ALL.has(name)
+function namedKeys({ command, args }: Queued): readonly Buffer[] {
+  try {
+    return keysOf(command.spec, args)
+  } catch {
+    // The command reports its wrong arguments when it runs.
+    return []
   }
-  return parts
-}
-
-function mayChangeLogin({ command: { spec }, args }: Queued): boolean {
-  if (spec.name === 'acl') return /^(set|del)user$/i.test(String(args[0]))
-  return (
-    spec.name === 'auth' ||
-    (spec.name === 'hello' && args.some((arg) => /^auth$/i.test(String(arg))))
-  )
 }
 
 /** Whether a command names keys, even if it cannot run within the transaction. */

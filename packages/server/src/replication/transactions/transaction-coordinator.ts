@@ -131,7 +131,14 @@ export class TransactionCoordinator {
     program: Program<Result>,
     keys: readonly Buffer[],
     deadlineMs: number,
-    { elsewhere, line, supplyFor, locksFirst, undeclared }: TransactionOptions<Result> = {},
+    {
+      elsewhere,
+      line,
+      supplyFor,
+      locksFirst,
+      extraKeys,
+      undeclared,
+    }: TransactionOptions<Result> = {},
   ): Promise<Result> {
     const { timers, time } = this.ports
     return new Promise<Result>((resolve, reject) => {
@@ -159,6 +166,7 @@ export class TransactionCoordinator {
         line,
         supplyFor,
         locksFirst,
+        extraKeys,
         undeclared,
         resolve: end(resolve as (result: unknown) => void),
         reject: end<Error>(reject),
@@ -510,7 +518,8 @@ export class TransactionCoordinator {
     while (outcomes.length < jobs.length) {
       const job = jobs[outcomes.length]!
       const before = view.missing.size
-      const outcome = runIn(view, job.program, outcomes.length === 0, job.undeclared !== undefined)
+      const listsKeys = job.undeclared !== undefined
+      const outcome = runIn(view, job.program, outcomes.length === 0, listsKeys, job.extraKeys)
       if (view.missing.size > before) {
         // The missing keys looked absent to the program, so its result is wrong.
         run.isSpoiled = true
@@ -557,7 +566,8 @@ export class TransactionCoordinator {
     missing: readonly (readonly [string, Buffer])[],
   ): boolean {
     for (const [name, key] of missing) job.keys.set(name, key)
-    if (job.keys.size > this.limits.keysMax) job.reject(tooManyKeys(this.limits))
+    const { keys, extraKeys = 0 } = job
+    if (keys.size > this.limits.keysMax + extraKeys) job.reject(tooManyKeys(this.limits))
     return missing.every(([name]) => this.batches.claim(batch, name))
   }
 

@@ -36,6 +36,8 @@ export interface TransactionOptions<Result> {
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
   /** Conflicts are likely, so even the first attempt locks the keys before it reads them. */
   readonly locksFirst?: boolean
+  /** Raises the limit on keys by this number. Another node would not, so give no `elsewhere`. */
+  readonly extraKeys?: number | undefined
   /** Set if the client's datacenter may have writes that the keys' home has not seen. */
   readonly undeclared?: UndeclaredKeys | undefined
 }
@@ -55,6 +57,7 @@ export interface Job {
   readonly line: object | undefined
   readonly supplyFor: TransactionOptions<unknown>['supplyFor']
   readonly locksFirst?: boolean | undefined
+  readonly extraKeys?: number | undefined
   readonly undeclared?: UndeclaredKeys | undefined
   resolve(result: unknown): void
   reject(error: Error): void
@@ -125,10 +128,11 @@ export function runIn(
   program: Program<unknown>,
   isFirst: boolean,
   listsKeys = false,
+  extraKeys = 0,
 ): ProgramOutcome {
   const missing = view.missing.size
   const { writtenBytes, limits } = view
-  view.begin(listsKeys)
+  view.begin(listsKeys, extraKeys)
   try {
     const result = view.attempt(() => {
       const made = program(view)

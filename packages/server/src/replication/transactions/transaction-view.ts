@@ -38,7 +38,12 @@ export interface TransactionLimits {
   readonly writtenBytesMax: number
 }
 
-const LIMITS: TransactionLimits = { keysMax: 10_000, writtenBytesMax: VALUE_BYTES_MAX }
+export const TRANSACTION_KEYS_MAX = 10_000
+
+const LIMITS: TransactionLimits = {
+  keysMax: TRANSACTION_KEYS_MAX,
+  writtenBytesMax: VALUE_BYTES_MAX,
+}
 
 export function transactionLimitsOf(tuning: Tuning): TransactionLimits {
   const limit = (name: string, usual: number) => tuning.threshold(name, usual, usual)
@@ -75,6 +80,8 @@ export class TransactionView {
   bytes = 0
   /** How many keys the current program has tried to read from this node's replica. */
   private localReads = 0
+  /** See `TransactionOptions.extraKeys`. */
+  private extraKeys = 0
   /** The size of the keys counted in `localReads`, including those that are `missing`. */
   private localKeyBytes = 0
   /** The size of the keys with a new value, and of these values. */
@@ -146,7 +153,8 @@ export class TransactionView {
    * Call it before each program, so that each has its own limit of `keysMax` keys.
    * @param listsKeys Whether to fill `used`.
    */
-  begin(listsKeys = false): void {
+  begin(listsKeys = false, extraKeys = 0): void {
+    this.extraKeys = extraKeys
     this.used = listsKeys ? new KeyMap() : undefined
     this.program += 1
     this.lacksStamp = false
@@ -163,7 +171,7 @@ export class TransactionView {
   }
 
   private readLocally(key: Buffer, name: string): SeenKey | undefined {
-    if (this.localReads === this.limits.keysMax) throw tooManyKeys(this.limits)
+    if (this.localReads === this.limits.keysMax + this.extraKeys) throw tooManyKeys(this.limits)
     if (this.bytes > READ_BYTES_MAX || this.localKeyBytes > READ_BYTES_MAX) throw tooManyBytes()
     this.localReads += 1
     this.localKeyBytes += key.length

@@ -135,19 +135,16 @@ test('resp: a pop is forwarded: its answer is as usual, and it is undone if its 
     }
   }))
 
-test('resp: BLPOP: two keys beyond the 10,000th fill between its reads: takes from the first', () =>
+test('resp: BLPOP: a key beyond the 10,000th fills just before the pop: takes from that key', () =>
   withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
     const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
     const keys = [...Array.from({ length: 10_000 }, (_, i) => `q${i}`), 'high', 'low']
+    await cluster.run(other.ask('RPUSH', 'low', 'job'))
     const { keyService } = cluster.node(0).context
-    const read = keyService.readInPlace.bind(keyService)
-    const reads = jest.spyOn(keyService, 'readInPlace')
-    reads.mockImplementation(async (...given) => {
-      if (String(given[0]) === 'low') {
-        reads.mockRestore()
-        for (const key of ['high', 'low']) await other.ask('RPUSH', key, 'job')
-      }
-      return read(...given)
+    const transact = keyService.transact.bind(keyService)
+    jest.spyOn(keyService, 'transact').mockImplementationOnce(async (...given) => {
+      await other.ask('RPUSH', 'high', 'job')
+      return transact(...given)
     })
     expect(await cluster.run(worker.ask('BLPOP', ...keys, 0))).toEqual(['high', 'job'])
   }))

@@ -108,6 +108,28 @@ describe('resp permissions: logins', () => {
         expect(String(await root.ask('EXEC'))).toMatch(/^1,0,OK,1,Error: /)
       }),
   )
+
+  test('resp: AUTH within MULTI: an earlier script scans as the former user', () =>
+    withRedisUsers(async ({ root, user }) => {
+      await user('ryan', '~my:* +@all')
+      const scan = "EVAL return(redis.call('keys','*')) 0"
+      await root.pipeline(['SET their:a 1', 'MULTI', scan, 'AUTH ryan pw', scan])
+      expect(await root.ask('EXEC')).toEqual([['their:a'], 'OK', []])
+    }))
+
+  test.each([
+    ['AUTH ryan pw|ACL WHOAMI', /^null$/],
+    ['ACL DELUSER ryan', /^null$/],
+    ['ACL DELUSER ryan|AUTH ryan pw', /EXECABORT .* a login after ACL .* outside MULTI/],
+    ['AUTH ryan pw|ACL SETUSER ryan off', /EXECABORT .* own user .* outside MULTI/],
+  ])('resp: a MULTI with %s does not commit: login and users stay', (lines, reply) =>
+    withRedisUsers(async ({ root, user }) => {
+      await user('ryan', '~my:* +@all')
+      await root.pipeline(['WATCH my:a', 'SET my:a 1', 'MULTI', ...lines.split('|'), 'INCR my:a'])
+      expect(String(await root.ask('EXEC'))).toMatch(reply)
+      await root.expect(['ACL WHOAMI', 'default'], ['GET my:a', '1'], ['AUTH ryan pw', 'OK'])
+    }),
+  )
 })
 
 describe('resp permissions: keys that a request does not name plainly', () => {

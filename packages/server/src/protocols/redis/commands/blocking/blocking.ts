@@ -4,7 +4,6 @@ import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import type { Forwarder, Words } from '../../forwarding'
-import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { countedKeys } from '../../multi-key-command'
 import type { Reply } from '../../protocol/reply'
@@ -28,11 +27,6 @@ import { seemsToHold, waitUntil } from './wait-until'
 /** The type name that the TYPE command reports, by command group. */
 const TYPES = Object.freeze({ list: 'list', 'sorted-set': 'zset' })
 const TIMEOUT = argument('timeout', 'double')
-/**
- * A pop is atomic with the check of this many earlier keys, which fill a transaction. Further keys
- * are read again just before the pop: earlier releases accept such commands.
- */
-const EARLIER_KEYS_MAX = 9_999
 const TIMEOUT_MS_MAX = 2 ** 47
 
 /**
@@ -235,18 +229,10 @@ async function waitFor(
     // A key of the wrong type is an error on the first attempt, and counts as empty later.
     const isThere = (found: FoundValue | undefined) =>
       found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
-    for (let i = 0; i < keys.length; i += 1) {
-      const key = keys[i]!
+    for (const [i, key] of keys.entries()) {
       if (!(await seemsToHold(session, key, level, isThere))) continue
-      const earlier = keys.slice(0, Math.min(i, EARLIER_KEYS_MAX))
-      const further = keys.slice(earlier.length, i)
-      const holds = (each: Buffer) => seemsToHold(session, each, session.level, isThere)
-      const filled = further.length > 0 ? await forEach(session, further, holds) : []
-      const first = further[filled.indexOf(true)] ?? key
-      const reply = await take({ keys: [...earlier, first], isThere, isGone })
+      const reply = await take({ keys: keys.slice(0, i + 1), isThere, isGone })
       if (reply !== undefined) return reply
-      // Another client has emptied the earlier key, so this key is next again.
-      if (first !== key && !isGone()) i -= 1
     }
     return undefined
   })

@@ -2,11 +2,13 @@
 import { sleep } from '@cassiopeia/env'
 import { type ParsedReply, withoutKeyspace } from '@cassiopeia/protocol'
 import type { Elsewhere } from '../../../../replication/transactions/transaction-job'
+import { TRANSACTION_KEYS_MAX } from '../../../../replication/transactions/transaction-view'
 import type { FoundValue, KeyOperation } from '../../../../services/keys/key-operation'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import { changeKey, type Words } from '../../forwarding'
 import { Encoded, encodeReply, type Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
+import { wideOptions } from '../../wide-transaction'
 import { attemptForwarder } from './attempt-forwarder'
 import type { PopOperation } from './pop-operations'
 import { putBack } from './put-back'
@@ -91,7 +93,9 @@ function popAtomically(
     }
     return undefined
   }
-  return keyService.transact(popFromFirst, keys, { level, elsewhere })
+  const isWide = keys.length > TRANSACTION_KEYS_MAX
+  const options = isWide ? wideOptions(session, keys.length) : { elsewhere }
+  return keyService.transact(popFromFirst, keys, { level, ...options })
 }
 
 /** @returns the key and the items taken; undefined if there were none or the client is gone. */

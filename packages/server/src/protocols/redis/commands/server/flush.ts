@@ -2,18 +2,18 @@ import { CassioError, kindOfKey, syntaxError } from '@cassiopeia/protocol'
 import { deleteKeys, deletionLevel } from '../../../../replication/coordinator/delete-keys'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { oneOf, optional, word } from '../../arguments/command-arguments'
+import { COUNT_MAX } from '../../arguments/scan-options'
 import { commandRefused } from '../../check-command'
-import { Command, type CommandSpec, type MultiKeyOperation } from '../../command'
+import { Command, type CommandSpec, type Flushes, type MultiKeyOperation } from '../../command'
 import { forEach } from '../../key-batch'
 import { scanKeys } from '../../key-scan'
 import { OK, type Reply } from '../../protocol/reply'
 import { mayFlush } from '../../required-permissions'
 import type { RespSession } from '../../resp-session'
 import { prefixOf } from '../../whole-keys'
+import { WIDE_KEYS_MAX } from '../../wide-transaction'
 import { flushKey, isLockKey } from './flush-key'
 
-/** A flush within a transaction deletes at most this many keys, so that it commits in time. */
-const ATOMIC_KEYS_MAX = 1_000
 const MODE = optional(oneOf('mode', word('ASYNC'), word('SYNC')))
 
 export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].map((name) => ({
@@ -82,33 +82,40 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
 /**
  * Lists the keys that a flush would delete, and returns a command that deletes them within a
  * transaction. Other keys that clients create after the listing stay, as during any flush.
- * @param used The keys that the transaction names. They are deleted even if they were not listed.
- * @returns undefined if there are too many keys.
+ * @throws CassioError CASSIO_INVALID if there are too many keys.
  */
 async function atomicFlush(
   session: RespSession,
   { spec }: Command,
   args: Buffer[],
   selected: ClientKeyspace,
-  used: readonly Buffer[],
-): Promise<Command | undefined> {
+  flushes: Flushes,
+): Promise<Command> {
   const { node } = session.gateway
   const keyspaces = admit(spec.name, session, args, selected)
   const listed: Buffer[] = []
-  for (const keyspace of keyspaces) {
+  // After an earlier flush, a keyspace has only the keys that the transaction has written.
+  const unlisted = keyspaces.filter(({ id }) => !flushes.listedIds.has(id))
+  for (const keyspace of unlisted) {
+    flushes.listedIds.add(keyspace.id)
     const level = deletionLevel(node.view, session.levelIn(keyspace))
     let from = 0
     do {
-      const page = await scanKeys(session, keyspace, from, ATOMIC_KEYS_MAX, undefined, level)
-      if (listed.length + page.keys.length > ATOMIC_KEYS_MAX) return undefined
-      listed.push(...page.keys.map((name) => keyspace.wholeKey(name)))
+      const page = await scanKeys(session, keyspace, from, COUNT_MAX, undefined, level)
+      flushes.listedCount += page.keys.length
+      if (flushes.listedCount > WIDE_KEYS_MAX) {
+        const limit = `a transaction can flush ${WIDE_KEYS_MAX} keys`
+        throw new CassioError('CASSIO_INVALID', `${limit}; send the flush outside MULTI`)
+      }
+      for (const name of page.keys) listed.push(keyspace.wholeKey(name))
       from = page.next
     } while (from !== 0)
   }
   const isFlushed = (key: Buffer) =>
     kindOfKey(key).scans === 'all' && keyspaces.some(({ prefix }) => prefixOf(key).equals(prefix))
+  const named = unlisted.length > 0 ? flushes.named : []
   const operation: MultiKeyOperation = (keys) => {
-    const all = [...listed, ...used, ...keys.changedKeys].filter(isFlushed)
+    const all = [...listed, ...named, ...keys.changedKeys].filter(isFlushed)
     for (const key of all) flushKey(keys, key, node.transport.time.wallMs)
     return OK
   }

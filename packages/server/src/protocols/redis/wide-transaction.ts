@@ -1,0 +1,20 @@
+/** Lets a flush or a blocking pop use more keys than other transactions may. */
+import { ownRefusal } from '@cassiopeia/protocol'
+import type { RespSession } from './resp-session'
+
+/** Bounds the memory of such a transaction, and the time for which it locks its keys. */
+export const WIDE_KEYS_MAX = 100_000
+/** The transaction gets `respTimeoutMs` once more for each of this many keys. */
+const KEYS_PER_TIMEOUT = 2_000
+
+/** @throws ReplyError if there are too many keys. */
+export function wideOptions(
+  { gateway }: RespSession,
+  keyCount: number,
+): { readonly extraKeys: number; readonly deadlineMs: number } {
+  if (keyCount > WIDE_KEYS_MAX) {
+    throw ownRefusal(`one atomic step can use ${WIDE_KEYS_MAX} keys; name fewer keys`)
+  }
+  const extraMs = Math.floor(keyCount / KEYS_PER_TIMEOUT) * gateway.node.settings.respTimeoutMs
+  return { extraKeys: keyCount, deadlineMs: gateway.keyService.deadlineMs() + extraMs }
+}
