@@ -285,6 +285,7 @@ describe('kinds of keys', () => {
     })
     const WANTED = {
       prefix: ['rw', '--', 'r-', 'write'],
+      consul: ['rw', '--', 'r-', 'write'],
       files: ['--', 'rw', 'r-', 'write-files'],
       'read-files': ['--', 'r-', 'r-', 'root'],
       backup: ['--', '--', 'rw', 'backup'],

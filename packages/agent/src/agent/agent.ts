@@ -3,6 +3,8 @@ import type { Address, ConfigFiles, Datagrams, Disk, DiskLock, Listener } from '
 import {
   CassioError,
   DEFAULT_KEYSPACE,
+  FeatureLevel,
+  featureLevelOf,
   formatAddress,
   hideFields,
   isLoopbackHost,
@@ -225,7 +227,14 @@ export class Agent {
       directory && `${directory}/reports.json`,
     )
     const hasFailed = (id: string) => hasCheckFailed(this.services, id)
-    this.locks = new Locks(client, this.copies, ports, { host, ttlMs, writable, hasFailed })
+    const hidesHolders = () => featureLevelOf(client.clusterMap()) >= FeatureLevel.lockHolders
+    this.locks = new Locks(client, this.copies, ports, {
+      host,
+      ttlMs,
+      writable,
+      hasFailed,
+      hidesHolders,
+    })
     const path = directory && `${directory}/registered.json`
     // Remote clients may health-check only certain hosts. A redirect must not bypass that limit.
     const redirects = isLoopbackHost(options.listen.host) ? 'all' : 'sameHost'

@@ -18,7 +18,8 @@ import type { Holder, KeyRecord } from './records'
  * No step compares times. A clock decides only when a session ends and how long a *lock delay* is.
  * That delay, 15 s by default, begins whenever a key loses its holder other than by a release.
  * Unlike in Consul, this includes a delete. During the delay, only the former holder may acquire
- * the key.
+ * the key. If a client deletes the records themselves, the key's `HiddenHolder` remains, and the
+ * delay begins when an agent finds it without a record.
  *
  * **A holder learns that it has lost the key** through a blocking query on the key, at an agent
  * that may write the key. The agent reads the cluster, and answers with an error, or with a key
@@ -42,6 +43,8 @@ export interface KeyState {
   /** The stamp of the value. Undefined if the key has no value; its record then does not count. */
   readonly stamp: string | undefined
   readonly record: KeyRecord | undefined
+  /** The holder according to the key's `HiddenHolder`, unless its lock delay has begun. */
+  readonly hiddenHolder: Holder | undefined
   readonly isHolderAlive: boolean
   /** Whether a lock delay still keeps the requesting session from acquiring the key. */
   readonly isDelayed: boolean
@@ -59,7 +62,7 @@ export type Change =
 
 export interface Effect {
   /** 'keep' writes the same value again, so that each new record comes with a new stamp. */
-  readonly value: 'write' | 'keep' | 'delete'
+  readonly value: 'write' | 'keep' | 'leave' | 'delete'
   readonly record: Omit<KeyRecord, 'change'> | undefined
   /** The holder that loses the key without a release. Its lock delay begins. */
   readonly ousted?: Holder | undefined
@@ -71,8 +74,11 @@ export interface Effect {
 export const LockRule = {
   /** @returns undefined if the change is refused, or has nothing to do. */
   decide(state: KeyState, change: Change): Effect | undefined {
-    const { stamp, record, isHolderAlive, isDelayed } = state
+    const { stamp, record, hiddenHolder, isHolderAlive, isDelayed } = state
     const { holder, lockIndex = 0 } = record ?? {}
+    if (record === undefined && hiddenHolder !== undefined) {
+      return { value: 'leave', record, ousted: hiddenHolder, isReap: true }
+    }
     // The value was deleted or has expired. The lock delay gives a holder time to notice.
     if (stamp === undefined && record !== undefined) {
       return { value: 'delete', record: undefined, ousted: holder, isReap: true }

@@ -7,7 +7,10 @@ import { type Change, type Effect, LockRule } from './lock-rule'
 import {
   contendersKey,
   delayKey,
+  type HiddenHolder,
+  holderKey,
   type KeyRecord,
+  parseHiddenHolder,
   parseKeyRecord,
   parseSession,
   recordKey,
@@ -39,6 +42,7 @@ export class LockStore {
   constructor(
     private readonly client: Pick<CassioClient, 'transaction' | 'get' | 'getEntry'>,
     private readonly ports: LockPorts,
+    private readonly hidesHolders: () => boolean,
   ) {}
 
   /**
@@ -102,8 +106,13 @@ export class LockStore {
     const body = async (t: Transaction): Promise<boolean | 'again'> => {
       tried = undefined
       const [, stored] = await Promise.all([t.get(key), t.get(recordKey(key))])
-      // The commit validates `t.get(key)`, which also proves that this entry is current.
-      const entry = await this.entryOf(key)
+      // The client has a map by now.
+      const hidesHolders = this.hidesHolders()
+      const [entry, hidden] = await Promise.all([
+        // The commit validates `t.get(key)`, which also proves that this entry is current.
+        this.entryOf(key),
+        hidesHolders ? t.get(holderKey(key)).then(parseHiddenHolder) : undefined,
+      ])
       const [stamp, record] = [entry?.stamp, parseKeyRecord(stored)]
       if (record?.change === changeId) return true
       if (inDoubt !== undefined && inDoubt.stamp !== stamp) {
@@ -115,17 +124,21 @@ export class LockStore {
         }
       }
       const holder = record?.holder?.session
-      const [change, isHolderAlive, delay] = await Promise.all([
+      const [change, isHolderAlive, shownDelay] = await Promise.all([
         changeOf(t, wanted),
         holder !== undefined && t.get(sessionKey(holder)).then(Boolean),
         wanted.do === 'acquire' ? t.get(delayKey(key)) : undefined,
       ])
+      const delay = shownDelay ?? (hidden?.isOusted && hidden.session)
+      const hiddenHolder = hidden?.isOusted ? undefined : hidden
       const isOwnDelay = wanted.do === 'acquire' && delay === wanted.session
       const isDelayed = delay !== undefined && !isOwnDelay
-      const effect = LockRule.decide({ stamp, record, isHolderAlive, isDelayed }, change)
+      const state = { stamp, record, hiddenHolder, isHolderAlive, isDelayed }
+      const effect = LockRule.decide(state, change)
       if (effect === undefined) return false
       const by = effect.isReap ? `${changeId}-reap` : changeId
       await apply(t, key, { entry, record }, effect, value, by)
+      if (hidesHolders) hideHolder(t, key, hidden, effect)
       if (effect.isReap) return wanted.do === 'reap' || 'again'
       if (isOwnDelay) t.del(delayKey(key))
       tried = { stamp }
@@ -180,7 +193,7 @@ async function apply(
   else if (fate === 'keep') {
     const { value: kept, expiresAtMs } = entry!
     t.set(key, kept, expiresAtMs === undefined ? LASTING : { expiresAtMs })
-  } else if (entry !== undefined) t.del(key)
+  } else if (fate === 'delete' && entry !== undefined) t.del(key)
   if (record !== undefined) t.set(recordKey(key), { ...record, change }, LASTING)
   else if (before !== undefined) t.del(recordKey(key))
   if (ousted?.lockDelayMs) t.set(delayKey(key), ousted.session, { ttlMs: ousted.lockDelayMs })
@@ -188,7 +201,7 @@ async function apply(
   const folder = key.slice(0, key.lastIndexOf('/') + 1)
   const id = key.slice(folder.length)
   const contends = record?.holder?.session === id
-  if (contends === (before?.holder?.session === id)) return
+  if (contends === ((before?.holder ?? ousted)?.session === id)) return
   const others = listOf(await t.get(contendersKey(folder))).filter((each) => each !== id)
   if (contends && others.length >= CONTENDERS_MAX) {
     throw new HttpError(429, `a semaphore has at most ${CONTENDERS_MAX} contenders`)
@@ -196,6 +209,19 @@ async function apply(
   if (contends || others.length > 0)
     t.set(contendersKey(folder), contends ? [...others, id] : others, LASTING)
   else t.del(contendersKey(folder))
+}
+
+/** Brings the key's `HiddenHolder` in line with an effect. */
+function hideHolder(
+  t: Transaction,
+  key: string,
+  before: HiddenHolder | undefined,
+  { record, ousted }: Effect,
+): void {
+  if (record?.holder !== undefined) t.set(holderKey(key), record.holder, LASTING)
+  else if (ousted?.lockDelayMs) {
+    t.set(holderKey(key), { ...ousted, isOusted: true }, { ttlMs: ousted.lockDelayMs })
+  } else if (before !== undefined && !before.isOusted) t.del(holderKey(key))
 }
 
 function listOf(value: unknown): string[] {

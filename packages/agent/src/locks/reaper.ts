@@ -1,4 +1,5 @@
 import { forEachLimited, type Timer } from '@cassiopeia/env'
+import type { CassioError } from '@cassiopeia/protocol'
 import type { Copies } from '../copies/copies'
 import type { LockStore } from './lock-store'
 import { KEYS_PREFIX, SESSIONS_PREFIX, sessionKey } from './records'
@@ -16,6 +17,8 @@ const CHANGES_IN_FLIGHT_MAX = 16
  */
 export class Reaper {
   private readonly suspects = new Set<string>()
+  /** The keys that were last seen with a holder. If a record vanishes, its lock delay must begin. */
+  private readonly held = new Set<string>()
   private timer: Timer | undefined
   private isClosed = false
 
@@ -36,7 +39,10 @@ export class Reaper {
     const isRecord = changed.startsWith(KEYS_PREFIX)
     const key = isRecord ? changed.slice(KEYS_PREFIX.length) : changed
     if ((exists && !isRecord) || !this.isWritable(key)) return
-    if (this.copies.recordOf(key) !== undefined) this.suspect(key)
+    const record = this.copies.recordOf(key)
+    if (record?.holder !== undefined) this.held.add(key)
+    else if (record !== undefined) this.held.delete(key)
+    if (record !== undefined || this.held.has(key)) this.suspect(key)
   }
 
   /** Frees the keys of a session that this agent has ended, without a pause. */
@@ -75,16 +81,21 @@ export class Reaper {
       return false
     }
     const record = this.copies.recordOf(key)
-    const session = record?.holder?.session
+    if (record === undefined) return this.held.has(key)
+    const session = record.holder?.session
     const hasEnded = session !== undefined && !locks.mirror.has(sessionKey(session))
-    return hasEnded || (record !== undefined && !values.mirror.has(key))
+    return hasEnded || !values.mirror.has(key)
   }
 
   private async reap(keys: readonly string[]): Promise<void> {
-    const reap = (key: string) =>
-      this.store.change(key, { do: 'reap' }).catch(({ code }) => {
-        if (code !== 'CASSIO_FORBIDDEN') this.suspect(key)
-      })
+    const reap = async (key: string) => {
+      try {
+        await this.store.change(key, { do: 'reap' })
+      } catch (error) {
+        if ((error as CassioError).code !== 'CASSIO_FORBIDDEN') return this.suspect(key)
+      }
+      if (this.copies.recordOf(key) === undefined) this.held.delete(key)
+    }
     await forEachLimited(keys.values(), CHANGES_IN_FLIGHT_MAX, reap, () => this.isClosed)
   }
 }

@@ -50,6 +50,18 @@ export interface Holder extends EndTerms {
   readonly session: string
 }
 
+/**
+ * A hidden copy of a key's holder. No scan shows it, so it outlives a delete of the other records.
+ * Once the holder has lost the key, the copy expires at the end of the lock delay.
+ */
+export interface HiddenHolder extends Holder {
+  readonly isOusted?: true
+}
+
+const HOLDERS_PREFIX = Buffer.from(KEY_KINDS.holder.prefix, 'latin1')
+
+/** The key of a `HiddenHolder`. */
+export const holderKey = (key: string): Buffer => Buffer.concat([HOLDERS_PREFIX, Buffer.from(key)])
 export const sessionKey = (id: string): string => SESSIONS_PREFIX + id
 export const recordKey = (key: string): string => KEYS_PREFIX + key
 /** The key that names the former holder of `key`. It expires at the end of the lock delay. */
@@ -68,6 +80,12 @@ export function parseKeyRecord(value: unknown): KeyRecord | undefined {
   const hasHolder = holder === undefined || (isObject(holder) && isSessionId(`${holder.session}`))
   const isValid = hasFlags && hasHolder && Number.isSafeInteger(lockIndex)
   return isValid ? (value as unknown as KeyRecord) : undefined
+}
+
+export function parseHiddenHolder(value: unknown): HiddenHolder | undefined {
+  const isValid =
+    isObject(value) && isSessionId(`${value.session}`) && Number.isSafeInteger(value.lockDelayMs)
+  return isValid ? (value as unknown as HiddenHolder) : undefined
 }
 
 export function parseSession(value: unknown): Session | undefined {

@@ -193,9 +193,10 @@ test.each(['_consul/keys/app/k', '_consul/', 'app/', ''])(
         if (key.startsWith(prefix)) await cluster.run(client.del(key))
       }
       expect((await cluster.run(watching, 500)).json?.[0].Session).toBeUndefined()
-      // The lock delay needs the key's record.
       const b = await h2.session()
-      expect(await h2.put(`acquire=${b}`)).toBe(prefix !== 'app/')
+      expect(await h2.put(`acquire=${b}`)).toBe(false)
+      await cluster.run(client.del('_consul/delays/app/k'))
+      expect(await h2.put(`acquire=${b}`)).toBe(false)
       await cluster.advance(15_000)
       expect(await h2.put(`acquire=${b}`)).toBe(true)
     })
@@ -209,13 +210,22 @@ test.each(['FLUSHDB,FLUSHALL', 'MULTI,FLUSHDB,GET a,EXEC'])(
       const [host, redis] = [await Host.start(cluster, 'h1'), await RespClient.dial(cluster)]
       await host.put(`acquire=${await host.session()}`)
       for (const each of commands.split(',')) await cluster.run(redis.ask(...each.split(' ')))
-      expect(await cluster.run(redis.ask('KEYS', '*app/k'))).toEqual(['_consul/delays/app/k'])
+      expect(await cluster.run(redis.ask('KEYS', '*app/k'))).toEqual([])
       const next = await host.session()
       expect(await host.put(`acquire=${next}`)).toBe(false)
       await cluster.advance(15_000)
       expect(await host.put(`acquire=${next}`)).toBe(true)
     }),
 )
+
+test('consul: all keys are deleted, and no session waits: the lock delay passes meanwhile', () =>
+  withCluster(ANY_SIZE, async (cluster) => {
+    const [host, redis] = [await Host.start(cluster, 'h1'), await RespClient.dial(cluster)]
+    await host.put(`acquire=${await host.session()}`)
+    await cluster.run(redis.ask('FLUSHDB'))
+    await cluster.advance(18_000)
+    expect(await host.put(`acquire=${await host.session()}`)).toBe(true)
+  }))
 
 test.each(['app/k', 'app/?recurse'])(
   'consul: DELETE %s through an agent: only the holder acquires the key during the lock delay',

@@ -1,11 +1,11 @@
-import { RESERVED_BYTE } from '../cells/key-kinds'
+import { KEY_KINDS, RESERVED_BYTE } from '../cells/key-kinds'
 import {
   inKeyspace,
   KEYSPACE_PREFIX_BYTES,
   keyspaceIdOfKey,
   withoutKeyspace,
 } from '../cells/keyspace-keys'
-import { kindOfKey, OWN_KEY_PREFIX } from '../cells/kind-of-key'
+import { HOLDER_KEY_PREFIX, kindOfKey, OWN_KEY_PREFIX } from '../cells/kind-of-key'
 import { beginsWith } from '../common/bytes'
 import {
   type Category,
@@ -65,6 +65,7 @@ export interface KeyspacePermissions {
 export const EVERY_KEYSPACE = -1
 
 const NOTHING: PermissionList = { read: [], write: [], subscribe: [], publish: [], abilities: [] }
+const LOCK_RECORDS = Buffer.from(`${KEY_KINDS.consul.prefix}keys/`)
 const EVERY = PrefixSet.ALL.prefixes
 
 /**
@@ -284,7 +285,12 @@ export class Permissions {
     if (needed !== 'prefix') return needed !== 'root' && this.has(needed)
     const id = keyspaceIdOfKey(bytes, from, to)
     const { read, write } = this.inKeyspace(id)
-    return (isWrite ? write : read).has(bytes, id === 0 ? from : from + KEYSPACE_PREFIX_BYTES, to)
+    const granted = isWrite ? write : read
+    const start = id === 0 ? from : from + KEYSPACE_PREFIX_BYTES
+    if (!beginsWith(bytes, start, to, HOLDER_KEY_PREFIX)) return granted.has(bytes, start, to)
+    const lock = bytes.subarray(start + HOLDER_KEY_PREFIX.length, to)
+    const record = Buffer.concat([LOCK_RECORDS, lock])
+    return granted.has(record, 0, record.length)
   }
 }
 
@@ -296,7 +302,7 @@ export function neededForKey(
   to: number = bytes.length,
 ): 'prefix' | 'root' | Ability {
   const { grants } = kindOfKey(bytes, from, to)
-  if (grants === 'prefix') return grants
+  if (grants === 'prefix' || grants === 'consul') return 'prefix'
   // Abilities apply only in the default keyspace.
   if (keyspaceIdOfKey(bytes, from, to) !== 0) return 'root'
   if (grants === 'files') return isWrite ? 'write-files' : 'read-files'

@@ -39,8 +39,11 @@ export interface KeyKind {
    * subject to the keyspace's quota and time to live.
    */
   readonly quotas: 'limit' | 'count' | 'none'
-  /** The grant that covers the keys. With 'read-files' only the root user may write them. */
-  readonly grants: 'prefix' | 'files' | 'read-files' | 'backup' | 'root'
+  /**
+   * The grant that covers the keys. With 'read-files' only the root user may write them. With
+   * 'consul' it is the grant for `_consul/keys/` and the rest of the key.
+   */
+  readonly grants: 'prefix' | 'files' | 'read-files' | 'backup' | 'consul' | 'root'
   /** If set, the console lists the keys in a separate section with this label. */
   readonly consoleLabel: string | undefined
 }
@@ -60,6 +63,8 @@ const NODE_KINDS = {
   fileCopy: row('files\0b',       'prefix', false, false, 'cells', 'files', 'count', 'read-files'),
   // The lists of the backups that were taken of this cluster.
   history:  row('history\0',      'none',   false, false, 'cells', 'none',  'count', 'backup'),
+  // The holders of Consul's locks. No scan shows them, so they outlive a delete of all keys.
+  holder:   row('holders\0',      'none',   false, false, 'cells', 'none',  'count', 'consul'),
   lease:    row('leases\0',       'prefix', false, false, 'cells', 'none',  'count', 'root'),
   record:   row('transactions\0', 'none',   false, false, 'records', 'none', 'none', 'root'),
   // All other reserved keys. A later release may have written them.

@@ -80,6 +80,8 @@ export const FeatureLevel = Object.freeze({
   sizedSlices: 8,
   /** Logged batches and decided conditional writes of CQL are finished at any age. */
   lastingBatches: 8,
+  /** Agents keep the holder of each Consul lock under a reserved key too. */
+  lockHolders: 8,
 })
 
 /** The highest level that this release supports. */

@@ -24,7 +24,7 @@ const CHOICES: Record<Exclude<keyof KeyKind, 'prefix' | 'tables' | 'consoleLabel
   backups: ['cells', 'records', 'none'],
   restores: ['keys', 'files', 'parts', 'rows', 'none'],
   quotas: ['limit', 'count', 'none'],
-  grants: ['prefix', 'files', 'read-files', 'backup', 'root'],
+  grants: ['prefix', 'files', 'read-files', 'backup', 'consul', 'root'],
 }
 
 describe.each(Object.entries(KEY_KINDS))('kinds of keys: %s', (_, kind) => {

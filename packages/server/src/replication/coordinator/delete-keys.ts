@@ -48,8 +48,6 @@ export interface DeleteKeysOptions {
   readonly isWanted?: () => boolean
   /** How many keys earlier steps of the same request have deleted. Results and errors count them. */
   readonly deletedBefore?: number
-  /** Gets each page of keys, and may delete some itself. Resolves to those left to delete. */
-  readonly sift?: (keys: Buffer[]) => Promise<Buffer[]>
 }
 
 /**
@@ -94,7 +92,7 @@ export async function deleteKeys(
       // Avoids an unhandled rejection if a delete fails first. Otherwise the `await` below throws.
       following?.catch(() => {})
       const keys = unpackCells(cells).map((cell) => cellKey(cell, 0))
-      await deletes.run((await options.sift?.(keys)) ?? keys)
+      await deletes.run(keys)
       page = await following
     }
   } catch (error) {

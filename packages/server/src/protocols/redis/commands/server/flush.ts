@@ -5,14 +5,12 @@ import { oneOf, optional, word } from '../../arguments/command-arguments'
 import { COUNT_MAX } from '../../arguments/scan-options'
 import { commandRefused } from '../../check-command'
 import { Command, type CommandSpec, type Flushes, type MultiKeyOperation } from '../../command'
-import { forEach } from '../../key-batch'
 import { scanKeys } from '../../key-scan'
 import { OK, type Reply } from '../../protocol/reply'
 import { mayFlush } from '../../required-permissions'
 import type { RespSession } from '../../resp-session'
 import { prefixOf } from '../../whole-keys'
 import { WIDE_KEYS_MAX } from '../../wide-transaction'
-import { flushKey, isLockKey } from './flush-key'
 
 const MODE = optional(oneOf('mode', word('ASYNC'), word('SYNC')))
 
@@ -55,15 +53,7 @@ function admit(
 }
 
 async function flush(name: string, session: RespSession, args: Buffer[]): Promise<Reply> {
-  const { node, keyService } = session.gateway
-  const sift = async (page: Buffer[]) => {
-    await forEach(session, page.filter(isLockKey), (key) =>
-      keyService.transact((keys) => flushKey(keys, key, node.transport.time.wallMs), [key], {
-        level: session.level,
-      }),
-    )
-    return page.filter((key) => !isLockKey(key))
-  }
+  const { node } = session.gateway
   let deletedBefore = 0
   for (const keyspace of admit(name, session, args, session.keyspace)) {
     if (keyspace.isDropped || !mayFlush(session.login.permissions, keyspace)) continue
@@ -73,7 +63,6 @@ async function flush(name: string, session: RespSession, args: Buffer[]): Promis
       timeoutMs: node.settings.respTimeoutMs,
       isWanted: () => !session.closed,
       deletedBefore,
-      ...(keyService.isAtomic && { sift }),
     })
   }
   return OK
@@ -116,7 +105,8 @@ async function atomicFlush(
   const named = unlisted.length > 0 ? flushes.named : []
   const operation: MultiKeyOperation = (keys) => {
     const all = [...listed, ...named, ...keys.changedKeys].filter(isFlushed)
-    for (const key of all) flushKey(keys, key, node.transport.time.wallMs)
+    for (const key of all)
+      keys.update(key, (found) => ({ ...(found && { next: null }), reply: undefined }))
     return OK
   }
   return new Command({ ...spec, keysIn: () => listed, multiKey: () => operation })
