@@ -89,6 +89,7 @@ export type ControlMethod =
   | 'states'
   | 'epoch'
   | 'resting-epoch'
+  | 'default-ttls'
   | 'voter-state'
   | 'move-report'
   | 'move-damage'

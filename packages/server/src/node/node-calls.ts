@@ -32,7 +32,7 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership } from '../cluster/topology/membership'
 import { checkReplicas } from '../cluster/topology/peer-interface'
-import { checkKeyspaces, guardCall } from '../protocols/native/call-guards'
+import { checkKeyspaces, guardCall, untilTtlLease } from '../protocols/native/call-guards'
 import { checkNames } from '../protocols/native/check-names'
 import { touch } from '../protocols/native/touch'
 import { answerTransaction } from '../protocols/native/transaction-call'
@@ -66,6 +66,7 @@ import {
   levelIn,
   type SerialCallOptions,
 } from '../services/keys/serial-call'
+import { defaultTtlsOf } from '../services/keys/ttl-lease'
 import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
@@ -142,6 +143,8 @@ export class NodeCalls {
   ): Promise<unknown> {
     const { membership, node, accessCalls } = this.parts
     guardCall(node, login, method, params, epoch)
+    const lease = untilTtlLease(node, method, params, deadlineMs)
+    if (lease !== undefined) await lease.then(() => guardCall(node, login, method, params, epoch))
     checkNames(login, params, this.parts.stamper)
     const { reports, keyService } = node
     if (method === 'status') return reports.statusOfAll()
@@ -383,6 +386,8 @@ export class NodeCalls {
     deadlineMs: number,
   ): Promise<unknown> {
     const { store, repair, members, serial, node, redis } = this.parts
+    const lease = untilTtlLease(node, method, params, deadlineMs)
+    if (lease !== undefined) await lease
     if (method === 'serial') {
       return answerPlain(serial, params, deadlineMs) ?? this.serial(params, deadlineMs, false)
     }
@@ -391,6 +396,7 @@ export class NodeCalls {
     if (ofContendedLocks !== undefined) return ofContendedLocks
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'epoch') return node.epoch
+    if (method === 'default-ttls') return defaultTtlsOf(node.view.map)
     if (method === 'resting-epoch') return this.parts.membership.changes.authority.restingEpoch
     if (method === 'voter-state') return this.parts.membership.changes.authority.voterState
     if (method === 'states') return this.parts.gossip.states()

@@ -40,6 +40,7 @@ import { ASSEMBLY_SHARE, CollectionReader } from '../services/keys/collection-re
 import { KeyService } from '../services/keys/key-service'
 import { NodeContext } from '../services/keys/node-context'
 import { RequestBudget } from '../services/keys/request-budget'
+import { TtlLease } from '../services/keys/ttl-lease'
 import { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { LeaseLoader } from '../services/leases/lease-loader'
 import { NodeReports } from '../services/reports/node-reports'
@@ -305,7 +306,9 @@ function connectKeyServices(
     audit,
     notFormed,
   })
+  const ttlLease = new TtlLease({ calls, membership }, transport, () => context.isStopping)
   const context: NodeContext = new NodeContext({
+    ttlLease,
     bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
     budgets,
     settings,
@@ -348,6 +351,7 @@ function connectKeyServices(
   const leases = new LeaseLoader({ node: context, store, serial, calls, nodeId })
   const generations = connectGenerations(parts, context)
   const keyspaces = new KeyspaceLoader({
+    ttlLease,
     store,
     calls,
     ports,

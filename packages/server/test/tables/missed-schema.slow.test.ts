@@ -116,20 +116,28 @@ test('tables, schema: two of five nodes are cut off: DROP is refused, but not wi
 
 const INSERT = 'INSERT INTO t (k, v) VALUES (1, 1)'
 
-test.each(['paused', 'late'])(
-  'tables, schema: a %s node misses the end of a default TTL: its write stays',
-  async (how) => {
-    const expiring = [`${schema[0]} WITH default_time_to_live = 60`]
+test.each([
+  ['paused', 60, 0],
+  ['late', 60, 0],
+  ['paused', 0, 60],
+  ['late', 0, 60],
+])(
+  'tables, schema: a %s node misses a change of the default TTL from %d to %d: uses the new one',
+  async (how, before, after) => {
+    const expiring = [`${schema[0]} WITH default_time_to_live = ${before}`]
     await withTables({ schema: expiring }, async (world, cluster) => {
       const node = followerOf(cluster)
       const [admin, late] = [world.newSession([0]), await world.connect(node)]
       const insert = () => late.query(INSERT, [], QUORUM)
       await cluster.run(insert())
-      const alter = () => cluster.run(admin.run('ALTER TABLE t WITH default_time_to_live = 0'))
+      const alter = () =>
+        cluster.run(admin.run(`ALTER TABLE t WITH default_time_to_live = ${after}`))
       if (how === 'paused') await afterPause(cluster, node, alter, insert)
       else await whileBehind(cluster, alter, insert)
       await cluster.advance(61_000)
-      expect(await world.run('SELECT v FROM t WHERE k = 1', [], QUORUM)).toHaveLength(1)
+      expect(await world.run('SELECT v FROM t WHERE k = 1', [], QUORUM)).toHaveLength(
+        Number(after === 0),
+      )
     })
   },
 )

@@ -124,6 +124,8 @@ export class PeerLink implements LinkOwner {
   readonly clock = new RemoteClock()
   /** An upper bound for how far the peer's monotonic clock is ahead of this node's. */
   clockAheadMaxMs = Number.POSITIVE_INFINITY
+  /** When the peer last had no newer default TTLs than this node: see `ttl-lease.ts`. */
+  confirmedMs = Number.NEGATIVE_INFINITY
   /** When the latest attempt to connect began, by the monotonic clock. */
   dialledMs = 0
   /** The certificate chain that this node presented in the latest attempt to connect. */

@@ -222,6 +222,10 @@ export class GossipService {
     if (sender.hasAsked && peer?.isUsable === true) peer.wake()
     sender.hasAsked = false
     if (typeof epoch === 'number') membership.changes.onEpoch(address, epoch)
+    const sent = this.sentAt(sender, monotonicMs)
+    if (peer?.nodeId === nodeId && Number(epoch) > 0 && Number(epoch) <= membership.epoch) {
+      peer.confirmedMs = Math.max(peer.confirmedMs, sent?.earliestMs ?? sender.sinceMs)
+    }
     if (areAllSerial === true) serial.onAllUpgraded()
     const before = core.stateOf(nodeId)?.generation
     const heartbeat = parseSeatHeartbeat(message)
@@ -230,7 +234,7 @@ export class GossipService {
     // Heartbeats of all releases contain clocks; answers to them do not.
     const reading = parseClocks(message)
     if (reading !== undefined) {
-      if (!peer?.isResting) clocks.onPeerClocks(address, reading, this.sentAt(sender, monotonicMs))
+      if (!peer?.isResting) clocks.onPeerClocks(address, reading, sent)
       const listed = Array.isArray(uses) ? uses : undefined
       this.peerReadiness.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
     }

@@ -55,6 +55,7 @@ import type { Span } from '../../base/telemetry/tracing'
 import { refusalError } from '../../replication/coordinator/request-gate'
 import type { Refusal, Waiter } from '../../replication/coordinator/wait-queue'
 import { checkWritable } from '../../services/keys/request-guards'
+import { consistencyOf } from '../../services/tables/rows/levels'
 import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkUses } from '../../services/tables/schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
@@ -123,6 +124,7 @@ export class StatementRequest implements Execution, Waiter {
   /** The schema of the latest plan, and the latest one for which the node has asked its peers. */
   private schema: Schema | undefined
   private doubtedSchema: Schema | undefined
+  private hasTtlLease = false
   private hasYielded = false
 
   constructor(
@@ -295,15 +297,28 @@ export class StatementRequest implements Execution, Waiter {
     this.attempt()
   }
 
-  private attemptAfter(renewal: Promise<void>, plan: Plan): void {
-    const { node } = this.context
+  /** @returns true if the statement begins again once its default TTLs are confirmed. */
+  private waitsForTtlLease(plan: Plan): boolean {
+    const { ttlLease } = this.context.node
+    const lacking = plan.uses.filter(({ table }) => !ttlLease.allows(table.keyspaceId))
+    if (lacking.length === 0 || this.hasTtlLease) return false
+    const level = consistencyOf(plan.writeType === 'CAS' ? CqlLevel.QUORUM : this.level)
+    // Without a live quorum the statement fails by itself, with the numbers that drivers expect.
+    const ids = [...new Set(lacking.map(({ table }) => table.keyspaceId))].filter(
+      (id) => !ttlLease.allows(id, level) && ttlLease.canRenew(id),
+    )
+    if (ids.length === 0) return false
     this.hasPassedGate = false
-    void this.ungated(renewal).then(() => {
-      this.session.connection.goOn()
-      if (node.nowMs() < this.deadlineMs && !node.isStopping) this.attempt()
-      else
-        this.fail(new CassioError('CASSIO_UNAVAILABLE', 'no other node confirmed the schema'), plan)
-    })
+    const leases = Promise.all(ids.map((id) => ttlLease.wait(id, this.deadlineMs)))
+    this.ungated(leases).then(
+      () => {
+        this.hasTtlLease = true
+        this.session.connection.goOn()
+        this.attempt()
+      },
+      (error: unknown) => this.fail(error, plan),
+    )
+    return true
   }
 
   /**
@@ -385,11 +400,7 @@ export class StatementRequest implements Execution, Waiter {
 
   private execute(plan: Plan): void {
     const { node, tables, clock } = this.context
-    const renewal = tables.schema.ttlLease.waitFor(plan, this.level)
-    if (renewal !== undefined) {
-      this.attemptAfter(renewal, plan)
-      return
-    }
+    if (plan.writeType !== undefined && this.waitsForTtlLease(plan)) return
     this.checkGuards(plan)
     // A statement that begins again binds its values again.
     this.work.reset()

@@ -1,5 +1,5 @@
 import type { HttpRequest, HttpResponse } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, ConsistencyLevel } from '@cassiopeia/protocol'
 import type { Tracing } from '../../base/telemetry/tracing'
 import { Login } from '../../cluster/access/login'
 import { needOfRoute } from '../../cluster/access/needs/http'
@@ -102,9 +102,23 @@ export class Api {
       let parameters = parseParameters(route.parameters, query, request.headers)
       await session.untilTurnOf(exchange)
       if (!this.node.coordinator.gate.isOpen && GATED_PATHS.has(route.path)) {
-        const timeout = await this.untilTurn(parameters.timeout as number | undefined)
-        if (exchange.isOver) throw new CallerGone()
-        parameters = { ...parameters, timeout }
+        const wait = (deadlineMs: number) => this.node.coordinator.gate.turn(this.line, deadlineMs)
+        parameters = {
+          ...parameters,
+          timeout: await this.waitWithin(exchange, parameters.timeout, wait),
+        }
+      }
+      if (
+        isChange &&
+        GATED_PATHS.has(route.path) &&
+        this.lacksTtlLease(exchange, parameters.consistency)
+      ) {
+        const wait = (deadlineMs: number) =>
+          this.node.ttlLease.wait(exchange.keyspace.id, deadlineMs)
+        parameters = {
+          ...parameters,
+          timeout: await this.waitWithin(exchange, parameters.timeout, wait),
+        }
       }
       exchange.checkAgain()
       this.node.counters.requests += 1
@@ -138,14 +152,24 @@ export class Api {
     if (exchange.isOver) throw new CallerGone()
   }
 
+  private lacksTtlLease({ keyspace }: Exchange, given: unknown): boolean {
+    const level = ConsistencyLevel[given as ConsistencyLevel] ?? keyspace.level
+    return keyspace.id !== 0 && !this.node.ttlLease.allows(keyspace.id, level)
+  }
+
   /**
-   * Waits at the coordinator's `RequestGate`. @returns how much of the timeout is left.
-   * @throws CassioError CASSIO_OVERLOADED, CASSIO_TIMEOUT
+   * Waits until a request may begin. @returns how much of its timeout is left.
+   * @throws CallerGone, and the errors of `wait`.
    */
-  private async untilTurn(timeoutMs = this.node.settings.respTimeoutMs): Promise<number> {
-    const { coordinator, transport } = this.node
-    const deadlineMs = transport.time.nowMs + timeoutMs
-    await coordinator.gate.turn(this.line, deadlineMs)
+  private async waitWithin(
+    exchange: Exchange,
+    timeoutMs: unknown,
+    wait: (deadlineMs: number) => Promise<void>,
+  ): Promise<number> {
+    const { settings, transport } = this.node
+    const deadlineMs = transport.time.nowMs + Number(timeoutMs ?? settings.respTimeoutMs)
+    await wait(deadlineMs)
+    if (exchange.isOver) throw new CallerGone()
     return deadlineMs - transport.time.nowMs
   }
 

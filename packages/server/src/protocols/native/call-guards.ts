@@ -51,6 +51,18 @@ export function checkKeyspaces(rules: KeyspaceRules, params: unknown, epoch?: nu
   if (refusal !== undefined) throw refusal
 }
 
+/** Returns a promise if a call may write with a default TTL, and must first wait for a lease. */
+export function untilTtlLease(
+  { ttlLease, coordinator }: NodeContext,
+  method: string,
+  params: unknown,
+  deadlineMs: number,
+): Promise<unknown> | undefined {
+  const hasKeyspaces = coordinator.shared.keyspaces.epoch > 0
+  if (!hasKeyspaces || method === 'touch' || useOf(method, params) !== 'write') return undefined
+  return ttlLease.waitForKeys(keysOfCall(params), deadlineMs)
+}
+
 function useOf(method: string, params: unknown): KeyUse {
   const { command, writes } = Object(params)
   if (method === 'serial')

@@ -32,6 +32,7 @@ import {
   isTombstone,
   type KeyHash,
   keyHash,
+  keyspaceIdOfKey,
   MessageType,
   NotFound,
   nameOfRepeat,
@@ -370,7 +371,7 @@ export class ClientSession implements LinkOwner, Requester {
     reads.get(requester, id, level, this.lastDeadlineMs, key, 0, key.length, partition, hash)
   }
 
-  private onPut(buffer: Buffer, from: number, to: number): void {
+  private onPut(buffer: Buffer, from: number, to: number, hasLease = false): void {
     const level = this.admit(buffer, from, to)
     if (level === undefined) return
     const id = readUint32(buffer, from + Request.id)
@@ -390,6 +391,13 @@ export class ClientSession implements LinkOwner, Requester {
     }
     const keyAt = sourceAt + CELL_HEADER_BYTES
     if (!this.permits('write', buffer, from, keyAt, keyAt + keyLength)) return
+    if (buffer[keyAt] === RESERVED_BYTE && !hasLease) {
+      const keyspaceId = keyspaceIdOfKey(buffer, keyAt, keyAt + keyLength)
+      if (keyspaceId !== 0 && !this.node.ttlLease.allows(keyspaceId, level)) {
+        this.putWithLease(id, keyspaceId, Buffer.from(buffer.subarray(from, to)))
+        return
+      }
+    }
     const hash = keyHash(buffer, keyAt, keyAt + keyLength)
     const partition = this.partitionOf(buffer, keyAt, keyAt + keyLength, hash)
     const { writes } = this.node.coordinator
@@ -419,6 +427,15 @@ export class ClientSession implements LinkOwner, Requester {
     const name = nameOfRepeat(cell, at)
     if (name === undefined) writes.put(this, id, level, deadlineMs, cell, at, partition, hash)
     else writes.putAgain(this, id, level, deadlineMs, cell, at, partition, hash, name)
+  }
+
+  /** Serves a PUT again once the default TTL of its keyspace is confirmed. */
+  private putWithLease(id: number, keyspaceId: number, request: Buffer): void {
+    this.open(id, request.length, 0)
+    this.node.ttlLease.wait(keyspaceId, this.deadlineOf(request, Request.deadline)).then(
+      () => this.settle(id) && this.onPut(request, 0, request.length, true),
+      (error: Error) => this.onFailed(id, error),
+    )
   }
 
   /**

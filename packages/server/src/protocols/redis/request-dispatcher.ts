@@ -131,7 +131,8 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
 
   private beginInKeyspace(name: PlainName): BeginResult {
     const { reader } = this
-    const { prefix } = this.session.keyspace
+    const { prefix, id } = this.session.keyspace
+    if (name !== 'get' && !this.admission.hasTtlLease(id, this.session.level)) return BeginResult.no
     const request = wholeRequest(prefix, reader, name === 'mset' ? 2 : reader.count)
     return request === undefined ? BeginResult.no : this.beginPlain(name, request)
   }
@@ -183,6 +184,7 @@ export class RequestDispatcher implements Requester, BudgetWaiter {
     const isChained = spec?.update !== undefined && this.gateway.usesChains
     const chain = isChained ? this.chains.find(spec, hash, reader) : undefined
     if (chain === undefined ? !order.admits(hash) : order.isFull) return false
+    if (spec !== undefined && this.admission.waitsForTtlLease(spec, session)) return false
     const { login } = this.auth
     const mayCount = found instanceof Command && !this.isCounted
     const rateLimitError = mayCount

@@ -1,6 +1,7 @@
-import type { CassioError } from '@cassiopeia/protocol'
+import type { CassioError, ConsistencyCode } from '@cassiopeia/protocol'
 import { type RequestGate, refusalError } from '../../replication/coordinator/request-gate'
 import type { Waiter } from '../../replication/coordinator/wait-queue'
+import type { ClientState } from './client-state'
 import type { CommandSpec } from './command'
 import type { RespGateway } from './resp-gateway'
 
@@ -34,6 +35,8 @@ export class SessionAdmission {
   /** How many more requests may begin in the turn that the gate has granted. */
   private passes = 0
   private isWaiting = false
+  /** Set if the next request has had to wait for a `TtlLease`. */
+  private lease: 'awaited' | 'granted' | CassioError | undefined
 
   /** @param serve Makes the session retry its requests. */
   constructor(
@@ -56,11 +59,38 @@ export class SessionAdmission {
     return false
   }
 
+  /** Whether a write in this keyspace may take the fast path. */
+  hasTtlLease(keyspaceId: number, level: ConsistencyCode): boolean {
+    return this.lease === undefined && this.gateway.node.ttlLease.allows(keyspaceId, level)
+  }
+
+  /** Whether the next command must wait for a `TtlLease`. If so, `serve` is called later. */
+  waitsForTtlLease(
+    spec: CommandSpec,
+    { keyspace, level }: Pick<ClientState, 'keyspace' | 'level'>,
+  ): boolean {
+    if (this.lease !== undefined) return this.lease === 'awaited'
+    if (keyspace.id === 0 || this.hasTtlLease(keyspace.id, level)) return false
+    if (!spec.flags.includes('write') && spec.isTransaction !== true) return false
+    const end = (outcome: 'granted' | CassioError) => {
+      this.lease = outcome
+      this.serve()
+    }
+    const { node, deadlineMs } = this.gateway
+    this.lease = 'awaited'
+    node.ttlLease.wait(keyspace.id, deadlineMs).then(() => end('granted'), end)
+    return true
+  }
+
   /** Call this as each command begins. If the command is refused, returns the error to send. */
   takeRefusal(spec: CommandSpec | undefined): CassioError | undefined {
-    if (!this.isRefused) return undefined
+    const { lease, isRefused } = this
+    this.lease = undefined
     this.isRefused = false
-    return spec !== undefined && mayRefuse(spec) ? refusalError('overloaded') : undefined
+    if (typeof lease === 'object') return lease
+    return isRefused && spec !== undefined && mayRefuse(spec)
+      ? refusalError('overloaded')
+      : undefined
   }
 
   private waiter(isPatient: boolean): Waiter {

@@ -247,6 +247,12 @@ export class Transaction {
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
+    const { node, deadlineMs } = session.gateway
+    const lease = node.ttlLease.waitForKeys(
+      parsed.map(({ keyspace }) => keyspace.prefix),
+      deadlineMs,
+    )
+    if (lease !== undefined) await lease
     // A transaction has one consistency level. The first command on keys with a level sets it.
     const level = parsed.find((each) => each.level !== undefined)?.level ?? session.level
     const forwarder = (deadlineMs: number, keys: readonly Buffer[]) =>

@@ -16,6 +16,7 @@ import type { ClientBudgets } from './client-budgets'
 import { ClientKeyspace } from './client-keyspace'
 import type { CollectionReader } from './collection-reader'
 import type { KeyService } from './key-service'
+import type { TtlLease } from './ttl-lease'
 
 /** A scan that a replica has refused for its map is repeated after this time at the latest. */
 export const MAP_WAIT_MS = 100
@@ -35,6 +36,7 @@ export interface NodeContextParts {
   readonly keyService: KeyService
   readonly collections: CollectionReader
   readonly membership: Membership
+  readonly ttlLease: TtlLease
   readonly watches: Watches
   readonly reports: NodeReports
   readonly transport: TransportPorts
@@ -71,6 +73,7 @@ export class NodeContext {
   readonly usage: Usage | undefined
   readonly access: AccessControl
   readonly bucket: BucketChunks
+  readonly ttlLease: TtlLease
   readonly call: NodeContextParts['call']
   /** Keyspace 0, in which clients begin. Its methods look up the other keyspaces. */
   readonly keyspace: ClientKeyspace
@@ -88,6 +91,7 @@ export class NodeContext {
     this.usage = parts.usage
     this.access = parts.access
     this.bucket = parts.bucket
+    this.ttlLease = parts.ttlLease
     this.call = parts.call
     this.keyspace = new ClientKeyspace({
       map: () => this.coordinator.shared.view?.map,

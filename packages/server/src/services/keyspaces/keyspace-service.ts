@@ -17,6 +17,7 @@ import { isMet } from '../../cluster/access/needs/need'
 import { describeKeyspaces, parseKeyspaceEdit } from '../../cluster/members/keyspace-forms'
 import type { MembersService } from '../../cluster/members/members-service'
 import type { Membership } from '../../cluster/topology/membership'
+import type { TtlLease } from '../keys/ttl-lease'
 import { BlockKeeper, type BlockKeeperParts } from './block-keeper'
 import { KeyspaceSizes, type KeyspaceSizesParts } from './keyspace-sizes'
 
@@ -29,6 +30,7 @@ export interface KeyspaceServiceParts
   readonly membership: Membership
   readonly members: Pick<MembersService, 'answer'>
   readonly ports: Ports
+  readonly ttlLease: TtlLease
 }
 
 /**
@@ -71,7 +73,7 @@ export class KeyspaceService {
     deadlineMs: number,
     login: Login,
   ): Promise<KeyspaceList | KeyspaceAnswer> {
-    const { membership, members, ports } = this.parts
+    const { membership, members, ports, ttlLease } = this.parts
     const given = params as KeyspacesParams | null
     if (given?.action === 'list') return this.list(given.sizes === true, login)
     const attempt = { ...restoreRunOf(params), ...givenIdOf(params) }
@@ -79,11 +81,17 @@ export class KeyspaceService {
     const others = fields.filter(([name]) => !Object.hasOwn(attempt, name))
     const edit = parseKeyspaceEdit(Object.fromEntries(others))
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
+    const setsTtl = edit.action === 'change' && edit.ttlMs !== undefined
+    const { keyspaces = [] } = membership.view!.map
+    const known = keyspaces.find(({ name, isDropped }) => name === edit.name && !isDropped)
+    if (setsTtl && known !== undefined) ttlLease.checkChange(known.id)
     const editId = ports.random.bytes(EDIT_ID_BYTES)
     const deciding = members.answer('keyspace-edit', { edit, editId, ...attempt }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
-    return { epoch, keyspace, pending: await this.membersWithout(epoch) }
+    const settled = setsTtl && keyspace && ttlLease.settleChange(epoch, () => keyspace.id)
+    const [pending] = await Promise.all([this.membersWithout(epoch), settled])
+    return { epoch, keyspace, pending }
   }
 
   answerPeer(method: 'has-keyspaces' | 'keyspace-sizes', params: unknown): Promise<unknown> {

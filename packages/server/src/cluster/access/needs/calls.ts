@@ -111,6 +111,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'sweep-keys': 'peer',
   'lease-at-home': 'peer',
   'resting-epoch': 'peer',
+  'default-ttls': 'peer',
   'voter-state': 'peer',
   'table-condition': 'peer',
   'cut-lead': 'peer',

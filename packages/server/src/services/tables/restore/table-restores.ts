@@ -27,12 +27,12 @@ import {
 } from '@cassiopeia/protocol'
 import { audited } from '../../../cluster/access/access-calls'
 import type { Login } from '../../../cluster/access/login'
+import { haveQuorum, rowsOfKeyspaces } from '../../../cluster/topology/keyspace-quorums'
 import type { Membership } from '../../../cluster/topology/membership'
 import { fieldsOf } from '../../../cluster/topology/peer-interface'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 import type { RowStore } from '../rows/row-store'
-import { haveQuorum, rowsOfKeyspaces } from '../schema/drop-witnesses'
 import type { SchemaService } from '../schema/schema-service'
 import { fillingsOf, numbersByKeyspace } from './fillings'
 

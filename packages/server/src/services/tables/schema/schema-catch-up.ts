@@ -22,12 +22,11 @@ const CATCH_UP_MS = 2_000
  * A change of the schema is acknowledged once the live nodes have it. A node that was starting,
  * paused or cut off at that moment would tell a driver that the new table does not exist, and
  * drivers do not repeat a statement after that error.
- * @returns whether the node has caught up.
  */
-export async function catchUp(parts: CatchUpParts): Promise<boolean> {
+export async function catchUp(parts: CatchUpParts): Promise<void> {
   const { node, membership } = parts
   const { time, timers } = node.transport
-  if (node.view.everyone.length === 1) return true
+  if (node.view.everyone.length === 1) return
   const untilMs = time.refresh() + RECONNECT_MS
   let epoch = await epochOfPeers(parts)
   while (epoch === 0 && time.refresh() < untilMs && !node.isStopping) {
@@ -35,7 +34,6 @@ export async function catchUp(parts: CatchUpParts): Promise<boolean> {
     epoch = await epochOfPeers(parts)
   }
   await membership.reach(epoch, CATCH_UP_MS)
-  return epoch > 0 && membership.epoch >= epoch
 }
 
 /** @returns 0 if no peer has answered. */

@@ -17,6 +17,7 @@ import {
   isNewestMap,
   type MapParts,
 } from '../../../cluster/topology/has-map'
+import { haveQuorum, rowsOfKeyspaces } from '../../../cluster/topology/keyspace-quorums'
 import {
   decideEdit,
   type EditAnswer,
@@ -24,12 +25,7 @@ import {
   type EditDecision,
   type SchemaEdit,
 } from './decide-edit'
-import {
-  haveQuorum,
-  rowsOfKeyspaces,
-  type WitnessReport,
-  type WitnessRequest,
-} from './drop-witnesses'
+import type { WitnessReport, WitnessRequest } from './drop-witnesses'
 
 /** Limits the decisions on one edit. Two suffice unless the leader or a keyspace changes. */
 const DECISIONS_MAX = 4

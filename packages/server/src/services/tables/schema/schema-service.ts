@@ -26,7 +26,7 @@ import {
   type SchemaStatement,
   schemaOf,
 } from '@cassiopeia/cql'
-import { type Ports, sleep } from '@cassiopeia/env'
+import type { Ports } from '@cassiopeia/env'
 import {
   CassioError,
   type ClusterMap,
@@ -41,14 +41,13 @@ import type { Propose, SchemaEditCall } from '../../../cluster/members/leader-ca
 import type { MembersService } from '../../../cluster/members/members-service'
 import type { Row } from '../../../cluster/topology/cluster-view'
 import { hasMap, type MapParts } from '../../../cluster/topology/has-map'
+import { haveQuorum, rowsOfKeyspaces } from '../../../cluster/topology/keyspace-quorums'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
 import type { KeyspaceLoader } from '../../keyspaces/keyspace-loader'
 import type { SchemaEdit, StatementEdit } from './decide-edit'
-import { haveQuorum, rowsOfKeyspaces } from './drop-witnesses'
 import { type Decided, SchemaLeader } from './schema-leader'
 import { describeStatement } from './statement-grants'
-import { TTL_LEASE_MS, TtlLease } from './ttl-lease'
 
 /**
  * How long a statement waits for a leader of the voters. An election takes 10 to 20 gossip
@@ -67,7 +66,6 @@ export interface SchemaServiceParts extends MapParts {
 type Caller = Pick<Execution, 'deadlineMs' | 'warn'>
 
 export class SchemaService {
-  readonly ttlLease: TtlLease
   private map: ClusterMap | undefined
   private schema: Schema | undefined
   /** The changes of this node's clients. */
@@ -78,7 +76,6 @@ export class SchemaService {
 
   constructor(private readonly parts: SchemaServiceParts) {
     this.leader = new SchemaLeader(parts)
-    this.ttlLease = new TtlLease(parts)
   }
 
   /** @throws CassioError CASSIO_UNAVAILABLE before the cluster has formed. */
@@ -158,6 +155,10 @@ export class SchemaService {
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
+    const ttlKeyspace = keyspaceOfNewTtl(edit)
+    // An unknown keyspace gets an id without partitions.
+    const ttlKeyspaceId = () => keyspaceIdsOf(node.view.map).get(ttlKeyspace!) ?? -1
+    if (ttlKeyspace !== undefined) node.ttlLease.checkChange(ttlKeyspaceId())
     const dropped = this.rowsDroppedBy(edit)
     const send = (sent: StatementEdit) =>
       this.sending.run(() =>
@@ -169,12 +170,16 @@ export class SchemaService {
       await this.requireAllMembers(decided.epoch, 'adding a dropped column again')
       decided = await send({ ...edit, confirmedDrops: decided.unconfirmedDrops })
     }
-    const decidedMs = node.nowMs()
     const { epoch, event, refusal, warnings = [] } = decided
-    const behind =
-      'keyspace' in edit.statement
-        ? await this.parts.keyspaces.load().membersWithout(epoch)
-        : await this.membersWithout(epoch)
+    const members = 'keyspace' in edit.statement ? this.parts.keyspaces.load() : undefined
+    const [behind] = await Promise.all([
+      members?.membersWithout(epoch) ?? this.membersWithout(epoch),
+      ttlKeyspace !== undefined &&
+        refusal === undefined &&
+        node.ttlLease.settleChange(epoch, ttlKeyspaceId).catch(({ message }: Error) => {
+          throw writeTimeout(message)
+        }),
+    ])
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
     if (needsAll && behind.length > 0) {
       const message = `The table was replaced, but ${behind.join(', ')} may still use its former rows.`
@@ -184,11 +189,7 @@ export class SchemaService {
       dropped === undefined ? behind.length > 0 : haveQuorum(node.view, behind, dropped)
     if (event !== undefined && mayAccept) {
       const message = `The drop was made, but ${behind.join(', ')} may still accept writes at QUORUM.`
-      const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
-      throw new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
-    }
-    if (behind.length > 0 && setsDefaultTtl(edit.statement)) {
-      await sleep(node.transport.timers, Math.max(0, decidedMs + TTL_LEASE_MS - node.nowMs()))
+      throw writeTimeout(message)
     }
     for (const warning of warnings) caller.warn(warning)
     if (event !== undefined && behind.length > 0) {
@@ -216,8 +217,7 @@ export class SchemaService {
     } catch (error) {
       if (!(error instanceof CassioError) || !mayHaveApplied(error)) throw error
       const message = `${error.code}: ${error.message}. The schema may have been changed.`
-      const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
-      throw new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
+      throw writeTimeout(message)
     }
   }
 
@@ -266,9 +266,16 @@ export class SchemaService {
   }
 }
 
-function setsDefaultTtl(statement: SchemaStatement): boolean {
-  if (statement.kind !== 'alterTable' || !('properties' in statement.alteration)) return false
-  return statement.alteration.properties.some(([name]) => name === 'default_time_to_live')
+/** Returns the table's keyspace if the statement sets a default TTL. */
+function keyspaceOfNewTtl({ statement, keyspace }: StatementEdit): string | undefined {
+  if (statement.kind !== 'alterTable' || !('properties' in statement.alteration)) return undefined
+  const setsTtl = statement.alteration.properties.some(([name]) => name === 'default_time_to_live')
+  return setsTtl ? (statement.name.keyspace ?? keyspace) : undefined
+}
+
+function writeTimeout(message: string): CqlError {
+  const details = { consistency: CqlLevel.QUORUM, required: 1, received: 0 }
+  return new CqlError(CqlErrorCode.writeTimeout, message, { ...details, writeType: 'SIMPLE' })
 }
 
 /** A statement travels as JSON, which keeps absent fields absent and has no limit on nesting. */

@@ -2,7 +2,7 @@
 
 import { seededUnit, type Unit, unpacked } from '@cassiopeia/collections'
 import type { ScriptCall } from '@cassiopeia/lua'
-import { ownRefusal, refusal } from '@cassiopeia/protocol'
+import { CassioError, ownRefusal, refusal } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import { firstUnmet, guardCommand } from '../../check-command'
@@ -55,6 +55,9 @@ export function callsOn(
     try {
       args = withWholeKeys(keyspace, spec, args)
       guardCommand(session, spec, args, keyspace)
+      if (keyspace.id !== options.keyspace.id && flags.includes('write')) {
+        requireTtlLease(session, keyspace.prefix)
+      }
       if (name === 'select') {
         keyspace = findKeyspace(session.gateway, args[0]!)
         return OK
@@ -93,6 +96,17 @@ export function callsOn(
     }
   }
   return Object.assign(call, { isAllowed })
+}
+
+/** A script cannot wait, so the lease is renewed for the client's next attempt. */
+function requireTtlLease({ gateway }: Caller, prefix: Buffer): void {
+  const lease = gateway.node.ttlLease.waitForKeys([prefix], gateway.deadlineMs)
+  if (lease === undefined) return
+  lease.catch(() => {})
+  throw new CassioError(
+    'CASSIO_UNAVAILABLE',
+    "this node must first confirm the keyspace's settings",
+  )
 }
 
 /**

@@ -1,0 +1,237 @@
+/**
+ * Keeps a node that has missed a change of a default TTL (a keyspace's `ttlMs`, or a table's
+ * `default_time_to_live`) from writing at QUORUM with the former one.
+ *
+ * 1. A peer *confirms* this node's defaults by showing that it has no newer ones. Its heartbeats
+ *    do that, so a healthy node rarely has to ask.
+ * 2. A write needs a *lease*: a quorum of any partition of its keyspace has confirmed the defaults,
+ *    at most `TTL_LEASE_MS` before the write arrived. The write needs a quorum anyway.
+ * 3. A change is acknowledged when all members have it. Or else the members that lack it must not
+ *    be a quorum of any partition, and `TTL_LEASE_MS` must pass after that is known.
+ *
+ * So the lease of a write that follows the acknowledgement includes a replica that had the change.
+ *
+ * Rejected:
+ * - Replicas refuse writes that were made with an older map. The coordinator's own replica would
+ *   still take the cell, and a second attempt with the client's timestamp could lose against it.
+ * - A change needs all members, as `TRUNCATE` does. It would fail while one is down.
+ */
+import { sleep } from '@cassiopeia/env'
+import {
+  CassioError,
+  type ClusterMap,
+  type ConsistencyCode,
+  ConsistencyLevel,
+  keyspaceIdOfKey,
+  replicaBits,
+  sha256Of,
+} from '@cassiopeia/protocol'
+import type { PeerLink } from '../../base/transport/peer-link'
+import type { TransportPorts } from '../../base/transport/transport-ports'
+import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
+import { hasMap, type MapParts } from '../../cluster/topology/has-map'
+import { haveQuorum, rowsOfKeyspaces } from '../../cluster/topology/keyspace-quorums'
+import { includesMajority } from '../../cluster/topology/row-levels'
+import { replicaCause } from '../../replication/coordinator/coordination'
+
+/** Spans several heartbeats, and is short enough for a change to wait. */
+const TTL_LEASE_MS = 1_000
+/** How often waiting writes are checked, and the replicas of another partition are asked. */
+const POLL_MS = 50
+/** A peer that does not answer is asked again after this time. */
+const ANSWER_MS = 2_000
+const NEVER = Number.NEGATIVE_INFINITY
+const { QUORUM } = ConsistencyLevel
+
+interface Waiter {
+  readonly arrivedMs: number
+  readonly deadlineMs: number
+  resolve(): void
+  reject(error: CassioError): void
+}
+
+export class TtlLease {
+  /** When the lease of each keyspace ends, by its id. Only a cache. */
+  private readonly endsMs = new Map<number, number>()
+  /** The waiting writes of each keyspace, in order. Their connections limit how many there are. */
+  private readonly waiters = new Map<number, Waiter[]>()
+  private readonly asked = new Set<PeerLink>()
+
+  constructor(
+    private readonly parts: MapParts,
+    private readonly ports: Pick<TransportPorts, 'time' | 'timers'>,
+    private readonly isStopping: () => boolean,
+  ) {}
+
+  /** Whether a write may begin now. If not, call `wait`. */
+  allows(id: number, level: ConsistencyCode = QUORUM): boolean {
+    const { nowMs } = this.ports.time
+    if (!this.waiters.has(id) && this.covers(id, nowMs)) return true
+    const [row] = this.rowsOf(id)
+    return row === undefined || !includesMajority(row, level)
+  }
+
+  /** Returns undefined if these keys may be written now. Otherwise like `wait`. */
+  waitForKeys(keys: Iterable<Uint8Array>, deadlineMs: number): Promise<unknown> | undefined {
+    let lacking: Set<number> | undefined
+    for (const key of keys) {
+      const id = keyspaceIdOfKey(key)
+      // The keys of the default keyspace have no default TTL.
+      if (id !== 0 && !this.allows(id)) lacking = (lacking ?? new Set()).add(id)
+    }
+    return lacking && Promise.all([...lacking].map((id) => this.wait(id, deadlineMs)))
+  }
+
+  /** Resolves when the write may begin. @throws CassioError CASSIO_UNAVAILABLE, CASSIO_TIMEOUT. */
+  wait(id: number, deadlineMs: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const waiters = this.waiters.get(id) ?? []
+      waiters.push({ arrivedMs: this.ports.time.nowMs, deadlineMs, resolve, reject })
+      if (waiters.length > 1) return
+      this.waiters.set(id, waiters)
+      void this.renew(id, waiters)
+    })
+  }
+
+  /** Whether some partition of the keyspace has a quorum of live replicas. */
+  canRenew(id: number): boolean {
+    return this.rowsOf(id).some((row) => this.isLive(row))
+  }
+
+  /** Call it before a default TTL changes. @throws CassioError CASSIO_UNAVAILABLE. */
+  checkChange(id: number): void {
+    const { view } = this
+    const down = view.everyone
+      .filter((seat) => !view.isLive(seat))
+      .map((seat) => view.addressOf(seat))
+    if (haveQuorum(view, down, this.rowsOf(id))) {
+      throw new CassioError('CASSIO_UNAVAILABLE', `nothing was changed: ${mayUseFormer(down)}`)
+    }
+  }
+
+  /**
+   * Resolves when the change in the map of this epoch may be acknowledged.
+   * @param idOf Returns the id of the keyspace, which only the new map may have.
+   * @throws CassioError CASSIO_TIMEOUT if the members that lack the map are a quorum.
+   */
+  async settleChange(epoch: number, idOf: () => number): Promise<void> {
+    const { time, timers } = this.ports
+    await this.parts.membership.reach(epoch, ANSWER_MS)
+    const { view } = this
+    const behind: string[] = []
+    let knownMs = time.nowMs
+    const ask = async (seat: number) => {
+      if (await hasMap(this.parts, view, seat, epoch)) knownMs = time.refresh()
+      else behind.push(view.addressOf(seat))
+    }
+    await Promise.all(view.everyone.map(ask))
+    if (behind.length === 0) return
+    const rows = this.rowsOf(idOf())
+    if (rows.length === 0 || haveQuorum(this.view, behind, rows)) {
+      const message = `the change was made, but ${mayUseFormer(behind)}`
+      throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+    }
+    await sleep(timers, Math.max(0, knownMs + TTL_LEASE_MS - time.refresh()))
+  }
+
+  private get view(): ClusterView {
+    return this.parts.membership.view!
+  }
+
+  private rowsOf(id: number): readonly Row[] {
+    return rowsOfKeyspaces(this.view, [id])
+  }
+
+  private isLive(row: Row): boolean {
+    return quorumOf(row, QUORUM).present.isMet(this.view.liveAmong(row.targets))
+  }
+
+  /** Whether there is a lease for a write that arrived at this time. */
+  private covers(id: number, arrivedMs: number): boolean {
+    return arrivedMs < (this.endsMs.get(id) ?? NEVER) || this.extend(id, arrivedMs)
+  }
+
+  private extend(id: number, arrivedMs: number): boolean {
+    const { ownIndex, peers } = this.view
+    const endOf = (seat: number) =>
+      TTL_LEASE_MS + (seat === ownIndex ? arrivedMs : (peers[seat]?.confirmedMs ?? NEVER))
+    const counts = (seat: number) => arrivedMs < endOf(seat)
+    const row = this.rowsOf(id).find((each) =>
+      quorumOf(each, QUORUM).present.isMet(replicaBits(each.targets, counts)),
+    )
+    if (row === undefined) return false
+    for (const [other, endMs] of this.endsMs) if (endMs < arrivedMs) this.endsMs.delete(other)
+    this.endsMs.set(id, Math.min(...row.targets.filter(counts).map(endOf)))
+    return true
+  }
+
+  private async renew(id: number, waiters: readonly Waiter[]): Promise<void> {
+    for (let round = 0; waiters.length > 0; round += 1) {
+      const { view } = this
+      const rows = this.rowsOf(id).filter((row) => this.isLive(row))
+      for (const seat of rows[round % rows.length]?.targets ?? []) {
+        if (seat !== view.ownIndex && view.isLive(seat)) void this.ask(view.peers[seat]!)
+      }
+      if (rows.length > 0) await sleep(this.ports.timers, POLL_MS)
+      this.answer(id)
+    }
+  }
+
+  /** Ends the wait of the writes that have a lease, or cannot get one. */
+  private answer(id: number): void {
+    const waiters = this.waiters.get(id) ?? []
+    const nowMs = this.ports.time.refresh()
+    const canWait = this.canRenew(id) && !this.isStopping()
+    // A write to a purged keyspace goes on to its own error.
+    const isPurged = this.rowsOf(id).length === 0
+    let isCovered = true
+    for (const waiter of waiters.splice(0)) {
+      isCovered &&= isPurged || this.covers(id, waiter.arrivedMs)
+      if (nowMs + POLL_MS * Number(!isCovered) >= waiter.deadlineMs) {
+        waiter.reject(this.failure('CASSIO_TIMEOUT'))
+      } else if (isCovered) waiter.resolve()
+      else if (canWait) waiters.push(waiter)
+      else waiter.reject(this.failure('CASSIO_UNAVAILABLE'))
+    }
+    if (waiters.length === 0) this.waiters.delete(id)
+  }
+
+  private failure(code: 'CASSIO_TIMEOUT' | 'CASSIO_UNAVAILABLE'): CassioError {
+    const { view } = this
+    const down = view.everyone.filter((seat) => !view.isLive(seat))
+    const causes = down.map((seat) => replicaCause(view, seat, undefined))
+    const message = "no quorum of the keyspace's replicas answers; the write was not begun"
+    return new CassioError(code, message, { applied: 'none', causes })
+  }
+
+  private async ask(peer: PeerLink): Promise<void> {
+    if (this.asked.has(peer)) return
+    this.asked.add(peer)
+    const { calls, membership } = this.parts
+    const call = (method: 'epoch' | 'default-ttls') =>
+      calls.call(peer, method, null, ANSWER_MS).catch(() => undefined)
+    const askedMs = this.ports.time.nowMs
+    const epoch = Number(await call('epoch'))
+    // A node with a full disk cannot store newer maps, but most of them have the same defaults.
+    const isConfirmed =
+      epoch > 0 &&
+      (epoch <= membership.epoch || (await call('default-ttls')) === defaultTtlsOf(this.view.map))
+    if (isConfirmed) peer.confirmedMs = Math.max(peer.confirmedMs, askedMs)
+    this.asked.delete(peer)
+    for (const id of this.waiters.keys()) this.answer(id)
+  }
+}
+
+/** Returns a hash that differs between two maps if any default TTL does. */
+export function defaultTtlsOf({ keyspaces = [], cqlSchema }: ClusterMap): string {
+  const ttls = keyspaces.flatMap(({ id, ttlMs }) => (ttlMs === undefined ? [] : [id, ttlMs]))
+  const parts = [Buffer.from(JSON.stringify(ttls)), cqlSchema?.content ?? Buffer.alloc(0)]
+  return sha256Of(Buffer.concat(parts)).toString('hex')
+}
+
+function mayUseFormer(addresses: readonly string[]): string {
+  return (
+    `${addresses.join(', ')} did not answer, and could go on using the former time to live at ` +
+    'QUORUM. Try again when they are back, or remove them'
+  )
+}

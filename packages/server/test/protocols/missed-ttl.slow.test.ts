@@ -1,0 +1,96 @@
+/** A node serves writes although it has missed a change of a keyspace's time to live. */
+import type { SimulatedCluster } from '../../src'
+import { connectClient, withCluster } from '../node/support'
+import { WireClient } from '../node/wire-client'
+import type { Internal } from '../replication/transactions/internals'
+import { followerOf } from '../tables/cluster'
+import { createKeyspaces, editKeyspace } from './keyspace-support'
+import { RespClient } from './redis/resp-client'
+
+const OPTIONS = { nodes: 3, seed: 1, node: { partitionBits: 10 } }
+
+function holdMaps(cluster: SimulatedCluster, node: number): jest.SpyInstance {
+  return jest.spyOn((cluster.node(node) as Internal).membership, 'offer').mockImplementation()
+}
+
+/** Sends commands, and returns the last reply. */
+async function pipeline(client: RespClient, lines: string): Promise<unknown> {
+  const asked = lines.split('|').map((line) => client.ask(...line.split(' ')))
+  return (await Promise.all(asked)).at(-1)
+}
+
+test.each([
+  [60_000, null],
+  [null, 60_000],
+])(
+  'keyspaces: a node misses the change of ttlMs from %p to %p: writes get the new one',
+  (from, to) =>
+    withCluster(OPTIONS, async (cluster) => {
+      await editKeyspace(cluster, { action: 'create', name: 'shop', ttlMs: from })
+      const late = followerOf(cluster)
+      const address = cluster.contactPoints[late]!
+      const shop = (await connectClient(cluster, { contactPoints: [address] })).keyspace('shop')
+      for (const node of [0, 1, 2])
+        if (node !== late) cluster.simulation.cut('client', `node-${node}`)
+      await cluster.run(shop.get('a'))
+      const held = holdMaps(cluster, late)
+      await editKeyspace(cluster, { action: 'change', name: 'shop', ttlMs: to })
+
+      const writes: Promise<unknown>[] = [
+        shop.set('a', 1),
+        shop.set('b', 1, { ifAbsent: true }),
+        shop.transaction(async (t) => t.set('c', 1)),
+      ]
+      for (const lines of [
+        'SELECT shop|SET d 1',
+        'SELECT shop|INCR e',
+        "SELECT shop|EVAL redis.call('set','f',1) 0",
+        'MULTI|SELECT shop|SET g 1|EXEC',
+      ]) {
+        writes.push(pipeline(await RespClient.dial(cluster, late), lines))
+      }
+      const http = await WireClient.dial(cluster.simulation, address)
+      const head = `PUT /v1/keys/h?keyspace=shop HTTP/1.1\r\nHost: ${address}\r\nConnection: close`
+      http.write(Buffer.from(`${head}\r\nContent-Length: 1\r\n\r\n1`))
+      const redis = await RespClient.dial(cluster, late)
+      const script = "EVAL redis.call('select',1)redis.call('set','i',1) 0"
+      expect(String(await cluster.run(pipeline(redis, script)))).toContain('CASSIO_UNAVAILABLE')
+      await cluster.advance(100)
+      held.mockRestore()
+      await cluster.run(Promise.all(writes))
+      await http.untilClosed()
+
+      const count = () => cluster.run(pipeline(redis, 'SELECT shop|EXISTS a b c d e f g h i'))
+      expect(await count()).toBe(8)
+      await cluster.advance(61_000)
+      expect(await count()).toBe(to === null ? 8 : 0)
+    }),
+)
+
+test('keyspaces: a node cannot store a map with the same TTLs: its writes succeed', () =>
+  withCluster(OPTIONS, async (cluster) => {
+    await createKeyspaces(cluster, 'shop')
+    const late = followerOf(cluster)
+    holdMaps(cluster, late)
+    await createKeyspaces(cluster, 'other')
+    await cluster.advance(2_000)
+    const redis = await RespClient.dial(cluster, late)
+    expect(await cluster.run(pipeline(redis, 'SELECT shop|SET k 1'))).toBe('OK')
+  }))
+
+test('keyspaces: a node is cut off: ttlMs changes only where that node is no quorum', () =>
+  withCluster(OPTIONS, async (cluster) => {
+    await createKeyspaces(cluster, 'shop')
+    await editKeyspace(cluster, { action: 'create', name: 'cache', replicationFactor: 1 })
+    const late = followerOf(cluster)
+    const change = (name: string, ttlMs: number) =>
+      editKeyspace(cluster, { action: 'change', name, ttlMs })
+    cluster.partition([[late], [0, 3 - late]])
+    await expect(change('cache', 1_000)).rejects.toMatchObject({ applied: 'unknown' })
+    await cluster.advance(10_000)
+    await expect(change('cache', 2_000)).rejects.toMatchObject({ applied: 'none' })
+    await change('shop', 2_000)
+    const redis = await RespClient.dial(cluster, late)
+    const weak = 'SELECT shop|CASSIO.CONSISTENCY ONE|SET k 1'
+    expect(await cluster.run(pipeline(redis, weak))).toBe('OK')
+  }))
