@@ -1,4 +1,12 @@
-import { type Random, sleep, type Timers, type Tuning, tuningOf, within } from '@cassiopeia/env'
+import {
+  ConcurrencyLimit,
+  type Random,
+  sleep,
+  type Timers,
+  type Tuning,
+  tuningOf,
+  within,
+} from '@cassiopeia/env'
 import type { KeyWrite } from '@cassiopeia/protocol'
 import {
   CassioError,
@@ -97,6 +105,11 @@ export class KeyFailure extends Error {
 const ALREADY_APPLIED: CommitResult = { applied: Promise.resolve() }
 /** An aborted transaction waits this long for its locks to be removed before it is retried. */
 const UNLOCKING_MS_MAX = 500
+/**
+ * One step of a transaction runs Paxos rounds for this many keys at a time. With many more, rounds
+ * time out while they queue, and are repeated.
+ */
+const KEYS_IN_FLIGHT_MAX = 1_024
 const ATTEMPT_MS = 5_000
 const RETRY_PAUSE_MS = 64
 
@@ -284,7 +297,7 @@ export class TwoPhaseCommit {
     const written = new KeySet(writes.map(({ key }) => nameOf(key)))
     const others = [...keys].filter(([name]) => !written.has(name))
     invariant(others.length + writes.length === keys.size, 'each written key is locked')
-    const unlocked = others.map(([, key]) => this.locks.unlock(key, transaction, undefined))
+    const unlocked = mapLimited(others, ([, key]) => this.locks.unlock(key, transaction, undefined))
     const step = this.step('transaction unlock', writes)
     await Promise.all([this.apply(transaction, writes), ...unlocked])
     step?.end()
@@ -298,7 +311,7 @@ export class TwoPhaseCommit {
   async giveUp({ slots, slot, transaction, keys }: HeldKeys): Promise<void> {
     slots.giveBack(slot)
     const unlocked = Promise.all(
-      [...keys.values()].map((key) => this.locks.unlock(key, transaction, undefined)),
+      mapLimited([...keys.values()], (key) => this.locks.unlock(key, transaction, undefined)),
     )
     void unlocked.then(() => this.running.delete(transaction))
     await within(this.ports.timers, UNLOCKING_MS_MAX + 2 * this.serial.longestTripMs, unlocked)
@@ -417,7 +430,9 @@ export class TwoPhaseCommit {
   }
 
   private async apply(transaction: StampText, writes: readonly KeyWrite[]): Promise<void> {
-    await Promise.all(writes.map(({ key, value }) => this.locks.unlock(key, transaction, value)))
+    await Promise.all(
+      mapLimited(writes, ({ key, value }) => this.locks.unlock(key, transaction, value)),
+    )
   }
 
   /** Returns a transaction id: a stamp later than those of this node's earlier transactions. */
@@ -450,12 +465,21 @@ function recordKeyspaceFor(keys: readonly Buffer[]): number {
   return id === 0 || keys.every((key) => keyspaceIdOfKey(key) === id) ? id : 0
 }
 
+function mapLimited<Item, Result>(
+  items: readonly Item[],
+  run: (item: Item) => Promise<Result>,
+): Promise<Result>[] {
+  if (items.length <= KEYS_IN_FLIGHT_MAX) return items.map(run)
+  const limit = new ConcurrencyLimit(KEYS_IN_FLIGHT_MAX)
+  return items.map((item) => limit.run(() => run(item)))
+}
+
 /** Calls `run` for each item, and waits for all calls, even if one fails. @throws KeyFailure. */
 export async function all<Item extends { readonly key: Buffer }, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
-  const ended = await Promise.allSettled(items.map(run))
+  const ended = await Promise.allSettled(mapLimited(items, run))
   return ended.map((end, i) => {
     if (end.status === 'fulfilled') return end.value
     throw new KeyFailure(items[i]!.key, end.reason)
