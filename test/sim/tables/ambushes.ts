@@ -10,6 +10,9 @@ import type { Stage } from './stage'
 const LOOK_EVERY_MS = 100
 /** A step that has begun has this long for its messages, besides the way to other datacenters. */
 const BEGUN_MS = 8
+/** A stranded node dies, and is lost for good, this long after the step has begun. */
+const STORED_MS = 50
+const STRANDED_MS = 1_500
 /** Merges are this many times rarer after the faults, because a run may then wait for minutes. */
 const CALM_MERGE_FACTOR = 10
 
@@ -138,13 +141,26 @@ export class Ambushes {
       world.inflict({ kind: 'ambush', atMs: 0, forMs, action: { type: 'pause', node } })
       return sleep(world.cluster.machine(node).ports.timers, 1).then(original)
     }
-    const isBegun = how === 'within'
-    const delayMs = isBegun ? random.between(0, BEGUN_MS + 2 * (plan.sites?.latencyMs ?? 0)) : 0
-    const type = plan.node.sync === 'group' && random.chance(0.5) ? 'powerCut' : 'kill'
+    const isBegun = how !== 'before'
+    const drawnMs = isBegun ? random.between(0, BEGUN_MS + 2 * (plan.sites?.latencyMs ?? 0)) : 0
+    const delayMs = how === 'stranded' ? STORED_MS : drawnMs
+    // After a kill, the kernel still delivers what the node has sent.
+    const type =
+      plan.node.sync === 'group' && (how === 'stranded' || random.chance(0.5)) ? 'powerCut' : 'kill'
     // The node ends between two events, as with any other kill.
-    world.inflict({ kind: 'ambush', atMs: delayMs, forMs, action: { type, node } })
+    const { alive } = world.lives
+    for (const each of how === 'blackout' ? alive : [node]) {
+      world.inflict({ kind: 'ambush', atMs: delayMs, forMs, action: { type, node: each } })
+    }
+    if (how === 'stranded') {
+      const draws = [(alive.indexOf(node) + 0.5) / alive.length, 1]
+      const action = { type: 'members', change: 'replace', draws } as const
+      world.inflict({ kind: 'ambush', atMs: STRANDED_MS, forMs: 0, action })
+    }
     if (isBegun) {
-      const others = world.lives.alive.filter((other) => other !== node && random.chance(0.7))
+      const others = alive.filter(
+        (other) => other !== node && (how === 'stranded' || random.chance(0.7)),
+      )
       const pairs = others.map((other): Direction => [nodeName(node), nodeName(other)])
       const action = { type: 'cuts', pairs } as const
       world.inflict({ kind: 'ambush', atMs: 0, forMs: delayMs + forMs / 2, action })

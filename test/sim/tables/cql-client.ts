@@ -26,6 +26,8 @@ export interface Call extends Span {
   readonly datacenter: string | undefined
   readonly outcome: Outcome
   readonly rows: readonly Record<string, unknown>[]
+  /** How many of the rows each page has had. */
+  readonly pageSizes: readonly number[]
   readonly warnings: readonly string[]
   readonly error: string | undefined
   /** Whether a timeout has said that the batch will be finished. */
@@ -107,6 +109,7 @@ export class CqlClient {
       this.address = undefined
     }
     const rows = outcome === 'ok' ? pages.flatMap(loadClient().objectsOf) : []
+    const pageSizes = pages.map((page) => page.rows.length)
     const warnings = pages.flatMap((page) => page.warnings)
     const span = { invokeMs, completeMs: scene.nowMs }
     const datacenter = stage.datacenterAt(address)
@@ -118,7 +121,7 @@ export class CqlClient {
     if (outcome !== 'ok') await scene.sleep(FAILURE_PAUSE_MS)
     const call = { text, level, datacenter, ...span, answeredMs: span.completeMs }
     const past = this.restored && ({ ...this.restored, level: 'QUORUM' } as const)
-    return { ...call, ...past, outcome, rows, warnings, error, isLogged }
+    return { ...call, ...past, outcome, rows, pageSizes, warnings, error, isLogged }
   }
 
   /** Repeats a statement until it succeeds. Without faults it must do so within a minute. */

@@ -6,7 +6,15 @@ import { BYTE_FAULTS } from '../protocols/scene'
 /** The name under which `TableRun` appears among the workloads of a plan. */
 export const CQL_WORKLOAD = 'cql'
 
-export type TableWorkloadName = 'rows' | 'conditions' | 'turns' | 'counters' | 'batches' | 'schemas'
+export type TableWorkloadName =
+  | 'rows'
+  | 'conditions'
+  | 'turns'
+  | 'counters'
+  | 'batches'
+  | 'schemas'
+  | 'sums'
+  | 'postings'
 
 /** The steps at which an ambush stops a node: see `ambushes.ts`. */
 export type AmbushStep =
@@ -27,14 +35,18 @@ export interface PlannedAmbush {
   /**
    * The node dies before the step, or within it, when its messages have reached only some nodes.
    * Or it is paused, and makes the step afterwards, when another node may have taken over.
+   * In a `blackout`, all nodes die within the step. A `stranded` node dies when only its own store
+   * has the step's cells; it returns for some seconds, and is then replaced.
    */
-  readonly how: 'before' | 'within' | 'paused'
+  readonly how: 'before' | 'within' | 'paused' | 'blackout' | 'stranded'
 }
 
 export interface PlannedTables {
   readonly workloads: readonly TableWorkloadName[]
   /** By how much the clock of each worker is off. */
   readonly clockOffsetsMs: readonly number[]
+  /** The rows of each partition of `sums`. */
+  readonly sumRows?: number
   /** Before the faults, all clocks are this far ahead for a moment. The stamp time stays ahead. */
   readonly stampLeadMs: number
   /** Whether rows are written so long before the faults that their grace period ends among them. */
@@ -63,7 +75,22 @@ const STEPS: Readonly<Record<TableWorkloadName, readonly AmbushStep[]>> = {
   counters: [...CONDITION_STEPS, 'comparison'],
   batches: ['record', 'mutations', 'mutations'],
   schemas: ['sweep'],
+  sums: ['cells', 'mutations', 'comparison', 'sweep'],
+  postings: ['cells', 'mutations'],
 }
+/** This share of the runs checks that statements stay whole, with one of these sets of workloads. */
+const WHOLE_SHARE = 0.25
+const WHOLE: readonly (readonly TableWorkloadName[])[] = [
+  ['sums'],
+  ['sums'],
+  ['postings'],
+  ['postings', 'batches'],
+]
+/** The largest number is more than the first page of the store under a filter. */
+const SUM_ROWS = [2, 6, 12, 270]
+/** Longer than the shortest grace period. */
+const BLACKOUT_MS = 70_000
+const STRANDING_MS = 2_000
 /** With these faults a wall clock is minutes or years off. */
 export const WILD_CLOCKS: readonly FaultKind[] = ['jump', 'unset']
 /** The other workloads have conditions, whose timestamps come from the wall clock, or deadlines. */
@@ -120,12 +147,24 @@ export function withTables(base: Plan): Plan {
   const mayRestore = plan.staysDead === undefined && !workloads.includes('schemas')
   const hasBackup = random.chance(BACKUP_SHARE) && mayRestore
   const isUnaided = random.chance(REPAIR.unaidedShare)
+  const blows: PlannedAmbush[] = []
+  if (ambushes > 0 && workloads.includes('postings')) {
+    if (plan.mood === 'members') {
+      blows.push({ step: pick(STEPS.postings), atMs: 0, forMs: 100, how: 'stranded' })
+    } else if (workloads.includes('batches')) {
+      blows.push({ step: 'mutations', atMs: chaosMs, forMs: BLACKOUT_MS, how: 'blackout' })
+    }
+  }
+  // Another fault would often keep the stranded node from returning, or from being replaced.
+  const faultsFromMs = blows[0]?.how === 'stranded' ? STRANDING_MS : 0
   return {
     ...plan,
     mood: plan.mood === 'single' && added.length > 0 ? 'mixed' : plan.mood,
     kinds: [...plan.kinds.filter(isKept), ...added],
-    faults: plan.faults.filter(({ kind, atMs }) => isKept(kind) && atMs <= chaosMs),
-    chaosMs,
+    faults: plan.faults.filter(
+      ({ kind, atMs }) => isKept(kind) && atMs >= faultsFromMs && atMs <= chaosMs,
+    ),
+    chaosMs: blows[0]?.how === 'blackout' ? chaosMs + BLACKOUT_MS : chaosMs,
     quietMs: 0,
     node: {
       ...plan.node,
@@ -143,18 +182,21 @@ export function withTables(base: Plan): Plan {
       stampLeadMs: added.includes('stampLead') ? pick(STAMP_LEADS_MS) : 0,
       isAged: random.chance(SHARES.aged),
       isEmptied: random.chance(SHARES.emptied),
-      ambushes: Array.from({ length: ambushes }, drawAmbush),
+      ambushes: [...blows, ...Array.from({ length: ambushes }, drawAmbush)],
       ...(!isUnaided && { compareEveryMs: Math.round(random.between(...COMPARE_EVERY_MS)) }),
       ...(hasBackup && { backupAtMs: Math.round(random.between(0, chaosMs * 0.8)) }),
       ...(random.chance(MERGES.share) && {
         mergeEveryMs: Math.round(random.between(...MERGES.everyMs)),
       }),
+      ...(workloads.includes('sums') && { sumRows: pick(SUM_ROWS) }),
     },
   }
 }
 
 /** Returns the workloads of a seed, far faster than its whole plan is drawn. */
 export function tableWorkloadsOf(seed: number): TableWorkloadName[] {
+  const whole = new KeyedRandom(seed, 'plan:whole-statements')
+  if (whole.chance(WHOLE_SHARE)) return [...WHOLE[whole.below(WHOLE.length)]!]
   const random = new KeyedRandom(seed, 'plan:table-workloads')
   const draw = () => DRAWN[random.below(DRAWN.length)]!
   return [...new Set(Array.from({ length: 1 + random.below(WORKLOADS_MAX) }, draw))]

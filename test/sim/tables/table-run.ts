@@ -16,13 +16,15 @@ import { conditions } from './conditions'
 import { counters } from './counters'
 import { CqlClient } from './cql-client'
 import { Leftovers } from './leftovers'
+import { postings } from './postings'
 import { Restores } from './restores'
 import { rows } from './rows'
 import { schemas } from './schemas'
 import { Stage, type TableWorkload } from './stage'
+import { sums } from './sums'
 import { turns } from './turns'
 
-const WORKLOADS = { rows, conditions, turns, counters, batches, schemas }
+const WORKLOADS = { rows, conditions, turns, counters, batches, schemas, sums, postings }
 /** The steps of each worker before and after the faults. */
 const CALM_STEPS = 12
 /** The shortest grace period is a minute. */
