@@ -29,6 +29,7 @@ import { READ_BUGS } from './planted/reads'
 import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
+import { ISOLATION_BUGS } from './planted/table-isolation'
 import { TABLE_SWEEP_BUGS } from './planted/table-sweep'
 import { TABLE_BUGS } from './planted/tables'
 import { TRANSACTION_BUGS } from './planted/transactions'
@@ -65,4 +66,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...OVERLOAD_BUGS,
   ...TABLE_BUGS,
   ...TABLE_SWEEP_BUGS,
+  ...ISOLATION_BUGS,
 ]

@@ -40,3 +40,19 @@ describe('tables: batches move an amount between the first and the last row', ()
     }),
   )
 })
+
+test('tables: a scan at QUORUM has shown rows of a single replica: the others then have them', () =>
+  withTables({ schema, node: { antiEntropy: false, hintBytesMax: 0 } }, async (world, cluster) => {
+    const first = world.newSession([0])
+    for (const node of [1, 2]) cluster.kill(node)
+    const insert = 'UPDATE t SET v = 1 WHERE p IN (1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12) AND c = 1'
+    await cluster.run(first.run(insert, [], { level: CqlLevel.ONE }))
+    await cluster.run(Promise.all([1, 2].map((node) => cluster.restart(node))))
+    await cluster.advance(3_000)
+    const others = world.newSession([1])
+    const scan = 'SELECT p FROM t'
+    expect(await cluster.run(others.run(scan, [], { level: CqlLevel.ONE }))).toHaveLength(0)
+    expect(await cluster.run(first.run(scan))).toHaveLength(12)
+    cluster.kill(0)
+    expect(await cluster.run(others.run(scan))).toHaveLength(12)
+  }))

@@ -171,6 +171,39 @@ export function hasDisputedKey(
   return false
 }
 
+/**
+ * Returns the partitions whose replicas have sent different cells up to the frontier. Pure.
+ * @param asked For each page, the partitions that it was asked for.
+ */
+export function findDisputedPartitions(
+  replicaPages: readonly PackedPage[],
+  asked: readonly (readonly number[])[],
+  frontier: PackedPage['until'],
+): Set<number> {
+  const disputed = new Set<number>()
+  if (replicaPages.length === 1) return disputed
+  const seen = new Map<number, Buffer>()
+  for (const [i, { cells, ends }] of replicaPages.entries()) {
+    let [entry, from] = [0, 0]
+    for (const partition of asked[i]!) {
+      if (frontier !== undefined && partition > frontier.partition) break
+      let own: Buffer = NO_KEY
+      if (entry < ends.length && ends.readUInt32BE(entry) === partition) {
+        const end = ends.readUInt32BE(entry + 4)
+        let to = partition === frontier?.partition ? from : end
+        while (to < end && !isBeyond(cells, to, partition, frontier!)) to += cellSize(cells, to)
+        own = cells.subarray(from, to)
+        from = end
+        entry += 8
+      }
+      const other = seen.get(partition)
+      if (other === undefined) seen.set(partition, own)
+      else if (other !== own && !other.equals(own)) disputed.add(partition)
+    }
+  }
+  return disputed
+}
+
 function hasSerialCell({ cells }: PackedPage): boolean {
   for (let at = 0; at < cells.length; at += cellSize(cells, at))
     if (isSerial(cells, at)) return true

@@ -42,6 +42,7 @@ import {
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
 import { type AnsweredPartition, confirmNext, needsNext } from './confirm-next'
 import {
+  findDisputedPartitions,
   findHiddenWrites,
   findProposals,
   frontierOf,
@@ -82,6 +83,14 @@ interface Asked {
   readonly next: ScanCursor | undefined
   /** The next cell does not fit into the page, so further requests would add nothing. */
   readonly isFull: boolean
+  readonly disputed?: ColocatedPage['disputed']
+}
+
+export interface ColocatedPage {
+  readonly cells: Buffer[]
+  readonly isComplete: boolean
+  /** The partitions whose replicas differ. Their cells need read repair before they are shown. */
+  readonly disputed: ReadonlySet<number>
 }
 
 /** A client's request. If `prefixes` is set, only keys with one of them are read. */
@@ -177,14 +186,18 @@ export class Scanner {
     view: ClusterView,
     { first, end, lower, upper, cellsMax: limit, level }: ColocatedRange,
     deadlineMs: number,
-  ): Promise<{ readonly cells: Buffer[]; readonly isComplete: boolean }> {
+  ): Promise<ColocatedPage> {
     const bounds = { partition: first, first, end, from: lower, to: upper, prefixes: undefined }
     const scan = { ...bounds, limit, level, keysOnly: false, withDead: true, isInternal: true }
     const limitOf = shareOf(limit, end - first)
     const question: Question = { method: 'page', from: { partition: first }, to: end, limitOf }
     const page = new CellPacker(limit, PAGE_BYTES_MAX)
-    const { next } = await this.ask(view, scan, question, page, deadlineMs)
-    return { cells: unpackCells(page.finish()), isComplete: next === undefined }
+    const { next, disputed } = await this.ask(view, scan, question, page, deadlineMs)
+    return {
+      cells: unpackCells(page.finish()),
+      isComplete: next === undefined,
+      disputed: disputed!,
+    }
   }
 
   private async page(view: ClusterView, scan: Scan, deadlineMs: number): Promise<PackedScanPage> {
@@ -310,7 +323,10 @@ export class Scanner {
         dropsValues: asked !== scan,
         decided,
       })
-      return { next: last ?? frontier, isFull: last !== undefined }
+      const end = { next: last ?? frontier, isFull: last !== undefined }
+      if (scan.isInternal !== true) return end
+      const partitions = requests.map(({ request }) => request.partitions)
+      return { ...end, disputed: findDisputedPartitions(pages, partitions, frontier) }
     }
   }
 

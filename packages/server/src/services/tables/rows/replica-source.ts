@@ -23,7 +23,11 @@ import type { Span } from '../../../base/telemetry/tracing'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import type { Membership } from '../../../cluster/topology/membership'
 import { PARTITION_OPERATIONS_MAX } from '../../../replication/coordinator/operation'
-import type { ColocatedRange, Scanner } from '../../../replication/coordinator/scanner'
+import type {
+  ColocatedPage,
+  ColocatedRange,
+  Scanner,
+} from '../../../replication/coordinator/scanner'
 import { SLICE_BYTES_MAX } from '../../../replication/replica/slice-format'
 import { MAP_WAIT_MS, type NodeContext } from '../../keys/node-context'
 import { tableGoneError } from './table-gone'
@@ -235,6 +239,37 @@ export class ReplicaSource implements TableSource {
     return page
   }
 
+  /**
+   * Reads the disputed partitions again by slices, which write differences back. Otherwise a scan
+   * at QUORUM could show a row that the next read does not find.
+   */
+  private async repaired(page: ColocatedPage, { lower, upper }: ColocatedRange): Promise<CellPage> {
+    const parts = new Map<number, Buffer[]>()
+    for (const cell of page.cells) {
+      const partition = this.partitionOf(cellKey(cell, 0))
+      if (parts.get(partition)?.push(cell) === undefined) parts.set(partition, [cell])
+    }
+    const waiting = [...parts.keys()].filter((partition) => page.disputed.has(partition)).values()
+    const again = new Map<number, CellPage>()
+    const work = async () => {
+      for (const partition of waiting) {
+        const cellsMax = parts.get(partition)!.length + REQUEST_CELLS
+        const { pages } = await this.slice(partition, [
+          { lower, upper, isReverse: false, cellsMax },
+        ])
+        again.set(partition, pages[0]!)
+      }
+    }
+    await Promise.all(Array.from({ length: this.slicesFor(page.disputed.size) }, work))
+    const cells: Buffer[] = []
+    for (const [partition, scanned] of parts) {
+      const sliced = again.get(partition)
+      for (const cell of sliced?.cells ?? scanned) cells.push(cell)
+      if (sliced?.isComplete === false) return { cells, isComplete: false }
+    }
+    return { cells, isComplete: page.isComplete }
+  }
+
   /** Like a slice, the request begins again if the replicas of its partitions change. */
   private async scanPage(wanted: ColocatedRange): Promise<CellPage> {
     const { context } = this
@@ -245,7 +280,9 @@ export class ReplicaSource implements TableSource {
       const { view } = node
       try {
         const page = await scanner.colocatedPage(view, wanted, this.deadlineMs)
-        if (haveSameReplicas(view, node.view, wanted)) return page
+        if (!haveSameReplicas(view, node.view, wanted)) continue
+        const agreed = page.disputed.size === 0 ? page : await this.repaired(page, wanted)
+        if (agreed.isComplete || agreed.cells.length > 0) return agreed
       } catch (error) {
         const isStale = (error as CassioError).code === 'CASSIO_STALE_MAP'
         if (isStale) await membership.reach(view.map.epoch + 1, MAP_WAIT_MS)

@@ -1,0 +1,29 @@
+import { HeldCells } from '../../../packages/cql/src/rows/held-cells'
+import { ReplicaSource } from '../../../packages/server/src/services/tables/rows/replica-source'
+import { MemtableView } from '../../../packages/storage/src/memtable/memtable-view'
+import { type PlantedBug, replace } from './planted-bug'
+import { inRunsOf } from './tables'
+
+export const ISOLATION_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'isolation: a reader goes on although its cells have changed',
+    seedsMax: 12,
+    ...inRunsOf('sums'),
+    rules: ['torn-row', 'torn-partition'],
+    plant: () => replace(HeldCells, 'equals', () => () => true),
+  },
+  {
+    name: 'isolation: a view of the store shows later overwrites',
+    rig: 'tests',
+    suites: ['packages/storage/test/engine/range/range-reader'],
+    tests: 'views',
+    plant: () => replace(MemtableView, 'onReplaced', () => () => {}),
+  },
+  {
+    name: 'isolation: a scan shows cells that only one replica has',
+    rig: 'tests',
+    suites: ['packages/server/test/tables/isolation'],
+    tests: 'a scan at QUORUM',
+    plant: () => replace(ReplicaSource, 'repaired', () => async (page) => page),
+  },
+]
