@@ -66,7 +66,6 @@ import {
   levelIn,
   type SerialCallOptions,
 } from '../services/keys/serial-call'
-import { defaultTtlsOf } from '../services/keys/ttl-lease'
 import type { KeyspaceLoader } from '../services/keyspaces/keyspace-loader'
 import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader'
 import type { SqlService } from '../services/sql/sql-service'
@@ -396,7 +395,7 @@ export class NodeCalls {
     if (ofContendedLocks !== undefined) return ofContendedLocks
     if (method === 'pass-time') return loadPassTime().passOwnTime(this.parts, params)
     if (method === 'epoch') return node.epoch
-    if (method === 'default-ttls') return defaultTtlsOf(node.view.map)
+    if (method === 'default-ttls') return node.ttlLease.hashOfDefaults()
     if (method === 'resting-epoch') return this.parts.membership.changes.authority.restingEpoch
     if (method === 'voter-state') return this.parts.membership.changes.authority.voterState
     if (method === 'states') return this.parts.gossip.states()

@@ -306,7 +306,15 @@ function connectKeyServices(
     audit,
     notFormed,
   })
-  const ttlLease = new TtlLease({ calls, membership }, transport, () => context.isStopping)
+  const ttlLease: TtlLease = new TtlLease(
+    {
+      calls,
+      membership,
+      isStopping: () => context.isStopping,
+      tables: () => tables.load().schema.current.tables,
+    },
+    transport,
+  )
   const context: NodeContext = new NodeContext({
     ttlLease,
     bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },

@@ -19,7 +19,6 @@
 import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
-  type ClusterMap,
   type ConsistencyCode,
   ConsistencyLevel,
   keyspaceIdOfKey,
@@ -43,6 +42,12 @@ const ANSWER_MS = 2_000
 const NEVER = Number.NEGATIVE_INFINITY
 const { QUORUM } = ConsistencyLevel
 
+interface TtlLeaseParts extends MapParts {
+  isStopping(): boolean
+  /** The CQL tables in this node's map. It loads the code for tables. */
+  tables(): readonly { readonly number: number; readonly defaultTtlSeconds: number }[]
+}
+
 interface Waiter {
   readonly arrivedMs: number
   readonly deadlineMs: number
@@ -58,9 +63,8 @@ export class TtlLease {
   private readonly asked = new Set<PeerLink>()
 
   constructor(
-    private readonly parts: MapParts,
+    private readonly parts: TtlLeaseParts,
     private readonly ports: Pick<TransportPorts, 'time' | 'timers'>,
-    private readonly isStopping: () => boolean,
   ) {}
 
   /** Whether a write may begin now. If not, call `wait`. */
@@ -134,6 +138,17 @@ export class TtlLease {
     await sleep(timers, Math.max(0, knownMs + TTL_LEASE_MS - time.refresh()))
   }
 
+  /** Returns a text that differs between two nodes if any default TTL does. */
+  hashOfDefaults(): string {
+    const { keyspaces = [], cqlSchema } = this.view.map
+    const tables = cqlSchema === undefined ? [] : this.parts.tables()
+    const ttls = [
+      keyspaces.flatMap(({ id, ttlMs }) => (ttlMs ? [id, ttlMs] : [])),
+      tables.flatMap(({ number, defaultTtlSeconds: ttl }) => (ttl ? [number, ttl] : [])),
+    ]
+    return sha256Of(Buffer.from(JSON.stringify(ttls))).toString('hex')
+  }
+
   private get view(): ClusterView {
     return this.parts.membership.view!
   }
@@ -181,7 +196,7 @@ export class TtlLease {
   private answer(id: number): void {
     const waiters = this.waiters.get(id) ?? []
     const nowMs = this.ports.time.refresh()
-    const canWait = this.canRenew(id) && !this.isStopping()
+    const canWait = this.canRenew(id) && !this.parts.isStopping()
     // A write to a purged keyspace goes on to its own error.
     const isPurged = this.rowsOf(id).length === 0
     let isCovered = true
@@ -215,18 +230,11 @@ export class TtlLease {
     // A node with a full disk cannot store newer maps, but most of them have the same defaults.
     const isConfirmed =
       epoch > 0 &&
-      (epoch <= membership.epoch || (await call('default-ttls')) === defaultTtlsOf(this.view.map))
+      (epoch <= membership.epoch || (await call('default-ttls')) === this.hashOfDefaults())
     if (isConfirmed) peer.confirmedMs = Math.max(peer.confirmedMs, askedMs)
     this.asked.delete(peer)
     for (const id of this.waiters.keys()) this.answer(id)
   }
-}
-
-/** Returns a hash that differs between two maps if any default TTL does. */
-export function defaultTtlsOf({ keyspaces = [], cqlSchema }: ClusterMap): string {
-  const ttls = keyspaces.flatMap(({ id, ttlMs }) => (ttlMs === undefined ? [] : [id, ttlMs]))
-  const parts = [Buffer.from(JSON.stringify(ttls)), cqlSchema?.content ?? Buffer.alloc(0)]
-  return sha256Of(Buffer.concat(parts)).toString('hex')
 }
 
 function mayUseFormer(addresses: readonly string[]): string {
