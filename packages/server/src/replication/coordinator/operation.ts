@@ -271,10 +271,13 @@ export class SliceOperation extends PartitionOperation<SliceAnswer> {
   readonly verb = Verb.read
   slice: Slice = NO_SLICE
   core!: SliceCore
+  /** Whether the slice has begun again without the voters that lack the newest cell. */
+  hasExcludedOlder = false
 
   override clear(): void {
     super.clear()
     this.slice = NO_SLICE
+    this.hasExcludedOlder = false
     this.core = undefined as never
   }
 }

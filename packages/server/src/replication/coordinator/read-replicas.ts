@@ -75,13 +75,18 @@ export function isLastingRefusal(outcome: number): boolean {
  * a write or a read at an overlapping level has confirmed the cells, one of them has the cells.
  *
  * @param holders The replicas that hold the newest cells, as bits.
+ * @param earlier The replicas that stay excluded.
  * @returns the replicas to exclude from the vote, as bits; 0 if the read must fail. The set grows
  * each time, so a read begins again at most once for each replica.
  */
-export function excludedAfterRepair(read: VotingOperation, holders: number): number {
+export function excludedAfterRepair(
+  read: VotingOperation,
+  holders: number,
+  earlier: number = read.core.excluded,
+): number {
   const { core, members, view, quorum } = read
-  const excluded = core.excluded | holders
-  if (!core.isRepairRefused || core.isOutdated || excluded === core.excluded) return 0
+  const excluded = earlier | holders
+  if (!core.isRepairRefused || core.isOutdated || excluded === earlier) return 0
   return quorum.present.isMet(view.liveAmong(members) & ~excluded) ? excluded : 0
 }
 

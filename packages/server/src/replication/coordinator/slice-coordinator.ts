@@ -247,7 +247,12 @@ export class SliceCoordinator {
     while (!core.isSettled) {
       if (quorum.joint.isMet(core.holding | core.pending)) return
       if (this.repairOneMore(read, core.holding | core.pending)) continue
-      const excluded = excludedAfterRepair(read, core.newestHolders)
+      let excluded = excludedAfterRepair(read, core.newestHolders)
+      if (excluded === 0 && core.holding === 0 && !read.hasExcludedOlder) {
+        // Each voter lacks a cell, so the failed write may be the one with the older timestamp.
+        read.hasExcludedOlder = true
+        excluded = excludedAfterRepair(read, core.voted & ~core.newestHolders, 0)
+      }
       if (excluded === 0) this.giveUp(read, 'CASSIO_UNAVAILABLE')
       else this.startWithout(read, excluded)
       return

@@ -83,18 +83,23 @@ describe('reads whose repair is refused', () => {
     })
   })
 
-  test('refused repair: the replica with the failed mutation lacks an earlier one', async () => {
-    await withFullDisks({}, async (cluster, full, cells) => {
-      const node = cluster.node(0)
-      full.add(0)
-      await cluster.run(cells.write(node, { a: 'acked' }))
-      full.add(1).add(2).delete(0)
-      await cluster.run(failure(cells.write(node, { b: 'failed' })))
-      await cluster.advance(50)
-      full.add(0)
-      expect(await cluster.run(cells.read(node))).toEqual(['a=acked'])
-    })
-  })
+  test.each(['newer', 'older'])(
+    'refused repair: all lack a cell; the failed is %s',
+    async (age) => {
+      await withFullDisks({}, async (cluster, full, cells) => {
+        const node = cluster.node(0)
+        const older = cells.cell(node, 'b', 'failed')
+        full.add(0)
+        await cluster.run(cells.write(node, { a: 'acked' }))
+        const failed = age === 'older' ? older : cells.cell(node, 'b', 'failed')
+        full.add(1).add(2).delete(0)
+        await cluster.run(failure(cells.mutate(node, [failed])))
+        await cluster.advance(50)
+        full.add(0)
+        expect(await cluster.run(cells.read(node))).toEqual(['a=acked'])
+      })
+    },
+  )
 
   deepTestSeeds('refused repair: disks fill and empty: no read goes back', 2, async (seed) => {
     const random = new KeyedRandom(seed, 'disks')
