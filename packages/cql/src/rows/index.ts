@@ -5,6 +5,7 @@
  * - `row-key`, `clustering` and `shape`: the keys of cells. `cell-value`: their values.
  * - `hides`: the rule by which one entry makes another irrelevant.
  * - `write-cells`: turns writes into cells. `batch-record`: the record of a logged batch.
+ * - `write-splitter`: divides the writes whose cells would pile up.
  * - `header`: the value through which conditions are decided.
  * - `renumber`: translates the cells of a backup for a restored table.
  * - `merge-row`: merges the cells of one row, and leaves the values in them (`cell-version`).
@@ -37,3 +38,4 @@ export * from './row-key'
 export * from './sweep'
 export * from './token-reader'
 export * from './write-cells'
+export * from './write-splitter'

@@ -29,6 +29,7 @@ import {
   stampAsRecent,
   sweptCell,
   timestampOfCell,
+  WriteSplitter,
   type WriteTarget,
   withCells,
 } from '../../src/rows'
@@ -151,6 +152,7 @@ describe('rows: against the model of Cassandra', () => {
       const table = [FLAT, QUEUE, LATEST, DEEP, DEEP][draw(5)]!
       const writes = new RandomWrites(draw, table, 1 + draw(draw(2) === 0 ? 2 : 12), NOW_SECONDS)
       const [replica, model] = [new Replica(), new CassandraModel()]
+      const splitter = new WriteSplitter(draw(3), 64)
       const recentTimes = new Set<number>()
       for (let count = draw(90); count > 0; count -= 1) {
         const time = draw(25)
@@ -158,7 +160,7 @@ describe('rows: against the model of Cassandra', () => {
         // Ties are exact within a batch and with dated cells, but not between two recent cells.
         const isRecent = !recentTimes.has(time) && draw(2) === 0
         if (isRecent) recentTimes.add(time)
-        replica.write(batch, isRecent)
+        replica.write(draw(2) === 0 ? batch : splitter.split(batch), isRecent)
         model.apply(batch)
       }
       if (draw(2) === 0) removeHiddenEntries(replica, table, draw)

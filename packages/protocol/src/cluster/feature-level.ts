@@ -82,6 +82,8 @@ export const FeatureLevel = Object.freeze({
   lastingBatches: 8,
   /** Agents keep the holder of each Consul lock under a reserved key too. */
   lockHolders: 8,
+  /** A write to one row may be several cells, of which older nodes could read only some. */
+  splitWrites: 8,
 })
 
 /** The highest level that this release supports. */

@@ -1,6 +1,7 @@
 import { forEachLimited } from '@cassiopeia/env'
 import { asUnknown, CassioError, KeyMap } from '@cassiopeia/protocol'
 import { invalid, type WriteType } from '../../common/errors'
+import { groupBy } from '../../common/group-by'
 import type { RowContent, RowWrite } from '../../rows'
 import type { Column, Table } from '../../schema'
 import type { Bindings } from '../../terms'
@@ -259,18 +260,4 @@ function joinChecks(table: Table, checks: readonly RowCheck[]): RowCheck[] {
     }
   }
   return [...byRow.values()]
-}
-
-function groupBy<Item>(
-  items: readonly Item[],
-  nameOf: (item: Item, index: number) => string,
-): Item[][] {
-  const groups = new KeyMap<Item[]>()
-  items.forEach((item, index) => {
-    const name = nameOf(item, index)
-    const group = groups.get(name)
-    if (group === undefined) groups.set(name, [item])
-    else group.push(item)
-  })
-  return [...groups.values()]
 }

@@ -1,11 +1,17 @@
 import {
+  cellsOfWrites,
   DATED_BYTES,
   datedCell,
   invalid,
   isDatedCell,
   microsOfCell,
+  type RowWrite,
   stampAsRecent,
+  WHOLE_SHAPES_MAX,
+  Work,
+  WriteSplitter,
 } from '@cassiopeia/cql'
+import type { Tuning } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -13,6 +19,8 @@ import {
   CELL_STAMP_AT,
   type ConsistencyCode,
   cellKeyLength,
+  FeatureLevel,
+  featureLevelOf,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../../base/clock/stamper'
 import { quorumOf } from '../../../cluster/topology/cluster-view'
@@ -40,11 +48,14 @@ export type Mutations = ReadonlyMap<number, readonly Buffer[]>
  */
 export class CellWriter {
   private readonly recentMs: number
+  private readonly splitter: WriteSplitter
 
   constructor(
     private readonly node: NodeContext,
     private readonly stamper: Stamper,
+    tuning: Tuning,
   ) {
+    this.splitter = new WriteSplitter(tuning.threshold('tables.whole-shapes', WHOLE_SHAPES_MAX, 0))
     this.recentMs = Math.min(RECENT_MS, node.settings.clockAheadMaxMs / 2)
   }
 
@@ -58,8 +69,17 @@ export class CellWriter {
     return this.partitionOfKey(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
   }
 
+  /** Like `cellsOfWrites`, but splits the writes, unless that would make them too large. */
+  cellsOf(writes: readonly RowWrite[], work: Work | undefined): Buffer[] {
+    const maySplit = featureLevelOf(this.node.view.map) >= FeatureLevel.splitWrites
+    const split = maySplit ? this.splitter.split(writes) : writes
+    const cells = cellsOfWrites(split, work)
+    if (split === writes || totalAsDated(cells) <= BATCH_BYTES_MAX) return cells
+    return cellsOfWrites(writes, new Work())
+  }
+
   /**
-   * Stamps the result of `cellsOfWrites`, and replaces the cells that must be dated.
+   * Stamps the result of `cellsOf`, and replaces the cells that must be dated.
    * @param ageMsMax Older cells are dated, even if they would count as recent.
    * @returns a promise only if the node must wait for a stamp.
    */
@@ -188,8 +208,7 @@ export class CellWriter {
 
 /** @throws CqlError `invalid` if the cells do not fit into one mutation, also as dated ones. */
 export function checkSize(cells: readonly Buffer[]): void {
-  let bytes = 0
-  for (const cell of cells) bytes += sizeAsDated(cell)
+  const bytes = totalAsDated(cells)
   if (bytes <= BATCH_BYTES_MAX) return
   throw invalid(
     `${cells.length === 1 ? 'The write is too large' : 'Batch too large'}: it has ${bytes} ` +
@@ -199,6 +218,12 @@ export function checkSize(cells: readonly Buffer[]): void {
 
 export function sizeAsDated(cell: Buffer): number {
   return cell.length + (isDatedCell(cell) ? 0 : DATED_BYTES)
+}
+
+function totalAsDated(cells: readonly Buffer[]): number {
+  let bytes = 0
+  for (const cell of cells) bytes += sizeAsDated(cell)
+  return bytes
 }
 
 /** Returns the error of a write of which another part may have been applied. */

@@ -1,7 +1,6 @@
 import {
   ALL_ROWS,
   type CellPage,
-  cellsOfWrites,
   datedCell,
   type Execution,
   mergeOnlyRow,
@@ -91,7 +90,7 @@ export class RowStore implements TableStore {
     const { node, ports, store, calls, serial } = parts
     this.node = node
     this.usage = ports.usage
-    this.writer = new CellWriter(node, parts.stamper)
+    this.writer = new CellWriter(node, parts.stamper, tuningOf(ports))
     this.batches = new BatchLog(parts, this.writer)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
     const scanner = new Scanner(store, calls, node, decided, ports)
@@ -116,7 +115,7 @@ export class RowStore implements TableStore {
   write(writes: readonly RowWrite[], type: WriteType, execution: Execution): Promise<void> {
     // This method is not `async`, because each promise costs an INSERT a few percent.
     try {
-      const cells = cellsOfWrites(writes, execution.work)
+      const cells = this.writer.cellsOf(writes, execution.work)
       if (cells.length === 0) return Promise.resolve()
       const stamping = this.writer.stamp(cells, execution.deadlineMs)
       if (stamping === undefined) return this.writeCells(cells, writes, type, execution)
@@ -183,7 +182,7 @@ export class RowStore implements TableStore {
     deadlineMs: number,
     work?: Work,
   ): Promise<Buffer[]> {
-    const cells = cellsOfWrites(writes, work)
+    const cells = this.writer.cellsOf(writes, work)
     checkSize(cells)
     // The caller may write listed cells again, so they keep well clear of the cutoffs.
     await this.writer.stamp(cells, deadlineMs, this.node.settings.repairLagMs / 2)
