@@ -7,6 +7,7 @@ import {
   datedCell,
   type PageLimits,
   type PartitionRead,
+  ROW_BYTES_MAX,
   type RowPage,
   type RowWrite,
   readPartitionPage,
@@ -18,6 +19,7 @@ import {
 export const TINY_PAGES: PageLimits = Object.freeze({
   bytesMax: 400,
   hiddenCellsMax: 3,
+  rowBytesMax: ROW_BYTES_MAX,
   cellsMin: 2,
   cellsMax: 3,
   rangesMax: 2,

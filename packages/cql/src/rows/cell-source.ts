@@ -29,6 +29,8 @@ export interface CellSource {
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer>
   /** Hands over cells that were read earlier, after a pause if the event loop needs one. */
   pace?(answer: CellAnswer): Promise<CellAnswer>
+  /** The reader has dropped the cells whose keys begin with `prefix`, and keeps these instead. */
+  replaceRow?(prefix: Buffer, cells: readonly Buffer[]): void
 }
 
 /** Provides the cells of a whole table. */
@@ -109,9 +111,14 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
 
 /** Passes reads on, and keeps all cells that they return. A cell may be listed more than once. */
 export class RecordingSource implements CellSource {
-  readonly cells: Buffer[] = []
+  cells: Buffer[] = []
 
   constructor(private readonly source: CellSource) {}
+
+  replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
+    const isOther = (cell: Buffer) => !prefix.equals(cellKey(cell, 0).subarray(0, prefix.length))
+    this.cells = this.cells.filter(isOther).concat(cells)
+  }
 
   async pace(answer: CellAnswer): Promise<CellAnswer> {
     return this.source.pace?.(answer) ?? answer

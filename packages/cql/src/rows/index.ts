@@ -9,6 +9,7 @@
  * - `header`: the value through which conditions are decided.
  * - `renumber`: translates the cells of a backup for a restored table.
  * - `merge-row`: merges the cells of one row, and leaves the values in them (`cell-version`).
+ * - `row-condenser`: drops the hidden entries of a row whose cells are too large to hold.
  * - `range-deletes`: finds the deletes that cover a row.
  * - `partition-reader` and `token-reader`: read pages of rows from a `cell-source`.
  * - `sweep/`: finds the entries that may be removed for good.

@@ -1,4 +1,4 @@
-/** The most bytes of values in the cells of a row that is read. */
+/** The most bytes of live values in a row that is read. */
 export const ROW_BYTES_MAX: number = 16 * 1024 * 1024
 
 /** Tests use smaller limits than `PAGE_LIMITS`. */
@@ -6,6 +6,8 @@ export interface PageLimits {
   /** A page ends after the request that takes it to this many bytes of cells, or hidden cells. */
   readonly bytesMax: number
   readonly hiddenCellsMax: number
+  /** See `ROW_BYTES_MAX`. */
+  readonly rowBytesMax: number
   /** How many cells the first request for one row, or for the head of a CQL partition, asks for. */
   readonly cellsMin: number
   /** How many cells a request asks for at most. Merging them takes a few milliseconds. */
@@ -19,6 +21,7 @@ export interface PageLimits {
 export const PAGE_LIMITS: PageLimits = Object.freeze({
   bytesMax: 1024 * 1024,
   hiddenCellsMax: 10_000,
+  rowBytesMax: ROW_BYTES_MAX,
   cellsMin: 16,
   cellsMax: 2_048,
   rangesMax: 64,

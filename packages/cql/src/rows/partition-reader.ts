@@ -304,7 +304,9 @@ export class PartitionReader {
         const found = splitRows(cells, 0, cells.length, this.partAt + 1)
         if (!isComplete) {
           const begun = found.pop()!
-          if (found.length === 0) found.push(await completeRow(source, begun, isReverse, tally))
+          const cover = (row: StoredRow) => this.cover([row], finder)
+          const around = { table: this.table, tally, cover }
+          if (found.length === 0) found.push(await completeRow(source, begun, isReverse, around))
         }
         for (const row of found) rows.push(row)
         if (isComplete || spans[done]!.isRow) done += 1
@@ -312,15 +314,20 @@ export class PartitionReader {
         if (!isComplete) break
       }
 
-      for (const row of rows) row.deleted = this.deleted
-      const ascending = isReverse ? rows.toReversed() : rows
-      if (finder === undefined) applyDeletes(this.deletes, ascending)
-      else await finder.cover(ascending)
+      const covering = this.cover(isReverse ? rows.toReversed() : rows, finder)
+      if (covering !== undefined) await covering
       if (this.mergeRows(rows, done < spans.length)) return
       for (const row of rows) cellsPassed += row.count
       this.passed = rows.at(-1)?.last ?? this.passed
       source.mayEnd ||= this.passed !== undefined
     }
+  }
+
+  /** Step 3. */
+  private cover(ascending: readonly StoredRow[], finder?: DeleteFinder): Promise<void> | undefined {
+    for (const row of ascending) row.deleted = this.deleted
+    if (finder === undefined) applyDeletes(this.deletes, ascending)
+    return finder?.cover(ascending)
   }
 
   /** @returns a finder if the page does not have all deletes of ranges. */
@@ -332,7 +339,8 @@ export class PartitionReader {
     const deletesFrom = this.endOfPart(cells, 0, cells.length, KeyPart.statics)
     const [statics] = splitRows(cells, 0, deletesFrom, this.partAt + 1)
     const isCut = !isComplete && deletesFrom === cells.length
-    this.mergeStatics(isCut ? await completeRow(source, statics!, false, this.tally) : statics)
+    const around = { table: this.table, tally: this.tally }
+    this.mergeStatics(isCut ? await completeRow(source, statics!, false, around) : statics)
     if (!isComplete) return new DeleteFinder(source, this.table, prefix, this.tally)
     this.keepDeletes(cells.slice(deletesFrom))
     return undefined

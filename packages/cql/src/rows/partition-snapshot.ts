@@ -91,6 +91,10 @@ export class PartitionSnapshot implements CellSource {
     return source.read(wanted, this.limits.snapshotBytesMax)
   }
 
+  replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
+    this.source!.replaceRow?.(prefix, cells)
+  }
+
   private get held(): HeldCells {
     this.indexed ??= new HeldCells(this.ranges!, this.pages!)
     return this.indexed

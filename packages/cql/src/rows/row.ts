@@ -50,7 +50,7 @@ export type WriteTarget =
   | { readonly kind: 'partition' }
   | { readonly kind: 'range'; readonly range: ClusteringRange }
 
-/** What one statement writes to one row, or deletes of one partition. It becomes one cell. */
+/** What one statement writes to one row, or deletes of one partition. See `WriteSplitter`. */
 export interface RowWrite {
   readonly table: Table
   /** See `joinPartitionKey`. */

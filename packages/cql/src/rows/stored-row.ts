@@ -1,10 +1,11 @@
 import { CELL_HEADER_BYTES, cellKey, compareRanges, isTombstone } from '@cassiopeia/protocol'
-import { invalid } from '../common/errors'
+import type { Table } from '../schema'
 import type { CellSource } from './cell-source'
 import { timestampOfCell } from './cell-value'
 import { BEFORE, BEHIND } from './clustering'
 import { NEVER } from './hides'
-import { type PageTally, ROW_BYTES_MAX } from './page-tally'
+import type { PageTally } from './page-tally'
+import { RowCondenser } from './row-condenser'
 import {
   DATED_BYTES,
   haveSameBytes,
@@ -28,6 +29,8 @@ export class StoredRow {
   bytes = 0
   /** The highest timestamp that a delete of a range or of the CQL partition hides. */
   deleted: bigint = NEVER
+  /** Set while `cells` lacks some of the row's cells, whose timestamps may be any. */
+  isPartial = false
 
   /** @param last The latest cell that was added. Its place is `last[placeAt..placeEnd)`. */
   constructor(
@@ -55,7 +58,7 @@ export class StoredRow {
 
   /** Whether `deleted` hides all cells. */
   isDeleted(): boolean {
-    return this.cells.every((cell) => timestampOfCell(cell) <= this.deleted)
+    return !this.isPartial && this.cells.every((cell) => timestampOfCell(cell) <= this.deleted)
   }
 }
 
@@ -90,45 +93,110 @@ export function splitRows(
   return rows
 }
 
+/** What `completeRow` needs from the reader of a CQL partition. */
+export interface RowSurroundings {
+  readonly table: Table
+  readonly tally: PageTally
+  /** Raises the row's `deleted` by the deletes of ranges and of the CQL partition. */
+  readonly cover?: (row: StoredRow) => Promise<void> | undefined
+}
+
 /**
- * Reads the remaining cells of a row in which a page has ended. A pile of dated cells with one
- * shape costs one request: its newest cell hides the others, so they are skipped.
+ * Reads the remaining cells of a row in which a page has ended. If they exceed the limit of a row,
+ * only the entries that are not hidden are kept.
  * @param isReverse Whether `begun` has the row's last cells. Then all are read again.
- * @throws CqlError `invalid` if the row is too large.
+ * @throws CqlError `invalid` if the live entries are too large.
  */
 export async function completeRow(
   source: CellSource,
   begun: StoredRow,
   isReverse: boolean,
-  tally: PageTally,
+  around: RowSurroundings,
 ): Promise<StoredRow> {
   const row = isReverse ? new StoredRow(begun.last, begun.placeAt, begun.placeEnd) : begun
-  const prefix = row.last.subarray(CELL_HEADER_BYTES, row.placeEnd)
-  const upper = keyWithin(prefix, BEHIND)
+  const rest = new RestOfRow(source, row, around.tally)
   let valueBytes = row.cells.reduce((sum, cell) => sum + cell.length - keyEndOf(cell), 0)
-  for (let cellsMax = tally.limits.cellsMin; ; ) {
-    let lower: Buffer
-    if (row.count === 0) lower = keyWithin(prefix, BEFORE)
-    else if (endsInPile(row)) {
+  while (!rest.isComplete) {
+    for (const cell of await rest.read()) valueBytes += cell.length - keyEndOf(cell)
+    if (valueBytes > around.tally.limits.rowBytesMax) return condense(source, rest, around)
+  }
+  return row
+}
+
+/** Reads on through a `RowCondenser`, and lets go of each page. */
+async function condense(
+  source: CellSource,
+  begun: RestOfRow,
+  { table, tally, cover }: RowSurroundings,
+): Promise<StoredRow> {
+  const { row, prefix } = begun
+  const { limits, nowSeconds } = tally
+  row.isPartial = true
+  await cover?.(row)
+  const condenser = new RowCondenser(table, row.deleted, nowSeconds, limits.rowBytesMax)
+  for (let rest = begun; ; await rest.read()) {
+    for (const cell of row.cells.splice(0)) condenser.add(cell)
+    source.replaceRow?.(prefix, [])
+    if (!rest.isComplete) continue
+    if (!condenser.endPass()) break
+    row.count = 0
+    rest = new RestOfRow(source, row, tally)
+  }
+  row.cells = condenser.cells()
+  row.isPartial = false
+  source.replaceRow?.(prefix, row.cells)
+  // The row has cost enough to end the page.
+  row.bytes = row.cells.reduce((sum, { length }) => sum + length, limits.bytesMax)
+  return row
+}
+
+/**
+ * Adds the following cells to a row, page by page. A pile of dated cells with one shape costs one
+ * request at most: its newest cell hides the others, so they are skipped.
+ */
+class RestOfRow {
+  isComplete = false
+  /** All keys of the row begin with it. */
+  readonly prefix: Buffer
+  private lower: Buffer
+  private cellsMax: number
+  private pilesSkipped = 0
+
+  constructor(
+    private readonly source: CellSource,
+    readonly row: StoredRow,
+    private readonly tally: PageTally,
+  ) {
+    this.prefix = row.last.subarray(CELL_HEADER_BYTES, row.placeEnd)
+    this.lower = keyWithin(this.prefix, BEFORE)
+    this.cellsMax = tally.limits.cellsMin
+    if (row.count > 0) this.advance()
+  }
+
+  /** Returns the cells that it has added, with tombstones. */
+  async read(): Promise<readonly Buffer[]> {
+    const { lower, cellsMax } = this
+    const range = { lower, upper: keyWithin(this.prefix, BEHIND), isReverse: false, cellsMax }
+    const { cells, isComplete } = (await this.source.read([range])).pages[0]!
+    for (const cell of cells) this.row.add(cell)
+    this.isComplete = isComplete
+    if (!isComplete) this.advance()
+    return cells
+  }
+
+  private advance(): void {
+    const { row, tally } = this
+    if (endsInPile(row)) {
       const shape = row.last.subarray(CELL_HEADER_BYTES, row.placeEnd + SHAPE_BYTES)
-      lower = keyWithin(shape, BEHIND, BEHIND_DATED)
-      cellsMax = tally.limits.cellsMin
+      this.lower = keyWithin(shape, BEHIND, BEHIND_DATED)
+      // Hundreds of short piles are cheaper to read than to skip, so the requests grow slowly.
+      const { cellsMin, cellsMax } = tally.limits
+      this.cellsMax = Math.min(cellsMax, cellsMin + this.pilesSkipped ** 2)
+      this.pilesSkipped += 1
     } else {
-      lower = keyWithin(cellKey(row.last, 0), 0)
-      cellsMax = tally.moreThan(cellsMax)
+      this.lower = keyWithin(cellKey(row.last, 0), 0)
+      this.cellsMax = tally.moreThan(this.cellsMax)
     }
-    const page = (await source.read([{ lower, upper, isReverse: false, cellsMax }])).pages[0]!
-    for (const cell of page.cells) {
-      row.add(cell)
-      valueBytes += cell.length - keyEndOf(cell)
-    }
-    if (valueBytes > ROW_BYTES_MAX) {
-      throw invalid(
-        `A row has more than ${ROW_BYTES_MAX} bytes, so it cannot be read. ` +
-          'Delete it, and store the elements of its collections as rows.',
-      )
-    }
-    if (page.isComplete) return row
   }
 }
 
