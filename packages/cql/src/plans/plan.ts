@@ -23,6 +23,14 @@ export const CqlLevel = Object.freeze({
 })
 export type CqlLevel = (typeof CqlLevel)[keyof typeof CqlLevel]
 
+/** Counts the memory of a `SELECT`. If a method throws, the statement must end with that error. */
+export interface ReadMemory {
+  /** Adds cells that the store has fetched for a page. A negative number takes them back. */
+  charge(bytes: number): void
+  /** Sets how much the plan holds in finished pages of the store, and in its result. */
+  keep(bytes: number): void
+}
+
 /** One execution of a statement. */
 export interface Execution extends Bindings {
   readonly level: CqlLevel
@@ -36,6 +44,7 @@ export interface Execution extends Bindings {
   readonly pageBytesMax?: number
   /** Executions with the same values may share these. */
   readonly lists?: BoundLists | undefined
+  readonly memory?: ReadMemory | undefined
   /** On the node's monotonic clock. `onProgress` may move it. */
   readonly deadlineMs: number
   /** Whether the time is nearly over. A page then ends early. */

@@ -292,7 +292,7 @@ export class StoreEngine implements CellStore {
   }
 
   get isBehindWithReads(): boolean {
-    return this.reader.isBehind
+    return this.reader.isBehind || this.ranges.large.isBehind
   }
 
   prefetch(hashes: Float64Array, count: number): void {

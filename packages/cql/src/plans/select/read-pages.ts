@@ -16,6 +16,8 @@ import { isSameKey, type RowCollector } from './row-collector'
 const CONCURRENT_READS_MAX = 16
 /** How many are read at the same time while nothing is known about their sizes. */
 const FIRST_CONCURRENT_READS = 4
+/** Fewer partitions are read at the same time if their pages would exceed this size. */
+const AHEAD_BYTES_MAX = 4 * 2 ** 20
 
 /** One execution of a query. */
 export interface Reading {
@@ -31,6 +33,31 @@ export interface Reading {
 }
 
 function ignore(): void {}
+
+/** Reads the first pages of the partitions behind the present one. */
+class PagesAhead {
+  /** The size of the pages that have arrived. */
+  bytes = 0
+  /** A page is undefined if it was dropped, because the others were too large already. */
+  readonly pages: Promise<RowPage | undefined>[] = []
+
+  add(reading: Reading, partitionKey: Buffer): void {
+    const { memory } = reading.execution
+    const early = readPartition(reading, partitionKey).then((page) => {
+      if (this.bytes > AHEAD_BYTES_MAX) return undefined
+      this.bytes += page.bytes
+      memory?.keep(reading.collector.result.heldBytes + this.bytes)
+      return page
+    })
+    // Its failure counts only if the result needs its rows.
+    early.catch(ignore)
+    this.pages.push(early)
+  }
+}
+
+function keep({ collector, execution }: Reading, pageBytes: number): void {
+  execution.memory?.keep(collector.result.heldBytes + pageBytes)
+}
 
 function readPartition(
   reading: Reading,
@@ -57,8 +84,10 @@ function readPartition(
 }
 
 /** Takes the rest of a page of the store whose rows are too dear for one turn. */
-async function takeRest({ collector, execution }: Reading, page: RowPage): Promise<void> {
+async function takeRest(reading: Reading, page: RowPage): Promise<void> {
+  const { collector, execution } = reading
   for (let rest: RowPage | undefined = page; rest !== undefined; rest = collector.take(rest)) {
+    keep(reading, page.bytes)
     execution.onProgress?.()
     await execution.pause?.()
     if (execution.isLate?.()) collector.endSoon()
@@ -88,8 +117,8 @@ export async function readKeys(reading: Reading, keys: readonly Buffer[]): Promi
       at++
     }
   }
-  /** The first pages of the partitions behind the present one. */
-  const ahead: Promise<RowPage>[] = []
+  const ahead = new PagesAhead()
+  let pageBytes = 0
   const namesRows = query.where.clustering.prefixLength === query.table.clustering.length
   let expectedRows = Math.min(
     collector.partitionRowsMax,
@@ -99,20 +128,20 @@ export async function readKeys(reading: Reading, keys: readonly Buffer[]): Promi
   let snapshot: PartitionSnapshot | undefined
   while (at < keys.length && !collector.isFull) {
     const key = keys[at] as Buffer
-    const next =
-      (after === undefined && ahead.shift()) || readPartition(reading, key, after, snapshot)
+    const early = after === undefined ? ahead.pages.shift() : undefined
+    const next = early ?? readPartition(reading, key, after, snapshot)
     if (after === undefined) {
-      const reads = Math.min(CONCURRENT_READS_MAX, collector.rowsToRead() / expectedRows)
-      while (ahead.length + 1 < reads && at + ahead.length + 1 < keys.length) {
-        const early = readPartition(reading, keys[at + ahead.length + 1] as Buffer)
-        // Its failure counts only if the result needs its rows.
-        early.catch(ignore)
-        ahead.push(early)
-      }
+      const useful = Math.min(collector.rowsToRead() / expectedRows, keys.length - at)
+      const reads = Math.min(CONCURRENT_READS_MAX, AHEAD_BYTES_MAX / pageBytes, useful)
+      while (ahead.pages.length + 1 < reads) ahead.add(reading, keys[at + ahead.pages.length + 1]!)
     }
-    const page: RowPage = await next
+    let page: RowPage | undefined = await next
+    if (page === undefined) page = await readPartition(reading, key)
+    else if (early !== undefined) ahead.bytes -= page.bytes
+    pageBytes = Math.max(page.bytes, pageBytes / 2)
     const rest = collector.take(page)
     if (rest !== undefined) await takeRest(reading, rest)
+    keep(reading, page.bytes + ahead.bytes)
     if (collector.isFull) break
     const pause = collector.pauseIfDue()
     if (pause !== undefined) await pause
@@ -169,6 +198,7 @@ export async function readTokens(reading: Reading, tokens: TokenRange): Promise<
     }
     const rest = collector.take(partitions === page.partitions ? page : { ...page, partitions })
     if (rest !== undefined) await takeRest(reading, rest)
+    keep(reading, page.bytes)
     after = page.next
     snapshot = page.snapshot
     if (after === undefined) break

@@ -46,5 +46,6 @@ function resultOf(
     const selected = { key, statics: undefined, row }
     rows.add(selectedValues(selection, selected, execution), selected)
   }
+  execution.memory?.keep(rows.bytes)
   return rows.finish(undefined)
 }

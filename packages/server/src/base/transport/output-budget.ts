@@ -4,6 +4,8 @@ import { invariant } from '@cassiopeia/protocol'
 /** A connection with answers that the other side has yet to read. */
 export interface OutputHolder {
   readonly connection: Pick<Connection, 'bufferedBytes' | 'sentBytes'>
+  /** The buffered bytes, and those that are sent at the end of this turn. */
+  readonly outputBytes?: number
   /**
    * Gives back the memory of answers that have been sent. The budget must call this, because no
    * event signals that the last of them has left.
@@ -54,6 +56,16 @@ export class OutputBudget {
     readonly bytesMax: number,
     private readonly timers: Timers,
   ) {}
+
+  /** Whether finished answers alone overdraw the budget. Leases also cover expected answers. */
+  get isBacklogged(): boolean {
+    const max = OVERDRAFT_FACTOR * this.bytesMax
+    if (this.bytes <= max) return false
+    let bytes = 0
+    for (const { holder } of this.holders)
+      bytes += holder.outputBytes ?? holder.connection.bufferedBytes
+    return bytes > max
+  }
 
   /** The limit for one connection. A single answer may be larger. */
   ownBytesMax(share: OutputShare): number {

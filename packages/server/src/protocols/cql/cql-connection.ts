@@ -25,7 +25,7 @@ const IN_FLIGHT_MAX = 4_096
 const JOINED_BYTES_MAX = 64 * 1024
 /** A request begins only if there is memory for an answer of this size. */
 const SMALL_ANSWER_BYTES = 1024
-/** A result up to this size is always sent. A larger one is dropped if memory is short. */
+/** A result up to this size is always sent. A larger one waits if memory is short. */
 const KEPT_RESULT_BYTES = 16 * 1024
 /** Reading the clocks is a notable part of a small statement, so this many share one reading. */
 const UNTIMED_MAX = 16
@@ -134,11 +134,18 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     this.expectedBytes += bytes
   }
 
-  /** Whether a result of this size may be kept until the driver reads it. */
-  hasSpaceFor(bytes: number): boolean {
+  /**
+   * Whether a result of this size may be kept until the driver reads it.
+   * @param canWait If so, even this connection's own unread answers are a reason to wait.
+   */
+  hasSpaceFor(bytes: number, canWait: boolean): boolean {
     const { outputBytes } = this
     if (bytes <= KEPT_RESULT_BYTES) return true
-    if (this.share.isOverdrawn) return false
+    const { outputBudget } = this.node.transport
+    if (outputBudget.isBacklogged && (canWait || this.share.isOverdrawn)) {
+      outputBudget.watchHolders()
+      return false
+    }
     return outputBytes === 0 || outputBytes + bytes <= this.node.settings.clientOutputBytesMax
   }
 

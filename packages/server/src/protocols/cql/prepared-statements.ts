@@ -31,6 +31,7 @@ import {
   type Schema,
 } from '@cassiopeia/cql'
 import { BoundedMap, KeyMap } from '@cassiopeia/protocol'
+import { Demand } from '../../services/tables/rows/read-budget'
 
 const ID_BYTES = 16
 /** An estimate of the memory of a tree and a plan: a fixed part, and a part for each character. */
@@ -90,6 +91,7 @@ export class ClientStatement {
 }
 
 export class PreparedStatement extends ClientStatement {
+  readonly demand = new Demand()
   /** Rises when the layout changes. It is 1 for the first plan. */
   layoutNumber = 0
   /** When the statement was last moved to the end of the order of eviction. */

@@ -9,7 +9,8 @@
  *    Before the gate, a scan waits for a callback of its own, and begins again at step 2 too.
  * 4. The grants, read-only mode, quotas and the node's clock. Mutations check none of them.
  * 5. The plan is executed, and counted in the node's request times. If it fails because its table
- *    was dropped or truncated meanwhile, the request begins again at step 2.
+ *    was dropped or truncated meanwhile, the request begins again at step 2. A `SELECT` runs
+ *    within the `ReadBudget`, and keeps its share until the connection takes the answer.
  *
  * On the path of a prepared statement, this object is all that the protocol adds: it is also the
  * plan's `Execution`, the waiter at the gate, and the address of the answer.
@@ -56,6 +57,7 @@ import { refusalError } from '../../replication/coordinator/request-gate'
 import type { Refusal, Waiter } from '../../replication/coordinator/wait-queue'
 import { checkWritable } from '../../services/keys/request-guards'
 import { consistencyOf } from '../../services/tables/rows/levels'
+import type { ReadShare } from '../../services/tables/rows/read-budget'
 import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkUses } from '../../services/tables/schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
@@ -91,6 +93,8 @@ const SCHEMA_TIMEOUT_MS = 20_000
 const LONG_READ_TIMEOUTS = 2
 /** A page may have this share of the node's memory. It exists twice while it is encoded. */
 const PAGE_SHARE = 1 / 16
+/** A result that waits for unread answers looks again at this interval. */
+const SPACE_CHECK_MS = 10
 /** An EXECUTE within these limits takes microseconds to begin, unless its `Work` is large. */
 const SMALL_BYTES = 512
 const SMALL_TERMS = 64
@@ -101,6 +105,7 @@ export class StatementRequest implements Execution, Waiter {
   warnings: string[] | undefined
   values: readonly BoundValue[] = NO_VALUES
   lists: BoundLists | undefined
+  memory: ReadShare | undefined
   readonly level: CqlLevel
   readonly serialLevel: CqlLevel
   readonly pageSize: number
@@ -255,6 +260,7 @@ export class StatementRequest implements Execution, Waiter {
   private attempt(): void {
     const { context, request, session } = this
     let isPlanned = false
+    this.memory?.close()
     try {
       if (session.connection.closed) throw overloaded(refusalError('late'))
       const schema = context.tables.schema.current
@@ -408,13 +414,12 @@ export class StatementRequest implements Execution, Waiter {
       this.lists ??= this.context.paged.take(this.statements[0]!, this.values)
     this.reserveAnswer()
     this.wallMs = node.transport.time.wallMs
-    this.executedMs = node.transport.time.nowMs
     // The type BATCH tells a driver that the batch will be finished, so it waits for `onLogged`.
     this.writeType = plan.writeType === 'BATCH' ? 'SIMPLE' : plan.writeType
     if (plan.writeType !== undefined) {
       this.timestamp = this.parameters.timestamp ?? clock.timestamp()
     }
-    const running = plan.executeNow?.(this, tables.store) ?? plan.execute(this, tables.store)
+    const running = plan.executeNow ? this.select(plan) : plan.execute(this, tables.store)
     const isSmall = this.bytes <= SMALL_BYTES && plan.terms <= SMALL_TERMS
     this.session.connection.wasBrief =
       isSmall && this.request.kind === 'execute' && this.work.isSmall
@@ -422,6 +427,25 @@ export class StatementRequest implements Execution, Waiter {
       countAtHand(node, plan, this)
       this.succeed(plan, running)
     } else this.awaitResult(plan, running)
+  }
+
+  private select(plan: Plan): RowsResult | Promise<RowsResult> {
+    const { node, tables } = this.context
+    const { budget } = tables.rows
+    const statement = this.statements[0]
+    const demand =
+      statement instanceof PreparedStatement
+        ? statement.demand
+        : budget.demandOf(plan.uses[0]!.table.number, plan.isScan)
+    const attempt = (share: ReadShare) => {
+      this.memory = share
+      this.executedMs = node.transport.time.nowMs
+      this.work.reset()
+      // The time of a wait for memory must not be missing from the first read.
+      if (share.reservedBytes > 0) this.onProgress()
+      return plan.executeNow!(this, tables.store)
+    }
+    return budget.run({ demand, untilMs: this.lastDeadlineMs, isReadOnly: true, attempt })
   }
 
   private awaitResult(plan: Plan, running: Promise<RowsResult | undefined>): void {
@@ -516,21 +540,31 @@ export class StatementRequest implements Execution, Waiter {
     let response: Buffer
     try {
       response = result ? encodeRows(this, result, statement?.metadata) : encodeVoid(this)
-      if (statement !== undefined) statement.answerBytes = response.length
-      // Only a read can be refused after it has run.
-      if (plan.writeType === undefined && !this.session.connection.hasSpaceFor(response.length)) {
-        throw new CqlError(
-          CqlErrorCode.overloaded,
-          'CASSIO_OVERLOADED: too many results wait for their clients. Read fewer pages at a time.',
-        )
-      }
+      if (statement !== undefined) statement.answerBytes = Math.min(response.length, PAGE_BYTES_MAX)
     } catch (error) {
       this.fail(error, plan)
       return
     }
-    if (this.span !== undefined) endSpan(this.span, plan, undefined)
     if (this.lists !== undefined && result?.pagingState !== undefined) this.keepLists(this.lists)
-    this.answer(response)
+    this.deliver(plan, response)
+  }
+
+  private deliver(plan: Plan, response: Buffer): void {
+    const { node } = this.context
+    const { connection } = this.session
+    const isCounted = (this.memory?.reservedBytes ?? 0) > 0
+    const canWait =
+      isCounted && !connection.closed && node.transport.time.refresh() < this.deadlineMs
+    // Only a read can be refused after it has run.
+    if (plan.writeType !== undefined || connection.hasSpaceFor(response.length, canWait)) {
+      if (this.span !== undefined) endSpan(this.span, plan, undefined)
+      this.answer(response)
+    } else if (canWait)
+      node.transport.timers.after(SPACE_CHECK_MS, () => this.deliver(plan, response))
+    else {
+      const message = 'too many results wait for their clients. Read fewer pages at a time.'
+      this.fail(overloaded(new CassioError('CASSIO_OVERLOADED', message)), plan)
+    }
   }
 
   private keepLists(lists: BoundLists): void {
@@ -569,6 +603,7 @@ export class StatementRequest implements Execution, Waiter {
   private answer(response: Buffer): void {
     const { connection } = this.session
     this.span?.end()
+    this.memory?.close()
     this.context.statements -= 1
     connection.expect(-this.expectedBytes)
     connection.answer(this.frame, response)

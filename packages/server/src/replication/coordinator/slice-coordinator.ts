@@ -83,6 +83,7 @@ export class SliceCoordinator {
     const replica = read.replicaOf(member)
     if (replica < 0) return
     const outcome = buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome
+    if (outcome === ReplicaOutcome.cell && !this.charge(read, to - from)) return
     this.record(read, replica, outcome, buffer.subarray(from + ReplicaAnswer.rest, to))
     this.proceed(read)
   }
@@ -139,6 +140,17 @@ export class SliceCoordinator {
     ports.timers.soon(() => {
       if (read.serial === serial && read.sequence === sequence) this.start(read, excluded)
     })
+  }
+
+  /** @returns false if the slice has failed, because its caller has no memory for the cells. */
+  private charge(read: SliceOperation, bytes: number): boolean {
+    try {
+      read.slice.payer?.charge(bytes)
+      return true
+    } catch (error) {
+      this.shared.fail(read, error as CassioError)
+      return false
+    }
   }
 
   private record(read: SliceOperation, replica: number, outcome: number, rest?: Buffer): void {
@@ -210,6 +222,7 @@ export class SliceCoordinator {
     const { sequence } = read
     const onAnswer = (outcome: ReplicaOutcome, answer?: Buffer) => {
       if (read.sequence !== sequence) return
+      if (answer !== undefined && !this.charge(read, answer.length)) return
       this.record(read, 0, outcome, answer)
       this.proceed(read)
     }

@@ -150,6 +150,7 @@ class SliceReader implements ReadSink, RangeSink {
       reverse: isReverse,
       cellsMax,
       bytesMax: Math.max(1, this.bytesMax - this.answer.bytes),
+      callerBytes: this.answer.bytes,
       withTombstones: true,
       view: this.view,
     }

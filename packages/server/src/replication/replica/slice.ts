@@ -16,6 +16,8 @@ export interface Slice {
   readonly keys: readonly Buffer[]
   /** Each replica reads all of them from one snapshot. */
   readonly ranges: readonly SliceRange[]
+  /** The coordinator charges each replica's cells to this. If it throws, the slice fails. */
+  readonly payer?: { charge(bytes: number): void } | undefined
   /** The most bytes of the answer, instead of `SLICE_BYTES_MAX`. Needs `FeatureLevel.sizedSlices`. */
   readonly bytesMax?: number | undefined
 }

@@ -33,11 +33,6 @@ export class ValueBudget implements OutputHolder {
     private readonly timers: Timers,
     /** Reads the monotonic clock. */
     private readonly nowMs: () => number,
-    /**
-     * Whether a value is charged to its connection in the callback in which its read ends. Then its
-     * reservation ends with the read, and reads that follow each other in one turn need not wait.
-     */
-    private readonly isChargedAtOnce = false,
   ) {
     this.share = new OutputShare(budget, this, Number.POSITIVE_INFINITY)
   }
@@ -47,17 +42,12 @@ export class ValueBudget implements OutputHolder {
     return this.waiting.size > 0
   }
 
-  /** Whether a read must go through `hold`, because the latest values were large. */
-  get isNeeded(): boolean {
-    return this.usualBytes > SMALL_BYTES
-  }
-
   /**
    * Runs `read`, as soon as there is memory for the value that it may find.
    * @throws CassioError CASSIO_TIMEOUT if there is none before `untilMs`; the errors of `read`.
    */
   hold<Found>(read: () => Promise<Found>, untilMs?: number): Promise<Found> {
-    if (!this.isNeeded) return read()
+    if (this.usualBytes <= SMALL_BYTES) return read()
     const bytes = this.usualBytes
     if (this.waiting.size === 0 && this.admitsNext()) return this.run(read, bytes)
     return new Promise((resolve, reject) => {
@@ -109,10 +99,9 @@ export class ValueBudget implements OutputHolder {
     try {
       return await read()
     } finally {
-      if (this.isChargedAtOnce) this.heldBytes -= bytes
       // After this turn, the answer is written and charged to its connection.
       this.timers.soon(() => {
-        if (!this.isChargedAtOnce) this.heldBytes -= bytes
+        this.heldBytes -= bytes
         this.trim()
         this.goOn()
       })

@@ -42,12 +42,13 @@ export class RangeMerge {
   /** Set when `step` returns false: what must be loaded, and the estimated size of that read. */
   source: Loadable | undefined
   wantedBytes = 0
+  bytesMax = 0
+  callerBytes = 0
   view: StoreView | undefined
   /** The passed tombstones that wait only for a full merge, whether the page has them or not. */
   tombstones = 0
   private readonly outlines = new RangeOutlines(this.bounds)
   private cellsMax = 0
-  private bytesMax = 0
   private withTombstones = false
   private keysOnly = false
   /** The time against which expiry is checked; -1 until the first cell with an expiry is seen. */
@@ -78,6 +79,7 @@ export class RangeMerge {
     this.view = range.view
     this.cellsMax = range.cellsMax
     this.bytesMax = range.bytesMax
+    this.callerBytes = range.callerBytes ?? 0
     this.withTombstones = range.withTombstones === true
     this.keysOnly = range.keysOnly === true
   }
@@ -167,6 +169,14 @@ export class RangeMerge {
         return count >= this.cellsMax || bytes > this.bytesMax || count + skipped >= RANGE_KEYS_MAX
       })
     }
+  }
+
+  /** Like `clear`, but keeps the range, so that `open` can follow in a later turn. */
+  rewind(): void {
+    const { view } = this
+    this.clear()
+    this.outlines.reset()
+    this.view = view
   }
 
   /** Releases the page, and the memtables and tables that the read has used. */

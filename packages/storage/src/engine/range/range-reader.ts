@@ -7,6 +7,7 @@ import type { MemtableWithLog } from '../memtable-with-log'
 import type { InlineReads } from '../read/inline-reads'
 import { asStorageError, closed } from '../store-errors'
 import type { TableSet } from '../versions/table-set'
+import { LargeReads } from './large-reads'
 import { RangeMerge } from './range-merge'
 import type { RangeSink, ShortRange } from './short-range'
 
@@ -42,12 +43,13 @@ interface WaitingRead {
  * 2. Open a `RangeMerge` over the memtables and the current tables. This is the read's snapshot.
  * 3. Fill the page from memory, and with synchronous file reads as long as these are quick.
  * 4. If an asynchronous read is needed, detach the merge from later changes, and continue after
- *    each load.
+ *    each load. If too many large pages are unfinished, go back to step 1 later (`LargeReads`).
  *
  * Starting again after each load would need no snapshot, but might never end: a small cache cannot
  * hold all blocks of a page.
  */
 export class RangeReader {
+  readonly large = new LargeReads()
   private readonly pool: RangeMerge[] = []
   /** Reads that wait for step 1, the oldest first. */
   private sorting: WaitingRead[] = []
@@ -79,8 +81,7 @@ export class RangeReader {
     }
     merge.bounds.detach()
     this.waiting += 1
-    this.sorting.push({ merge, sink, token })
-    if (this.sorting.length === 1) this.sortSoon()
+    this.openSoon({ merge, sink, token })
   }
 
   /** See `CellStore.readRangeNow`. */
@@ -131,6 +132,11 @@ export class RangeReader {
     return true
   }
 
+  private openSoon(read: WaitingRead): void {
+    this.sorting.push(read)
+    if (this.sorting.length === 1) this.sortSoon()
+  }
+
   private sortSoon(): void {
     this.writesBefore = this.writes()
     this.parts.ports.timers.soon(this.sortSome)
@@ -144,7 +150,8 @@ export class RangeReader {
     const { sorting } = this
     let slotsLeft = SORTED_PER_STEP + this.writes() - this.writesBefore
     let done = 0
-    for (; done < sorting.length; done += 1) {
+    // Reads that are added meanwhile get the next turn.
+    for (const { length } = sorting; done < length; done += 1) {
       const read = sorting[done]!
       this.slotsLeft = slotsLeft
       if (this.whenIdle === undefined && !this.open(read.merge)) break
@@ -170,7 +177,16 @@ export class RangeReader {
     }
     merge.detach((merge.view ?? this.parts).memtables)
     this.waiting += 1
-    merge.source!.load({ onLoaded: (error) => this.resume({ merge, sink, token }, error) })
+    const read = { merge, sink, token }
+    const { callerBytes, page, wantedBytes } = merge
+    const held = callerBytes + page.bytes + wantedBytes
+    if (this.large.admits(merge, held)) {
+      merge.source!.load({ onLoaded: (error) => this.resume(read, error) })
+      return
+    }
+    const bytes = Math.max(held, merge.bytesMax / 2)
+    merge.rewind()
+    this.large.putOff({ read: merge, bytes, begin: () => this.openSoon(read) }, callerBytes)
   }
 
   private resume({ merge, sink, token }: WaitingRead, error: Error | undefined): void {
@@ -222,6 +238,7 @@ export class RangeReader {
   private end(merge: RangeMerge): void {
     if (merge.tombstones >= PASSED_MIN) this.passed.add(merge.tombstones)
     merge.clear()
+    this.large.release(merge)
     if (this.pool.length < POOL_MAX) this.pool.push(merge)
   }
 }

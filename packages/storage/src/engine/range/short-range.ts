@@ -20,6 +20,8 @@ export interface ShortRange {
   readonly cellsMax: number
   /** The maximum total size of the cells. The first cell is returned whatever its size. */
   readonly bytesMax: number
+  /** The memory of earlier pages that the caller holds until this read ends. Default 0. */
+  readonly callerBytes?: number | undefined
   /** Whether tombstones and expired cells are returned too. Default false: they are skipped. */
   readonly withTombstones?: boolean | undefined
   /** Whether cells come without their values, as from `cellWithoutValue`. Default false. */

@@ -24,6 +24,7 @@ import {
   invariant,
 } from '@cassiopeia/protocol'
 import { Outcome } from '../../../base/telemetry/request-times'
+import type { ReadShare } from '../../../services/tables/rows/read-budget'
 import type { TableService } from '../../../services/tables/table-service'
 import { StatementClock } from '../../cql/statement-clock'
 import { countEnd, countStart, outcomeOfError } from '../../cql/statement-telemetry'
@@ -124,7 +125,19 @@ export class TableAnswers {
     const startedMs = countStart(node, plan, execution)
     let outcome: Outcome = Outcome.ok
     try {
-      return (await plan.execute(execution, this.tables.store))!
+      const { rows, store } = this.tables
+      const demand = rows.budget.demandOf(plan.uses[0]!.table.number, plan.isScan)
+      const attempt = async (memory: ReadShare) => {
+        const result = await plan.execute(Object.assign(execution, { memory }), store)
+        memory.close()
+        return result!
+      }
+      return await rows.budget.run({
+        demand,
+        untilMs: execution.deadlineMs,
+        isReadOnly: true,
+        attempt,
+      })
     } catch (error) {
       outcome = outcomeOfError(error)
       throw error

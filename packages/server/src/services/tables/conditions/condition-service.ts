@@ -118,7 +118,7 @@ export class ConditionService implements ConditionStore {
     let sentAlong = NO_CELLS
     // Counters have no plain writes.
     if (!subject.table.hasCounters && rules.sendsAlong(row)) {
-      const local = this.localSource(deadlineMs)
+      const local = this.localSource(execution)
       await new NamedRows(subject.table, subject.partitionKey, wallMs).readWithWritten(local, [
         subject,
       ])
@@ -161,7 +161,7 @@ export class ConditionService implements ConditionStore {
     const place = this.placeOf(subject)
     let sentAlong = NO_CELLS
     if (this.rules.sendsAlong(node.view.rowOf(place.partition))) {
-      const local = this.localSource(deadlineMs)
+      const local = this.localSource(execution)
       await readPartitionPage(local, subject, { wallMs: node.wallMs() })
       sentAlong = local.cells
     }
@@ -235,8 +235,10 @@ export class ConditionService implements ConditionStore {
     return { key, name: key.toString('latin1'), partition: this.rows.partitionOf(key) }
   }
 
-  private localSource(deadlineMs: number): RecordingSource {
-    return new RecordingSource(this.rows.sourceAt(ConsistencyLevel.LOCAL_QUORUM, deadlineMs))
+  private localSource({ deadlineMs, memory }: Execution): RecordingSource {
+    return new RecordingSource(
+      this.rows.sourceAt(ConsistencyLevel.LOCAL_QUORUM, deadlineMs, memory),
+    )
   }
 
   /** Refuses a change before it is decided, if it could not be written at the client's level. */

@@ -6,6 +6,7 @@ import {
   lowestTimestamp,
   type PartitionChange,
   placeEndOf,
+  type ReadMemory,
   RecordingSource,
   type RowWrite,
   readPartitionPage,
@@ -83,6 +84,7 @@ export class GroupRound {
     private readonly parts: GroupRoundParts,
     private readonly place: HeaderPlace,
     private readonly jobs: readonly Job[],
+    private readonly memory: ReadMemory,
   ) {
     const lastMs = jobs.reduce((ms, { dueMs }) => Math.max(ms, dueMs), 0)
     this.deadlineMs = Math.min(lastMs, parts.time.nowMs + ROUND_MS_MAX)
@@ -144,7 +146,7 @@ export class GroupRound {
   private async decide(): Promise<void> {
     const { parts, jobs, wallMs } = this
     const source = withCells(
-      parts.rows.sourceAt(ConsistencyLevel.QUORUM, this.deadlineMs),
+      parts.rows.sourceAt(ConsistencyLevel.QUORUM, this.deadlineMs, this.memory),
       jobs.flatMap(({ request }) => request.sentAlong),
     )
     const work: Promise<unknown>[] = []

@@ -1,5 +1,6 @@
 import { CassioError, invariant, KeyMap } from '@cassiopeia/protocol'
 import { Deadlines } from '../../../base/common/deadlines'
+import { ReadBudget, type ReadShare } from '../rows/read-budget'
 import { GroupRound, type GroupRoundParts } from './group-round'
 import type { HeaderPlace } from './header-store'
 import { Job } from './job'
@@ -15,6 +16,8 @@ const GROUP_JOBS_MAX = 128
 const GROUP_WEIGHT_MAX = 1024 * 1024
 /** A SERIAL read counts as this much in a group, because the size of its page is not known yet. */
 const READ_WEIGHT = 64 * 1024
+/** The share of the node's memory for the rows that rounds read. */
+const READS_SHARE = 1 / 32
 
 /**
  * Queues the requests of each CQL partition, and serves them in groups, one group at a time. Any
@@ -25,11 +28,15 @@ export class PartitionLeader {
   private readonly queues = new KeyMap<Job[]>()
   private readonly jobs = new Set<Job>()
   private readonly deadlines: Deadlines
+  /** Not the budget of `SELECT`s, because those hold their shares while they wait for a round. */
+  private readonly budget: ReadBudget
   private weight = 0
   private isClosed = false
 
   constructor(private readonly parts: GroupRoundParts) {
     this.deadlines = new Deadlines(parts.ports.timers, parts.time)
+    const readBytes = parts.node.settings.memory.totalBytes * READS_SHARE
+    this.budget = new ReadBudget(readBytes, parts.ports, parts.time)
   }
 
   /** @throws CqlError; CassioError, whose `applied` is exact for this request. */
@@ -74,7 +81,7 @@ export class PartitionLeader {
     await Promise.resolve()
     for (let group = this.takeGroup(queue); group.length > 0; group = this.takeGroup(queue)) {
       try {
-        await new GroupRound(this.parts, place, group).run()
+        await this.runRound(place, group)
       } catch (error) {
         for (const job of group) job.fail(error)
       }
@@ -82,6 +89,20 @@ export class PartitionLeader {
     }
     invariant(this.queues.get(place.name) === queue, 'a partition has one group at a time')
     this.queues.delete(place.name)
+  }
+
+  /** A round reads before it changes anything, so it can begin again if memory is short. */
+  private async runRound(place: HeaderPlace, group: readonly Job[]): Promise<void> {
+    const demand = this.budget.demandOf(group[0]!.request.subject.table.number)
+    const untilMs = Math.max(...group.map(({ dueMs }) => dueMs))
+    const attempt = async (share: ReadShare) => {
+      const jobs = group.filter((job) => !job.isOver).slice(0, share.isOversized ? 1 : undefined)
+      share.mayBecomeOversized = jobs.length === 1
+      if (jobs.length > 0) await new GroupRound(this.parts, place, jobs, share).run()
+      return share
+    }
+    const share = await this.budget.run({ demand, untilMs, isReadOnly: false, attempt })
+    share.close()
   }
 
   private takeGroup(queue: Job[]): Job[] {

@@ -2,6 +2,7 @@ import {
   type CellAnswer,
   type CellPage,
   type CellRange,
+  type ReadMemory,
   type TableSource,
   TOKEN_END,
 } from '@cassiopeia/cql'
@@ -51,6 +52,8 @@ const SCAN_BYTES = SLICE_BYTES_MAX / 2
 const STRIDE_SLACK = 1.25
 /** The weight that earlier requests keep in a table's `Density` after each request. */
 const DECAY = 3 / 4
+/** About the memory of the objects that a cell becomes when it is merged. */
+const CELL_OBJECT_BYTES = 512
 const TABLES_MAX = 1_024
 const NO_KEYS: readonly Buffer[] = Object.freeze([])
 
@@ -108,13 +111,22 @@ export class SourceContext {
 export class ReplicaSource implements TableSource {
   /** The partition of the latest request. */
   partition = 0
+  /** What this source has charged to `memory`. */
+  chargedBytes = 0
 
   constructor(
     private readonly context: SourceContext,
     private readonly level: ConsistencyCode,
     private readonly deadlineMs: number,
+    private readonly memory?: ReadMemory,
     private readonly span?: Span,
   ) {}
+
+  /** @throws if the node has no memory for the cells. */
+  charge(bytes: number): void {
+    this.chargedBytes += bytes
+    this.memory?.charge(bytes)
+  }
 
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer> {
     const isSized = featureLevelOf(this.context.node.view.map) >= FeatureLevel.sizedSlices
@@ -132,7 +144,7 @@ export class ReplicaSource implements TableSource {
     if (page !== undefined) return page
     if (this.isLate) return Promise.reject(notInTime())
     this.span?.carry(range)
-    const slice = { partition, keys: NO_KEYS, ranges: [range] }
+    const slice = { partition, keys: NO_KEYS, ranges: [range], payer: this }
     return this.context.node.coordinator.partitions.slice(slice, this.level, this.deadlineMs)
   }
 
@@ -231,7 +243,10 @@ export class ReplicaSource implements TableSource {
   private async readPartitions(first: number, end: number, range: CellRange): Promise<CellPage> {
     const { context } = this
     const wanted = { ...range, first, end, level: consistencyName(this.level) }
+    // The replicas' pages cannot be refused on arrival, so a part is charged in advance.
+    this.charge(SCAN_BYTES)
     const page = await this.scanPage(wanted)
+    this.charge(2 * bytesOf(page) - SCAN_BYTES)
     const last = page.cells.at(-1)
     if (last !== undefined) this.partition = this.partitionOf(cellKey(last, 0))
     while (context.pause !== undefined) await context.pause
@@ -294,7 +309,13 @@ export class ReplicaSource implements TableSource {
   private sliceNow(partition: number, range: CellRange): CellPage | undefined {
     if (this.isLate) return undefined
     this.partition = partition
-    return this.context.node.coordinator.slicesAtHand.read(partition, [range], this.level)?.[0]
+    const page = this.context.node.coordinator.slicesAtHand.read(
+      partition,
+      [range],
+      this.level,
+    )?.[0]
+    if (page !== undefined) this.charge(bytesOf(page))
+    return page
   }
 
   private slice(
@@ -307,10 +328,19 @@ export class ReplicaSource implements TableSource {
     this.partition = partition
     const { partitions, slicesAtHand } = context.node.coordinator
     const pages = slicesAtHand.read(partition, ranges, level, bytesMax)
+    try {
+      if (pages !== undefined) for (const page of pages) this.charge(bytesOf(page))
+    } catch (error) {
+      return Promise.reject(error)
+    }
     this.span?.carry(ranges[0]!)
     const answer =
       pages === undefined
-        ? partitions.slice({ partition, keys: NO_KEYS, ranges, bytesMax }, level, deadlineMs)
+        ? partitions.slice(
+            { partition, keys: NO_KEYS, ranges, bytesMax, payer: this },
+            level,
+            deadlineMs,
+          )
         : Promise.resolve({ pages })
     let cellsMax = 0
     for (const range of ranges) cellsMax += range.cellsMax
@@ -326,6 +356,7 @@ export class ReplicaSource implements TableSource {
     let count = 0
     for (const { cells } of answer.pages) count += cells.length
     context.count(count)
+    this.charge(count * CELL_OBJECT_BYTES)
     return answer
   }
 
@@ -356,6 +387,12 @@ export class ReplicaSource implements TableSource {
     if (upper.compare(last) < 0) last.fill(0).set(upper.subarray(0, TOKEN_END))
     return this.partitionOf(last) + 1
   }
+}
+
+function bytesOf({ cells }: CellPage): number {
+  let bytes = 0
+  for (const cell of cells) bytes += cell.length
+  return bytes
 }
 
 function haveSameReplicas(a: ClusterView, b: ClusterView, { first, end }: ColocatedRange): boolean {

@@ -10,6 +10,7 @@ import {
   type PageLimits,
   type PageOptions,
   type PartitionRead,
+  type ReadMemory,
   type RowPage,
   type RowWrite,
   readPartitionPage,
@@ -35,10 +36,10 @@ import { Scanner } from '../../../replication/coordinator/scanner'
 import { readDecided } from '../../../replication/paxos/read-decided'
 import type { SerialService } from '../../../replication/paxos/serial-service'
 import type { NodeContext } from '../../keys/node-context'
-import { ValueBudget } from '../../keys/value-budget'
 import { BatchLog } from './batch-log'
 import { CellWriter, checkSize } from './cell-writer'
 import { consistencyOf } from './levels'
+import { ReadBudget } from './read-budget'
 import { ReplicaSource, SourceContext } from './replica-source'
 import { tableGoneError } from './table-gone'
 
@@ -46,6 +47,8 @@ import { tableGoneError } from './table-gone'
 const MANY_HIDDEN_CELLS = 256
 /** A smaller page makes more garbage in objects than in buffers, so V8 collects it in time. */
 const LARGE_PAGE_BYTES = 8 * 1024
+/** The share of the node's memory for `budget`. */
+const READS_SHARE = 1 / 16
 /** The read of a CQL partition in a table without clustering columns. */
 const ONLY_ROW = Object.freeze({ ranges: ALL_ROWS, isReverse: false, after: undefined, rowsMax: 1 })
 
@@ -68,6 +71,7 @@ export interface RowStoreParts {
  * - `BatchLog` keeps the records of logged batches, and finishes abandoned ones. `BatchHold`
  *   tells the sweep which deletes they need.
  * - `ReplicaSource` provides the readers with cells, by slices and by the pages of scans.
+ * - `ReadBudget` limits the memory of reads.
  *
  * Mutations check neither quotas nor drops of keyspaces. Callers do.
  * @see docs/internals/tables.md
@@ -78,11 +82,11 @@ export class RowStore implements TableStore {
   /** The limits for readers of `sourceAt`. */
   readonly limits: PageLimits
   readonly batches: BatchLog
+  /** The memory of the `SELECT`s that this node coordinates. */
+  readonly budget: ReadBudget
   private readonly node: NodeContext
   private readonly writer: CellWriter
   private readonly sources: SourceContext
-  /** Reserves the node's memory for answers while pages are read. */
-  private readonly values: ValueBudget
   private readonly usage: Ports['usage']
   private readonly readsRowsByKey: boolean
 
@@ -95,8 +99,8 @@ export class RowStore implements TableStore {
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
     const scanner = new Scanner(store, calls, node, decided, ports)
     this.sources = new SourceContext(node, scanner, parts.membership, ports.timers)
-    const { outputBudget, time } = node.transport
-    this.values = new ValueBudget(outputBudget, ports.timers, () => time.refresh(), true)
+    const readBytes = node.settings.memory.totalBytes * READS_SHARE
+    this.budget = new ReadBudget(readBytes, ports, node.transport.time)
     this.readsRowsByKey = usesShortcut(ports, 'tables.row-by-key')
     const tuning = tuningOf(ports)
     const { cellsMin, hiddenCellsMax } = PAGE_LIMITS
@@ -130,8 +134,7 @@ export class RowStore implements TableStore {
     partitionKey: Buffer,
     execution: Execution,
   ): OnlyRow | Promise<OnlyRow> | undefined {
-    // Large rows need the reservation of memory that `readPartition` makes.
-    if (!this.readsRowsByKey || this.values.isNeeded) return undefined
+    if (!this.readsRowsByKey) return undefined
     const source = this.sourceFor(execution)
     const found = source.readFew(wholePartition(table, partitionKey, this.limits))
     const { wallMs } = execution
@@ -148,8 +151,8 @@ export class RowStore implements TableStore {
   }
 
   /** Provides raw cells, for `readPartitionPage`, `RecordingSource` and `withCells`. */
-  sourceAt(level: ConsistencyCode, deadlineMs: number): TableSource {
-    return new ReplicaSource(this.sources, level, deadlineMs)
+  sourceAt(level: ConsistencyCode, deadlineMs: number, memory?: ReadMemory): TableSource {
+    return new ReplicaSource(this.sources, level, deadlineMs, memory)
   }
 
   /** Returns the partition of a cell's key, of a header's key, or of a `partitionPrefix`. */
@@ -256,20 +259,19 @@ export class RowStore implements TableStore {
     read: Read,
     execution: Execution,
   ): Promise<RowPage> {
-    const { values } = this
-    const { deadlineMs, wallMs } = execution
+    const { wallMs } = execution
     const source = this.sourceFor(execution)
     const options = { wallMs, limits: this.limits }
-    const page = await values.hold(() => reader(source, read, options), deadlineMs)
-    // The cells and the answer take a buffer each.
-    if (page.bytes >= LARGE_PAGE_BYTES) this.usage?.noteShortLivedBuffers?.(2 * page.bytes)
+    const page = await reader(source, read, options)
+    // From here on, the plan counts what it keeps of the page.
+    source.charge(-source.chargedBytes)
     return this.checked(source, read.table, page)
   }
 
   private sourceFor(execution: Execution): ReplicaSource {
     const span = this.node.transport.tracing?.spanOf(execution)
     const level = consistencyOf(execution.level)
-    return new ReplicaSource(this.sources, level, execution.deadlineMs, span)
+    return new ReplicaSource(this.sources, level, execution.deadlineMs, execution.memory, span)
   }
 
   /** @param whole The page of `wholePartition`. If it is incomplete, the general reader goes on. */
@@ -293,7 +295,8 @@ export class RowStore implements TableStore {
     table: TableId,
     page: Page,
   ): Page {
-    this.values.observe(page.bytes)
+    // The cells and the answer take a buffer each.
+    if (page.bytes >= LARGE_PAGE_BYTES) this.usage?.noteShortLivedBuffers?.(2 * page.bytes)
     // The sweep may have removed the deletes of a dead table, and not yet the rows that they hide.
     if (this.sources.isRetired(table.number)) throw tableGoneError()
     if (page.hiddenCells >= MANY_HIDDEN_CELLS) this.onHiddenCells(partition, page.hiddenCells)
