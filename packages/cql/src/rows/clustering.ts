@@ -34,6 +34,8 @@ const BEFORE_ALL = Buffer.of(BEFORE)
 const BEHIND_ALL = Buffer.of(BEHIND)
 const NO_BYTES = Buffer.alloc(0)
 const NO_VALUES: readonly Buffer[] = Object.freeze([])
+const KEPT_SPANS_MIN = 64
+const keptSpans = new WeakMap<readonly ClusteringRange[], readonly ReadSpan[]>()
 
 export function placeOfRow(table: Table, values: readonly Buffer[]): Buffer {
   if (values.length === 0) return NO_BYTES
@@ -57,6 +59,15 @@ export function spanOfRange(table: Table, range: ClusteringRange): ReadSpan {
     upper: boundOf(end, range.includesEnd ? BEHIND : BEFORE),
     isRow: range.start.length === table.clustering.length && (start === end || start.equals(end)),
   }
+}
+
+/** Like `spanOfRange`. A long list is converted once for all pages of its statement. */
+export function spansOf(table: Table, ranges: readonly ClusteringRange[]): readonly ReadSpan[] {
+  const isLong = ranges.length >= KEPT_SPANS_MIN
+  const kept = isLong ? keptSpans.get(ranges) : undefined
+  const spans = kept ?? ranges.map((range) => spanOfRange(table, range))
+  if (isLong) keptSpans.set(ranges, spans)
+  return spans
 }
 
 /** @returns undefined if the range is empty. */

@@ -1,7 +1,7 @@
 import { CELL_HEADER_BYTES, COLOCATED_TOKEN_AT, copyOf, isTombstone } from '@cassiopeia/protocol'
 import type { Table } from '../schema'
 import { type CellPage, type CellRange, type CellSource, firstIndexWhere } from './cell-source'
-import { BEFORE, BEHIND, boundOf, type ReadSpan, readClustering, spanOfRange } from './clustering'
+import { BEFORE, BEHIND, boundOf, type ReadSpan, readClustering, spansOf } from './clustering'
 import { invalidCursor, parseCursor } from './cursor'
 import { NEVER } from './hides'
 import { mergeRow } from './merge-row'
@@ -38,7 +38,7 @@ export async function readPartitionPage(
   whole?: CellPage,
 ): Promise<RowPage> {
   const { table, partitionKey, isReverse } = read
-  let spans = read.ranges.map((range) => spanOfRange(table, range))
+  let spans = spansOf(table, read.ranges)
   if (read.after !== undefined) {
     const cursor = parseCursor(table, read.after)
     if (cursor.place === undefined || !cursor.partitionKey.equals(partitionKey)) {
@@ -128,9 +128,14 @@ export function spansAfter(
   place: Buffer,
   isReverse: boolean,
 ): ReadSpan[] {
-  return spans
-    .map((span) => spanAfter(span, place, isReverse))
-    .filter(({ lower, upper }) => lower.compare(upper) < 0)
+  const bound = boundOf(place, isReverse ? BEFORE : BEHIND)
+  const isBehind = ({ lower, upper }: ReadSpan) =>
+    isReverse ? lower.compare(bound) >= 0 : upper.compare(bound) > 0
+  const at = firstIndexWhere(spans, isBehind)
+  const left = isReverse ? spans.slice(0, at) : spans.slice(at)
+  const next = isReverse ? at - 1 : 0
+  if (left.length > 0) left[next] = spanAfter(left[next]!, place, isReverse)
+  return left
 }
 
 function spanAfter(span: ReadSpan, place: Buffer, isReverse: boolean): ReadSpan {

@@ -1,6 +1,6 @@
 import { afterPrefix, CELL_HEADER_BYTES, COLOCATED_TOKEN_AT } from '@cassiopeia/protocol'
 import type { TableSource } from './cell-source'
-import { type ReadSpan, spanOfRange } from './clustering'
+import { type ReadSpan, spansOf } from './clustering'
 import { parseCursor } from './cursor'
 import { type PageOptions, PageTally } from './page-tally'
 import { PartitionReader, spansAfter } from './partition-reader'
@@ -50,7 +50,7 @@ class TokenReader {
   async page(): Promise<RowPage> {
     const { source, read, tally } = this
     const { table } = read
-    const spans = read.ranges.map((range) => spanOfRange(table, range))
+    const spans = spansOf(table, read.ranges)
     const filter = spans.length === 1 && isEverything(spans[0]!) ? undefined : spans
     const upper = afterPrefix(tokenPrefix(table, read.highest))!
     let lower = tokenPrefix(table, read.lowest)
