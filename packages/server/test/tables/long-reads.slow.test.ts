@@ -1,4 +1,5 @@
-import { BoundLists } from '@cassiopeia/cql'
+import { BoundLists, CqlLevel } from '@cassiopeia/cql'
+import { ReadBudget } from '../../src/services/tables/rows/read-budget'
 import { withTables } from './cluster'
 
 const upTo = (length: number) => Array.from({ length }, (_, at) => at)
@@ -66,5 +67,30 @@ test('select: a long IN in pages: it is bound once, unless it depends on the tim
     }
     const both = [all, all.map((k) => k + 100)].map((keys) => count('k IN ?', [keys]))
     expect(await cluster.run(Promise.all(both))).toEqual([300, 200])
+  })
+})
+
+test('select: sudden bursts of large reads: their cells are charged, and all succeed', async () => {
+  const schema = ['CREATE TABLE t (k int PRIMARY KEY, data blob)']
+  const node = { totalMemoryBytes: 384 * 2 ** 20 }
+  await withTables({ nodes: 2, schema, node }, async (world, cluster) => {
+    const data = Buffer.alloc(2 ** 20)
+    for (const k of upTo(8)) await world.run('UPDATE t SET data = ? WHERE k = ?', [data, k])
+    const session = world.newSession([0])
+    const extend = jest.spyOn(ReadBudget.prototype, 'extend')
+    for (const [where, level, reads, small, large, rows] of [
+      ['k = ?', CqlLevel.ALL, 40, -1, 1, 1],
+      ['k IN ?', CqlLevel.ALL, 6, [], upTo(8), 8],
+      ['token(k) > ?', CqlLevel.ALL, 4, 2n ** 63n - 1n, -(2n ** 63n), 8],
+      ['k IN (?)', CqlLevel.SERIAL, 20, -1, 1, 1],
+    ] as const) {
+      const read = (value: unknown) => session.run(`SELECT k FROM t WHERE ${where}`, [value], { level })
+      await cluster.run(read(small))
+      extend.mockClear()
+      const results = await cluster.run(Promise.all(upTo(reads).map(() => read(large))))
+      expect(results.map(({ length }) => length)).toEqual(upTo(reads).map(() => rows))
+      const charged = Math.max(...extend.mock.calls.map(([, bytes]) => bytes))
+      expect([where, charged > data.length]).toEqual([where, true])
+    }
   })
 })

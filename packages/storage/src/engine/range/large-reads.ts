@@ -53,7 +53,7 @@ export class LargeReads {
     while (this.line[0] && (this.bytes === 0 || this.bytes + this.line[0].bytes <= BYTES_MAX)) {
       const next = this.line.shift()!
       this.repeated.add(next.read)
-      this.admits(next.read, next.bytes)
+      this.admits(next.read, Math.min(next.bytes, BYTES_MAX))
       next.begin()
     }
   }

@@ -14,7 +14,7 @@
  * Rejected: reserving the largest answer before each request. Nearly all answers are a thousand
  * times smaller, and only a few reads could run at a time.
  */
-import type { ReadMemory } from '@cassiopeia/cql'
+import { invalid, type ReadMemory } from '@cassiopeia/cql'
 import { type Ports, type Timer, tuningOf } from '@cassiopeia/env'
 import { BoundedMap, CassioError, invariant } from '@cassiopeia/protocol'
 import type { LoopTime } from '../../../base/transport/loop-time'
@@ -28,6 +28,10 @@ const GUESSED_BYTES = 1024 * 1024
 const DECAY = 1 / 4
 /** How often a read begins again because replicas had no memory for its cells. */
 const OVERLOADS_MAX = 4
+/** Limits on an oversized read's result. Only rows that are sorted in memory can reach them. */
+const KEPT_BUDGETS = 4
+const KEPT_BYTES_MIN = 96 * 2 ** 20
+const KEPT_BYTES_MAX = 2 ** 30
 const TABLES_MAX = 1_024
 
 /** Step 3. All reads share this error, because it needs no stack trace. */
@@ -78,6 +82,9 @@ export class ReadShare implements ReadMemory {
   }
 
   keep(bytes: number): void {
+    if (bytes > this.budget.keptBytesMax) {
+      throw invalid("The result is too large for the node's memory. Use LIMIT, or fewer columns.")
+    }
     this.keptBytes = bytes
     this.grow()
   }
@@ -120,6 +127,7 @@ interface Waiter {
 
 export class ReadBudget {
   readonly freeBytes: number
+  readonly keptBytesMax: number
   private readonly bytesMax: number
   private bytes = 0
   private hasOversized = false
@@ -134,6 +142,7 @@ export class ReadBudget {
     private readonly time: Pick<LoopTime, 'refresh'>,
   ) {
     this.bytesMax = tuningOf(ports).threshold('tables.read-bytes', Math.floor(bytesMax), 16 * 1024)
+    this.keptBytesMax = Math.min(Math.max(KEPT_BUDGETS * bytesMax, KEPT_BYTES_MIN), KEPT_BYTES_MAX)
     this.freeBytes = Math.min(FREE_BYTES, this.bytesMax / 16)
   }
 
