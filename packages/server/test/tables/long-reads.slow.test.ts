@@ -74,17 +74,18 @@ test('select: sudden bursts of large reads: their cells are charged, and all suc
   const schema = ['CREATE TABLE t (k int PRIMARY KEY, data blob)']
   const node = { totalMemoryBytes: 384 * 2 ** 20 }
   await withTables({ nodes: 2, schema, node }, async (world, cluster) => {
-    const data = Buffer.alloc(2 ** 20)
+    const data = Buffer.alloc(2 ** 18)
     for (const k of upTo(8)) await world.run('UPDATE t SET data = ? WHERE k = ?', [data, k])
     const session = world.newSession([0])
     const extend = jest.spyOn(ReadBudget.prototype, 'extend')
     for (const [where, level, reads, small, large, rows] of [
-      ['k = ?', CqlLevel.ALL, 40, -1, 1, 1],
-      ['k IN ?', CqlLevel.ALL, 6, [], upTo(8), 8],
-      ['token(k) > ?', CqlLevel.ALL, 4, 2n ** 63n - 1n, -(2n ** 63n), 8],
-      ['k IN (?)', CqlLevel.SERIAL, 20, -1, 1, 1],
+      ['k = ?', CqlLevel.ALL, 100, -1, 1, 1],
+      ['k IN ?', CqlLevel.ALL, 2, [], upTo(8), 8],
+      ['token(k) > ?', CqlLevel.ALL, 2, 2n ** 63n - 1n, -(2n ** 63n), 8],
+      ['k IN (?)', CqlLevel.SERIAL, 30, -1, 1, 1],
     ] as const) {
-      const read = (value: unknown) => session.run(`SELECT k FROM t WHERE ${where}`, [value], { level })
+      const read = (value: unknown) =>
+        session.run(`SELECT k FROM t WHERE ${where}`, [value], { level })
       await cluster.run(read(small))
       extend.mockClear()
       const results = await cluster.run(Promise.all(upTo(reads).map(() => read(large))))

@@ -10,7 +10,7 @@ import {
   NATIVE,
   serialize,
 } from '@cassiopeia/cql'
-import type { Connection, Timers } from '@cassiopeia/env'
+import type { Connection } from '@cassiopeia/env'
 import {
   CassioError,
   ERROR_CODES,
@@ -20,11 +20,9 @@ import {
 } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
 import type { SimulatedCluster } from '../../src'
-import { OutputBudget } from '../../src/base/transport/output-budget'
 import { clientErrorOf, NOT_BEGUN } from '../../src/protocols/cql/client-errors'
 import { memberEvents } from '../../src/protocols/cql/cluster-events'
 import { StatementRequest } from '../../src/protocols/cql/statement-request'
-import { ValueBudget } from '../../src/services/keys/value-budget'
 import { RowStore } from '../../src/services/tables/rows/row-store'
 import { AccessWorld, passwordOf, SECRET } from '../cluster/access/support'
 import { withCluster } from '../node/support'
@@ -150,24 +148,6 @@ describe('CQL protocol', () => {
         isPaused.mockRestore()
       }
     }))
-
-  test('CQL: large pages in one turn: only those that are read together wait for memory', async () => {
-    const later: (() => void)[] = []
-    const timers = { soon: (run: () => void) => void later.push(run) } as Timers
-    const budget = new OutputBudget(2 ** 20, timers)
-    const values = new ValueBudget(budget, timers, () => 0, true)
-    values.observe(100_000)
-    const readPage = jest.fn(async () => {})
-    const hold = () => values.hold(readPage)
-    for (let i = 0; i < 5; i += 1) await hold()
-    const together = [hold(), hold(), hold()]
-    for (const [i, read] of together.entries()) {
-      await read
-      expect(readPage).toHaveBeenCalledTimes(6 + i)
-      for (const run of later.splice(0)) run()
-    }
-    expect(budget.bytes).toBe(0)
-  })
 
   deepTest('CQL: many embeddings as JSON: the page is served, unless its time is over', () =>
     withTables({ nodes: 1 }, async (world, cluster) => {

@@ -34,12 +34,15 @@ function setUp() {
   return { simulation, counts, read }
 }
 
-test.each([2, 4, 20])('read budget: a sudden burst of %d MiB each: all end within it', async (mib) => {
-  const { simulation, counts, read } = setUp()
-  await simulation.run(() => Promise.all(Array.from({ length: 50 }, () => read(mib))))
-  expect(counts.peak).toBeLessThanOrEqual(8 + mib)
-  expect(counts.attempts).toBeLessThan(110)
-})
+test.each([2, 4, 20])(
+  'read budget: a sudden burst of %d MiB each: all end within it',
+  async (mib) => {
+    const { simulation, counts, read } = setUp()
+    await simulation.run(() => Promise.all(Array.from({ length: 50 }, () => read(mib))))
+    expect(counts.peak).toBeLessThanOrEqual(8 + mib)
+    expect(counts.attempts).toBeLessThan(110)
+  },
+)
 
 test('read budget: a read waits too long: it fails, and the next ones run', async () => {
   const { simulation, counts, read } = setUp()
