@@ -15,6 +15,7 @@
  *
  * A table needs only three prepared statements for its values. Unused markers are left unset. Pure.
  */
+
 import {
   type BoundValue,
   type CollectionType,
@@ -25,6 +26,7 @@ import {
   quoteName,
   type Table,
 } from '@cassiopeia/cql'
+import { totalLength } from '@cassiopeia/protocol'
 import {
   type CellTime,
   type ColumnData,
@@ -56,6 +58,8 @@ export interface WriteOptions {
 
 /** A larger collection is added by several statements, so that each fits into a mutation. */
 const ELEMENT_BYTES_MAX = 512 * 1024
+/** A statement takes no further value beyond this size. A mutation may have 4 MiB with keys. */
+const STATEMENT_BYTES_MAX = 3 * 1024 * 1024
 /** Roughly what an element costs in a mutation, beside its bytes. */
 const ELEMENT_OVERHEAD_BYTES = 40
 
@@ -65,6 +69,7 @@ interface Group {
   readonly index: number
   readonly values: BoundValue[]
   hasElements: boolean
+  bytes: number
 }
 
 /** The markers of an `UPDATE`: the plain columns first, then collections and fields. */
@@ -188,22 +193,31 @@ class Groups {
   add({ column, value, times }: ColumnData): void {
     const slot = this.layout.slots.get(column)!
     if (!hasElements(column.type)) {
-      this.at(times[0]!).values[slot] = value
+      this.reserve(this.at(times[0]!), value.length).values[slot] = value
     } else if (column.type.kind === 'user') {
       for (const [at, [field]] of elementsOf(column, value).entries()) {
-        if (field) this.putElements(this.at(times[at]!), slot + at, field)
+        if (field)
+          this.putElements(this.reserve(this.at(times[at]!), field.length), slot + at, field)
       }
     } else {
       let previous = -1
-      for (const { time, items } of runsOf(column, value, times)) {
+      for (const { time, items, bytes } of runsOf(column, value, times)) {
         const found = this.at(time)
         // The runs of a list must be added in their order.
         const fits = found.values[slot] === undefined && (!isList(column) || found.index > previous)
-        const group = fits ? found : this.begin(time)
+        const group = this.reserve(fits ? found : this.begin(time), bytes)
         this.putElements(group, slot, joinCollection(column.type as CollectionType, items))
         previous = group.index
       }
     }
+  }
+
+  /** Counts the bytes into the group, or into a new one if it is full. Returns that group. */
+  private reserve(wanted: Group, bytes: number): Group {
+    const isFull = wanted.bytes > 0 && wanted.bytes + bytes > STATEMENT_BYTES_MAX
+    const group = isFull ? this.begin(wanted.time) : wanted
+    group.bytes += bytes
+    return group
   }
 
   private putElements(group: Group, slot: number, value: Buffer): void {
@@ -213,7 +227,7 @@ class Groups {
 
   private begin(time: CellTime): Group {
     const values = new Array<BoundValue>(this.layout.slotCount).fill(undefined)
-    const group = { time, index: this.all.length, values, hasElements: false }
+    const group = { time, index: this.all.length, values, hasElements: false, bytes: 0 }
     this.all.push(group)
     this.lastByTime.set(nameOf(time), group)
     return group
@@ -235,7 +249,7 @@ function runsOf(column: Column, value: Buffer, times: ColumnData['times']): Run[
     let run = runs.at(-1)
     if (run && !isSameTime(run.time, time))
       run = isList(column) ? undefined : open.get(nameOf(time))
-    if (run === undefined || run.bytes > ELEMENT_BYTES_MAX) {
+    if (run === undefined || run.bytes + totalLength(parts) > ELEMENT_BYTES_MAX) {
       run = { time, items: [], bytes: 0 }
       runs.push(run)
       open.set(nameOf(time), run)

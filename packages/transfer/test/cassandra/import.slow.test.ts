@@ -53,6 +53,19 @@ test('import from Cassandra: both sides are written, each loses a node, and it i
   await world.expectEqual(...tables.map((table) => `SELECT * FROM ks.${table}`), 'DESCRIBE ks')
 })
 
+test('import from Cassandra: the values of one timestamp exceed a mutation: they are split', async () => {
+  world = await TwoClusters.start(1, [
+    'CREATE TABLE ks.t (k int PRIMARY KEY, a text, b text, l list<text>)',
+  ])
+  const value = 'x'.repeat(2_500_000)
+  for (const [name, bound] of Object.entries({ a: value, b: value, l: [value] })) {
+    const text = `UPDATE ks.t USING TIMESTAMP 5 SET ${name} = ? WHERE k = 1`
+    await world.run(world.source.run(text, [bound]))
+  }
+  expect(await world.import({})).toMatchObject({ isComplete: true, findings: [] })
+  await world.expectEqual('SELECT a, b, l, writetime(a), writetime(b) FROM ks.t')
+})
+
 deepTest('import from Cassandra: a slow cluster: no write waits until it times out', async () => {
   world = await TwoClusters.start(1, ['CREATE TABLE ks.t (k int PRIMARY KEY, a int)'])
   const { source, target, ports } = world
