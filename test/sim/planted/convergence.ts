@@ -237,11 +237,11 @@ export const CONVERGENCE_BUGS: readonly PlantedBug[] = [
         HintTransport,
         'sendHint',
         (sendHint) =>
-          function (this: HintTransport, ...args: [string, number, Buffer, number, number]) {
-            const [memberId, token, cell, at, partition] = args
+          function (this: HintTransport, ...args: Parameters<HintTransport['sendHint']>) {
+            const [memberId, token, cell, at, partition, rest] = args
             const later = Buffer.from(cell.subarray(at))
             later.writeUIntBE(stampMs(later, CELL_STAMP_AT) + 2_000, CELL_STAMP_AT, 6)
-            return sendHint.call(this, memberId, token, later, 0, partition)
+            return sendHint.call(this, memberId, token, later, 0, partition, rest)
           },
       ),
   },

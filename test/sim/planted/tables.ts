@@ -13,7 +13,6 @@ import { RowTranslator } from '../../../packages/backup/src/tables/point-rows'
 import { writeShape } from '../../../packages/cql/src/rows/shape'
 import { MapExchange } from '../../../packages/server/src/cluster/topology/map-exchange'
 import { ClientStatement } from '../../../packages/server/src/protocols/cql/prepared-statements'
-import { MutationCoordinator } from '../../../packages/server/src/replication/coordinator/mutation-coordinator'
 import { ConditionRules } from '../../../packages/server/src/services/tables/conditions/condition-rules'
 import { ConditionService } from '../../../packages/server/src/services/tables/conditions/condition-service'
 import { HeaderStore } from '../../../packages/server/src/services/tables/conditions/header-store'
@@ -188,23 +187,6 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: ['local-session'],
     plant: () => replace(ConditionRules, 'highestRead', () => () => 0n),
-  },
-  {
-    // Hints deliver a part of a mutation only if their space ends within it.
-    name: 'tables: a mutation leaves hints before it is acknowledged',
-    rig: 'tests',
-    suites: SCENARIOS,
-    tests: 'hints',
-    plant: () =>
-      replace(
-        MutationCoordinator,
-        'giveUp',
-        (giveUp) =>
-          function (this: MutationCoordinator, write, reason) {
-            write.isBatch = false
-            giveUp.call(this, write, reason)
-          },
-      ),
   },
   {
     name: "tables: a condition ignores the caller's datacenter",

@@ -497,6 +497,11 @@ export interface PageParams extends KeyBounds {
   readonly packed?: boolean
   /** Includes the internal `HIDDEN_KEYS`, for a copy of whole partitions. Old nodes ignore it. */
   readonly withHidden?: boolean
+  /**
+   * A full page may grow by this many bytes to finish a CQL partition that has begun in it.
+   * Releases up to 0.5.0 ignore it.
+   */
+  readonly wholeBytesMax?: number
 }
 
 export interface PageResult {

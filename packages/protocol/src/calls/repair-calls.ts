@@ -157,6 +157,13 @@ export interface RepairListed {
 export interface RepairFetch extends RepairCall {
   readonly partition: number
   readonly keys: readonly Buffer[]
+  /** Makes the answer smaller than the node's usual size of a message. */
+  readonly bytesMax?: number
+  /**
+   * Asks also for the cells that keep CQL statements whole, up to this size for each CQL partition.
+   * Releases up to 0.5.0 ignore it.
+   */
+  readonly wholeBytesMax?: number
 }
 
 export interface RepairCells {
@@ -166,6 +173,8 @@ export interface RepairCells {
   readonly cells: readonly Buffer[]
   /** How many of the keys were looked up. */
   readonly looked: number
+  /** Set if a statement may be incomplete, and a higher `wholeBytesMax` may complete it. */
+  readonly isCut?: boolean
 }
 
 export interface RepairApply extends RepairCall {

@@ -1,4 +1,4 @@
-import { readUint32 } from '../common/bytes'
+import { readUint16, readUint32 } from '../common/bytes'
 import { CassioError } from '../common/errors'
 import { KEY_KINDS, RESERVED_BYTE } from './key-kinds'
 import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
@@ -29,6 +29,34 @@ export function isColocatedKey(bytes: Uint8Array, from = 0, to: number = bytes.l
   const { length } = COLOCATED_KEY_PREFIX
   for (let i = 1; i < length; i += 1) if (bytes[from + i] !== COLOCATED_KEY_PREFIX[i]) return false
   return bytes[from + length] === 0 || keyspaceIdOfKey(bytes, from, to) !== 0
+}
+
+/**
+ * Copies between stores keep this many bytes of a CQL partition together, so that no statement is
+ * split: the largest mutation, and 1 MiB of other writes.
+ */
+export const WHOLE_BYTES_MAX: number = 5 * 1024 * 1024
+
+const PARTITION_KEY_AT = 32
+const BATCH_RECORDS = 0xffff_ffff
+
+/**
+ * Returns the length of the prefix that the key `bytes[from..to)` shares with all keys of its CQL
+ * partition, or 0 if it belongs to none.
+ * @see docs/internals/formats/rows.md
+ */
+export function cqlPrefixBytes(bytes: Buffer, from = 0, to: number = bytes.length): number {
+  if (!isColocatedKey(bytes, from, to) || to - from <= PARTITION_KEY_AT) return 0
+  const table = readUint32(bytes, from + COLOCATED_TABLE_AT)
+  const length = PARTITION_KEY_AT + readUint16(bytes, from + PARTITION_KEY_AT - 2)
+  return table === 0 || table === BATCH_RECORDS || length >= to - from ? 0 : length
+}
+
+export function shareCqlPartition(a: Buffer, b: Buffer | undefined): boolean {
+  const length = cqlPrefixBytes(a)
+  return (
+    length > 0 && b !== undefined && b.length > length && a.compare(b, 0, length, 0, length) === 0
+  )
 }
 
 /** The token of the colocated key that begins at `bytes[from]`. */

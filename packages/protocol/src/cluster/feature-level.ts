@@ -84,6 +84,8 @@ export const FeatureLevel = Object.freeze({
   lockHolders: 8,
   /** A write to one row may be several cells, of which older nodes could read only some. */
   splitWrites: 8,
+  /** MUTATE has the mode `check`, and read repair copies whole CQL statements. */
+  wholeRepairs: 8,
 })
 
 /** The highest level that this release supports. */

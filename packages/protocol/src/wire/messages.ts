@@ -140,6 +140,8 @@ export const WriteMode = Object.freeze({
   repair: 1,
   /** A write that a coordinator kept for a replica that missed it. Possibly no replica has it. */
   hint: 2,
+  /** Only in MUTATE: stores nothing. The answer is `none` if the replica lacks one of the cells. */
+  check: 3,
 })
 export type WriteMode = (typeof WriteMode)[keyof typeof WriteMode]
 

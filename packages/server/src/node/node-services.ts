@@ -182,6 +182,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     counters.tombstonePiles += 1
     repair.hurry(partition)
   }
+  coordinator.shared.sourceAt = (view, member) => repair.sourceAt(view, member)
   repair.onRemoteCopy = (cells) => parts.journal.noteCopies(cells)
   carrier.onHintsLost = () => repair.markAllDirty()
   return { coordinator, replica, relay: new WriteRelay(replica, time), repair, mover }

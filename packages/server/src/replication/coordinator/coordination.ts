@@ -15,6 +15,8 @@ import {
   type ErrorDetails,
   invariant,
   type NodeCause,
+  type RepairCells,
+  type RepairFetch,
   ReplicaOutcome,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -95,6 +97,10 @@ export class Coordination {
   view: ClusterView | undefined
   /** Where writes are kept for replicas that missed them. */
   hints: Pick<Hints, 'keep'> | undefined
+  /** Returns a member as the source of a read repair: see `StatementRepairs`. */
+  sourceAt:
+    | ((view: ClusterView, member: number) => { fetch(call: RepairFetch): Promise<RepairCells> })
+    | undefined
   /** Finishes plain reads and writes that have run into an atomic operation on their key. */
   serial: SerialWrites | undefined
   /** The number of stalled requests (see `stall`), and their bytes. */
@@ -365,8 +371,13 @@ export class Coordination {
     requester.onFailed(token, error)
   }
 
-  /** Stores `cell` as a hint for each replica that has not confirmed the write. */
-  keepHints(write: WriteOperation | MutationOperation, cell: Buffer, at: number): void {
+  /** Stores `cell` and `rest` as a hint for each replica that has not confirmed the write. */
+  keepHints(
+    write: WriteOperation | MutationOperation,
+    cell: Buffer,
+    at: number,
+    rest?: readonly Buffer[],
+  ): void {
     const { core, members, view, row, partition } = write
     const { hints } = this
     if (hints === undefined || core.isHeldByAll) return
@@ -374,7 +385,7 @@ export class Coordination {
     for (let replica = 0; replica < members.length; replica += 1) {
       if (core.wantsHint(replica)) missed |= 1 << replica
     }
-    keepHints(hints, { view, row, partition, missed, holding: core.holding }, cell, at)
+    keepHints(hints, { view, row, partition, missed, holding: core.holding }, cell, at, rest)
   }
 
   unavailable(

@@ -36,10 +36,8 @@ export const LINGERING_MAX: number = PARTITION_OPERATIONS_MAX / 2
  * one message, and answers when the consistency level is reached. The mutation then lingers: it
  * stays in flight until every replica has answered or its deadline has passed.
  *
- * A replica that has missed the mutation gets an ordinary hint for each cell. So the replica may
- * have only some of the cells for a while. Rejected: one hint for the whole mutation. That needs a
- * format of its own. And readers could still see a part of a mutation, because repair copies single
- * cells too.
+ * A replica that has missed a CQL mutation gets one hint with all cells (`whole-rule.ts`). Other
+ * mutations leave a hint for each cell.
  */
 export class MutationCoordinator {
   /** Acknowledged mutations that still wait for some replica, and their bytes. */
@@ -226,7 +224,9 @@ export class MutationCoordinator {
 
   private keepHints(write: MutationOperation): void {
     if (write.core.isHeldByAll) return
-    for (const cell of write.cells) this.shared.keepHints(write, cell, 0)
+    const { cells, isBatch } = write
+    if (isBatch) this.shared.keepHints(write, cells[0]!, 0, cells.slice(1))
+    else for (const cell of cells) this.shared.keepHints(write, cell, 0)
   }
 
   private giveUp(write: MutationOperation, reason: 'CASSIO_TIMEOUT' | 'CASSIO_FAILED'): void {

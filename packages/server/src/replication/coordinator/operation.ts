@@ -8,6 +8,7 @@ import {
   type KeyHash,
   type Offset,
   type Partition,
+  ReplicaOutcome,
   type RowQuorum,
 } from '@cassiopeia/protocol'
 import type { MemoryPage } from '../../base/common/memory-pages'
@@ -273,9 +274,18 @@ export class SliceOperation extends PartitionOperation<SliceAnswer> {
   core!: SliceCore
   /** Whether the slice has begun again without the voters that lack the newest cell. */
   hasExcludedOlder = false
+  /** For each replica, the step of `StatementRepairs` that waits for its answer. */
+  waiters: Map<number, (outcome: ReplicaOutcome) => void> | undefined
+
+  endWaits(): void {
+    if (this.waiters === undefined) return
+    for (const resolve of this.waiters.values()) resolve(ReplicaOutcome.lost)
+    this.waiters = undefined
+  }
 
   override clear(): void {
     super.clear()
+    this.endWaits()
     this.slice = NO_SLICE
     this.hasExcludedOlder = false
     this.core = undefined as never

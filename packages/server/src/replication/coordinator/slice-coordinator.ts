@@ -1,6 +1,8 @@
 import {
   CassioError,
   type ConsistencyCode,
+  FeatureLevel,
+  featureLevelOf,
   invariant,
   isTombstone,
   ReadMode,
@@ -15,6 +17,7 @@ import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'
 import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
+import { isStatementCell } from '../replica/whole-rule'
 import { needsNext, unconfirmed } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
@@ -31,16 +34,19 @@ import {
   slowestAsked,
 } from './read-replicas'
 import { SliceCore } from './slice-core'
+import { StatementRepairs } from './statement-repairs'
 
 /**
  * Serves slices: reads of several keys and short ranges of one partition. `SliceCore` makes the
  * decisions. This class does the I/O, and asks further replicas when some are slow (a hedge).
  */
 export class SliceCoordinator {
+  private readonly statements: StatementRepairs
   private readonly asksForHashes: boolean
   private readonly bytesMax: number
 
   constructor(private readonly shared: Coordination) {
+    this.statements = new StatementRepairs(shared.ports.timers)
     this.asksForHashes = usesShortcut(shared.ports, 'coordinator.votes')
     this.bytesMax = sliceLimitsOf(shared.ports).bytesMax
   }
@@ -84,15 +90,13 @@ export class SliceCoordinator {
     if (replica < 0) return
     const outcome = buffer[from + ReplicaAnswer.outcome] as ReplicaOutcome
     if (outcome === ReplicaOutcome.cell && !this.charge(read, to - from)) return
-    this.record(read, replica, outcome, buffer.subarray(from + ReplicaAnswer.rest, to))
-    this.proceed(read)
+    this.onOutcome(read, replica, outcome, buffer.subarray(from + ReplicaAnswer.rest, to))
   }
 
   onLost(read: SliceOperation, member: number): void {
     const replica = read.replicaOf(member)
     if (replica < 0 || !read.core.isPending(replica)) return
-    read.core.onLost(replica)
-    this.proceed(read)
+    this.onOutcome(read, replica, ReplicaOutcome.lost)
   }
 
   /** Called when a hedge is due, and at the deadline. */
@@ -119,6 +123,7 @@ export class SliceCoordinator {
 
   private start(read: SliceOperation, excluded = 0): void {
     const { shared } = this
+    read.endWaits()
     shared.placeReplicas(read, shared.view!, read.level, true)
     const bytesMax = read.slice.bytesMax ?? this.bytesMax
     read.core = new SliceCore(read.slice, read.quorum, bytesMax, excluded)
@@ -293,28 +298,93 @@ export class SliceCoordinator {
   }
 
   private repair(read: SliceOperation, replica: number): void {
-    const { core, view, partition, sequence } = read
-    const member = read.members[replica]!
+    const { core, view } = read
     const cells = core.cellsFor(replica)
     invariant(cells.length > 0, 'a replica that lacks no cell needs no repair')
     core.asked(replica, false)
-    if (member !== view.ownIndex) {
-      const peer = view.peers[member]
-      const isSent = peer && sendMutation(peer, read, WriteMode.repair, partition, cells)
-      if (!isSent) core.onLost(replica)
+    const hasStatements = cells.some((cell) => isStatementCell(cell, 0))
+    if (hasStatements && featureLevelOf(view.map) >= FeatureLevel.wholeRepairs) {
+      void this.repairStatements(read, replica, cells)
       return
     }
-    const placed = placeCells(cells, partition, view.table.partitionBits)
-    const onStored = (outcome: ReplicaOutcome) => {
-      if (read.sequence !== sequence) return
-      this.record(read, replica, outcome)
-      this.proceed(read)
-    }
-    const outcome =
-      placed === undefined
-        ? ReplicaOutcome.invalid
-        : storeMutation(this.shared, WriteMode.repair, placed, onStored)
+    const outcome = this.send(read, replica, WriteMode.repair, cells)
     if (outcome !== undefined) this.record(read, replica, outcome)
+  }
+
+  private async repairStatements(
+    read: SliceOperation,
+    replica: number,
+    missing: readonly Buffer[],
+  ): Promise<void> {
+    const { core, sequence } = read
+    const isOpen = () => read.core === core && read.sequence === sequence && core.isPending(replica)
+    const outcome = await this.statements.run({
+      sources: core.sourcesOf(missing),
+      send: (mode, cells) =>
+        new Promise((resolve) => {
+          const known = isOpen() ? this.send(read, replica, mode, cells) : ReplicaOutcome.lost
+          if (known !== undefined) return resolve(known)
+          read.waiters ??= new Map()
+          read.waiters.set(replica, resolve)
+        }),
+      fetch: async (source, call) => {
+        if (!isOpen()) return undefined
+        const { view, members, partition } = read
+        const peer = this.shared.sourceAt!(view, members[source]!)
+        return peer.fetch({ ...call, epoch: view.map.epoch, partition }).catch((error) => {
+          if (isOpen()) this.onSourceFailed(read, source, error)
+          return undefined
+        })
+      },
+    })
+    if (isOpen()) this.onOutcome(read, replica, outcome)
+  }
+
+  /** Only the source can complete its statements, so the slice does without its vote if it can. */
+  private onSourceFailed(read: SliceOperation, source: number, error: CassioError): void {
+    const { core } = read
+    if (core.isConfirming) return
+    core.isOutdated ||= error.code === 'CASSIO_STALE_MAP'
+    core.isRepairRefused = true
+    const excluded = excludedAfterRepair(read, 1 << source)
+    if (excluded !== 0) this.startWithout(read, excluded)
+  }
+
+  /** @returns the outcome if it is known immediately. Otherwise `onOutcome` gets it. */
+  private send(
+    read: SliceOperation,
+    replica: number,
+    mode: WriteMode,
+    cells: readonly Buffer[],
+  ): ReplicaOutcome | undefined {
+    const { view, partition, sequence } = read
+    const member = read.members[replica]!
+    if (member !== view.ownIndex) {
+      const peer = view.peers[member]
+      const isSent = peer && sendMutation(peer, read, mode, partition, cells)
+      return isSent ? undefined : ReplicaOutcome.lost
+    }
+    const placed = placeCells(cells, partition, view.table.partitionBits)
+    if (placed === undefined) return ReplicaOutcome.invalid
+    return storeMutation(this.shared, mode, placed, (outcome) => {
+      if (read.sequence === sequence) this.onOutcome(read, replica, outcome)
+    })
+  }
+
+  private onOutcome(
+    read: SliceOperation,
+    replica: number,
+    outcome: ReplicaOutcome,
+    rest?: Buffer,
+  ): void {
+    const waiter = read.waiters?.get(replica)
+    if (waiter === undefined) {
+      this.record(read, replica, outcome, rest)
+      this.proceed(read)
+    } else {
+      read.waiters!.delete(replica)
+      waiter(outcome)
+    }
   }
 
   private isRetired({ slice }: SliceOperation): boolean {

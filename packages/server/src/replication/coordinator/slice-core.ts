@@ -203,6 +203,18 @@ export class SliceCore {
     return this.missing[version] ?? plainCellsOf(this.answer!)
   }
 
+  /** Groups merged cells by a replica that has voted for them. */
+  sourcesOf(cells: readonly Buffer[]): Map<number, Buffer[]> {
+    const lacking = this.versions.map((_, i) => new Set(this.missing[i]))
+    const sources = new Map<number, Buffer[]>()
+    for (const cell of cells) {
+      const { replicas } = this.versions.find((_, i) => !lacking[i]!.has(cell))!
+      const first = 31 - Math.clz32(replicas & -replicas)
+      if (sources.get(first)?.push(cell) === undefined) sources.set(first, [cell])
+    }
+    return sources
+  }
+
   private vote(replica: number, version: Version): void {
     invariant(isIn(this.quorum.present.replicas, replica), 'only present replicas vote')
     invariant(!isIn(this.voted, replica), 'a replica votes once')

@@ -1,14 +1,14 @@
-import { cellSize, ReplicaOutcome, WriteMode } from '@cassiopeia/protocol'
+import { cellSize, ReplicaOutcome, totalLength, WriteMode } from '@cassiopeia/protocol'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { remoteReplicasOf, seatsAmong } from '../../cluster/topology/row-levels'
 import { chooseReceiver, REMOTE_WRITE_MS, sendThrough } from '../replica/relay-channel'
-import { cellBody, type ReplicaCall } from '../replica/replica-channel'
+import { cellBody, mutationBody, type ReplicaCall } from '../replica/replica-channel'
 import { isSettling } from './hint-replay'
 import type { Hints } from './hints'
 
 interface SentHint {
-  readonly cell: Buffer
+  readonly cells: readonly Buffer[]
   readonly partition: number
   /** The replica that relays the hint within its datacenter. */
   readonly receiver: number
@@ -51,6 +51,7 @@ export class DatacenterHints {
     source: Buffer,
     at: number,
     partition: number,
+    rest: readonly Buffer[],
   ): boolean {
     const { hints, time, admits, callOf } = this.parts
     const row = view.rowOf(partition)
@@ -58,21 +59,32 @@ export class DatacenterHints {
     const live = view.liveAmong(row.targets)
     const seats = seatsAmong(row, replicas & live)
     const missed = seatsAmong(row, replicas & ~live)
-    const bytes = cellSize(source, at)
+    const views = [source.subarray(at, at + cellSize(source, at)), ...rest]
     if (seats.length === 0) {
-      keepFor(view, hints, missed, partition, source.subarray(at, at + bytes))
+      keepFor(view, hints, missed, partition, views)
       hints.onAnswer(token, ReplicaOutcome.invalid)
       return true
     }
     const receiver = chooseReceiver(seats, partition)
-    if (!admits(receiver, bytes)) return false
-    const cell = Buffer.from(source.subarray(at, at + bytes))
-    const body = cellBody(WriteMode.hint, cell)
+    if (!admits(receiver, totalLength(views))) return false
+    const cells = views.map((each) => Buffer.from(each))
+    const body =
+      rest.length === 0
+        ? cellBody(WriteMode.hint, cells[0]!)
+        : mutationBody(WriteMode.hint, partition, cells)
     if (!sendThrough(view, receiver, seats, callOf(token, partition), body)) return false
     this.sweep()
     const pending = new Set(seats)
     const sentMs = time.nowMs
-    this.sent.set(token, { cell, partition, receiver, sentMs, pending, missed, settled: undefined })
+    this.sent.set(token, {
+      cells,
+      partition,
+      receiver,
+      sentMs,
+      pending,
+      missed,
+      settled: undefined,
+    })
     return true
   }
 
@@ -87,7 +99,7 @@ export class DatacenterHints {
     if (hint.pending.size > 0) return true
     const { hints } = this.parts
     this.sent.delete(token)
-    if (hint.settled !== undefined) keepFor(view, hints, hint.missed, hint.partition, hint.cell)
+    if (hint.settled !== undefined) keepFor(view, hints, hint.missed, hint.partition, hint.cells)
     hints.onAnswer(token, hint.settled ?? outcome)
     return true
   }
@@ -118,9 +130,10 @@ function keepFor(
   hints: Pick<Hints, 'keep'>,
   seats: readonly number[],
   partition: number,
-  cell: Buffer,
+  [cell, ...rest]: readonly Buffer[],
 ): void {
   for (const seat of seats) {
-    if (view.memberAt(seat) !== undefined) hints.keep(view.map.seats[seat]!, partition, cell, 0)
+    if (view.memberAt(seat) !== undefined)
+      hints.keep(view.map.seats[seat]!, partition, cell!, 0, rest)
   }
 }

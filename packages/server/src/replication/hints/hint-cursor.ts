@@ -1,7 +1,7 @@
 import type { Disk } from '@cassiopeia/env'
 import { cellSize } from '@cassiopeia/protocol'
 import { type HintBatch, HintFileReader } from './hint-file-reader'
-import { HINT_HEADER_BYTES } from './hint-format'
+import { HINT_HEADER_BYTES, restOfHint } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 import type { HintFile, HintLog } from './hint-log'
 
@@ -52,11 +52,18 @@ export class HintCursor {
     }
   }
 
-  /** Moves past the current hint. */
-  pass(): void {
+  /** The cells that belong to the current hint, after its first one. */
+  rest(): readonly Buffer[] {
+    return restOfHint(this.batch!.buffer, this.at, this.batch!.to)
+  }
+
+  /** Moves past the current hint. @returns the number of its cells. */
+  pass(rest: readonly Buffer[] = this.rest()): number {
     const cellAt = this.at + HINT_HEADER_BYTES
     this.at = cellAt + cellSize(this.batch!.buffer, cellAt)
+    for (const { length } of rest) this.at += HINT_HEADER_BYTES + length
     this.index += 1
+    return 1 + rest.length
   }
 
   /** Whether the cursor is past all hints that are written to the current file. */

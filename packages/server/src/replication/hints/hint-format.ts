@@ -7,6 +7,7 @@ import {
   VALUE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { BatchFraming } from '@cassiopeia/storage'
+import { isStatementCell } from '../replica/whole-rule'
 
 /**
  * The bytes of a hint file: one file header, then batches. Each batch has a header and its hints.
@@ -172,6 +173,26 @@ export function batchFault(
     hint = cellEnd
   }
   return hints === header.hints ? undefined : `a batch has ${hints} hints, not ${header.hints}`
+}
+
+export const NO_CELLS: readonly Buffer[] = Object.freeze([])
+
+/**
+ * Returns views of the cells that are replayed together with the hint at `bytes[at]`, in a batch
+ * that ends at `to`. The format does not mark where a mutation ends. So all adjacent cells of CQL
+ * statements in one partition count as one mutation.
+ */
+export function restOfHint(bytes: Buffer, at: number, to: number): readonly Buffer[] {
+  if (!isStatementCell(bytes, at + HINT_HEADER_BYTES)) return NO_CELLS
+  const rest: Buffer[] = []
+  let next = at + HINT_HEADER_BYTES + cellSize(bytes, at + HINT_HEADER_BYTES)
+  while (next < to && bytes.readUInt32BE(next) === bytes.readUInt32BE(at)) {
+    const cellAt = next + HINT_HEADER_BYTES
+    if (!isStatementCell(bytes, cellAt)) break
+    next = cellAt + cellSize(bytes, cellAt)
+    rest.push(bytes.subarray(cellAt, next))
+  }
+  return rest
 }
 
 export const HINT_FRAMING: BatchFraming<HintBatchHeader> = {

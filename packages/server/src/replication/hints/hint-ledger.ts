@@ -56,8 +56,8 @@ export class HintLedger {
     this.bytes -= FILE_HEADER_BYTES
   }
 
-  onKept(): void {
-    this.counters.hintsKept += 1
+  onKept(cells: number): void {
+    this.counters.hintsKept += cells
   }
 
   /** Counts and reports a dropped hint. A limit was reached, or the disk has failed. */
@@ -74,8 +74,8 @@ export class HintLedger {
     this.owner.onHintDropped(partition)
   }
 
-  onExpired(partition: number): void {
-    this.counters.hintsExpired += 1
+  onExpired(partition: number, cells: number): void {
+    this.counters.hintsExpired += cells
     this.owner.onHintDropped(partition)
   }
 
@@ -96,11 +96,11 @@ export class HintLedger {
     if (this.hasUnreportedLoss) this.owner.onHintsLost()
   }
 
-  onReplayed(): void {
-    this.counters.hintsReplayed += 1
+  onReplayed(cells: number): void {
+    this.counters.hintsReplayed += cells
   }
 
-  onRefused(): void {
-    this.counters.hintsRefused += 1
+  onRefused(cells: number): void {
+    this.counters.hintsRefused += cells
   }
 }

@@ -80,8 +80,8 @@ export class HintReplay implements HintSender {
     this.inFlight -= 1
     if (isSettling(outcome)) {
       hint.state = HintState.settled
-      if (outcome < ReplicaOutcome.overloaded) this.parts.ledger.onReplayed()
-      else this.parts.ledger.onRefused()
+      if (outcome < ReplicaOutcome.overloaded) this.parts.ledger.onReplayed(hint.cells)
+      else this.parts.ledger.onRefused(hint.cells)
       this.backoff.reset()
     } else {
       hint.state = HintState.waiting
@@ -165,15 +165,15 @@ export class HintReplay implements HintSender {
         if (!cursor.isAtEnd) this.load()
         return
       }
-      const hint = new PendingHint(this, cursor.batch!, cursor.index, cursor.at)
+      const hint = new PendingHint(this, cursor.batch!, cursor.index, cursor.at, cursor.rest())
       if (hint.batch.keptMs < oldestMs) {
-        this.parts.ledger.onExpired(hint.partition)
-        cursor.pass()
+        this.parts.ledger.onExpired(hint.partition, hint.cells)
+        cursor.pass(hint.rest)
         continue
       }
       const { bytes } = hint
       if (this.windowBytes > 0 && this.windowBytes + bytes > this.windowBytesMax * factor) return
-      cursor.pass()
+      cursor.pass(hint.rest)
       this.window.push(hint)
       this.windowBytes += bytes
       this.waiting += 1
@@ -188,7 +188,7 @@ export class HintReplay implements HintSender {
       if (hint.batch.keptMs < oldestMs) {
         hint.state = HintState.settled
         this.waiting -= 1
-        this.parts.ledger.onExpired(hint.partition)
+        this.parts.ledger.onExpired(hint.partition, hint.cells)
       } else if (!this.trySend(hint)) {
         return false
       }
@@ -206,8 +206,8 @@ export class HintReplay implements HintSender {
     this.waiting -= 1
     this.inFlight += 1
     const { token } = hint
-    const { batch, cellAt, partition } = hint
-    if (owner.sendHint(this.memberId, token, batch.buffer, cellAt, partition)) return true
+    const { batch, cellAt, partition, rest } = hint
+    if (owner.sendHint(this.memberId, token, batch.buffer, cellAt, partition, rest)) return true
     // If the connection was lost during `sendHint`, the hint has been taken back already.
     if (hint.token === token) {
       this.takeBack(hint)
@@ -272,8 +272,7 @@ export class HintReplay implements HintSender {
       // The loop's condition tested only a lower bound for the time. Now test the hint's own time.
       const { batch, at } = cursor
       if (batch!.keptMs >= oldestMs) break
-      ledger.onExpired(batch!.buffer.readUInt32BE(at))
-      cursor.pass()
+      ledger.onExpired(batch!.buffer.readUInt32BE(at), cursor.pass())
     }
     cursor.release()
   }

@@ -90,7 +90,13 @@ class HintService implements Hints {
     })
   }
 
-  keep(memberId: string, partition: number, cell: Buffer, at: number): void {
+  keep(
+    memberId: string,
+    partition: number,
+    cell: Buffer,
+    at: number,
+    rest?: readonly Buffer[],
+  ): void {
     const member = this.members.get(memberId) ?? this.join(memberId)
     if (member === undefined) {
       this.ledger.onDropped(partition, 'the member id is invalid')
@@ -101,7 +107,7 @@ class HintService implements Hints {
       this.ledger.onDropped(partition, 'the hints for other datacenters are at their limit')
       return
     }
-    member.writer.keep(partition, cell, at)
+    member.writer.keep(partition, cell, at, rest)
     if (this.ticker === undefined) this.armTick()
   }
 

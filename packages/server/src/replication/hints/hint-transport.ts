@@ -1,11 +1,17 @@
 import type { Ports } from '@cassiopeia/env'
-import { cellSize, ReplicaAnswer, ReplicaOutcome, WriteMode } from '@cassiopeia/protocol'
+import {
+  cellSize,
+  ReplicaAnswer,
+  ReplicaOutcome,
+  totalLength,
+  WriteMode,
+} from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { backlogOf } from '../replica/relay-channel'
-import { type ReplicaCall, sendCell } from '../replica/replica-channel'
+import { type ReplicaCall, sendCell, sendMutation } from '../replica/replica-channel'
 import { DatacenterHints } from './datacenter-hints'
 import type { HintOwner, Hints } from './hints'
 import { DATACENTER_ID_PREFIX, hintIdsOf } from './missed-writes'
@@ -77,12 +83,19 @@ export class HintTransport implements HintOwner {
     return this.view?.map.members.find(({ id }) => id === memberId)?.address
   }
 
-  sendHint(memberId: string, token: number, cell: Buffer, at: number, partition: number): boolean {
+  sendHint(
+    memberId: string,
+    token: number,
+    cell: Buffer,
+    at: number,
+    partition: number,
+    rest: readonly Buffer[],
+  ): boolean {
     const view = this.view!
     const datacenter = this.datacenterOf(memberId)
     if (datacenter !== undefined) {
       this.shared ??= this.openShared()
-      return this.shared.send(view, datacenter, token, cell, at, partition)
+      return this.shared.send(view, datacenter, token, cell, at, partition, rest)
     }
     const member = view.seatOf(memberId)
     if (!view.rowOf(partition).targets.includes(member)) {
@@ -91,8 +104,14 @@ export class HintTransport implements HintOwner {
       this.hints!.onAnswer(token, ReplicaOutcome.invalid)
       return true
     }
-    if (!this.admits(member, cellSize(cell, at))) return false
-    const { slot, row, deadlineMs } = this.callOf(token, partition)
+    const size = cellSize(cell, at)
+    if (!this.admits(member, size + totalLength(rest))) return false
+    const call = this.callOf(token, partition)
+    if (rest.length > 0) {
+      const cells = [cell.subarray(at, at + size), ...rest]
+      return sendMutation(view.peers[member]!, call, WriteMode.hint, partition, cells)
+    }
+    const { slot, row, deadlineMs } = call
     return sendCell(view.peers[member]!, WriteMode.hint, slot, 0, row.version, deadlineMs, cell, at)
   }
 

@@ -8,6 +8,7 @@ import {
   FILE_HEADER_BYTES,
   fileSeed,
   HINT_HEADER_BYTES,
+  NO_CELLS,
 } from './hint-format'
 import type { HintLedger } from './hint-ledger'
 import type { HintFile, HintLog, HintPorts } from './hint-log'
@@ -85,8 +86,9 @@ export class HintWriter {
     return this.gathering === undefined && this.full.length === 0
   }
 
-  keep(partition: number, cell: Buffer, at: number): void {
-    const size = cellSize(cell, at)
+  /** Puts all cells into one batch, whose checksum makes them survive a crash together or not. */
+  keep(partition: number, cell: Buffer, at: number, rest: readonly Buffer[] = NO_CELLS): void {
+    const size = cellSize(cell, at) + totalLength(rest) + rest.length * HINT_HEADER_BYTES
     const refusal = this.refusalOf(size)
     if (refusal !== undefined) {
       this.ledger.onDropped(partition, refusal)
@@ -94,9 +96,10 @@ export class HintWriter {
     }
     const batch = this.batchFor(size)
     const before = batch.bytes
-    batch.add(partition, cell, at, size)
+    batch.add(partition, cell, at, cellSize(cell, at))
+    for (const each of rest) batch.add(partition, each, 0, each.length)
     this.count(batch.bytes - before)
-    this.ledger.onKept()
+    this.ledger.onKept(1 + rest.length)
     if (this.writing !== undefined) return
     if (this.full.length > 0) this.write()
     else this.gatherTimer ??= this.ports.timers.after(GATHER_MS, () => this.write())

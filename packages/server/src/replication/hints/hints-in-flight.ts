@@ -1,4 +1,4 @@
-import { cellSize } from '@cassiopeia/protocol'
+import { cellSize, totalLength } from '@cassiopeia/protocol'
 import type { HintBatch } from './hint-file-reader'
 import { HINT_HEADER_BYTES } from './hint-format'
 
@@ -22,6 +22,7 @@ export class PendingHint {
     readonly batch: HintBatch,
     readonly index: number,
     private readonly at: number,
+    readonly rest: readonly Buffer[],
   ) {}
 
   get partition(): number {
@@ -33,7 +34,11 @@ export class PendingHint {
   }
 
   get bytes(): number {
-    return cellSize(this.batch.buffer, this.cellAt)
+    return cellSize(this.batch.buffer, this.cellAt) + totalLength(this.rest)
+  }
+
+  get cells(): number {
+    return 1 + this.rest.length
   }
 }
 

@@ -25,8 +25,16 @@ export interface Hints {
    *
    * After some milliseconds a hint survives the end of the process. After about a second it also
    * survives a power cut. Hints that are lost in a crash are not reported.
+   *
+   * @param rest The other cells of a CQL mutation. All are kept and replayed together, or none.
    */
-  keep(memberId: string, partition: number, cell: Buffer, at: number): void
+  keep(
+    memberId: string,
+    partition: number,
+    cell: Buffer,
+    at: number,
+    rest?: readonly Buffer[],
+  ): void
 
   /** Handles the answer to the hint that was sent with `token`. Late answers are ignored. */
   onAnswer(token: number, outcome: ReplicaOutcome): void
@@ -61,9 +69,17 @@ export interface HintOwner {
   addressOf(memberId: string): string | undefined
   /**
    * Sends a hint. Its bytes are copied. @param token Below 2^31; returned with `onAnswer`.
+   * @param rest Further cells, which the member must store atomically with the first.
    * @returns false if the member cannot accept it now. Call `wake` when it can.
    */
-  sendHint(memberId: string, token: number, cell: Buffer, at: number, partition: number): boolean
+  sendHint(
+    memberId: string,
+    token: number,
+    cell: Buffer,
+    at: number,
+    partition: number,
+    rest: readonly Buffer[],
+  ): boolean
   /** A hint was dropped, so the partition's replicas differ until repair compares them. */
   onHintDropped(partition: number): void
   /** Like `onHintDropped`, for damaged or unreadable files: any partition may be affected. */

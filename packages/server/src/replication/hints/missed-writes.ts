@@ -23,6 +23,7 @@ export function keepHints(
   { view, row, partition, missed, holding }: MissedWrite,
   cell: Buffer,
   at: number,
+  rest?: readonly Buffer[],
 ): void {
   // A replica that is still copying the partition needs no hint, because its data is compared with
   // that of the other replicas before it serves reads.
@@ -33,12 +34,12 @@ export function keepHints(
   if (view.hasDatacenters) {
     for (const [name, replicas] of remoteReplicasOf(view, row).byDatacenter) {
       if ((replicas & holding) !== 0 || !seatsAmong(row, replicas & missed).some(wants)) continue
-      hints.keep(hintIdOf(view, name), partition, cell, at)
+      hints.keep(hintIdOf(view, name), partition, cell, at, rest)
       left &= ~replicas
     }
   }
   for (const seat of seatsAmong(row, left)) {
-    if (wants(seat)) hints.keep(view.map.seats[seat]!, partition, cell, at)
+    if (wants(seat)) hints.keep(view.map.seats[seat]!, partition, cell, at, rest)
   }
 }
 

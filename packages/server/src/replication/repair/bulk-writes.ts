@@ -9,12 +9,14 @@ import {
   ReplicaOutcome,
   WriteMode,
 } from '@cassiopeia/protocol'
-import type { WriteSink } from '@cassiopeia/storage'
+import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { LocalReplica } from '../replica/local-replica'
+import { isStatementCell } from '../replica/whole-rule'
 import { belongsTo } from './belongs-to'
 
 export interface BulkWritesParts {
+  readonly store: Pick<CellStore, 'group'>
   readonly local: LocalReplica
   readonly stamper: Stamper
   readonly partitionBits: number
@@ -47,9 +49,26 @@ export class BulkWrites implements WriteSink {
    * errors. Some of the cells may have been written.
    */
   async write(partition: number, cells: Buffer): Promise<void> {
-    for (let at = 0; at < cells.length && this.error === undefined; at += cellSize(cells, at)) {
-      this.error = this.take(partition, cells, at)
+    const { store, local, stamper } = this.parts
+    let hasStatements = false
+    for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+      hasStatements ||= isStatementCell(cells, at)
+      if (!stamper.isTooFarAhead(cells, at + CELL_STAMP_AT)) continue
+      const message = "a cell is stamped too far ahead of this node's clock"
+      throw new CassioError('CASSIO_STAMP_AHEAD', message)
     }
+    const give = () => {
+      for (let at = 0; at < cells.length; at += cellSize(cells, at)) {
+        const error = this.take(partition, cells, at)
+        this.error ??= error
+        // The cells after a refused one may complete a statement.
+        if (error !== undefined && !hasStatements) return
+      }
+    }
+    if (hasStatements) {
+      const refusal = local.copyTogether(store, cells.length, give)
+      if (refusal !== undefined) throw refusal
+    } else give()
     if (this.pending > 0) {
       await new Promise<void>((resolve) => {
         this.settled = resolve
@@ -75,10 +94,6 @@ export class BulkWrites implements WriteSink {
     if (!belongsTo(partition, partitionBits, hash, cells, at)) {
       const message = 'a cell does not belong to the partition that it was sent for'
       return new CassioError('CASSIO_INVALID', message)
-    }
-    if (stamper.isTooFarAhead(cells, at + CELL_STAMP_AT)) {
-      const message = "a cell is stamped too far ahead of this node's clock"
-      return new CassioError('CASSIO_STAMP_AHEAD', message)
     }
     stamper.observe(cells, at + CELL_STAMP_AT)
     this.pending += 1

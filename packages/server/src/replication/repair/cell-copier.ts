@@ -5,12 +5,15 @@ import {
   expiredTombstone,
   invariant,
   isTombstone,
-  KeyMap,
   reconcile,
+  shareCqlPartition,
   stampMs,
   totalLength,
+  WHOLE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import { isDeadIn } from '@cassiopeia/storage'
+import { cellsByKey } from '../replica/read-cell'
+import { isStatementCell } from '../replica/whole-rule'
 import type { Participant } from './repair-calls'
 import type { RepairContext, Work } from './repair-context'
 
@@ -33,7 +36,10 @@ export class CopyFailure extends Error {
 export class CellCopier {
   constructor(private readonly context: RepairContext) {}
 
-  /** Copies the newest cells of keys from one replica to others. Proven cells are left out. */
+  /**
+   * Copies the newest cells of keys from one replica to others, and the cells that keep their CQL
+   * statements whole. Proven cells are left out.
+   */
   async transfer(
     work: Work,
     from: Participant,
@@ -51,9 +57,11 @@ export class CellCopier {
       }
       return
     }
-    for (let at = 0; at < keys.length; ) {
-      const { cells, looked } = await this.fetch(work, from, keys, at)
-      at += looked
+    for (let left = keys; left.length > 0; ) {
+      const { cells, looked } = await this.fetch(work, from, left, 0, WHOLE_BYTES_MAX)
+      const sent = cellsByKey(cells.filter((cell) => isStatementCell(cell, 0)))
+      left = left.slice(looked)
+      if (sent.size > 0) left = left.filter((key) => !sent.has(key.toString('latin1')))
       const unproven = cells.filter((cell) => !isProven(cell, work))
       const ended = cells.filter((cell) => isProven(cell, work) && this.hasEnded(cell))
       await this.apply(work, to, unproven)
@@ -80,9 +88,7 @@ export class CellCopier {
     for (let at = 0; at < keys.length; ) {
       const answers = await Promise.all(replicas.map((each) => this.fetch(work, each, keys, at)))
       const looked = Math.min(...answers.map((answer) => answer.looked))
-      const held = answers.map(
-        ({ cells }) => new KeyMap(cells.map((cell) => [cellKey(cell, 0).toString('latin1'), cell])),
-      )
+      const held = answers.map(({ cells }) => cellsByKey(cells))
       const lacking = replicas.map((): Buffer[] => [])
       for (const key of keys.slice(at, at + looked)) {
         const versions = held.map((cells) => cells.get(key.toString('latin1')))
@@ -126,10 +132,11 @@ export class CellCopier {
     from: Participant,
     all: readonly Buffer[],
     at: number,
+    wholeBytesMax = 0,
   ): Promise<{ cells: readonly Buffer[]; looked: number }> {
     const { plan, sizes } = this.context
     const keys = all.slice(at, at + sizes.messageKeys)
-    const call = { epoch: plan.epoch, partition, keys }
+    const call = { epoch: plan.epoch, partition, keys, wholeBytesMax }
     const { cells, looked } = await blaming(from, from.peer.fetch(call))
     return { cells, looked: Math.min(looked, keys.length) }
   }
@@ -173,11 +180,13 @@ async function blaming<Answer>(participant: Participant, call: Promise<Answer>):
   }
 }
 
+/** A batch never ends within a CQL partition. */
 function* inBatches(cells: readonly Buffer[], bytesMax: number): Generator<Buffer[]> {
   let batch: Buffer[] = []
   let bytes = 0
   for (const cell of cells) {
-    if (batch.length > 0 && bytes + cell.length > bytesMax) {
+    const isFull = batch.length > 0 && bytes + cell.length > bytesMax
+    if (isFull && !shareCqlPartition(cellKey(cell, 0), cellKey(batch.at(-1)!, 0))) {
       yield batch
       batch = []
       bytes = 0

@@ -5,12 +5,14 @@ import {
   cellSize,
   isSerial,
   type PackedPage,
+  type RepairCells,
   type RepairCopy,
   type RepairPaged,
   type RepairRelay,
   type RepairSend,
   type RepairSent,
   totalLength,
+  WHOLE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
@@ -19,6 +21,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
 import { encodeEnds, PAGE_BYTES_MAX, parsePageParams, readPage } from '../replica/page-reader'
+import { isStatementCell } from '../replica/whole-rule'
 import {
   type Decide,
   decidedCells,
@@ -102,7 +105,8 @@ export class CellRelay implements RelayPeer {
     const startedMs = clock.monotonicMs()
     let bytes = 0
     try {
-      const call = { ...request, bytesMax: this.fetched.bytes }
+      const { bytes: bytesMax, wholeBytesMax } = this.fetched
+      const call = { ...request, bytesMax, wholeBytesMax }
       const page = await this.peerAt(view, source).copy(call)
       bytes = page.cells.length
       return page
@@ -200,16 +204,9 @@ export class CellRelay implements RelayPeer {
   }
 
   /** This node's cells of the first keys, as many as fit into a message over the link. */
-  private async read(call: Omit<RepairSend, 'to'>) {
-    const { cells, looked } = await this.parts.own.fetch(call)
-    let bytes = 0
-    const end = cells.findIndex((cell, i) => {
-      bytes += cell.length
-      return i > 0 && bytes > this.sent.bytes
-    })
-    if (end < 0) return { cells, looked }
-    const next = cellKey(cells[end]!, 0)
-    return { cells: cells.slice(0, end), looked: call.keys.findIndex((key) => next.equals(key)) }
+  private read(call: Omit<RepairSend, 'to'>): Promise<RepairCells> {
+    const { bytes: bytesMax, wholeBytesMax } = this.sent
+    return this.parts.own.fetch({ ...call, bytesMax, wholeBytesMax })
   }
 
   /** Gives cells to replicas, with one message for each other datacenter. */
@@ -259,7 +256,10 @@ export class CellRelay implements RelayPeer {
         throw error
       }
     }
-    const ended = await Promise.allSettled(cells.map(storeOne))
+    const together = cells.filter((cell) => isStatementCell(cell, 0))
+    if (together.length > 0) await own.apply({ epoch, partition, cells: together })
+    const others = cells.filter((cell) => !isStatementCell(cell, 0))
+    const ended = await Promise.allSettled(others.map(storeOne))
     if (isRemote && taken.length > 0) onRemoteCopy(taken)
     for (const each of ended) if (each.status === 'rejected') throw each.reason
   }
@@ -307,6 +307,8 @@ const QUICK_MS = 500
 const SLOW_MS = 1_000
 /** A message has at most this share of the bytes allowed per second, so others get turns too. */
 const RATE_SHARE = 1 / 8
+/** A message of this many times the usual size still arrives before its call times out. */
+const WHOLE_FACTOR = 8
 
 /**
  * Adapts the size of the messages that carry cells between datacenters. Heartbeats and clients'
@@ -321,6 +323,11 @@ export class LinkBatches {
     const share = Math.floor(bytesPerSecondMax * RATE_SHARE)
     this.bytesMax = Math.max(BYTES_MIN, Math.min(PAGE_BYTES_MAX, share))
     this.bytes = Math.min(BYTES_FIRST, this.bytesMax)
+  }
+
+  /** The size up to which a message may grow to keep CQL statements whole. */
+  get wholeBytesMax(): number {
+    return Math.min(WHOLE_BYTES_MAX, WHOLE_FACTOR * this.bytes)
   }
 
   /** Call it when a message has been answered, or has failed. */

@@ -41,8 +41,9 @@ import {
   type RepairSummed,
   type RepairSums,
   ReplicaOutcome,
-  reconcile,
+  shareCqlPartition,
   stampMs,
+  totalLength,
   WriteMode,
 } from '@cassiopeia/protocol'
 import {
@@ -53,7 +54,6 @@ import {
   entryOf,
   hasLeaf,
   isListed,
-  type ReadSink,
   Visit,
   type WriteSink,
 } from '@cassiopeia/storage'
@@ -61,6 +61,8 @@ import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
 import type { LocalReplica } from '../replica/local-replica'
 import { isLater, type OpenPromise } from '../replica/promises'
+import { cellsByKey, covers, readCell } from '../replica/read-cell'
+import { isStatementCell } from '../replica/whole-rule'
 import { belongsTo } from './belongs-to'
 import { BulkWrites } from './bulk-writes'
 import { presentRoots } from './compat/present-roots'
@@ -70,9 +72,10 @@ import type { ProofNotifier } from './proof-notifier'
 import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { RepairState } from './repair-state'
+import { TailReader } from './tail-reader'
 
 export interface LocalRepairParts {
-  readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync' | 'digestPage'>
+  readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync' | 'digestPage' | 'group'>
   readonly local: LocalReplica
   readonly state: RepairState
   readonly digests: PartitionDigests
@@ -98,9 +101,11 @@ export interface LocalRepairParts {
  */
 export class LocalRepairPeer implements RepairPeer {
   private readonly limits: RepairLimits
+  private readonly tails: TailReader
 
   constructor(private readonly parts: LocalRepairParts) {
     this.limits = parts.limits ?? DEFAULT_LIMITS
+    this.tails = new TailReader(parts)
   }
 
   async begin({ partitions, cutoffMs }: RepairBegin): Promise<RepairBegun> {
@@ -199,28 +204,62 @@ export class LocalRepairPeer implements RepairPeer {
     return { entries: Buffer.concat(entries), ...(until === undefined ? {} : { until }) }
   }
 
-  async fetch({ partition, keys }: RepairFetch): Promise<RepairCells> {
+  async fetch(call: RepairFetch): Promise<RepairCells> {
+    const { partition, keys, wholeBytesMax = 0 } = call
+    const bytesMax = Math.min(this.limits.messageBytes, call.bytesMax ?? Number.POSITIVE_INFINITY)
+    const isWhole = wholeBytesMax > 0 && !this.maySalvage(partition)
     const cells: Buffer[] = []
     let bytes = 0
     let looked = 0
-    for (const key of keys) {
-      const cell = await this.readOrSalvage(partition, key)
-      if (cell !== undefined) {
-        // The first cell is always returned, whatever its size.
-        if (cells.length > 0 && bytes + cell.length > this.limits.messageBytes) break
-        cells.push(cell)
-        bytes += cell.length
-      }
-      looked += 1
+    let isCut = false
+    while (looked < keys.length && (looked === 0 || bytes < bytesMax)) {
+      const { run, end } = await this.readRun(call, looked, isWhole ? bytesMax - bytes : 0)
+      const whole = isWhole ? await this.tails.complete(partition, run, wholeBytesMax) : run
+      bytes += totalLength(whole ?? run)
+      // The first cell or tail is always returned, whatever its size.
+      if (cells.length > 0 && bytes > bytesMax) break
+      isCut ||= whole === undefined
+      for (const cell of whole ?? run) cells.push(cell)
+      looked = end
+      if (whole === undefined || whole.length === run.length) continue
+      const sent = cellsByKey(whole)
+      while (looked < keys.length && sent.has(keys[looked]!.toString('latin1'))) looked += 1
     }
     invariant(looked > 0 || keys.length === 0, 'a fetch goes forward')
-    return { cells, looked }
+    return { cells, looked, ...(isCut && { isCut }) }
+  }
+
+  /** Reads the key at `from`, and the next keys of its CQL partition until it has `bytesMin`. */
+  private async readRun(
+    { partition, keys }: RepairFetch,
+    from: number,
+    bytesMin: number,
+  ): Promise<{ run: Buffer[]; end: number }> {
+    const run: Buffer[] = []
+    let bytes = 0
+    let end = from
+    do {
+      const cell = await this.readOrSalvage(partition, keys[end]!)
+      if (cell !== undefined) run.push(cell)
+      bytes += cell?.length ?? 0
+      end += 1
+    } while (bytes < bytesMin && shareCqlPartition(keys[from]!, keys[end]))
+    return { run, end }
   }
 
   async apply({ partition, cells }: RepairApply): Promise<RepairApplied> {
     const write = this.maySalvage(partition) ? this.writeIfReadable : this.write
-    const outcomes = await Promise.all(cells.map((cell) => write.call(this, partition, cell)))
-    return { applied: outcomes.filter((isNewest) => isNewest).length }
+    const writes: Promise<boolean>[] = []
+    const give = () => {
+      for (const cell of cells) writes.push(write.call(this, partition, cell))
+    }
+    if (cells.some((cell) => isStatementCell(cell, 0))) {
+      const { local, store } = this.parts
+      for (const cell of cells) this.admit(partition, cell)
+      const refusal = local.copyTogether(store, totalLength(cells), give)
+      if (refusal !== undefined) throw refusal
+    } else give()
+    return { applied: (await Promise.all(writes)).filter((isNewest) => isNewest).length }
   }
 
   /**
@@ -405,17 +444,7 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   private read(partition: number, key: Buffer): Promise<Buffer | undefined> {
-    const { store } = this.parts
-    return new Promise((resolve, reject) => {
-      const sink: ReadSink = {
-        onRead(_token, cell, at) {
-          const bytes = cell?.subarray(at, at + cellSize(cell, at))
-          resolve(bytes === undefined ? undefined : Buffer.from(bytes))
-        },
-        onReadFailed: (_token, error) => reject(error),
-      }
-      store.read(key, 0, key.length, partition, keyHash(key, 0, key.length), sink, 0)
-    })
+    return readCell(this.parts.store, partition, key)
   }
 
   /**
@@ -459,7 +488,7 @@ export class LocalRepairPeer implements RepairPeer {
   /** Whether this replica durably has the cell, or a newer one. */
   private async holdsAlready(partition: number, cell: Buffer): Promise<boolean> {
     const held = await this.read(partition, cellKey(cell, 0))
-    if (held === undefined || reconcile(held, 0, cell, 0) < 0) return false
+    if (!covers(held, cell)) return false
     await this.parts.store.sync()
     return true
   }

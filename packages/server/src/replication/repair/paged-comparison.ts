@@ -1,5 +1,5 @@
 import { forEachLimited } from '@cassiopeia/env'
-import { KeyMap, type RepairPage } from '@cassiopeia/protocol'
+import { KeyMap, type RepairPage, shareCqlPartition } from '@cassiopeia/protocol'
 import { compareVersions, entryKey } from '@cassiopeia/storage'
 import { CellCopier, CopyFailure } from './cell-copier'
 import { DigestReader, type Listing } from './digest-reader'
@@ -79,7 +79,7 @@ export class PagedComparison implements Comparison {
     const open = new KeyMap<Copy>()
     const add = (name: string, key: Buffer, route: () => Copy['route']): void => {
       let copy = open.get(name)
-      if (copy === undefined || copy.keys.length === COPY_KEYS_MAX) {
+      if (copy === undefined || isFullBefore(copy, key)) {
         copy = { work, route: route(), keys: [] }
         open.set(name, copy)
         copies.push(copy)
@@ -141,6 +141,11 @@ export class PagedComparison implements Comparison {
     work.isCopied = true
     this.context.noteDiffered(work)
   }
+}
+
+/** A CQL partition stays in one copy, because each further copy would send its tail again. */
+function isFullBefore({ keys }: Copy, key: Buffer): boolean {
+  return keys.length >= COPY_KEYS_MAX && !shareCqlPartition(key, keys.at(-1))
 }
 
 /** Reroutes a key's copies so that each target is served from its own datacenter if possible. */

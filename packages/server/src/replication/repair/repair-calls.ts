@@ -99,7 +99,10 @@ export const REPAIR = new PeerInterface<RepairPeer>(
     fetch: {
       method: 'repair-fetch',
       timeoutMs: QUICK_MS,
-      isCall: (call) => hasValidTimeLimits(call) && isListOf(call.keys, isFilled),
+      isCall: (call) =>
+        hasValidTimeLimits(call) &&
+        isListOf(call.keys, isFilled) &&
+        isNumbers([call.bytesMax ?? 0, call.wholeBytesMax ?? 0]),
       isAnswer: (answer) => {
         const { cells, looked } = fieldsOf<RepairCells>(answer)
         return isListOf(cells, isBytes) && Number.isSafeInteger(looked) && looked! > 0

@@ -15,7 +15,7 @@ import type { CellRelay } from './cell-relay'
 import { LocalRepairPeer } from './local-repair-peer'
 import { PartitionDigests } from './partition-digests'
 import { ProofNotifier } from './proof-notifier'
-import type { Participant } from './repair-calls'
+import type { Participant, RepairPeer } from './repair-calls'
 import { REPAIR } from './repair-calls'
 import { type RepairLimits, repairLimits } from './repair-limits'
 import { RepairSession } from './repair-session'
@@ -34,6 +34,8 @@ const LATE_DIGEST_MS = 300
 
 /** The time limit for deciding a batch of cells before they go to a datacenter without Paxos. */
 const DECIDE_MS = 3_000
+/** A read repair waits this long for its source, which leaves the read time for other replicas. */
+const SOURCE_MS = 2_000
 
 export interface RepairServiceParts {
   readonly settings: NodeSettings
@@ -154,6 +156,14 @@ export class RepairService {
       // Releases that can move Paxos promises also understand `judgedMs` in repair calls.
       judgesByCutoff: peer?.movesPromises !== true,
     }
+  }
+
+  /** Returns a member as the source of a read repair. */
+  sourceAt(view: ClusterView, member: number): Pick<RepairPeer, 'fetch'> {
+    if (member === view.ownIndex) return this.ownSide.peer
+    const call: PeerCalls['call'] = (peer, method, params) =>
+      this.parts.calls.call(peer, method, params, SOURCE_MS)
+    return REPAIR.remote({ call }, view.peers[member])
   }
 
   /** Copies cells between datacenters. Its code loads when it is first used. */

@@ -107,6 +107,8 @@ export class LocalReplica {
   isStranded: (partition: Partition) => boolean = () => false
   /** The Paxos promise that has caused the latest refusal of a cell. */
   private keptOut: OpenPromise | undefined
+  /** Whether `copyTogether` is running. */
+  private isCopying = false
 
   constructor(
     private readonly store: Pick<CellStore, 'write'>,
@@ -233,7 +235,7 @@ export class LocalReplica {
       this.keptOut = promise
       return ReplicaOutcome.promised
     }
-    if (this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
+    if (!this.isCopying && this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
     const counted = this.atomicShare.counting(atomicBytes, sink)
@@ -326,6 +328,26 @@ export class LocalReplica {
       }
     }
     return store.group(bytes, give, isRemoval)
+  }
+
+  /**
+   * Stores the copies that `give` passes to `write` as one group. The cells of CQL statements have
+   * no promises, so `write` refuses all of them or none, except for proven ones.
+   *
+   * @returns the reason if the group is refused; then `give` was not called.
+   */
+  copyTogether(
+    store: Pick<CellStore, 'group'>,
+    bytes: number,
+    give: () => void,
+  ): CassioError | undefined {
+    if (this.buggify?.('replica.refuse')) return new LateRefusal(ReplicaOutcome.overloaded)
+    this.isCopying = true
+    try {
+      return store.group(bytes, give)
+    } finally {
+      this.isCopying = false
+    }
   }
 
   /** Up to this time, the key's cells may have been purged, and so its operations forgotten. */

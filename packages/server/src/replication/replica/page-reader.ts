@@ -11,8 +11,10 @@ import {
   type PageParams,
   type PageResult,
   packedSize,
+  shareCqlPartition,
   spanOf,
   unpackCells,
+  WHOLE_BYTES_MAX,
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
@@ -41,6 +43,12 @@ export async function readPage(
   const cells = new CellPacker(limit, bytesMax)
   const ends: number[] = []
   let until: PackedPage['until']
+  const wholeBytesMax = Math.min(params.wholeBytesMax ?? 0, WHOLE_BYTES_MAX)
+  const mayGrowBy = (cell: Buffer, at: number) =>
+    wholeBytesMax > 0 &&
+    cells.bytes + packedSize(cell, at, keysOnly) <= bytesMax + wholeBytesMax &&
+    shareCqlPartition(cellKey(cell, at), cellKey(cells.buffer, cells.lastAt)) &&
+    !shareCqlPartition(cellKey(cell, at), afterKey)
   let last = -1
   const except = params.withHidden === true ? undefined : hiddenFrom(params)
   const wanted = { ...spanOf(params), partitions, afterKey, withoutValues: keysOnly, except }
@@ -49,7 +57,8 @@ export async function readPage(
   await store.scanRange({ ...wanted, isSnapshot }, (cell, at, partition) => {
     const isTooLarge = cells.bytes + packedSize(cell, at, keysOnly) > bytesMax
     // The first cell is always returned, whatever its size.
-    if (cells.count > 0 && isTooLarge) {
+    const isFull = cells.count >= limit || (cells.count > 0 && isTooLarge)
+    if (isFull && !mayGrowBy(cell, at)) {
       until = { partition: last, afterKey: lastKeyOf(cells) }
       return Visit.stop
     }
@@ -58,7 +67,7 @@ export async function readPage(
     last = partition
     cells.add(cell, at, keysOnly)
     ends[ends.length - 1] = cells.bytes
-    if (cells.count < limit) return Visit.next
+    if (cells.count < limit || wholeBytesMax > 0) return Visit.next
     until = { partition, afterKey: Buffer.from(cellKey(cell, at)) }
     return Visit.stop
   })
@@ -135,6 +144,7 @@ export function parsePageParams(params: unknown): PageParams {
       (partition, i, all) =>
         Number.isInteger(partition) && partition >= 0 && (i === 0 || partition > all[i - 1]),
     ) &&
+    Number.isInteger(page.wholeBytesMax ?? 0) &&
     Number.isInteger(page.limit) &&
     page.limit! >= 1 &&
     page.limit! <= PAGE_CELLS_MAX &&

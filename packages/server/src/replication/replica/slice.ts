@@ -57,10 +57,10 @@ export interface PartitionAccess {
   /**
    * Writes plain cells under the stamps that they have. Each replica stores all of them or none. If
    * a replica already has a newer cell of a key, the key's cell counts as stored there. The caller
-   * must not modify the buffers afterwards. Hints and repair copy single cells, so readers may
-   * still find only some of the cells.
-   * @param isBatch The cells are the statements of a CQL batch, which no later write completes. A
-   * batch that fails leaves no hints, because they might deliver only a part of it.
+   * must not modify the buffers afterwards. Hints and repair keep only the cells of CQL
+   * statements together (`whole-rule.ts`).
+   * @param isBatch The cells are the statements of a CQL batch. They leave one hint, and only if
+   * they are acknowledged.
    * @throws CassioError CASSIO_STAMP_OLD if repair cutoffs keep the consistency level from being
    * met; otherwise like all writes.
    */

@@ -3,21 +3,26 @@ import {
   type CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
+  cellKey,
   cellKeyLength,
   compareStamps,
   isRefusal,
   isSerial,
   keyHash,
   ReplicaOutcome,
+  totalLength,
   WriteMode,
 } from '@cassiopeia/protocol'
 import type { CellStore, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { LocalReplica, PlacedCell } from './local-replica'
-import { writeRefusal } from './outcomes'
+import { readRefusal, writeRefusal } from './outcomes'
+import { covers, readCell } from './read-cell'
+import { CutoffVerdict } from './repair-cutoffs'
+import { isStatementCell } from './whole-rule'
 
 export interface MutationStore {
-  readonly store: Pick<CellStore, 'group'>
+  readonly store: Pick<CellStore, 'group' | 'read' | 'isPending' | 'settled'>
   readonly local: LocalReplica
   readonly stamper: Stamper
 }
@@ -46,9 +51,9 @@ export function placeCells(
 /**
  * Stores the cells of a mutation (a write of several cells of one partition) on this replica.
  *
- * @param mode With `write`, all cells are stored or none. With `repair`, the cells are copies from
- * other replicas, and each is handled by itself: a cell may be ignored if repair has already proven
- * the replicas equal up to its stamp.
+ * @param mode With `write` or `hint`, all cells are stored or none. With `repair`, the cells are
+ * copies from other replicas: proven ones are ignored, and only those of CQL statements are stored
+ * together. With `check`, nothing is stored, and the outcome is `none` if a cell is missing.
  * @param onStored Gets `applied` once the replica durably holds each cell or a newer one, or else a
  * refusal. It is never called before this returns.
  * @returns the outcome if it is known immediately. Then `onStored` is not called.
@@ -59,6 +64,10 @@ export function storeMutation(
   cells: readonly PlacedCell[],
   onStored: (outcome: ReplicaOutcome) => void,
 ): ReplicaOutcome | undefined {
+  if (mode === WriteMode.check) {
+    void checkHeld({ store, local }, cells).then(onStored, (error) => onStored(readRefusal(error)))
+    return undefined
+  }
   const newest = newestOf(cells)
   if (stamper.isTooFarAhead(newest, CELL_STAMP_AT)) return ReplicaOutcome.stampAhead
   stamper.observe(newest, CELL_STAMP_AT)
@@ -68,12 +77,38 @@ export function storeMutation(
     const refusal = local.writeTogether(store, cells, sink)
     return typeof refusal === 'object' ? writeRefusal(refusal) : refusal
   }
-  for (const { cell, partition, hash } of cells) {
-    const unwritten = local.write(mode, cell, 0, partition, hash, sink, 0)
-    if (unwritten === undefined) sink.pending += 1
-    else if (isRefusal(unwritten)) sink.outcome = unwritten
+  const give = () => {
+    for (const { cell, partition, hash } of cells) {
+      const unwritten = local.write(mode, cell, 0, partition, hash, sink, 0)
+      if (unwritten === undefined) sink.pending += 1
+      else if (isRefusal(unwritten)) sink.outcome = unwritten
+    }
   }
+  if (cells.some(({ cell }) => isStatementCell(cell, 0))) {
+    const refusal = local.copyTogether(store, totalLength(cells.map(({ cell }) => cell)), give)
+    if (refusal !== undefined) return writeRefusal(refusal)
+  } else give()
   return sink.pending === 0 ? sink.outcome : undefined
+}
+
+/** Returns `applied` if this replica needs none of the cells, after its pending writes. */
+async function checkHeld(
+  { store, local }: Omit<MutationStore, 'stamper'>,
+  cells: readonly PlacedCell[],
+): Promise<ReplicaOutcome> {
+  // A closed partition is being emptied.
+  if (local.closed.has(cells[0]!.partition)) return ReplicaOutcome.overloaded
+  for (const { cell, partition, hash } of cells) {
+    const verdict = local.cutoffs.verdictOn(partition, WriteMode.repair, cell, CELL_STAMP_AT)
+    if (verdict === CutoffVerdict.proven) continue
+    const isHeld = async () => covers(await readCell(store, partition, cellKey(cell, 0)), cell)
+    const wasPending = store.isPending(hash)
+    if (await isHeld()) continue
+    if (!wasPending) return ReplicaOutcome.none
+    await store.settled()
+    if (!(await isHeld())) return ReplicaOutcome.none
+  }
+  return ReplicaOutcome.applied
 }
 
 /** Waits until the store has answered for all cells of a mutation. */

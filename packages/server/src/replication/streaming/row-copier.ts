@@ -1,5 +1,5 @@
 import { tuningOf } from '@cassiopeia/env'
-import { invariant, type PageParams } from '@cassiopeia/protocol'
+import { invariant, type PageParams, WHOLE_BYTES_MAX } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { parsePageAnswer } from '../coordinator/scan-messages'
@@ -95,6 +95,7 @@ export class RowCopier {
         keysOnly: false,
         packed: true,
         withHidden: true,
+        wholeBytesMax: WHOLE_BYTES_MAX,
       }
       const startedMs = clock.monotonicMs()
       const isRemote = view.isRemote(source)

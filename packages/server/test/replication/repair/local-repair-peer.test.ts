@@ -18,7 +18,7 @@ const KEY = Buffer.from('key')
 const HASH = keyHash(KEY, 0, KEY.length)
 const PARTITION = partitionOf(HASH, BITS)
 
-type Parts = Pick<LocalRepairParts, 'local' | 'stamper' | 'partitionBits'>
+type Parts = Pick<LocalRepairParts, 'store' | 'local' | 'stamper' | 'partitionBits'>
 
 async function withStore(act: (store: CellStore, parts: Parts) => Promise<void>): Promise<void> {
   const simulation = new Simulation({ seed: 1 })
@@ -28,7 +28,7 @@ async function withStore(act: (store: CellStore, parts: Parts) => Promise<void>)
     const store = await openCellStore({ directory: '/data', ...sizes }, ports)
     const local = new LocalReplica(store, new RepairCutoffs(2 ** BITS), new Counters(), undefined)
     const stamper = { isTooFarAhead: () => false, observe: () => {} } as never
-    await act(store, { local, stamper, partitionBits: BITS })
+    await act(store, { store, local, stamper, partitionBits: BITS })
     await store.close()
   })
 }

@@ -81,6 +81,10 @@ export class ModelStore implements Modelled {
     }
   }
 
+  group(): never {
+    throw new Error('the model has no CQL tables')
+  }
+
   async sync(): Promise<void> {
     await this.pending
   }

@@ -171,7 +171,9 @@ test('repair: a client gave one stamp to two values, and one expires: replicas b
     for (const node of NODES) {
       const content = node === 1 ? { value: 'a', expiryMs: ms + 60_000 } : { value: 'b' }
       const cell = makeCell('key', { ms, clients: true, ...content })
-      await cluster.run(new BulkWrites(replicaOf(cluster, node)).write(partition, cell))
+      const { store } = cluster.node(node).coordinator.shared
+      const writes = new BulkWrites({ ...replicaOf(cluster, node), store })
+      await cluster.run(writes.write(partition, cell))
     }
     await cluster.advance(1_000)
     const summary = await cluster.run(client.repair({ partitions: [partition] }))

@@ -8,6 +8,11 @@ export interface ScanRange {
   readonly upper?: Buffer | undefined
   /** In the first partition, the scan begins after this key. */
   readonly afterKey?: Buffer | undefined
+  /**
+   * Skips the memtables and tables that have no later stamp. Cells up to this time may still be
+   * visited, but may be outdated or lack their values.
+   */
+  readonly aboveMs?: number | undefined
   /** Keys in this range are skipped, without reading their values. */
   readonly except?: { readonly lower: Buffer; readonly upper: Buffer } | undefined
   /** Whether the scan may leave out values that are stored in value files. Default false. */

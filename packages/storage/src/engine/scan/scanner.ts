@@ -88,7 +88,8 @@ export class Scanner {
 
   /** See `CellStore`. */
   scanRange(range: ScanRange, visit: OnCell): Promise<void> {
-    return this.scanSpan(this.current, ScanSpan.of(range), range, visit)
+    const source = { ...this.current, aboveMs: range.aboveMs ?? -1 }
+    return this.scanSpan(source, ScanSpan.of(range), range, visit)
   }
 
   /** Like `scanRange`, but reads only the memtables that have a stamp above `aboveMs`. */

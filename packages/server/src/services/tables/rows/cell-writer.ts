@@ -18,19 +18,34 @@ import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   type ConsistencyCode,
+  cellKey,
   cellKeyLength,
+  copyBytes,
+  cqlPrefixBytes,
   FeatureLevel,
   featureLevelOf,
+  KeyMap,
+  STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../../base/clock/stamper'
 import { quorumOf } from '../../../cluster/topology/cluster-view'
 import { BATCH_BYTES_MAX } from '../../../replication/replica/slice'
+import { momentOf } from '../../../replication/replica/whole-rule'
 import type { NodeContext } from '../../keys/node-context'
 
 /** A timestamp is recent within this distance from the stamp time, or half of `clockAheadMaxMs`. */
 const RECENT_MS = 5_000
 /** One statement has at most this many mutations in flight, so that it cannot fill the node. */
 const MUTATIONS_MAX = 64
+
+export interface StampOptions {
+  /** Older cells are dated, even if they would count as recent. */
+  readonly ageMsMax?: number
+  /** False if cells with different timestamps belong to different requests. */
+  readonly isOneWrite?: boolean
+}
+
+const NO_OPTIONS: StampOptions = Object.freeze({})
 
 /** The cells of a write, by their partitions. */
 export type Mutations = ReadonlyMap<number, readonly Buffer[]>
@@ -80,13 +95,17 @@ export class CellWriter {
 
   /**
    * Stamps the result of `cellsOf`, and replaces the cells that must be dated.
-   * @param ageMsMax Older cells are dated, even if they would count as recent.
    * @returns a promise only if the node must wait for a stamp.
    */
-  stamp(cells: Buffer[], deadlineMs: number, ageMsMax = this.recentMs): Promise<void> | undefined {
+  stamp(
+    cells: Buffer[],
+    deadlineMs: number,
+    { ageMsMax = this.recentMs, isOneWrite = true }: StampOptions = NO_OPTIONS,
+  ): Promise<void> | undefined {
     this.checkClock()
     const nowMs = this.stamper.reading.stampTimeMs
-    let dated: Buffer[] | undefined
+    let isMixed = false
+    let hasDated = false
     for (let i = 0; i < cells.length; i += 1) {
       const micros = microsOfCell(cells[i]!)
       const ageMs = nowMs - micros / 1000
@@ -94,21 +113,29 @@ export class CellWriter {
       if (isRecent && Number.isSafeInteger(micros)) stampAsRecent(cells[i]!, micros)
       else {
         cells[i] = datedCell(cells[i]!)
-        dated ??= []
-        dated.push(cells[i]!)
+        hasDated = true
       }
+      isMixed ||= i > 0 && momentOrDated(cells[i]!) !== momentOrDated(cells[0]!)
     }
-    return dated && this.stampAnew(dated, deadlineMs)
+    if (isMixed && isOneWrite) dateMixed(cells)
+    if (!hasDated && !isMixed) return undefined
+    return this.stampAnew(cells.filter(isDatedCell), deadlineMs)
   }
 
-  /** Gives new stamps to the cells. @returns a promise only if the node must wait for a stamp. */
+  /** Gives the cells one new stamp. @returns a promise only if the node must wait for it. */
   stampAnew(cells: readonly Buffer[], deadlineMs: number): Promise<void> | undefined {
     this.checkClock()
-    const waiting = cells.findIndex((cell) => !this.stamper.stamp(cell, CELL_STAMP_AT))
-    if (waiting < 0) return undefined
+    const [first] = cells
+    if (first === undefined) return undefined
+    if (this.stamper.stamp(first, CELL_STAMP_AT)) {
+      for (let i = 1; i < cells.length; i += 1) {
+        copyBytes(first, CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES, cells[i]!, CELL_STAMP_AT)
+      }
+      return undefined
+    }
     return new Promise<void>((resolve) => this.stamper.whenReady(resolve)).then(() => {
       if (this.node.transport.time.refresh() >= deadlineMs) throw notInTime()
-      return this.stampAnew(cells.slice(waiting), deadlineMs)
+      return this.stampAnew(cells, deadlineMs)
     })
   }
 
@@ -224,6 +251,24 @@ function totalAsDated(cells: readonly Buffer[]): number {
   let bytes = 0
   for (const cell of cells) bytes += sizeAsDated(cell)
   return bytes
+}
+
+function momentOrDated(cell: Buffer): number {
+  return isDatedCell(cell) ? -1 : momentOf(cell, 0)
+}
+
+/** Dates all cells of each CQL partition that would get several moments: `whole-rule.ts`. */
+function dateMixed(cells: Buffer[]): void {
+  const keys = cells.map((cell) => cellKey(cell, 0))
+  const names = keys.map((key) => key.toString('latin1', 0, cqlPrefixBytes(key)))
+  const moments = new KeyMap<number>()
+  cells.forEach((cell, i) => {
+    const moment = momentOrDated(cell)
+    moments.set(names[i]!, (moments.get(names[i]!) ?? moment) === moment ? moment : -1)
+  })
+  cells.forEach((cell, i) => {
+    if (moments.get(names[i]!) !== momentOrDated(cell)) cells[i] = datedCell(cell)
+  })
 }
 
 /** Returns the error of a write of which another part may have been applied. */

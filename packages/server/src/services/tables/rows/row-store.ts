@@ -188,7 +188,8 @@ export class RowStore implements TableStore {
     const cells = this.writer.cellsOf(writes, work)
     checkSize(cells)
     // The caller may write listed cells again, so they keep well clear of the cutoffs.
-    await this.writer.stamp(cells, deadlineMs, this.node.settings.repairLagMs / 2)
+    const ageMsMax = this.node.settings.repairLagMs / 2
+    await this.writer.stamp(cells, deadlineMs, { ageMsMax, isOneWrite: false })
     return cells
   }
 

@@ -1,0 +1,79 @@
+import { sleep, type Timers } from '@cassiopeia/env'
+import {
+  cellKey,
+  isSerial,
+  type RepairCells,
+  type RepairFetch,
+  ReplicaOutcome,
+  WHOLE_BYTES_MAX,
+  WriteMode,
+} from '@cassiopeia/protocol'
+import { uncovered } from '../replica/read-cell'
+import { SMALL_TAIL_BYTES } from '../replica/whole-rule'
+
+/** A write in flight gets this much time to arrive before a long search, which may cost more. */
+const ARRIVAL_MS = 5
+
+/** The repair of one replica by one slice. */
+export interface StatementRepair {
+  /** The cells that the replica may lack, by a replica that has them. */
+  readonly sources: ReadonlyMap<number, readonly Buffer[]>
+  /** Sends cells to the replica. Returns its answer, or `lost` once the slice has ended. */
+  send(mode: WriteMode, cells: readonly Buffer[]): Promise<ReplicaOutcome>
+  /** Returns undefined if the source fails, or the slice has ended. */
+  fetch(
+    source: number,
+    call: Pick<RepairFetch, 'keys' | 'wholeBytesMax'>,
+  ): Promise<RepairCells | undefined>
+}
+
+/**
+ * Read repair for the cells of CQL statements. A slice may have seen only a part of a statement, so
+ * its cells cannot simply be written back (`replica/whole-rule.ts`):
+ *
+ * 1. Ask whether the replica has the cells by now. Most differences are writes in flight. So reads
+ *    of a busy CQL partition usually end here, however wide it is.
+ * 2. Fetch the cells and their tails from a replica that has them, and write those back.
+ * 3. If a tail is large or needs a long search, repeat both steps with the full limits. A node does
+ *    that for one read at a time, which bounds its memory. Reads that wait often end at step 1.
+ */
+export class StatementRepairs {
+  /** Resolves when the latest copy of a large tail has ended. */
+  private lastLarge: Promise<unknown> = Promise.resolve()
+
+  constructor(private readonly timers: Timers) {}
+
+  /** @returns `applied` if the replica holds the cells; otherwise a refusal. */
+  async run(repair: StatementRepair): Promise<ReplicaOutcome> {
+    const outcome = await this.attempt(repair, SMALL_TAIL_BYTES)
+    if (outcome !== ReplicaOutcome.none) return outcome
+    await sleep(this.timers, ARRIVAL_MS)
+    const large = this.lastLarge.then(() => this.attempt(repair, WHOLE_BYTES_MAX))
+    this.lastLarge = large
+    return large
+  }
+
+  /** @returns `none` if a tail needs a higher limit. */
+  private async attempt(
+    { sources, send, fetch }: StatementRepair,
+    wholeBytesMax: number,
+  ): Promise<ReplicaOutcome> {
+    const checked = await send(WriteMode.check, [...sources.values()].flat())
+    if (checked !== ReplicaOutcome.none) return checked
+    for (const [source, cells] of sources) {
+      for (let left = cells; left.length > 0; ) {
+        const keys = left.map((cell) => cellKey(cell, 0))
+        const found = await fetch(source, { keys, wholeBytesMax })
+        if (found === undefined) return ReplicaOutcome.lost
+        if (found.isCut === true) return ReplicaOutcome.none
+        const plain = found.cells.filter((cell) => !isSerial(cell, 0))
+        // The source may have purged a cell since its vote, or an atomic cell may have replaced it.
+        const gone = uncovered(left.slice(0, found.looked), plain)
+        const outcome = await send(WriteMode.repair, [...gone, ...plain])
+        if (outcome !== ReplicaOutcome.applied) return outcome
+        left = uncovered(left.slice(found.looked), plain)
+      }
+    }
+    return ReplicaOutcome.applied
+  }
+}
