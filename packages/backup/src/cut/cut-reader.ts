@@ -6,7 +6,8 @@ import {
   type PackedPage,
 } from '@cassiopeia/protocol'
 import type { CellPage } from '../cells/cell-source'
-import { type MergedPage, mergeRuns, PageCollector } from './merge-runs'
+import { HeldPages } from './held-pages'
+import { type CollectedPage, type MergedPage, mergeRuns, PageCollector } from './merge-runs'
 import type { PinnedNodes } from './pinned-nodes'
 import { ReplicaCursor } from './replica-cursor'
 
@@ -41,7 +42,8 @@ class NodeFailure extends Error {
 /**
  * Reads a cut (a snapshot of all nodes' stores). The reader chooses nodes for each partition, and
  * merges the cells that they send. If a node fails, the reader chooses other nodes, and continues
- * after the last merged page. Switching is safe, because each key is read independently.
+ * after the last merged page. Switching is safe, because each key is read independently,
+ * and each CQL partition from one choice of nodes (`HeldPages`).
  */
 export class CutReader {
   constructor(private readonly parts: CutReaderParts) {}
@@ -50,7 +52,7 @@ export class CutReader {
     const { nodes, pause } = this.parts
     for (let rest = range; ; ) {
       try {
-        for await (const { page, lastKey } of this.merge(selection, rest)) {
+        for await (const { page, lastKey } of this.mergeWhole(selection, rest)) {
           rest = { from: page.lastPartition, afterKey: lastKey, to: range.to }
           yield page
         }
@@ -62,7 +64,18 @@ export class CutReader {
     }
   }
 
-  private async *merge(selection: CutSelection, range: CutRange): AsyncGenerator<MergedPage> {
+  private async *mergeWhole(selection: CutSelection, range: CutRange): AsyncGenerator<MergedPage> {
+    const held = new HeldPages(range.afterKey)
+    try {
+      for await (const page of this.merge(selection, range)) yield* held.add(page)
+    } catch (error) {
+      if (error instanceof NodeFailure) yield* held.finishedPart()
+      throw error
+    }
+    yield* held.takeAll()
+  }
+
+  private async *merge(selection: CutSelection, range: CutRange): AsyncGenerator<CollectedPage> {
     const { from, to } = range
     const chosen = Array.from({ length: to - from }, (_, i) => this.parts.nodes.choose(from + i))
     const cursors = this.openCursors(selection, range, chosen)

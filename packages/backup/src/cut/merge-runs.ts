@@ -61,14 +61,22 @@ export interface MergedPage {
   readonly lastKey: Buffer
 }
 
+export interface CollectedPage extends MergedPage {
+  /** Where the cells of the page's last partition begin, and the partition before them. */
+  readonly lastPartitionAt: number
+  readonly previousPartition: number
+}
+
 /** Collects cells into pages. Cells that are adjacent in one buffer are copied together. Pure. */
 export class PageCollector {
   /** The closed pages, for the caller to take. */
-  readonly closed: MergedPage[] = []
+  readonly closed: CollectedPage[] = []
   private pieces: Buffer[] = []
   private bytes = 0
   private firstPartition = 0
   private lastPartition = 0
+  private lastPartitionAt = 0
+  private previousPartition = 0
   /** The cells added last: `source[from..to)`. Adjacent cells extend this range. */
   private source: Buffer | undefined
   private from = 0
@@ -78,6 +86,10 @@ export class PageCollector {
   add(source: Buffer, from: number, to: number, partition: number): void {
     if (this.bytes + to - from > PAGE_BYTES) this.close()
     if (this.bytes === 0) this.firstPartition = partition
+    if (this.bytes === 0 || partition !== this.lastPartition) {
+      this.lastPartitionAt = this.bytes
+      this.previousPartition = this.lastPartition
+    }
     this.lastPartition = partition
     this.bytes += to - from
     if (source !== this.source || from !== this.to) {
@@ -91,12 +103,13 @@ export class PageCollector {
   close(): void {
     if (this.bytes === 0) return
     this.endPiece()
-    const { pieces, firstPartition, lastPartition } = this
+    const { pieces, firstPartition, lastPartition, lastPartitionAt, previousPartition } = this
     const last = pieces.at(-1)!
     let at = 0
     while (at + cellSize(last, at) < last.length) at += cellSize(last, at)
     const page = { cells: Buffer.concat(pieces, this.bytes), firstPartition, lastPartition }
-    this.closed.push({ page, lastKey: Buffer.from(cellKey(last, at)) })
+    const lastKey = Buffer.from(cellKey(last, at))
+    this.closed.push({ page, lastKey, lastPartitionAt, previousPartition })
     this.pieces = []
     this.bytes = 0
   }
