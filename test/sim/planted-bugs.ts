@@ -4,6 +4,7 @@
  * of their changes, `atomic` of what a majority decides on, `transactions` of several keys, `files` of files. A new one is an
  * entry in one of these lists; `npm run simulate:sensitivity -- --name '…'` says how soon it is found.
  */
+
 import { ACCESS_BUGS } from './planted/access'
 import { ATOMIC_BUGS } from './planted/atomic'
 import { BACKUP_BUGS } from './planted/backups'
@@ -29,6 +30,7 @@ import { READ_BUGS } from './planted/reads'
 import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
+import { TABLE_COPY_BUGS } from './planted/table-copies'
 import { ISOLATION_BUGS } from './planted/table-isolation'
 import { TABLE_SWEEP_BUGS } from './planted/table-sweep'
 import { TABLE_BUGS } from './planted/tables'
@@ -65,6 +67,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GOSSIP_BUGS,
   ...OVERLOAD_BUGS,
   ...TABLE_BUGS,
+  ...TABLE_COPY_BUGS,
   ...TABLE_SWEEP_BUGS,
   ...ISOLATION_BUGS,
 ]
