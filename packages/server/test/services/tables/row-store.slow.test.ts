@@ -234,7 +234,7 @@ describe('the store of rows', () => {
     expect(refusal).toMatchObject({ code: 'CASSIO_UNAVAILABLE', applied: 'none' })
     expect(await world.kinds(0)).toEqual(['recent', 'recent'])
     expect(await world.write(batch(4))).toBeUndefined()
-    expect(keep).toHaveBeenCalledTimes(2)
+    expect(keep).toHaveBeenCalledTimes(1)
   })
 
   deepTest('replicas finish a logged batch that has failed, however old it is', async () => {
