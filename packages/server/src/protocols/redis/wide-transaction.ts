@@ -2,8 +2,8 @@
 import { ownRefusal } from '@cassiopeia/protocol'
 import type { RespSession } from './resp-session'
 
-/** Bounds the memory of such a transaction, and the time for which it locks its keys. */
-export const WIDE_KEYS_MAX = 50_000
+/** Bounds the memory of such a transaction, and how long it keeps its node from other work. */
+export const WIDE_KEYS_MAX = 20_000
 /** The transaction gets `respTimeoutMs` once more for each of this many keys. */
 const KEYS_PER_TIMEOUT = 2_000
 
