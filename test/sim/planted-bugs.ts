@@ -31,6 +31,7 @@ import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
 import { TABLE_COPY_BUGS } from './planted/table-copies'
+import { TABLE_FILTER_BUGS } from './planted/table-filters'
 import { ISOLATION_BUGS } from './planted/table-isolation'
 import { TABLE_SWEEP_BUGS } from './planted/table-sweep'
 import { TABLE_BUGS } from './planted/tables'
@@ -68,6 +69,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...OVERLOAD_BUGS,
   ...TABLE_BUGS,
   ...TABLE_COPY_BUGS,
+  ...TABLE_FILTER_BUGS,
   ...TABLE_SWEEP_BUGS,
   ...ISOLATION_BUGS,
 ]

@@ -121,15 +121,35 @@ function pipelinedWords(what, answerBytes, wordsOf, fill) {
   return { what: `${what}; ${how}`, nodes: 1, flags: PERIODIC, prepare }
 }
 
+/** Creates the table `bench.rows`, and returns a connection. */
+async function withTable(side, columns) {
+  const connection = await side.cql()
+  const replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+  await connection.query(`CREATE KEYSPACE bench WITH replication = ${replication}`)
+  await connection.query(`CREATE TABLE bench.rows (${columns})`)
+  return connection
+}
+
+const besideDeletes = {
+  what: 'SELECT of a row beside 2,000 deletes of ranges; CQL, 4 at a time, one node',
+  nodes: 1,
+  flags: PERIODIC,
+  async prepare(side) {
+    const connection = await withTable(side, 'p int, c int, PRIMARY KEY (p, c)')
+    await connection.query('INSERT INTO bench.rows (p, c) VALUES (0, 0)')
+    await forEachNumber(0, 2_000, 256, (n) =>
+      connection.query(`DELETE FROM bench.rows WHERE p = 0 AND c > ${n} AND c <= ${n + 1}`),
+    )
+    return loop(4, () => connection.execute('SELECT c FROM bench.rows WHERE p = 0 AND c = 0', []))
+  },
+}
+
 const rowsByKey = {
   what: 'SELECT of 100 B by key; CQL, 256 at a time, one node, sync periodic',
   nodes: 1,
   flags: PERIODIC,
   async prepare(side) {
-    const connection = await side.cql()
-    const replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
-    await connection.query(`CREATE KEYSPACE bench WITH replication = ${replication}`)
-    await connection.query('CREATE TABLE bench.rows (key text PRIMARY KEY, value blob)')
+    const connection = await withTable(side, 'key text PRIMARY KEY, value blob')
     const keys = Array.from({ length: side.keys }, (_, i) => Buffer.from(`k${i}`))
     const value = Buffer.alloc(100, 'v')
     await forEachNumber(0, keys.length, 256, (n) =>
@@ -288,6 +308,7 @@ const WORKLOADS = {
     ...Array.from({ length: 10 }, (_, key) => [`k${chunk}.${(i + key) % 16}`, 'v']).flat(),
   ]),
   'redis.plain-requests': pipelined('GET', 100, 16),
+  'tables.filters': besideDeletes,
   'tables.row-by-key': rowsByKey,
   'repair.cached-roots': bySdk(
     'a repair of equal replicas, at feature level 1',

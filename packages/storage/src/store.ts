@@ -108,6 +108,9 @@ export interface CellStore {
    */
   readonly isBehindWithReads?: boolean
 
+  /** Sets or removes the store's only observer. */
+  observe(observer: CellObserver | undefined): void
+
   /** Whether a cell with this hash was passed to `write` and is neither visible nor refused yet. */
   isPending(hash: KeyHash): boolean
 
@@ -358,6 +361,14 @@ export interface StoreHold {
    * @returns for how many milliseconds they were held; undefined if the hold had ended before.
    */
   release(): number | undefined
+}
+
+export interface CellObserver {
+  /**
+   * Called for each written cell as soon as reads can find it, also if its key has a newer cell.
+   * The cell is valid during the call only. An exception makes the store fail.
+   */
+  onVisible(cell: Buffer, at: Offset, partition: Partition): void
 }
 
 export interface WriteSink {

@@ -1,4 +1,5 @@
 import { cellKey, compareKeyOf, reconcile } from '@cassiopeia/protocol'
+import { passesFilter, type Rank } from './cell-rank'
 
 /** The keys from `lower` to below `upper`. */
 export interface CellRange {
@@ -9,6 +10,8 @@ export interface CellRange {
   readonly cellsMax: number
   /** Set for a range of rows: how many cells a `PartitionSnapshot` should fetch for the reader. */
   readonly cellsExpected?: number
+  /** A filter: the source may leave out the cells whose rank is not below it (`cell-rank.ts`). */
+  readonly rankBelow?: Rank | undefined
 }
 
 /** The first cells of a range, in its direction, with tombstones. Each buffer is one whole cell. */
@@ -25,6 +28,8 @@ export interface CellAnswer {
 
 /** Provides the cells of one CQL partition. Readers keep views of the cells. */
 export interface CellSource {
+  /** Whether ranges may have a `rankBelow`. */
+  readonly takesFilters?: boolean | undefined
   /** All pages show the same moment. @param bytesMax Limits the answer, beyond its first cell. */
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer>
   /** Hands over cells that were read earlier, after a pause if the event loop needs one. */
@@ -41,6 +46,7 @@ export interface TableSource extends CellSource {
 
 /** Keeps the newest cell of each key in memory, as a replica does. */
 export class CellList implements TableSource {
+  takesFilters = true
   /** In the order of their keys. */
   readonly cells: Buffer[] = []
 
@@ -57,14 +63,9 @@ export class CellList implements TableSource {
     else if (reconcile(cell, 0, held, 0) > 0) cells[index] = cell
   }
 
-  page({ lower, upper, isReverse, cellsMax }: CellRange): CellPage {
-    const from = this.indexOf(lower)
-    const to = Math.max(from, this.indexOf(upper))
-    const count = Math.min(to - from, cellsMax)
-    const cells = isReverse
-      ? this.cells.slice(to - count, to).reverse()
-      : this.cells.slice(from, from + count)
-    return { cells, isComplete: count === to - from }
+  page(range: CellRange): CellPage {
+    const [from, to] = [this.indexOf(range.lower), this.indexOf(range.upper)]
+    return pageWithin(this.cells, from, to, range, range.cellsMax)
   }
 
   async read(
@@ -101,6 +102,7 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
   if (cells.length === 0) return source
   const extra = new CellList(cells)
   return {
+    takesFilters: source.takesFilters,
     pace: async (answer) => source.pace?.(answer) ?? answer,
     read: async (ranges, bytesMax) => {
       const { pages } = await source.read(ranges, bytesMax)
@@ -120,6 +122,10 @@ export class RecordingSource implements CellSource {
     this.cells = this.cells.filter(isOther).concat(cells)
   }
 
+  get takesFilters(): boolean | undefined {
+    return this.source.takesFilters
+  }
+
   async pace(answer: CellAnswer): Promise<CellAnswer> {
     return this.source.pace?.(answer) ?? answer
   }
@@ -129,6 +135,24 @@ export class RecordingSource implements CellSource {
     for (const page of answer.pages) for (const cell of page.cells) this.cells.push(cell)
     return answer
   }
+}
+
+/** Returns the first cells of `sorted[from..to)` in the range's direction that pass its filter. */
+export function pageWithin(
+  sorted: readonly Buffer[],
+  from: number,
+  to: number,
+  { isReverse, rankBelow }: CellRange,
+  cellsMax: number,
+): CellPage {
+  const cells: Buffer[] = []
+  for (let i = 0; i < to - from; i += 1) {
+    const cell = sorted[isReverse ? to - 1 - i : from + i]!
+    if (!passesFilter(cell, rankBelow)) continue
+    if (cells.length >= cellsMax) return { cells, isComplete: false }
+    cells.push(cell)
+  }
+  return { cells, isComplete: true }
 }
 
 /** Binary search. `isReached` must be false for the first items, and true for the others. */
@@ -144,7 +168,7 @@ export function firstIndexWhere<T>(items: readonly T[], isReached: (item: T) => 
 }
 
 /** The result ends where the first incomplete page does, because more may lie behind that page. */
-function mergePages(a: CellPage, b: CellPage, { isReverse }: CellRange): CellPage {
+export function mergePages(a: CellPage, b: CellPage, { isReverse }: CellRange): CellPage {
   const cells: Buffer[] = []
   let [i, j] = [0, 0]
   for (;;) {

@@ -55,6 +55,12 @@ export function timestampOfCell(cell: Buffer): bigint {
   return readLong(cell, valueAtOf(cell) + TIMESTAMP_AT)
 }
 
+/** Returns the offset of the timestamp in a cell; -1 if the value has an unknown format. */
+export function timestampAtOf(cell: Buffer): number {
+  const at = keyEndOf(cell)
+  return isKnownFormat(cell, at) ? at + TIMESTAMP_AT : -1
+}
+
 /** Returns the number that is closest to `timestampOfCell`. */
 export function microsOfCell(cell: Buffer): number {
   const at = valueAtOf(cell) + TIMESTAMP_AT
@@ -253,8 +259,12 @@ export class EntryReader {
 
 function valueAtOf(cell: Buffer): number {
   const at = keyEndOf(cell)
-  if (cell[at] !== VERSION || cell.length < at + FIXED_BYTES) throw unreadable()
+  if (!isKnownFormat(cell, at)) throw unreadable()
   return at
+}
+
+function isKnownFormat(cell: Buffer, valueAt: number): boolean {
+  return cell[valueAt] === VERSION && cell.length >= valueAt + FIXED_BYTES
 }
 
 function unreadable(): CqlError {

@@ -28,6 +28,8 @@ export interface Span {
 export interface ReadSpan extends Span {
   /** Whether the span cannot have more than one row. */
   readonly isRow: boolean
+  /** See `CellRange.rankBelow`. */
+  readonly rankBelow?: string
 }
 
 const BEFORE_ALL = Buffer.of(BEFORE)

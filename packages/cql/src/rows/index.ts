@@ -11,12 +11,15 @@
  * - `merge-row`: merges the cells of one row, and leaves the values in them (`cell-version`).
  * - `row-condenser`: drops the hidden entries of a row whose cells are too large to hold.
  * - `range-deletes`: finds the deletes that cover a row.
+ * - `cell-rank`: the filters by which replicas leave out deleted rows and unrelated deletes.
+ *   `filtered-spans` chooses those for rows.
  * - `partition-reader` and `token-reader`: read pages of rows from a `cell-source`.
  * - `sweep/`: finds the entries that may be removed for good.
  *
  * @see docs/internals/tables.md
  */
 export * from './batch-record'
+export * from './cell-rank'
 export * from './cell-source'
 export * from './cell-value'
 export { CellVersion } from './cell-version'

@@ -3,6 +3,7 @@ import type { Table } from '../schema'
 import { type CellPage, type CellRange, type CellSource, firstIndexWhere } from './cell-source'
 import { BEFORE, BEHIND, boundOf, type ReadSpan, readClustering, spansOf } from './clustering'
 import { invalidCursor, parseCursor } from './cursor'
+import { endsDeleted, filteredSpans } from './filtered-spans'
 import { NEVER } from './hides'
 import { mergeRow } from './merge-row'
 import { type PageLimits, type PageOptions, PageTally } from './page-tally'
@@ -160,6 +161,7 @@ function headRange(prefix: Buffer, { limits }: PageTally): CellRange {
  * 3. The deletes of ranges are applied. If the head was too large to be read at once,
  *    `DeleteFinder` reads those that matter to these rows.
  * 4. The rows are merged. The page ends if it has enough rows, or has cost enough.
+ * 5. If the last rows were deleted, the next request lets the replicas filter out such rows.
  *
  * A page always ends between two rows, and has passed at least one. All requests go through a
  * `PartitionSnapshot`, so the page shows one moment.
@@ -280,6 +282,7 @@ export class PartitionReader {
     let finder: DeleteFinder | undefined
     let cellsPassed = 0
     let done = 0
+    let hasFilters = false
     for (let isFirst = true; isFirst || done < spans.length; isFirst = false) {
       const live = this.rows.length
       const cellsOfRow = cellsPassed === 0 ? 1 : (SLACK * cellsPassed) / Math.max(live, 1 / 2)
@@ -288,13 +291,14 @@ export class PartitionReader {
       const wanted = Math.max(rangesMax, 3 * done, spans[done]?.isRow ? rowsExpected - live : 0)
       const count = Math.min(RANGES_MAX, wanted * source.growth)
       const ranges = isFirst ? [headRange(prefix, tally)] : []
-      for (const { lower, upper, isRow } of spans.slice(done, done + count)) {
+      for (const { lower, upper, isRow, rankBelow } of spans.slice(done, done + count)) {
         ranges.push({
           lower: keyWithin(prefix, KeyPart.rows, lower),
           upper: keyWithin(prefix, KeyPart.rows, upper),
           isReverse,
           cellsMax: isRow ? cellsMin : cellsMax,
           cellsExpected: isRow ? cellsMin : expected,
+          rankBelow,
         })
       }
       const { pages } = await source.read(ranges)
@@ -321,7 +325,14 @@ export class PartitionReader {
 
       const covering = this.cover(isReverse ? rows.toReversed() : rows, finder)
       if (covering !== undefined) await covering
-      if (this.mergeRows(rows, done < spans.length)) return
+      const filters = spans[done]?.isRow === false && endsDeleted(rows) && source.takesFilters
+      // The next page would begin without filters, so the first ones get a request in any case.
+      if (this.mergeRows(rows, done < spans.length, filters && !hasFilters)) return
+      if (filters) {
+        const deletes = finder?.latest ?? this.deletes
+        spans.splice(done, 1, ...filteredSpans(spans[done]!, this.deleted, deletes, isReverse))
+        hasFilters = true
+      }
       for (const row of rows) cellsPassed += row.count
       this.passed = rows.at(-1)?.last ?? this.passed
       source.mayEnd ||= this.passed !== undefined
@@ -374,9 +385,10 @@ export class PartitionReader {
 
   /**
    * @param hasMore Whether further rows may follow these.
+   * @param ignoresCost Whether the page goes on even if it has cost enough.
    * @returns whether the page has ended.
    */
-  private mergeRows(stored: readonly StoredRow[], hasMore: boolean): boolean {
+  private mergeRows(stored: readonly StoredRow[], hasMore: boolean, ignoresCost = false): boolean {
     const { table, tally } = this
     for (let i = 0; i < stored.length; i += 1) {
       const row = stored[i]!
@@ -391,7 +403,7 @@ export class PartitionReader {
       if (hasMore || i < stored.length - 1) this.next = cursorOf(row.last)
       return true
     }
-    if (!hasMore || !tally.isFull || stored.length === 0) return false
+    if (!hasMore || ignoresCost || !tally.isFull || stored.length === 0) return false
     this.next = cursorOf(stored.at(-1)!.last)
     return true
   }

@@ -1,6 +1,8 @@
 import { CELL_HEADER_BYTES } from '@cassiopeia/protocol'
+import { startingBefore } from './cell-rank'
 import type { CellAnswer, CellPage, CellRange, CellSource } from './cell-source'
-import { beyond, HeldCells } from './held-cells'
+import { BEHIND, boundOf } from './clustering'
+import { HeldCells } from './held-cells'
 import type { PageLimits } from './page-tally'
 import { haveSameBytes, KeyPart, keyWithin, placeEndOf } from './row-key'
 
@@ -16,6 +18,8 @@ const ALL_CELLS = 2 ** 24
 const CHANGE_GROWTH = 4
 /** The same for a statement that begins again, which costs more. */
 const RESTART_GROWTH = 16
+/** Deletes are filtered only up to this growth, which two changes cause. */
+const FILTERED_GROWTH_MAX = CHANGE_GROWTH ** 2
 /** Without a good estimate, a range is continued by this many times the cells held before it. */
 const BLIND_GROWTH = 5
 /** Each new range asks for at least this share of the held cells. */
@@ -39,6 +43,10 @@ const HELD_SHARE = 1 / 4
  * The requests grow geometrically, so all together cost a small multiple of the last one. They grow
  * faster after each change, so writers cannot starve a reader.
  *
+ * An interval that was fetched with a filter (`cell-rank.ts`) is fetched again with the same one,
+ * and serves ranges whose filters are as strict. A filter of rows rests on deletes in the head. So
+ * while the head is unchanged, the omitted cells are hidden, and the interval serves any range.
+ *
  * Rejected: snapshots that replicas keep between requests. They would tie a read to its first
  * replicas, and hold memtables for coordinators that have died.
  */
@@ -51,6 +59,7 @@ export class PartitionSnapshot implements CellSource {
   growth: number
   private isFull = false
   private wasExtended = false
+  private hasHeadChanged = false
   private ranges: readonly CellRange[] | undefined
   private pages: readonly CellPage[] | undefined
   private indexed: HeldCells | undefined
@@ -61,6 +70,10 @@ export class PartitionSnapshot implements CellSource {
     restarts: number,
   ) {
     this.growth = RESTART_GROWTH ** restarts
+  }
+
+  get takesFilters(): boolean {
+    return this.source!.takesFilters === true
   }
 
   /** Replaces the held cells by those of one answer. */
@@ -85,6 +98,9 @@ export class PartitionSnapshot implements CellSource {
     if (pages.length === 0 && !this.isFull) {
       await this.extend(wanted)
       pages = this.serve(wanted, true)
+    } else if (pages.length === 0 && this.mayEnd && this.filtersRows(wanted[0]!)) {
+      await this.replaceRows(wanted)
+      pages = this.serve(wanted, true)
     }
     if (pages.length > 0) return source.pace?.({ pages }) ?? { pages }
     if (this.mayEnd && this.partOf(wanted[0]!) === KeyPart.rows) throw new SnapshotFull()
@@ -96,8 +112,18 @@ export class PartitionSnapshot implements CellSource {
   }
 
   private get held(): HeldCells {
-    this.indexed ??= new HeldCells(this.ranges!, this.pages!)
+    this.indexed ??= new HeldCells(this.ranges!, this.pages!, (range) =>
+      this.acceptsAnyFilter(range),
+    )
     return this.indexed
+  }
+
+  private acceptsAnyFilter(range: CellRange): boolean {
+    return !this.hasHeadChanged && this.partOf(range) === KeyPart.rows
+  }
+
+  private filtersRows(range: CellRange): boolean {
+    return range.rankBelow !== undefined && this.partOf(range) === KeyPart.rows
   }
 
   /** Step 2. @param takesAny Whether even the beginning of a single row is worth a page. */
@@ -117,13 +143,12 @@ export class PartitionSnapshot implements CellSource {
   /** Step 3. */
   private async extend(wanted: readonly CellRange[]): Promise<void> {
     const { held, growth, limits } = this
-    const ranges: CellRange[] = held.intervals.map(({ lower, upper }) => {
-      return { lower, upper, isReverse: false, cellsMax: ALL_CELLS }
+    const ranges: CellRange[] = held.intervals.map(({ lower, upper, rankBelow }) => {
+      return { lower, upper, isReverse: false, cellsMax: ALL_CELLS, rankBelow }
     })
     const least = Math.ceil(held.count * HELD_SHARE)
     for (const range of wanted) {
-      const begun = held.intervalAt(range)
-      const rest = begun === undefined ? range : beyond(begun, range)
+      const { begun, rest } = held.restOf(this.loosened(range))
       const isBlind = range.cellsExpected === undefined || this.wasExtended
       const guess = isBlind ? BLIND_GROWTH * (begun?.cells.length ?? 0) : 0
       const cells = Math.max(guess, least, (range.cellsExpected ?? range.cellsMax) * growth)
@@ -140,9 +165,38 @@ export class PartitionSnapshot implements CellSource {
     this.wasExtended = true
     if (pages.length <= held.intervals.length) return
     this.hold(ranges, pages)
-    if (held.equals(pages)) return
+    const changed = held.firstChanged(pages)
+    if (changed === undefined) return
+    this.hasHeadChanged ||= this.partOf(changed) !== KeyPart.rows
     this.growth *= CHANGE_GROWTH
     throw new SnapshotChanged()
+  }
+
+  /**
+   * Step 4 within deleted rows: keeps the head, and with it the reader's filter. A new snapshot
+   * would begin without a filter, and be filled by deleted rows again.
+   */
+  private async replaceRows(wanted: readonly CellRange[]): Promise<void> {
+    const { ranges, pages } = this
+    const isHead = (_: unknown, i: number) => this.partOf(ranges![i]!) !== KeyPart.rows
+    this.hold(ranges!.filter(isHead), pages!.filter(isHead))
+    await this.extend(wanted).catch((error) => {
+      throw error instanceof SnapshotChanged ? new SnapshotFull() : error
+    })
+  }
+
+  /**
+   * Loosens a filter of deletes, so that it also serves the held rows that the reader takes next.
+   * If the rows keep changing, any filter may be too strict by then, so it is dropped.
+   */
+  private loosened(range: CellRange): CellRange {
+    if (range.rankBelow === undefined || this.partOf(range) !== KeyPart.ranges) return range
+    if (this.growth > FILTERED_GROWTH_MAX) return { ...range, rankBelow: undefined }
+    const last = this.held.intervals.findLast(({ cells }) => cells.length > 0)?.cells.at(-1)
+    const partAt = CELL_HEADER_BYTES + this.prefix.length
+    if (last?.[partAt] !== KeyPart.rows) return range
+    const rankBelow = startingBefore(boundOf(last.subarray(partAt + 1, placeEndOf(last)), BEHIND))
+    return rankBelow > range.rankBelow ? { ...range, rankBelow } : range
   }
 
   /** Returns the deletes on both sides of a range. Further or changed rows will need those next. */
@@ -163,7 +217,7 @@ export class PartitionSnapshot implements CellSource {
     return pages
   }
 
-  private partOf({ lower }: CellRange): number {
+  private partOf({ lower }: Pick<CellRange, 'lower'>): number {
     return lower[this.prefix.length]!
   }
 }

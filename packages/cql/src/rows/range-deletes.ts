@@ -1,5 +1,6 @@
 import { afterPrefix, CELL_HEADER_BYTES, cellKey, isTombstone } from '@cassiopeia/protocol'
 import type { Table } from '../schema'
+import { startingBefore } from './cell-rank'
 import { type CellRange, type CellSource, firstIndexWhere } from './cell-source'
 import { timestampOfCell } from './cell-value'
 import { BEFORE, BEHIND, boundOf, type Span, sortKeyOffsets, spanOfPlace } from './clustering'
@@ -21,10 +22,14 @@ import type { StoredRow } from './stored-row'
  * all deletes begin at the start. Deletes with one end are sorted by their starts, so those that
  * begin behind the span are skipped too; that is the queue in descending order.
  *
- * Rejected: skipping the rows that a delete covers without reading them. Any of those rows may have
- * been written after the delete. Only the sweep can remove them.
+ * Any number of deletes with different ends may begin behind the span. Once a page has ended in
+ * such a delete, the finder lets the replicas filter them out (`cell-rank.ts`).
  */
 export class DeleteFinder {
+  /** The deletes of the latest answer that had any. They probably cover the next rows too. */
+  latest: readonly Buffer[] = []
+  private isFiltering = false
+
   /** @param prefix The CQL partition's prefix. */
   constructor(
     private readonly source: CellSource,
@@ -66,6 +71,8 @@ export class DeleteFinder {
       const ranges = this.rangesFor(span, resume, cellsMax).slice(0, tally.limits.rangesMax)
       if (ranges.length === 0) return
       const { pages } = await this.source.read(ranges)
+      const found = pages.flatMap(({ cells }) => cells)
+      if (found.length > 0) this.latest = found
       for (const [i, { cells, isComplete }] of pages.entries()) {
         onDeletes(cells)
         tally.hiddenCells += cells.length
@@ -74,7 +81,9 @@ export class DeleteFinder {
         if (isComplete) continue
         const last = cells.at(-1)!
         const { lower, startAt } = spanOfCell(last)
-        if (lower.compare(span.upper) >= 0) {
+        const isBehind = lower.compare(span.upper) >= 0
+        if (isBehind || isTombstone(last, 0)) this.isFiltering = this.source.takesFilters === true
+        if (isBehind) {
           resume = afterPrefix(last.subarray(CELL_HEADER_BYTES, partAtOf(last) + 1 + startAt))!
         } else resume = keyWithin(cellKey(last, 0), 0)
         cellsMax = tally.moreThan(cellsMax)
@@ -86,9 +95,11 @@ export class DeleteFinder {
   /** Returns the ranges of keys, from `resume` on, whose deletes may overlap the span. */
   private rangesFor(span: Span, resume: Buffer, cellsMax: number): CellRange[] {
     const ranges: CellRange[] = []
+    const rankBelow = this.isFiltering ? startingBefore(span.upper) : undefined
     const add = (from: Buffer, upper: Buffer) => {
       const lower = from.compare(resume) < 0 ? resume : from
-      if (lower.compare(upper) < 0) ranges.push({ lower, upper, isReverse: false, cellsMax })
+      if (lower.compare(upper) < 0)
+        ranges.push({ lower, upper, isReverse: false, cellsMax, rankBelow })
     }
     const keyOf = (place: Buffer) => keyWithin(this.prefix, KeyPart.ranges, place)
     for (const at of sortKeyOffsets(this.table, span.lower)) {
@@ -132,6 +143,6 @@ export function applyDeletes(cells: readonly Buffer[], ascending: readonly Store
   }
 }
 
-function spanOfCell(cell: Buffer): ReturnType<typeof spanOfPlace> {
+export function spanOfCell(cell: Buffer): ReturnType<typeof spanOfPlace> {
   return spanOfPlace(cell.subarray(partAtOf(cell) + 1, placeEndOf(cell)))
 }

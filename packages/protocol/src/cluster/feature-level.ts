@@ -86,6 +86,8 @@ export const FeatureLevel = Object.freeze({
   splitWrites: 8,
   /** MUTATE has the mode `check`, and read repair copies whole CQL statements. */
   wholeRepairs: 8,
+  /** A range of a slice may have a filter. */
+  filteredSlices: 8,
 })
 
 /** The highest level that this release supports. */

@@ -18,7 +18,7 @@ import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { VerifyResult } from '../jobs/job'
 import { PREFETCH_MAX } from '../memtable/memtable'
-import type { CellStore, ReadSink, StoreHold, StoreStats, WriteSink } from '../store'
+import type { CellObserver, CellStore, ReadSink, StoreHold, StoreStats, WriteSink } from '../store'
 import { TableKind } from '../table/table-info'
 import { segmentFile } from '../values/value-file-id'
 import { storageEntry } from '../worker-entry'
@@ -314,6 +314,10 @@ export class StoreEngine implements CellStore {
     }
     this.reads += 1
     this.reader.readSync(key, from, to, partition, hash, sink, token)
+  }
+
+  observe(observer: CellObserver | undefined): void {
+    this.committer.applying.observer = observer
   }
 
   readRange(range: ShortRange, sink: RangeSink, token: CallToken): void {

@@ -279,6 +279,8 @@ export class FakeCellStore implements CellStore {
 
   distrust(): void {}
 
+  observe(): void {}
+
   damagedFiles(): string[] {
     return []
   }

@@ -40,6 +40,7 @@ export const SHORTCUTS = [
   'redis.plain-requests',
 
   // CQL tables
+  'tables.filters',
   'tables.row-by-key',
 
   // Repair and moves

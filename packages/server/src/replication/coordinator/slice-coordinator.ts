@@ -15,7 +15,7 @@ import { readRefusal } from '../replica/outcomes'
 import { sendMutation, sendSlice } from '../replica/replica-channel'
 import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'
-import { readSlice, sliceLimitsOf } from '../replica/slice-reader'
+import { readSlice, type SliceSink, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
 import { isStatementCell } from '../replica/whole-rule'
 import { needsNext, unconfirmed } from './confirm-next'
@@ -231,10 +231,11 @@ export class SliceCoordinator {
       this.record(read, 0, outcome, answer)
       this.proceed(read)
     }
-    readSlice(this.shared.store, read.slice, this.bytesMax, {
+    const sink: SliceSink = {
       onSlice: (answer) => onAnswer(ReplicaOutcome.cell, answer),
       onSliceFailed: (error) => onAnswer(readRefusal(error)),
-    })
+    }
+    readSlice(this.shared.store, read.slice, this.bytesMax, sink, this.shared.local.readFiltered)
   }
 
   private watchHedge(read: SliceOperation): void {

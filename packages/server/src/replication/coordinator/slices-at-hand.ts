@@ -1,7 +1,7 @@
 import { type ConsistencyCode, cellSize, copyOf, isTombstone } from '@cassiopeia/protocol'
 import { RANGE_KEYS_MAX, type RangePage, type RangeSink } from '@cassiopeia/storage'
 import { usesShortcut } from '../../base/common/shortcuts'
-import type { SlicePage, SliceRange } from '../replica/slice'
+import { hasFilter, type SlicePage, type SliceRange } from '../replica/slice'
 import { sliceLimitsOf } from '../replica/slice-reader'
 import type { Coordination } from './coordination'
 import { isLocalRead } from './read-replicas'
@@ -47,6 +47,7 @@ export class SlicesAtHand implements RangeSink {
   ): SlicePage[] | undefined {
     const { shared } = this
     if (!this.covers(partition, level) || !shared.isServing()) return undefined
+    if (ranges.some(hasFilter)) return undefined
     this.pages = NO_PAGES
     this.bytesLeft = answerBytesMax
     this.tombstones = 0

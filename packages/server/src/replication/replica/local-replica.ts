@@ -25,6 +25,7 @@ import type { PurgeRecord } from './purge-record'
 import { RecentCells, type ReplicaSink } from './recent-cells'
 import { CutoffVerdict, type RepairCutoffs } from './repair-cutoffs'
 import { RetiredTables } from './retired-tables'
+import type { ReadFiltered } from './slice-reader'
 
 /** Observes writes for the watches in `watch/`. */
 export interface WriteObserver {
@@ -91,6 +92,8 @@ export class LocalReplica {
   /** Partitions of which this node may have lost cells or promises: see `SelfRepair`. */
   distrusted: ReadonlySet<Partition> = new Set()
   readonly retiredTables: RetiredTables = new RetiredTables()
+  /** Undefined until the node has loaded the code for tables. */
+  readFiltered: ReadFiltered | undefined
   readonly recent: RecentCells = new RecentCells()
   keyspaces: KeyspaceCells = NO_KEYSPACES
   reserved: ReservedKeys | undefined

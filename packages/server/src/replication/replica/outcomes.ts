@@ -41,5 +41,6 @@ export function writeRefusal(error: CassioError): ReplicaOutcome {
 /** Returns a replica's answer when its store could not read a key. */
 export function readRefusal(error: CassioError): ReplicaOutcome {
   if (error.code === 'CASSIO_OVERLOADED') return ReplicaOutcome.overloaded
+  if (error.code === 'CASSIO_TIMEOUT') return ReplicaOutcome.expired
   return error.code === 'CASSIO_CORRUPT' ? ReplicaOutcome.damaged : ReplicaOutcome.storage
 }

@@ -40,7 +40,7 @@ import { readRefusal, UNDISPUTED, writeRefusal, writtenOutcome } from './outcome
 import { readOrShed } from './read-or-shed'
 import { PARTITION_BYTES } from './replica-channel'
 import { decodeCells, decodeSlice } from './slice-format'
-import { readSlice, type SliceLimits, sliceLimitsOf } from './slice-reader'
+import { readSlice, type SliceLimits, type SliceSink, sliceLimitsOf } from './slice-reader'
 import { placeCells, storeMutation } from './store-mutation'
 
 /**
@@ -175,7 +175,7 @@ export class ReplicaService implements WriteSink, ReadSink {
       return
     }
     const token = this.remember(link, buffer, from, buffer[from + ReplicaRequest.mode]!)
-    readSlice(this.store, slice, this.sliceLimits.bytesMax, {
+    const sink: SliceSink = {
       onSlice: (cells) => {
         // If the partition has moved during the reads, its cells may have been dropped.
         const late = this.local.retiredTables.areReadBy(slice)
@@ -185,7 +185,8 @@ export class ReplicaService implements WriteSink, ReadSink {
         else this.answer(token, MessageType.READ_ACK, late, 0)
       },
       onSliceFailed: (error) => this.onReadFailed(token, error),
-    })
+    }
+    readSlice(this.store, slice, this.sliceLimits.bytesMax, sink, this.local.readFiltered)
   }
 
   private answerSlice(token: CallToken, cells: Buffer): void {

@@ -13,8 +13,10 @@ import type { Slice, SliceAnswer, SlicePage, SliceRange } from './slice'
  * answer has one *page* of cells for each range. All numbers are u32, big-endian. Pure.
  *
  * A slice has the partition, the number of keys, and the number of ranges. Then come the keys, each
- * as its length and its bytes. Then each range has: 1 if it is reverse, its limit of cells, its
+ * as its length and its bytes. Then each range has: its `RangeFlag`s, its limit of cells, its
  * lower key, and its upper key. A *sized* slice ends with the most bytes of its answer.
+ *
+ * A range's filter follows its upper key, in the form of a key.
  *
  * An answer has the number of keys, and the number of pages. Then comes the cell of each key, or 0.
  * Then each page has: 1 if it is complete, the size of its cells in bytes, and these cells.
@@ -32,6 +34,7 @@ export const SLICE_RANGES_MAX = 256
 export const SIZED_BYTES_MAX: number = 16 * 1024 * 1024
 const SIZED_RANGES_MAX = 8_192
 
+const RangeFlag = Object.freeze({ reverse: 1, filter: 2 })
 const WORD = 4
 const ANSWER_HEADER_BYTES = 2 * WORD
 const PAGE_HEADER_BYTES = 2 * WORD
@@ -50,8 +53,8 @@ export function firstPartOf(slice: Slice): Slice {
   })
   if (keys !== slice.keys) return { ...slice, keys, ranges: [] }
   const rangesMax = slice.bytesMax === undefined ? SLICE_RANGES_MAX : SIZED_RANGES_MAX
-  const ranges = leading(slice.ranges, rangesMax, ({ lower, upper }) => {
-    bytes += lower.length + upper.length
+  const ranges = leading(slice.ranges, rangesMax, ({ lower, upper, rankBelow = '' }) => {
+    bytes += lower.length + upper.length + rankBelow.length
     return bytes <= Math.max(SLICE_BYTES_MAX, (slice.bytesMax ?? 0) / 2)
   })
   return ranges === slice.ranges ? slice : { ...slice, ranges }
@@ -66,7 +69,10 @@ function leading<T>(all: readonly T[], countMax: number, fits: (each: T) => bool
 export function sliceBytes({ keys, ranges, bytesMax }: Slice): number {
   let bytes = (bytesMax === undefined ? 3 : 4) * WORD
   for (const key of keys) bytes += WORD + key.length
-  for (const { lower, upper } of ranges) bytes += 4 * WORD + lower.length + upper.length
+  for (const { lower, upper, rankBelow } of ranges) {
+    bytes += 4 * WORD + lower.length + upper.length
+    if (rankBelow !== undefined) bytes += WORD + rankBelow.length
+  }
   return bytes
 }
 
@@ -78,10 +84,12 @@ export function writeSlice(target: Buffer, from: number, slice: Slice): void {
   writeUint32(target, from + 2 * WORD, ranges.length)
   let at = from + 3 * WORD
   for (const key of keys) at = writeKey(target, at, key)
-  for (const { isReverse, cellsMax, lower, upper } of ranges) {
-    writeUint32(target, at, Number(isReverse))
+  for (const { isReverse, cellsMax, lower, upper, rankBelow } of ranges) {
+    const filterFlag = rankBelow === undefined ? 0 : RangeFlag.filter
+    writeUint32(target, at, (isReverse ? RangeFlag.reverse : 0) | filterFlag)
     writeUint32(target, at + WORD, Math.min(cellsMax, 0xffff_ffff))
     at = writeKey(target, writeKey(target, at + 2 * WORD, lower), upper)
+    if (rankBelow !== undefined) at = writeKey(target, at, Buffer.from(rankBelow, 'latin1'))
   }
   if (bytesMax !== undefined) writeUint32(target, at, bytesMax)
 }
@@ -107,10 +115,13 @@ export function decodeSlice(source: Buffer, from: number, to: number): Slice | u
   }
   const ranges: SliceRange[] = new Array(rangeCount)
   for (let i = 0; i < rangeCount; i += 1) {
-    const isReverse = reader.word() === 1
+    const flags = reader.word()
+    const isReverse = (flags & RangeFlag.reverse) !== 0
     const cellsMax = reader.word()
     if (cellsMax === 0) return undefined
-    ranges[i] = { lower: reader.key(), upper: reader.key(), isReverse, cellsMax }
+    const range = { lower: reader.key(), upper: reader.key(), isReverse, cellsMax }
+    const isFiltered = (flags & RangeFlag.filter) !== 0
+    ranges[i] = isFiltered ? { ...range, rankBelow: reader.key().toString('latin1') } : range
   }
   if (reader.at === to)
     return rangeCount <= SLICE_RANGES_MAX ? { partition, keys, ranges } : undefined

@@ -9,7 +9,7 @@ import {
   type StoreView,
 } from '@cassiopeia/storage'
 import { BEHIND, readOrShed } from './read-or-shed'
-import type { Slice, SliceRange } from './slice'
+import { hasFilter, type Slice, type SliceRange } from './slice'
 import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 
 /** A slice is a read of several keys and ranges. This many of its keys are read concurrently. */
@@ -31,6 +31,9 @@ export function sliceLimitsOf(ports: Pick<Ports, 'tuning'>): SliceLimits {
   }
 }
 
+/** Returns the encoded answer to a slice with filters. @throws CassioError */
+export type ReadFiltered = (slice: Slice, bytesMax: number) => Promise<Buffer>
+
 export interface SliceSink {
   /** @param answer Encoded as in `slice-format.ts`. The sink may keep it. */
   onSlice(answer: Buffer): void
@@ -44,9 +47,22 @@ export interface SliceSink {
  *
  * @param bytesMax The most bytes of the answer, unless its first cell is larger or the slice has
  * its own limit.
+ * @param readFiltered Without it, filters leave nothing out.
  */
-export function readSlice(store: CellStore, slice: Slice, bytesMax: number, sink: SliceSink): void {
-  new SliceReader(store, slice, slice.bytesMax ?? bytesMax, sink).proceed()
+export function readSlice(
+  store: CellStore,
+  slice: Slice,
+  bytesMax: number,
+  sink: SliceSink,
+  readFiltered?: ReadFiltered,
+): void {
+  const limit = slice.bytesMax ?? bytesMax
+  if (readFiltered !== undefined && slice.ranges.some(hasFilter)) {
+    readFiltered(slice, limit).then(
+      (answer) => sink.onSlice(answer),
+      (error) => sink.onSliceFailed(error),
+    )
+  } else new SliceReader(store, slice, limit, sink).proceed()
 }
 
 class SliceReader implements ReadSink, RangeSink {

@@ -8,6 +8,15 @@ export interface SliceRange {
   readonly isReverse: boolean
   /** The most cells, tombstones included; 1 or more. */
   readonly cellsMax: number
+  /**
+   * A filter for the cells of a CQL partition, as latin1: see `cell-rank.ts` of the package `cql`.
+   * Needs `FeatureLevel.filteredSlices`.
+   */
+  readonly rankBelow?: string | undefined
+}
+
+export function hasFilter({ rankBelow }: SliceRange): boolean {
+  return rankBelow !== undefined
 }
 
 /** A read of single keys and short ranges in one partition. */

@@ -85,6 +85,7 @@ export class TableService {
     parts.local.retiredTables.isRetired = (number) =>
       parts.membership.view !== undefined && this.schema.current.isRetired(number)
     this.rows = this.add(new RowStore({ ...parts, schema: () => this.schema.current }))
+    parts.local.readFiltered = (slice, bytesMax) => this.rows.filtered.read(slice, bytesMax)
     const conditionParts = { ...parts, rows: this.rows, schema: () => this.schema.current }
     const conditions = this.add(new ConditionService(conditionParts))
     this.store = conditions

@@ -11,7 +11,7 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { NO_SLOT, PREFETCH_MAX } from '../../memtable/memtable'
-import type { ReadSink, WriteSink } from '../../store'
+import type { CellObserver, ReadSink, WriteSink } from '../../store'
 import type { MemtableWithLog } from '../memtable-with-log'
 import type { CellCache } from '../read/cell-cache'
 import type { Reader } from '../read/reader'
@@ -21,6 +21,7 @@ export interface ApplyParts {
   readonly reader: Reader
   readonly cells: CellCache
   readonly newer: NewerLookups
+  observer: CellObserver | undefined
 }
 
 /**
@@ -28,11 +29,8 @@ export interface ApplyParts {
  * visible, and calls their sinks (the writers' callbacks) in arrival order. If a table or another
  * memtable may have a newer version of a cell, `newer` checks that and calls the sink later.
  */
-export function applyBatch(
-  batch: Batch,
-  mem: MemtableWithLog,
-  { reader, cells, newer }: ApplyParts,
-): void {
+export function applyBatch(batch: Batch, mem: MemtableWithLog, parts: ApplyParts): void {
+  const { reader, cells, newer } = parts
   const { memtable, arena } = mem
   const floorMs = reader.newestMsOutside(mem)
   while (batch.answered < batch.count) {
@@ -48,6 +46,7 @@ export function applyBatch(
     const newerSlot = memtable.apply(hash, partition, chunk, offset)
     // Evict the key from the cache. If the memtable already had the key, it cannot be cached.
     if (memtable.keys > keys) cells.forget(hash)
+    parts.observer?.onVisible(arena.buffers[chunk]!, offset, partition)
     const sink = batch.sinks[index]!
     const token = batch.tokens[index]!
     batch.answered = index + 1

@@ -71,7 +71,7 @@ export class Committer {
   private readonly delay: WriteDelay
   /** Searches for newer versions of written keys. A write is answered after its search ends. */
   private readonly newer: NewerLookups
-  private readonly applying: ApplyParts
+  readonly applying: ApplyParts
   /** A batch with this many cells is committed before the turn ends. */
   private readonly earlyCells: number
   /** Values of this size or more may stay in the log instead of being copied to a table. */
@@ -81,7 +81,7 @@ export class Committer {
     const { reader, cells } = parts
     this.newer = new NewerLookups(reader)
     this.delay = new WriteDelay(parts)
-    this.applying = { reader, cells, newer: this.newer }
+    this.applying = { reader, cells, newer: this.newer, observer: undefined }
     // If the log is written synchronously, a batch is never committed before the turn ends.
     const { sync, inlineWriteBytesMax, valueFileBytesMin } = parts.settings
     this.separableBytesMin = valueFileBytesMin || Number.POSITIVE_INFINITY

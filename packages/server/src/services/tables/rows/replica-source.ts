@@ -76,6 +76,7 @@ export class SourceContext {
     readonly scanner: Scanner,
     readonly membership: Pick<Membership, 'reach'>,
     private readonly timers: Timers,
+    readonly usesFilters: boolean,
   ) {}
 
   isRetired(tableNumber: number): boolean {
@@ -126,6 +127,11 @@ export class ReplicaSource implements TableSource {
   charge(bytes: number): void {
     this.chargedBytes += bytes
     this.memory?.charge(bytes)
+  }
+
+  get takesFilters(): boolean {
+    const { usesFilters, node } = this.context
+    return usesFilters && featureLevelOf(node.view.map) >= FeatureLevel.filteredSlices
   }
 
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer> {

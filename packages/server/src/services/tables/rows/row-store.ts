@@ -38,6 +38,7 @@ import type { SerialService } from '../../../replication/paxos/serial-service'
 import type { NodeContext } from '../../keys/node-context'
 import { BatchLog } from './batch-log'
 import { CellWriter, checkSize } from './cell-writer'
+import { FilteredSlices } from './filtered-slices'
 import { consistencyOf } from './levels'
 import { ReadBudget } from './read-budget'
 import { ReplicaSource, SourceContext } from './replica-source'
@@ -72,6 +73,7 @@ export interface RowStoreParts {
  *   tells the sweep which deletes they need.
  * - `ReplicaSource` provides the readers with cells, by slices and by the pages of scans.
  * - `ReadBudget` limits the memory of reads.
+ * - `FilteredSlices` answers the slices that leave out deleted rows, on a replica.
  *
  * Mutations check neither quotas nor drops of keyspaces. Callers do.
  * @see docs/internals/tables.md
@@ -84,6 +86,7 @@ export class RowStore implements TableStore {
   readonly batches: BatchLog
   /** The memory of the `SELECT`s that this node coordinates. */
   readonly budget: ReadBudget
+  readonly filtered: FilteredSlices
   private readonly node: NodeContext
   private readonly writer: CellWriter
   private readonly sources: SourceContext
@@ -98,11 +101,22 @@ export class RowStore implements TableStore {
     this.batches = new BatchLog(parts, this.writer)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
     const scanner = new Scanner(store, calls, node, decided, ports)
-    this.sources = new SourceContext(node, scanner, parts.membership, ports.timers)
     const readBytes = node.settings.memory.totalBytes * READS_SHARE
     this.budget = new ReadBudget(readBytes, ports, node.transport.time)
+    const usesFilters = usesShortcut(ports, 'tables.filters')
+    this.sources = new SourceContext(node, scanner, parts.membership, ports.timers, usesFilters)
     this.readsRowsByKey = usesShortcut(ports, 'tables.row-by-key')
     const tuning = tuningOf(ports)
+    this.filtered = new FilteredSlices({
+      store,
+      tuning,
+      nowMs: () => node.transport.time.refresh(),
+      timeoutMs: node.settings.respTimeoutMs,
+      turns: this.sources,
+      onOmitted: (partition, cells) => {
+        if (cells >= MANY_HIDDEN_CELLS) this.onHiddenCells(partition, cells)
+      },
+    })
     const { cellsMin, hiddenCellsMax } = PAGE_LIMITS
     this.limits = {
       ...PAGE_LIMITS,

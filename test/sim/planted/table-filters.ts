@@ -1,0 +1,56 @@
+import { PartitionSnapshot } from '@cassiopeia/cql'
+import { FilteredRead } from '../../../packages/server/src/services/tables/rows/filtered-read'
+import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
+import { type PlantedBug, replace } from './planted-bug'
+
+const REPLICA = {
+  rig: 'tests',
+  suites: ['packages/server/test/services/tables/filtered-slices'],
+} as const
+const READER = { rig: 'tests', suites: ['packages/cql/test/rows/filters'] } as const
+
+/** Bugs in the filters by which replicas skip deleted rows. Seeds have too few rows for most. */
+export const TABLE_FILTER_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'filters: zones do not follow writes',
+    rig: 'tests',
+    suites: ['packages/server/test/tables/many-deletes'],
+    plant: () => replace(FilteredSlices, 'onVisible', () => () => {}),
+  },
+  {
+    name: 'filters: a new zone lacks the cells that were written during its step',
+    ...REPLICA,
+    plant: () =>
+      replace(
+        FilteredRead,
+        'record',
+        (record) =>
+          function (this: unknown, step, limit) {
+            record.call(this, step, limit, [])
+          },
+      ),
+  },
+  {
+    name: 'filters: an answer lacks the cells that were written during the read',
+    ...REPLICA,
+    plant: () => replace(FilteredRead, 'withWritten', () => (pages) => pages),
+  },
+  {
+    name: 'filters: rows stay left out although their delete has left the snapshot',
+    ...READER,
+    plant: () =>
+      replace(
+        PartitionSnapshot,
+        'acceptsAnyFilter',
+        (accepts) =>
+          function (this: object, range) {
+            return accepts.call(Object.assign(this, { hasHeadChanged: false }), range)
+          },
+      ),
+  },
+  {
+    name: 'filters: deletes stay filtered however often the rows change',
+    ...READER,
+    plant: () => replace(PartitionSnapshot, 'loosened', () => (range) => range),
+  },
+]
