@@ -1,7 +1,8 @@
-import { PartitionSnapshot } from '@cassiopeia/cql'
+import { LOWEST_RANK, PartitionSnapshot } from '@cassiopeia/cql'
 import { FilteredRead } from '../../../packages/server/src/services/tables/rows/filtered-read'
 import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
 import { type PlantedBug, replace } from './planted-bug'
+import { inRunsOf } from './tables'
 
 const REPLICA = {
   rig: 'tests',
@@ -11,6 +12,22 @@ const READER = { rig: 'tests', suites: ['packages/cql/test/rows/filters'] } as c
 
 /** Bugs in the filters by which replicas skip deleted rows. Seeds have too few rows for most. */
 export const TABLE_FILTER_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'filters: a replica also leaves out the rows that were written after the delete',
+    ...inRunsOf('rows'),
+    seedsMax: 40,
+    rules: ['acknowledged-write-lost', 'stale-row'],
+    plant: () =>
+      replace(
+        FilteredRead,
+        'readPage',
+        (readPage) =>
+          function (this: unknown, range, bytesMax) {
+            const rankBelow = range.rankBelow && LOWEST_RANK
+            return readPage.call(this, { ...range, rankBelow }, bytesMax)
+          },
+      ),
+  },
   {
     name: 'filters: zones do not follow writes',
     rig: 'tests',
