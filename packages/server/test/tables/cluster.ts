@@ -9,6 +9,7 @@ import {
   loadClient,
 } from '@cassiopeia/cql'
 import { parseAddress } from '@cassiopeia/protocol'
+import { PageBuilder } from '../../../storage/src/engine/range/page-builder'
 import type { SimulatedCluster, SimulatedClusterOptions } from '../../src'
 import { withCluster } from '../node/support'
 
@@ -41,6 +42,17 @@ export class TableWorld {
     options: CqlRunOptions = {},
   ): Promise<Record<string, unknown>[]> {
     return this.cluster.run(this.session.run(text, values, options))
+  }
+
+  /** Runs a statement, and returns how many cells the stores of all nodes have read in ranges. */
+  async cellsReadBy(text: string, options?: CqlRunOptions): Promise<number> {
+    const added = jest.spyOn(PageBuilder.prototype, 'add')
+    try {
+      await this.run(text, [], options)
+      return added.mock.calls.length
+    } finally {
+      added.mockRestore()
+    }
   }
 
   /** Returns the error with which a statement fails. */

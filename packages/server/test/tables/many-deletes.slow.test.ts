@@ -1,5 +1,4 @@
 import { CqlLevel } from '@cassiopeia/cql'
-import { PageBuilder } from '../../../storage/src/engine/range/page-builder'
 import { FilteredSlices } from '../../src/services/tables/rows/filtered-slices'
 import { type TableWorld, withTables } from './cluster'
 
@@ -17,13 +16,10 @@ async function fill(world: TableWorld, length: number): Promise<void> {
 
 /** Once all replicas have served the read, it takes few cells from the stores at QUORUM. */
 async function expectCheap(world: TableWorld, select: string, rows: object[]): Promise<void> {
-  expect(await world.run(select, [], ALL)).toEqual(rows)
-  await world.run(select, [], ALL)
-  const cells = jest.spyOn(PageBuilder.prototype, 'add')
-  expect(await world.run(select, [], { level: CqlLevel.QUORUM })).toEqual(rows)
-  expect(cells.mock.calls.length).toBeGreaterThan(0)
-  expect(cells.mock.calls.length).toBeLessThan(COUNT / 4)
-  cells.mockRestore()
+  for (let i = 0; i < 2; i += 1) expect(await world.run(select, [], ALL)).toEqual(rows)
+  const cells = await world.cellsReadBy(select, { level: CqlLevel.QUORUM })
+  expect(cells).toBeGreaterThan(0)
+  expect(cells).toBeLessThan(COUNT / 4)
 }
 
 describe('tables: many deletes', () => {

@@ -214,22 +214,28 @@ deepTest('sweep: repair is off: the status says that the sweep is behind', async
 })
 
 deepTest.each([
-  ['ranges', 0, 'DELETE FROM t WHERE p = 0 AND c <= ?'],
-  ['rows', 0, 'DELETE FROM t WHERE p = 0 AND c = ?'],
-  ['ranges', 40_000, 'DELETE FROM t WHERE p = 0 AND c <= ?'],
+  ['ranges', 0, 'off', 'DELETE FROM t WHERE p = 0 AND c <= ?'],
+  ['rows', 0, 'off', 'DELETE FROM t WHERE p = 0 AND c = ?'],
+  ['ranges', 40_000, 'off', 'DELETE FROM t WHERE p = 0 AND c <= ?'],
+  ['ranges', 0, 'on', 'DELETE FROM t WHERE p = 0 AND c <= ?'],
+  ['rows', 0, 'on', 'DELETE FROM t WHERE p = 0 AND c = ?'],
 ])(
-  'sweep: a queue that deletes %s, among %d rows: reads soon pass nothing, before repair is due',
-  async (_, others, text) => {
+  'sweep: a queue that deletes %s, among %d rows, filters %s: reads soon pass nothing, before repair is due',
+  async (_, others, filters, text) => {
+    const shortcutsOff = filters === 'off' ? ['tables.filters'] : undefined
     await withSweep(
-      { nodes: 2, node: { repairIntervalMs: 36_000_000 } },
+      { nodes: 2, node: { repairIntervalMs: 36_000_000, shortcutsOff } },
       async (world, cluster) => {
         await runEach(world, others, 'INSERT INTO t (p, c) VALUES (?, 0)', (i) => [i + 1])
         await runEach(world, 3_000, "INSERT INTO t (p, c, a) VALUES (0, ?, 'job')", (i) => [i])
         await runEach(world, 2_999, text, (i) => [i])
+        const select = 'SELECT c FROM t WHERE p = 0 LIMIT 1'
         await until(cluster, 8 * MINUTE_MS, async () => {
           for (let i = 0; i < (others > 0 ? 10 : 2); i += 1) {
-            expect(await world.run('SELECT c FROM t WHERE p = 0 LIMIT 1')).toEqual([{ c: 2_999 }])
+            expect(await world.run(select)).toEqual([{ c: 2_999 }])
           }
+          // Tombstones that replicas skip make no pile, so they wait for the usual purge.
+          if (filters === 'on') return (await world.cellsReadBy(select)) < 500
           return [0, 1].every((i) => storeOf(cluster, i).stats().cells < others + 10)
         })
       },
