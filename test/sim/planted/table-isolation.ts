@@ -10,7 +10,7 @@ export const ISOLATION_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     ...inRunsOf('sums'),
     rules: ['torn-row', 'torn-partition'],
-    plant: () => replace(HeldCells, 'equals', () => () => true),
+    plant: () => replace(HeldCells, 'firstChanged', () => () => undefined),
   },
   {
     name: 'isolation: a view of the store shows later overwrites',
