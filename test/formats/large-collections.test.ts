@@ -3,7 +3,7 @@ import { startCluster } from '@cassiopeia/server'
 import { Redis } from 'ioredis'
 import { CLIENT_DEADLINES, Cleanup, DEADLINE_MS, until } from '../integration/world'
 import { byTier } from '../tiers'
-import { RELEASES, unpackReleased } from './released'
+import { RELEASE_LEVELS, RELEASES, unpackReleased } from './released'
 
 const MEDIUM = Object.fromEntries(
   Array.from({ length: 500 }, (_, i) => [`field ${i}`, `value ${i}`]),
@@ -63,7 +63,7 @@ test.each(byTier(['5c8dd95', 'f8d857f6'], RELEASES))(
     // This is the read of mirrors before 0.4.0, which the loop above does not cause every time.
     // Later SDKs know large collections, and refuse it themselves.
     const stored = client.getEntry('huge', { valueEncoding: 'stored' })
-    if (release === 'cd335eaf') await expect(stored).rejects.toMatchObject(tooLarge)
+    if (RELEASE_LEVELS[release] >= 5) await expect(stored).rejects.toMatchObject(tooLarge)
     else expect(await stored).toHaveProperty('stamp')
     await redis.hset('medium', 'last', 'change')
     await until('the mirror has the change', () => 'last' in mirror.get('medium')!)

@@ -91,7 +91,9 @@ describe('processes: upgrade to the latest feature level', () => {
         last.start()
         const { code, stderr } = await last.exited
         expect([code === 0, last.hasSaid('listening')]).toEqual([false, false])
-        expect(stderr).toMatch(/format 4.* a later version|version 4 is unknown|supports only [15]/)
+        expect(stderr).toMatch(
+          /format 4.* a later version|version 4 is unknown|supports only [157]/,
+        )
       })
       await callsGoOn()
       const old = await releasedClient(mixed, cleanup)

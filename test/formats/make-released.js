@@ -67,7 +67,9 @@ function bundle(tree) {
     absWorkingDir: tree,
     entryPoints: {
       cassio: both,
-      'worker-thread': source('env', 'node/worker-thread'),
+      'worker-thread': ['node/threads/worker-thread', 'node/worker-thread']
+        .map((file) => source('env', file))
+        .find(existsSync),
       'worker-entry': source('storage', 'worker-entry'),
     },
     outdir: 'bundle',
