@@ -24,14 +24,25 @@ const CRC_AT = 12
 /** Bounds the memory of a read or write, because both hold the whole record in memory. */
 export const RECORD_BYTES_MAX = 64 * 1024 * 1024
 
+interface RecordOptions {
+  /** If false, a power cut may leave the old payload, or a damaged file. */
+  readonly isSynced?: boolean
+  /** A higher format version has the same layout. It keeps out readers that do not expect it. */
+  readonly version?: number
+}
+
 /**
  * @returns the payload, or undefined when there is no such file.
  * @throws CassioError CASSIO_CORRUPT when the file is not exactly what was written.
  */
-export async function readRecord(disk: Disk, path: string): Promise<Buffer | undefined> {
+export async function readRecord(
+  disk: Disk,
+  path: string,
+  versionMax = VERSION,
+): Promise<Buffer | undefined> {
   const bytes = await unlessMissing(disk.readFile(path))
   if (bytes === undefined) return undefined
-  const fault = damageOf(bytes) ?? versionFaultOf(bytes)
+  const fault = damageOf(bytes) ?? versionFaultOf(bytes, versionMax)
   if (fault === undefined) return bytes.subarray(HEADER_BYTES)
   throw new CassioError('CASSIO_CORRUPT', `${path} is damaged: ${fault}. Restore a backup.`)
 }
@@ -43,7 +54,6 @@ export async function readRecord(disk: Disk, path: string): Promise<Buffer | und
  * The caller must not write the same path twice at a time: both calls would use the same temporary
  * file.
  *
- * @param isSynced If false, a power cut may leave the old payload, or a damaged file.
  * @throws RangeError when the payload is larger than `RECORD_BYTES_MAX`; otherwise the disk's own
  * error, and then the file holds the old payload or the new one.
  */
@@ -51,14 +61,14 @@ export async function writeRecord(
   disk: Disk,
   path: string,
   payload: Buffer,
-  isSynced = true,
+  { isSynced = true, version = VERSION }: RecordOptions = {},
 ): Promise<void> {
   if (payload.length > RECORD_BYTES_MAX) {
     throw new RangeError(`a record holds up to ${RECORD_BYTES_MAX} bytes, not ${payload.length}`)
   }
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32BE(MAGIC, 0)
-  header.writeUInt16BE(VERSION, 4)
+  header.writeUInt16BE(version, 4)
   const watermarks = watermarksOf(disk)
   const known = watermarks?.of(path)
   const counter = known === undefined ? 0 : ((known[0] ?? 0) % COUNTER_MAX) + 1
@@ -114,9 +124,11 @@ function damageOf(bytes: Buffer): string | undefined {
   return bytes.readUInt32BE(CRC_AT) === crcOf(bytes, payload) ? undefined : 'it fails its checksum'
 }
 
-function versionFaultOf(bytes: Buffer): string | undefined {
+function versionFaultOf(bytes: Buffer, versionMax: number): string | undefined {
   const version = bytes.readUInt16BE(4)
-  return version === VERSION ? undefined : `format version ${version} is unknown`
+  return version >= VERSION && version <= versionMax
+    ? undefined
+    : `format version ${version} is unknown`
 }
 
 function crcOf(header: Buffer, payload: Buffer): number {

@@ -10,6 +10,11 @@ export function copyOf(disk: SimFileSystem): Copy {
   return new Map(disk.paths().map((path) => [path, Buffer.from(disk.peek(path))]))
 }
 
+export function putBack(disk: SimFileSystem, copy: Copy): void {
+  for (const path of disk.paths()) disk.unlink(path)
+  for (const [path, bytes] of copy) disk.put(path, Buffer.from(bytes))
+}
+
 /** @param unit Where in the file, from 0 to below 1. Preallocated zeros do not count. */
 export function damageFile(
   disk: SimFileSystem,

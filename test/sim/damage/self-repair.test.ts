@@ -1,6 +1,6 @@
 import { SetAside } from '../../../packages/server/src/node/set-aside'
 import { deepTest } from '../../tiers'
-import { copyOf, damageFile } from './damages'
+import { copyOf, damageFile, putBack } from './damages'
 import { Scene } from './scene'
 
 const newestSegment = (scene: Scene) =>
@@ -13,8 +13,7 @@ test('an old copy of a directory is noticed after all nodes have restarted', () 
   Scene.run(async (scene) => {
     const { cluster, disk } = scene
     await scene.prepare()
-    for (const path of disk.paths()) disk.unlink(path)
-    for (const [path, bytes] of scene.older) disk.put(path, bytes)
+    putBack(disk, scene.older)
     await scene.restart()
     expect(cluster.isRunning(0)).toBe(false)
     await cluster.restart(0)
@@ -121,6 +120,54 @@ test('damage to the records of rare events keeps no node from serving', () =>
     })
     await scene.expectRepair()
   }))
+
+test('an old copy that has run alone is still noticed', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    const older = copyOf(disk)
+    await scene.change()
+    await scene.sleep(5_000)
+    for (const node of [0, 1, 2]) cluster.kill(node)
+    putBack(disk, older)
+    for (let start = 0; start < 4; start += 1) {
+      await cluster.restart(0)
+      await scene.sleep(2_000)
+    }
+    await cluster.restart(1)
+    await scene.sleep(5_000)
+    expect(cluster.isRunning(0)).toBe(false)
+  }))
+
+test('the watermarks of a former node in the same directory are ignored', () =>
+  Scene.run(async (scene) => {
+    const { cluster, disk } = scene
+    for (let start = 0; start < 2; start += 1) await cluster.restart(1)
+    await scene.sleep(2_000)
+    await cluster.node(1).close()
+    cluster.kill(0)
+    disk.unlink('/data/mark.recent')
+    disk.put('/data/mark.recent', cluster.machine(1).disk.peek('/data/mark.recent'))
+    await cluster.restart(0)
+    expect(JSON.stringify(cluster.machine(0).logLines())).not.toContain('is damaged')
+  }))
+
+test.each([1, 2])('the only voter of %d nodes finds a lost map in its Raft state', (nodes) =>
+  Scene.run(async (scene) => {
+    const { cluster, client } = scene
+    await client.keyspaces.create('shop', { timeoutMs: 20_000 })
+    await scene.change()
+    for (let node = 0; node < nodes; node += 1) {
+      await scene.sleep(2_000)
+      const { epoch } = cluster.node(node).context.view!.map
+      cluster.kill(node)
+      cluster.machine(node).disk.unlink('/data/cluster-map')
+      await cluster.restart(node)
+      expect(cluster.node(node).context.view!.map.epoch).toBe(epoch)
+    }
+    await scene.sleep(2_000)
+    expect(await scene.read()).toBe(0)
+  }, nodes),
+)
 
 test('only the newest damaged files are kept', () =>
   Scene.run(async ({ cluster, disk }) => {

@@ -91,6 +91,7 @@ export type ControlMethod =
   | 'resting-epoch'
   | 'default-ttls'
   | 'voter-state'
+  | 'replica-damage'
   | 'move-report'
   | 'move-damage'
   | 'move-fences'

@@ -203,6 +203,8 @@ export interface MoveReport {
   readonly partitions: readonly number[]
   /** The version of each partition: the epoch in which its replicas last changed. */
   readonly versions: readonly number[]
+  /** For `move-damage`: an operator has accepted the damage, so these replicas are to stay. */
+  readonly isWithdrawn?: boolean
 }
 
 /** The call `move-fences`: asks a replica for the repair cutoffs of partitions being copied. */

@@ -21,6 +21,7 @@ import type { NodeSettings } from '../base/common/options'
 import type { NodeTls } from '../base/transport/node-tls'
 import { joinParamsOf } from '../cluster/members/join'
 import { isAloneInGroup } from '../cluster/members/rebalance/row-moves'
+import { mapOfOnlyVoter } from '../cluster/topology/authority'
 import { ClusterView } from '../cluster/topology/cluster-view'
 import { DiskMark } from '../cluster/topology/disk-mark'
 import { Joining } from '../cluster/topology/joining'
@@ -29,6 +30,7 @@ import {
   type IdentityRecord,
   readIdentity,
   readLastGeneration,
+  writeIdentity,
 } from '../cluster/topology/node-identity'
 import { isOnlyVoter } from '../cluster/topology/voters'
 import { damageOfPromises } from '../replication/replica/promise-log'
@@ -51,6 +53,10 @@ export interface LossRecord {
     readonly epoch: number
     readonly total: number
   }
+  /** When the node began to distrust its replicas: see `unfitHolders`. */
+  readonly sinceMs?: number
+  /** When an operator last accepted a loss of replicas. */
+  readonly acceptedMs?: number
   /** The least generation and mark with which the node starts. */
   readonly floor?: { readonly generation: number; readonly mark: number }
 }
@@ -77,6 +83,8 @@ const GENERATION_STEP = 10_000
 const MARK_STEP = 10_000_000
 /** An operator creates this file to make one start trust whatever can be read. */
 const ACCEPT_FILE = 'accept-damage'
+const RECOVER_ADVICE =
+  'If the other voters are no majority, stop this node, restart another one with --recover, and replace this one.'
 const OF_STORE = /^\d{16}\./
 
 /**
@@ -84,7 +92,7 @@ const OF_STORE = /^\d{16}\./
  *
  * 1. Each file is checked by its checksums and its watermark (`DiskMark`).
  * 2. If the cluster map is lost, the Raft leader's is fetched. By an old map, the node would delete
- *    partitions that it holds now.
+ *    partitions that it holds now. The only voter finds the map in its own Raft state.
  * 3. If no other node has what is lost, the start fails, and nothing is changed.
  * 4. The losses are recorded, and only then are the damaged files set aside. So after a crash the
  *    next start finds either the damage or the record.
@@ -112,7 +120,11 @@ export class DirectoryCheck {
     ports: Ports,
     tls: NodeTls | undefined,
   ): Promise<DirectoryCheck> {
-    const mark = await DiskMark.open(`${settings.dataDirectory}/mark`, ports.disk)
+    // `checkFiles` reports a damaged identity.
+    const identity = await readIdentity(ports.disk, settings.dataDirectory).catch((error) => {
+      if (systemCode(error) !== 'CASSIO_CORRUPT') throw error
+    })
+    const mark = await DiskMark.open(`${settings.dataDirectory}/mark`, ports.disk, identity?.nodeId)
     const disk = new WatermarkedDisk(ports.disk, mark.watermarks)
     const check = new DirectoryCheck(settings, { ...ports, disk }, tls, mark)
     await check.checkFiles()
@@ -144,8 +156,15 @@ export class DirectoryCheck {
     await syncDirectory(this.ports.disk, this.directory)
   }
 
+  /** Records the losses. While there are any, earlier releases refuse the directory. */
   async save(record: LossRecord): Promise<void> {
-    await writeRecord(this.ports.disk, `${this.directory}/losses`, pack(record))
+    const { disk } = this.ports
+    await writeRecord(disk, `${this.directory}/losses`, pack(record))
+    // A record with a list of replicas only reports progress.
+    if (record.replicas === undefined) {
+      const identity = await readIdentity(disk, this.directory)
+      await writeIdentity(disk, this.directory, identity!, record.losses.length > 0)
+    }
     this.record = record
   }
 
@@ -222,8 +241,16 @@ export class DirectoryCheck {
       const identity = await this.readIdentity(false)
       if (identity === undefined) throw new CassioError('CASSIO_CORRUPT', cause)
       const stored = await this.readMap()
-      const needsMap = losses.delete('map') && !(isAccepted && stored !== undefined)
-      const map = needsMap ? await this.fetchMap(cause, identity, stored) : stored
+      const own =
+        losses.has('map') && !losses.has('votes')
+          ? await mapOfOnlyVoter(ports.disk, `${directory}/raft`, identity.nodeId)
+          : undefined
+      const needsMap =
+        losses.delete('map') && (own !== undefined || !isAccepted || stored === undefined)
+      const map = needsMap ? (own ?? (await this.fetchMap(cause, identity, stored))) : stored
+      const nowMs = Math.floor(ports.clock.wallMs())
+      const sinceMs = this.record.losses.includes('replicas') ? this.record.sinceMs : undefined
+      const acceptedMs = isAccepted && losses.has('replicas') ? nowMs : this.record.acceptedMs
       const { replicas, floor: oldFloor } = this.record
       const floor = losses.delete('starts') ? this.floorAfter(identity) : oldFloor
       if (isAccepted) {
@@ -243,6 +270,8 @@ export class DirectoryCheck {
           cause,
           ...(isListed && { replicas }),
           ...(floor && { floor }),
+          ...(losses.has('replicas') && { sinceMs: sinceMs ?? nowMs }),
+          ...(acceptedMs !== undefined && { acceptedMs }),
         })
       })
       await setAside()
@@ -288,13 +317,17 @@ export class DirectoryCheck {
     }
     ports.logger.warn('the node needs the cluster map of the other members', {
       cause,
-      advice: this.acceptAdvice,
+      advice: stored === undefined ? RECOVER_ADVICE : this.acceptAdvice,
     })
     const joining = new Joining({ ...settings, join: [...seeds] }, ports, this.tls)
     try {
       const { map } = await joining.find()
       if (!map.seats.includes(identity.nodeId)) {
         throw new CassioError('CASSIO_IDENTITY', 'the cluster map does not know this node')
+      }
+      // Two members have one voter. If that is this node, no leader will answer.
+      if (stored !== undefined && isOnlyVoter(stored, identity.nodeId) && map.members.length <= 2) {
+        this.refuseOnlyCopy(cause, new Set(['votes']), stored, identity.nodeId)
       }
       // The leader answers a member's join with its whole map, and changes nothing.
       const address =

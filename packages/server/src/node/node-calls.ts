@@ -71,6 +71,7 @@ import { isLeaseMethod, type LeaseLoader } from '../services/leases/lease-loader
 import type { SqlService } from '../services/sql/sql-service'
 import type { TableLoader } from '../services/tables/table-loader'
 import { MapCall } from './map-call'
+import type { SelfRepair } from './self-repair'
 
 export interface NodeCallsParts {
   readonly ports: Ports
@@ -80,6 +81,7 @@ export interface NodeCallsParts {
   /** The most bytes of cells in one page of a scan for another node. */
   readonly pageBytes: number
   readonly repair: RepairService
+  readonly selfRepair: Pick<SelfRepair, 'replicaDamage'>
   readonly serial: SerialService
   readonly transactions: TransactionCoordinator
   readonly members: MembersService
@@ -398,6 +400,7 @@ export class NodeCalls {
     if (method === 'default-ttls') return node.ttlLease.hashOfDefaults()
     if (method === 'resting-epoch') return this.parts.membership.changes.authority.restingEpoch
     if (method === 'voter-state') return this.parts.membership.changes.authority.voterState
+    if (method === 'replica-damage') return this.parts.selfRepair.replicaDamage()
     if (method === 'states') return this.parts.gossip.states()
     if (WATCH_PEERS.has(method)) return WATCH_PEERS.answer(node.watches.journals, method, params)
     if (method === 'traffic') return node.reports.traffic()

@@ -279,7 +279,7 @@ async function openParts(
     const tracing = openTracing(settings, identity, ports, counters)
     // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
-    await identity.commit()
+    await identity.commit(check.record.losses.length > 0)
     await check.finish()
     await purges.save()
     const { reserveAheadMs, clockAheadMaxMs } = settings

@@ -173,7 +173,9 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     decidedCell: (key, stamp, deadlineMs) => parts.serial.decidedCell(key, stamp, deadlineMs),
     operations: () => coordinator.size,
   })
-  const mover = openMover(repair, settings.moveBytesPerSecondMax)
+  const mover = openMover(repair, settings.moveBytesPerSecondMax, () =>
+    parts.selfRepair.replicaDamage(),
+  )
   carrier.onHintDropped = (partition) => repair.markDirty(partition)
   const { tombstones } = coordinator.shared
   parts.serial.headers.onTombstones = (partition, count) =>
@@ -247,6 +249,7 @@ function connectCluster(
     calls,
     store,
     damage,
+    hasAcceptedDamage: parts.selfRepair.hasAccepted,
     requireNoLeftovers: () => all().leftovers.requireNone(),
     loads,
     keyspaceSizes: () => all().keyspaces.load().sizes.ofAll(),
@@ -456,6 +459,7 @@ function connectProtocols(
   })
   const nodeCalls = new NodeCalls({
     ports,
+    selfRepair: parts.selfRepair,
     pageBytes: pageBytesOf(ports),
     keyspaces: below.keyspaces,
     tables: below.tables,

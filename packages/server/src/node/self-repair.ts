@@ -6,13 +6,14 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import { relearnVotes } from '../cluster/topology/lost-votes'
 import type { RepairState } from '../replication/repair/repair-state'
 import type { LocalReplica } from '../replication/replica/local-replica'
+import type { ReplicaDamage } from '../replication/streaming/damage-survey'
 import type { DirectoryCheck, Loss } from './directory-check'
 
 const LOG_EVERY_MS = 10_000
 
 export interface SelfRepairParts {
   readonly check: DirectoryCheck
-  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles'>
+  readonly store: Pick<CellStore, 'distrust' | 'damagedFiles' | 'damagedPartitions'>
   readonly local: Pick<LocalReplica, 'distrusted'>
   readonly repairState: Pick<RepairState, 'leave'>
   readonly calls: Pick<PeerCalls, 'call'>
@@ -45,6 +46,21 @@ export class SelfRepair {
 
   has(loss: Loss): boolean {
     return this.parts.check.record.losses.includes(loss)
+  }
+
+  get hasAccepted(): boolean {
+    return this.parts.check.record.acceptedMs !== undefined
+  }
+
+  /** Answers the call `replica-damage`. */
+  async replicaDamage(): Promise<ReplicaDamage> {
+    const partitions = await this.parts.store.damagedPartitions()
+    const { sinceMs, acceptedMs } = this.parts.check.record
+    return {
+      partitions,
+      ...(sinceMs !== undefined && this.has('replicas') && { sinceMs }),
+      ...(acceptedMs !== undefined && { acceptedMs }),
+    }
   }
 
   /** Call it before any other part of the node uses the map. */
@@ -89,7 +105,7 @@ export class SelfRepair {
 
   findings(node: string): Finding[] {
     const message = this.progress
-    const advice = `The repair needs all other replicas. Check the disk. If the others are lost too: ${this.parts.check.acceptAdvice}`
+    const advice = `The repair needs all other replicas. Check the disk. If another replica is damaged too, or lost for good, each damaged node waits for you. ${this.parts.check.acceptAdvice}`
     return message === undefined ? [] : [{ kind: 'data-damaged', node, message, advice }]
   }
 

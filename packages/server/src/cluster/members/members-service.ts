@@ -69,10 +69,10 @@ import { MapProposer } from './map-proposer'
 import { isMoving, MoveWatch } from './move-watch'
 import { checkDatacenter, parseRequest } from './plan/plan-input'
 import type { DamageWatch } from './rebalance/damaged-replicas'
-import { blocksMove, DamagedReplicas } from './rebalance/damaged-replicas'
+import { blocksMove, DamagedReplicas, leaverForDamage } from './rebalance/damaged-replicas'
 import type { RebalancerFacts } from './rebalance/node-liveness'
 import { Rebalancer, ROWS_MOVING_MAX } from './rebalance/rebalancer'
-import { isAloneInGroup, isSchemeMove } from './rebalance/row-moves'
+import { isAloneInGroup } from './rebalance/row-moves'
 import { VoterRecovery } from './recovery'
 import { successorOf, Takeover } from './takeover'
 
@@ -112,6 +112,8 @@ export interface MembersServiceParts {
   readonly calls: PeerCalls
   readonly store: CellStore
   readonly damage: DamageWatch
+  /** Whether an operator has ever accepted a loss of this node's data. */
+  readonly hasAcceptedDamage: boolean
   readonly requireNoLeftovers: LevelRaiserParts['requireNoLeftovers']
   readonly loads: MemberLoads
   readonly keyspaceSizes: FactSources['keyspaceSizes']
@@ -174,7 +176,7 @@ export class MembersService {
   constructor(private readonly parts: MembersServiceParts) {
     const rowsMovingMax = tuningOf(parts).threshold('moves.rows-moving', ROWS_MOVING_MAX, 200)
     this.rebalancer = new Rebalancer({ rowsMovingMax })
-    this.damaged = new DamagedReplicas(this.rebalancer.exclusions)
+    this.damaged = new DamagedReplicas(this.rebalancer.exclusions, this.rebalancer.evictions)
     this.proposer = new MapProposer(parts)
     this.watch = new MoveWatch(() => parts.membership.view, parts.loads)
     this.level = new LevelRaiser({ ...parts, queue: this.proposer.queue })
@@ -249,12 +251,14 @@ export class MembersService {
    */
   private async rebuild(partitions: readonly number[]): Promise<void> {
     const { membership, identity, logger } = this.parts
+    if (this.parts.hasAcceptedDamage) await this.withdrawReports(membership.view!, partitions)
     const { view } = membership
     const own = partitions.filter((partition) => {
       const row = view?.rowOf(partition)
       if (row === undefined) return false
       const isAlone = isAloneInGroup(row, view!.ownIndex, row.sites?.of)
-      const mayInterrupt = isSchemeMove(row.move) || isAlone || blocksMove(row, view!.ownIndex)
+      const mayInterrupt =
+        row.move?.joiner === -1 || isAlone || blocksMove(row, view!.ownIndex, row.sites?.of)
       if (row.move !== undefined && !mayInterrupt) return false
       return row.holders.length > 1 && row.holders.includes(view!.ownIndex)
     })
@@ -272,6 +276,21 @@ export class MembersService {
     await this.toLeader('move-damage', { partitions: own, versions }, { from, hops: 0 })
   }
 
+  /** Ends the rebuilds that this node has asked for, except those of `damaged` partitions. */
+  private async withdrawReports(view: ClusterView, damaged: readonly number[]): Promise<void> {
+    const partitions = [...view.map.rows.keys()]
+      .filter((each) => leaverForDamage(view, each) === view.ownIndex && !damaged.includes(each))
+      .sort((a, b) => a - b)
+    if (partitions.length === 0) return
+    const versions = partitions.map((partition) => view.rowOf(partition).version)
+    const from = this.parts.identity.nodeId
+    await this.toLeader(
+      'move-damage',
+      { partitions, versions, isWithdrawn: true },
+      { from, hops: 0 },
+    )
+  }
+
   /** Call this twice a second. */
   tick(): void {
     const { membership, time } = this.parts
@@ -282,6 +301,7 @@ export class MembersService {
     if (view.map.scheme !== undefined) this.survey.tick(view)
     this.announceAddress(view)
     const { damage, store } = this.parts
+    if (this.parts.hasAcceptedDamage && view.map.rows.size > 0) damage.note()
     damage.tick(time.nowMs, store, (partitions) => this.rebuild(partitions))
     this.recovery.tick(view)
     if (view.map.backups?.holds !== undefined) this.tendHolds(view.map)

@@ -135,14 +135,8 @@ export class Authority {
   /** Continues from the saved state. @throws CassioError CASSIO_CORRUPT. */
   async open(): Promise<void> {
     if (this.hasLostState) return
-    const bytes = await readRecord(this.ports.disk, this.path)
-    if (bytes === undefined) return
-    const record = unpack(bytes) as { format?: unknown; state?: unknown } | null
-    if (record?.format !== 1) {
-      const message = `${this.path} has format ${String(record?.format)}, which is of a later version`
-      throw new CassioError('CASSIO_CORRUPT', message)
-    }
-    this.begin(record.state as RaftState)
+    const state = await readState(this.ports.disk, this.path)
+    if (state !== undefined) this.begin(state)
   }
 
   /** Starts Raft in a new cluster if this node is one of its first voters. */
@@ -437,6 +431,38 @@ export class Authority {
     this.proposals.clear()
     for (const { reject } of proposals) reject(error)
   }
+}
+
+async function readState(disk: Disk, path: string): Promise<RaftState | undefined> {
+  const bytes = await readRecord(disk, path)
+  if (bytes === undefined) return undefined
+  const record = unpack(bytes) as { format?: unknown; state?: unknown } | null
+  if (record?.format !== 1) {
+    const message = `${path} has format ${String(record?.format)}, which is of a later version`
+    throw new CassioError('CASSIO_CORRUPT', message)
+  }
+  return record.state as RaftState
+}
+
+/**
+ * Returns the latest map by a node's saved Raft state; undefined unless the node is the only voter.
+ * No other leader can replace that voter's entries, so all of them count as committed.
+ */
+export async function mapOfOnlyVoter(
+  disk: Disk,
+  path: string,
+  nodeId: string,
+): Promise<ClusterMap | undefined> {
+  const state = await readState(disk, path)
+  if (state === undefined || state.outdated || state.snapshot.data.length === 0) return undefined
+  let { configuration } = state.snapshot
+  let map = decodeClusterMap(state.snapshot.data)
+  for (const entry of state.entries) {
+    if (entry.type === 'command') map = changed(map, entry.command).map
+    else if (entry.type === 'configuration') configuration = entry.configuration
+  }
+  // While further voters are being added, every election still needs this node.
+  return configuration.voters.join() === nodeId ? map : undefined
 }
 
 /**

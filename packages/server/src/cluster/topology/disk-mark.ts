@@ -26,6 +26,7 @@ type PeerMark = readonly [generation: number, mark: number, startedMs: number]
 /** Releases up to 0.5.0 write and read only `mark`. */
 interface MarkRecord {
   readonly mark: number
+  readonly nodeId?: string
   readonly generation?: number
   readonly files?: readonly [string, Watermark][]
   readonly peers?: readonly [string, PeerMark][]
@@ -42,6 +43,8 @@ interface MarkRecord {
  * once a second without a sync. It survives a kill, and is ignored if a power cut has torn it.
  */
 export class DiskMark {
+  /** Set before the first write. */
+  nodeId = ''
   readonly watermarks: Watermarks
   /** The node's generation when the watermarks were stored. */
   readonly storedGeneration: number
@@ -54,6 +57,7 @@ export class DiskMark {
   private storedChanges = -1
   private risenMs = Number.NEGATIVE_INFINITY
   private seenWrites = 0
+  private isAdmitted = false
   private writing: Promise<void> | undefined
 
   private constructor(
@@ -69,20 +73,29 @@ export class DiskMark {
   }
 
   /** If both records are lost, the other nodes take the directory for an old copy. */
-  static async open(path: string, disk: Disk): Promise<DiskMark> {
-    const synced = (await readMark(disk, path)) ?? { mark: 0 }
-    const recent = await readMark(disk, path + RECENT_SUFFIX)
-    return new DiskMark(
-      path,
-      disk,
-      recent !== undefined && recent.mark >= synced.mark ? recent : synced,
-    )
+  static async open(path: string, disk: Disk, nodeId?: string): Promise<DiskMark> {
+    const synced = (await readMark(disk, path, nodeId)) ?? { mark: 0 }
+    const recent = await readMark(disk, path + RECENT_SUFFIX, nodeId)
+    const isNewer =
+      recent !== undefined &&
+      recent.mark >= synced.mark &&
+      (recent.generation ?? 0) >= (synced.generation ?? 0)
+    return new DiskMark(path, disk, isNewer ? recent : synced)
   }
 
   /** Before the start: continues with a number that is at least `mark`. */
   raise(mark: number): void {
     this.value = Math.max(this.value, mark)
     this.born = this.value
+  }
+
+  /**
+   * Called when a peer has accepted this start. Until then the number does not rise. Otherwise an
+   * old copy that is cut off could reach the number that the others know, and pass at its next start.
+   */
+  onAdmitted(): void {
+    if (!this.isAdmitted) this.risenMs = Number.NEGATIVE_INFINITY
+    this.isAdmitted = true
   }
 
   /** Called once a second. @param writes The number of cells written since the start. */
@@ -152,15 +165,18 @@ export class DiskMark {
 
   private async write(generation: number, isSynced: boolean): Promise<void> {
     const changes = this.watermarks.changes + this.peerChanges
-    const mark = this.value + Number(isSynced)
-    const record = { mark, generation, files: [...this.watermarks.byName], peers: [...this.peers] }
+    const mark = this.value + Number(isSynced && this.isAdmitted)
+    const record = {
+      mark,
+      nodeId: this.nodeId,
+      generation,
+      files: [...this.watermarks.byName],
+      peers: [...this.peers],
+    }
     try {
-      await writeRecord(
-        this.disk,
-        this.path + (isSynced ? '' : RECENT_SUFFIX),
-        pack(record),
+      await writeRecord(this.disk, this.path + (isSynced ? '' : RECENT_SUFFIX), pack(record), {
         isSynced,
-      )
+      })
       this.value = mark
       // After a synced write, the next tick renews the other record, so that either one is enough.
       this.storedChanges = isSynced ? -1 : changes
@@ -170,10 +186,16 @@ export class DiskMark {
   }
 }
 
-async function readMark(disk: Disk, path: string): Promise<MarkRecord | undefined> {
+/** Ignores the record of a former node: a `rejoin` of release 0.5.0 leaves `mark.recent` behind. */
+async function readMark(
+  disk: Disk,
+  path: string,
+  nodeId: string | undefined,
+): Promise<MarkRecord | undefined> {
   const bytes = await readRecord(disk, path).catch((error: CassioError) => {
     if (error.code !== 'CASSIO_CORRUPT') throw error
     return undefined
   })
-  return bytes && (unpack(bytes) as MarkRecord)
+  const record = bytes && (unpack(bytes) as MarkRecord)
+  return (record?.nodeId ?? nodeId) === nodeId ? record : undefined
 }

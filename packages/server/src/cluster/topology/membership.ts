@@ -287,6 +287,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       return
     }
     this.complaints.delete(peer)
+    this.identity.diskMark.onAdmitted()
     this.ports.logger.info('peer connected', { peer: peer.name, node: welcome.nodeId })
     if (this.view === undefined) this.founding.onLinkChanged(peer)
     else if (welcome.epoch === 0) sendMap(this.view.map, [peer])

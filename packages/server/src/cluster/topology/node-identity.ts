@@ -35,12 +35,28 @@ export function clusterMapPath(dataDirectory: string): string {
   return `${dataDirectory}/cluster-map`
 }
 
+/**
+ * The format version of `identity` during a self-repair. Releases up to 0.5.0 refuse it. They know
+ * nothing of the record `losses`, and would vote with what the node has lost.
+ */
+const REPAIRING_VERSION = 2
+
+export function writeIdentity(
+  disk: Disk,
+  dataDirectory: string,
+  record: IdentityRecord,
+  isRepairing: boolean,
+): Promise<void> {
+  const options = isRepairing ? { version: REPAIRING_VERSION } : {}
+  return writeRecord(disk, identityPath(dataDirectory), pack(record), options)
+}
+
 /** @returns undefined if the directory is empty. */
 export async function readIdentity(
   disk: Disk,
   dataDirectory: string,
 ): Promise<IdentityRecord | undefined> {
-  const bytes = await readRecord(disk, identityPath(dataDirectory))
+  const bytes = await readRecord(disk, identityPath(dataDirectory), REPAIRING_VERSION)
   return bytes === undefined ? undefined : (unpack(bytes) as IdentityRecord)
 }
 
@@ -57,24 +73,25 @@ export async function openIdentity(
   ports: { disk: Disk; random: Random },
   place: GivenPlace = {},
   checked?: { readonly diskMark: DiskMark; readonly generationMin: number },
-): Promise<NodeIdentity & { commit(): Promise<void> }> {
+): Promise<NodeIdentity & { commit(isRepairing?: boolean): Promise<void> }> {
   const { disk, random } = ports
-  const path = identityPath(dataDirectory)
   const known = await readIdentity(disk, dataDirectory)
   const mapBytes = await readRecord(disk, clusterMapPath(dataDirectory))
   const map = mapBytes === undefined ? undefined : decodeClusterMap(mapBytes)
   if (known !== undefined) refuseOtherFounding(known, founding, map, dataDirectory)
   if (known !== undefined && map !== undefined) refuseOtherPlace(map, known.nodeId, place)
   const generations = known === undefined ? [] : await readGenerationFiles(disk, dataDirectory)
-  const diskMark = checked?.diskMark ?? (await DiskMark.open(`${dataDirectory}/mark`, disk))
+  const diskMark =
+    checked?.diskMark ?? (await DiskMark.open(`${dataDirectory}/mark`, disk, known?.nodeId))
   const identity = {
     nodeId: known?.nodeId ?? newNodeId(random),
     generation: Math.max(known?.generation ?? 0, checked?.generationMin ?? 0, ...generations) + 1,
   }
+  diskMark.nodeId = identity.nodeId
   const record: IdentityRecord = { ...founding, ...identity }
-  const commit = async (): Promise<void> => {
+  const commit = async (isRepairing = false): Promise<void> => {
     try {
-      await writeRecord(disk, path, pack(record))
+      await writeIdentity(disk, dataDirectory, record, isRepairing)
     } catch (error) {
       if (!isDiskFull(error) || known === undefined) throw error
       await (await disk.open(generationPath(dataDirectory, identity.generation), 'create')).close()

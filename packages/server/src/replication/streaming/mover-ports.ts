@@ -9,6 +9,7 @@ import type { RepairLimits } from '../repair/repair-limits'
 import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
+import type { ReplicaDamage } from './damage-survey'
 
 /** What `Mover` needs to stream partitions to this node and to compare their replicas. */
 export interface MoverPorts {
@@ -18,6 +19,7 @@ export interface MoverPorts {
   readonly calls: PeerCalls
   /** This node's side of a comparison. It refuses calls that a newer cluster map forbids. */
   readonly own: Participant
+  readonly ownDamage: () => Promise<ReplicaDamage>
   /**
    * Stores a partition's well-formed cells, packed in one buffer, on this node. The caller has
    * checked that the partition's replicas have not changed.

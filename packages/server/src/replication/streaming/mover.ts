@@ -138,7 +138,11 @@ export class Mover {
   }
 }
 
-export function openMover(repair: RepairService, bytesPerSecondMax: number): Mover {
+export function openMover(
+  repair: RepairService,
+  bytesPerSecondMax: number,
+  ownDamage: MoverPorts['ownDamage'],
+): Mover {
   const { store, local, state, calls, counters, operations, ports } = repair.parts
   const { clock, timers, random, logger, tuning } = ports
   return new Mover({
@@ -153,6 +157,7 @@ export function openMover(repair: RepairService, bytesPerSecondMax: number): Mov
     random,
     logger,
     own: repair.ownSide,
+    ownDamage,
     applyAll: (partition, cells) => repair.applyAll(partition, cells),
     participant: (view, seat) => repair.participant(view, seat),
     relay: () => repair.relay,

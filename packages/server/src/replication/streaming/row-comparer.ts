@@ -1,11 +1,13 @@
 import { tuningOf } from '@cassiopeia/env'
 import { invariant, STAMP_MS_MAX } from '@cassiopeia/protocol'
+import { leaverForDamage } from '../../cluster/members/rebalance/damaged-replicas'
 import { isSchemeMove } from '../../cluster/members/rebalance/row-moves'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { Participant } from '../repair/repair-calls'
 import { RepairSession } from '../repair/repair-session'
 import type { SessionWatch } from '../repair/session-plan'
 import { comparisonSet } from './comparison-set'
+import { type DamageSurvey, surveyDamage, unfitHolders } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, leadsMove, type MovingRows, type RowTask } from './moving-rows'
 import type { Pace } from './pace'
@@ -40,6 +42,8 @@ export class RowComparer {
   private batchSize: number
   /** The tasks of running comparisons. */
   private readonly taken = new Set<RowTask>()
+  /** Whether the next step asks all holders about damage: after a failure, and while any has some. */
+  private suspectsDamage = false
   private readonly troubledUntilMs = new Map<number, number>()
   /** Leaving holders that could not take part, by seat. */
   private readonly absences = new Map<number, Absence>()
@@ -55,14 +59,29 @@ export class RowComparer {
   }
 
   readonly step = async (): Promise<StepResult> => {
-    const view = this.rows.view!
-    const waiting = this.rows.waiting('compare')
+    let view = this.rows.view!
+    let waiting = this.rows.waiting('compare')
     // Start timing a leaving node's absence during the copy already. `isGone` starts that clock.
     for (const { row } of this.rows.waiting('copy')) {
       const leaver = row.move?.leaver ?? -1
       if (leaver >= 0 && !view.isLive(leaver)) this.isGone(view, leaver)
     }
     if (waiting.length === 0) return 'idle'
+    let survey: DamageSurvey = new Map()
+    const asked = waiting.filter(
+      ({ row, partition }) =>
+        !isSchemeMove(row.move) && (this.suspectsDamage || leaverForDamage(view, partition) >= 0),
+    )
+    if (asked.length > 0) {
+      survey = await surveyDamage(
+        view,
+        new Set(asked.flatMap(({ row }) => row.holders)),
+        this.ports,
+      )
+      this.suspectsDamage = [...survey.values()].some(({ partitions }) => partitions.length > 0)
+      view = this.rows.view!
+      waiting = waiting.filter((task) => this.rows.isCurrent(task) && task.work === 'compare')
+    }
     const batch = new Map<RowTask, readonly number[]>()
     // Comparisons between datacenters, and those for a change of the replication scheme, use paged
     // digests. The others compare key by key. A batch contains only one of the two kinds.
@@ -73,7 +92,7 @@ export class RowComparer {
         if (batch.size >= this.batchSize) break
         if (this.taken.has(task)) continue
         const others = leadsMove(view, task.row)
-          ? this.othersOf(view, task, usesAvoided)
+          ? this.othersOf(view, task, usesAvoided, survey)
           : undefined
         if (others === undefined) continue
         const isAcross = isSchemeMove(task.row.move) || others.some((seat) => view.isRemote(seat))
@@ -106,20 +125,22 @@ export class RowComparer {
     view: ClusterView,
     { row, partition }: RowTask,
     usesAvoided: boolean,
+    survey: DamageSurvey,
   ): readonly number[] | undefined {
     // A comparison without other nodes reads nothing, so it would succeed. The leaving node would
     // then delete what may be the only copy.
     if (this.ports.local.distrusted.has(partition)) return undefined
     const nowMs = this.ports.clock.monotonicMs()
-    // A node may leave a partition although the placement still assigns the partition to it. That
-    // means that its replica is damaged. The node joins again once that replica is emptied.
-    const { joiner, leaver } = row.move!
-    const damaged = joiner < 0 && view.isPlaced(partition, leaver) ? leaver : -1
+    // A change of the scheme may salvage a damaged replica.
+    const unfit = isSchemeMove(row.move)
+      ? []
+      : unfitHolders(survey, partition, row.holders, leaverForDamage(view, partition))
+    if (unfit.includes(view.ownIndex)) return undefined
     const isUsable = (seat: number) =>
-      seat !== damaged &&
+      !unfit.includes(seat) &&
       view.isLive(seat) &&
       (usesAvoided || (this.troubledUntilMs.get(seat) ?? 0) <= nowMs)
-    const isGone = (seat: number) => seat === damaged || this.isGone(view, seat)
+    const isGone = (seat: number) => unfit.includes(seat) || this.isGone(view, seat)
     const isMember = (seat: number) => view.memberAt(seat) !== undefined
     return comparisonSet(row, view.ownIndex, isUsable, isGone, isMember)
   }
@@ -192,6 +213,7 @@ export class RowComparer {
         compared += 1
         return
       }
+      this.suspectsDamage = true
       reason = blockers.map((each) => `${each.node}: ${each.reason}`).join('; ')
       for (const { node } of blockers)
         this.avoid(seats.find((seat) => view.addressOf(seat) === node))

@@ -113,6 +113,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'resting-epoch': 'peer',
   'default-ttls': 'peer',
   'voter-state': 'peer',
+  'replica-damage': 'peer',
   'table-condition': 'peer',
   'cut-lead': 'peer',
   'cut-prepare': 'peer',

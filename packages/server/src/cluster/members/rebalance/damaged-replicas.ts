@@ -7,10 +7,12 @@ import {
   type MapChange,
   type MoveReport,
   type ReplicaRow,
+  replicaBits,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import { sitesOf } from '../../topology/cluster-view'
+import { type ClusterView, sitesOf } from '../../topology/cluster-view'
 import { GoalRows } from '../../topology/goal-rows'
+import { Handover, workerOf } from './handover'
 import { type DatacenterExclusion, loadSchemeSteps } from './misplaced-rows'
 import {
   atRest,
@@ -25,6 +27,13 @@ import type { SchemeRow } from './scheme-steps'
 
 /** At most this many rebuilds begin at once, and none while this many partitions are moving. */
 const ROWS_MAX = 64
+
+interface DamageReport {
+  /** The damaged node's member number. */
+  readonly seat: number
+  readonly version: number
+  readonly isWithdrawn: boolean
+}
 
 /**
  * Rebuilds damaged replicas. A row is a partition's entry in the cluster map, with its replicas.
@@ -42,7 +51,7 @@ const ROWS_MAX = 64
  *
  * If the row is already moving, the rebuild waits, since that move can do without the damaged
  * replica. But a change of the scheme may depend on that replica, so the rebuild interrupts it.
- * The same goes for a move that replaces the only other replica: see `blocksMove`.
+ * The same goes for a move after which at most two replicas remain: see `blocksMove`.
  *
  * A replica that is alone in its group cannot simply leave. An **exclusion** replaces step 1: the
  * usual scheme changes remove the replica's datacenter from the row, and move the home if
@@ -51,15 +60,21 @@ const ROWS_MAX = 64
  * back, until the damage is reported again.
  */
 export class DamagedReplicas {
-  /** By partition: the damaged node's seat (member number), and the row version it reported. */
-  private readonly reports = new Map<number, { readonly seat: number; readonly version: number }>()
+  /** The latest report for each partition. */
+  private readonly reports = new Map<number, DamageReport>()
 
-  /** @param exclusions Shared with the `Rebalancer`. */
-  constructor(private readonly exclusions: Map<number, DatacenterExclusion> = new Map()) {}
+  /** Both maps are shared with the `Rebalancer`. */
+  constructor(
+    private readonly exclusions: Map<number, DatacenterExclusion> = new Map(),
+    private readonly evictions: Map<number, number> = new Map(),
+  ) {}
 
-  onReport(seat: number, { partitions, versions }: MoveReport): void {
+  onReport(seat: number, { partitions, versions, isWithdrawn = false }: MoveReport): void {
+    for (const [partition, report] of isWithdrawn ? this.reports : []) {
+      if (report.seat === seat) this.reports.delete(partition)
+    }
     partitions.forEach((partition, at) => {
-      this.reports.set(partition, { seat, version: versions[at]! })
+      this.reports.set(partition, { seat, version: versions[at]!, isWithdrawn })
     })
   }
 
@@ -69,16 +84,21 @@ export class DamagedReplicas {
     const placed = new GoalRows(map, map.seats)
     const siteOf = sitesOf(map).of
     const rows: [number, ReplicaRow][] = []
-    for (const [partition, { seat, version }] of this.reports) {
+    for (const [partition, { seat, version, isWithdrawn }] of this.reports) {
       if (rows.length >= ROWS_MAX) break
       const present = map.rows.get(partition)
       const isAlone = present !== undefined && isAloneInGroup(present, seat, siteOf)
-      const isBlocked = present !== undefined && blocksMove(present, seat)
-      const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked
+      const isBlocked = present !== undefined && blocksMove(present, seat, siteOf)
+      const isDrop = present?.move?.joiner === -1 && present.move.leaver >= 0
+      const isUrgent = isSchemeMove(present?.move) || isAlone || isBlocked || isDrop
       if (map.rows.size >= ROWS_MAX && !isUrgent) continue
       // The node reports the damage again if nothing can be done now.
       this.reports.delete(partition)
       if (map.versions[partition] !== version) continue
+      if (isWithdrawn) {
+        if (isDrop && present.move!.leaver === seat) rows.push([partition, atRest(present)])
+        continue
+      }
       // During an exclusion, any other replica may have the last copy of a cell.
       const exclusion = this.exclusions.get(partition)
       if (present !== undefined && exclusion !== undefined && exclusion.version !== version)
@@ -92,21 +112,47 @@ export class DamagedReplicas {
         rows.push([partition, present ? atRest(present) : firstStep(goal, seat, siteOf)])
         continue
       }
+      if (isDrop && !isBlocked && workerOf(present, isLive, siteOf) === seat) {
+        rows.push([partition, withOtherWorker(present, seat)])
+        continue
+      }
+      // Another damaged replica is leaving, and may have the only other copy of a write.
+      if (isDrop && goal.holders.includes(present.move!.leaver)) continue
+      if (this.evictions.get(partition) === version) continue
       if (present && !isBlocked && !mayInterrupt(present, goal, seat, siteOf, isLive)) continue
       const row = withoutReplica(atRest(present ?? goal), seat, siteOf, isLive)
-      if (row !== undefined) rows.push([partition, row])
+      if (row === undefined) continue
+      rows.push([partition, row])
+      if (isBlocked) this.evictions.set(partition, map.epoch + 1)
     }
     return rows.length === 0 ? undefined : { epoch: map.epoch, rows }
   }
 }
 
 /**
- * Whether the row's move replaces the healthy one of two replicas. Such a move cannot end, because
- * a majority of the next two replicas includes the damaged one.
+ * Returns the node that leaves a partition although the placement still assigns the partition to
+ * it, or -1. That means that it has reported damage. It joins again once its replica is emptied.
  */
-export function blocksMove({ holders, move }: MovingRow, damaged: number): boolean {
-  if (move === undefined || move.joiner < 0 || move.leaver < 0) return false
-  return holders.length === 2 && move.leaver !== damaged
+export function leaverForDamage(view: ClusterView, partition: number): number {
+  const { joiner = -1, leaver = -1 } = view.rowOf(partition).move ?? {}
+  return joiner < 0 && leaver >= 0 && view.isPlaced(partition, leaver) ? leaver : -1
+}
+
+/**
+ * Whether the row's move takes out another replica, and cannot end without the damaged one. That is
+ * so if at most two replicas remain, because their majority includes the damaged one.
+ */
+export function blocksMove(row: MovingRow, damaged: number, siteOf: SiteOf | undefined): boolean {
+  const { move } = row
+  if (move === undefined || move.leaver < 0 || move.leaver === damaged) return false
+  const handover = new Handover(row, siteOf, () => true)
+  return !handover.isEnough(replicaBits(handover.replicas, (seat) => seat !== damaged))
+}
+
+/** Reorders the holders, so that `workerOf` chooses another one than the damaged replica. */
+function withOtherWorker(row: ReplicaRow, damaged: number): ReplicaRow {
+  const others = row.holders.filter((seat) => seat !== damaged)
+  return { ...row, holders: row.scheme ? [damaged, ...others] : [...others, damaged] }
 }
 
 /** Starts an exclusion for a row that matches the placement: adds the first move to it. */
@@ -197,8 +243,7 @@ export class DamageWatch {
     this.isSuspected = false
     try {
       const partitions = await store.damagedPartitions()
-      if (partitions.length === 0) return
-      this.isSuspected = true
+      if (partitions.length > 0) this.isSuspected = true
       await rebuild(partitions)
     } catch {
       // The store is closing, or the voters have no leader at the moment. The next check tries

@@ -97,6 +97,11 @@ const SCALE_MAX = 8
  * Pure. `MisplacedRows` knows the stage of each row, `MoveQueues` chooses the rows to open.
  */
 export class Rebalancer {
+  /**
+   * By partition: the row version in which a damaged replica leaves, because it has blocked a move.
+   * `DamagedReplicas` fills it. A new leader may move the row back, until the next report of damage.
+   */
+  readonly evictions = new Map<number, number>()
   private readonly rowsMovingMax: number
   private readonly silenceMaxMs: number
   private readonly misplaced = new MisplacedRows()
@@ -153,6 +158,7 @@ export class Rebalancer {
   /** Forgets all reports. Nodes repeat them to a new leader, and in each new term. */
   reset(): void {
     this.reports.clear()
+    this.evictions.clear()
     this.misplaced.forgetExclusions()
   }
 
@@ -167,7 +173,11 @@ export class Rebalancer {
     const rows: ChangedRow[] = []
     for (const [partition, difference] of this.misplaced.moving) {
       if (this.misplaced.mending.has(partition)) continue
-      const next = this.stepOf(difference, nodes, this.isReported(map, partition, difference.row))
+      const { row } = difference
+      const isEviction = this.evictions.get(partition) === map.versions[partition]
+      const next = isWanted(difference, nodes, isEviction)
+        ? this.stepOf(row, nodes, this.isReported(map, partition, row))
+        : atRest(row)
       if (next !== undefined) rows.push([partition, next])
     }
     return rows
@@ -175,14 +185,12 @@ export class Rebalancer {
 
   /** The next stage of a row that moves; undefined if it stays in its present one. */
   private stepOf(
-    difference: MisplacedRow,
+    row: ReplicaRow,
     nodes: NodeLiveness,
     isReported: boolean,
   ): ReplicaRow | undefined {
-    const { row } = difference
     const { stage, joiner } = row.move!
     const back = atRest(row)
-    if (!isWanted(difference, nodes)) return back
     const stalledMs = nodes.stalledMs(row)
     if (stalledMs === 0) {
       if (!isReported) return undefined
@@ -261,12 +269,14 @@ export class Rebalancer {
 }
 
 /** Whether a row's move may continue. It may have begun under another placement. */
-function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness): boolean {
+function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness, isEviction: boolean): boolean {
   const { row, steps } = misplaced
   const { joiner, leaver } = row.move!
   if (isSchemeMove(row.move)) return steps?.isSchemeMoveDue === true
   const part = steps === undefined ? misplaced : steps.movingPart
-  if (part === undefined || !leadsToGoal(part)) return false
+  if (part === undefined) return false
+  if (isEviction && joiner < 0) return true
+  if (!leadsToGoal(part)) return false
   return isForDamage(part) || new RackSpread(part, nodes.racks).allows(joiner, leaver)
 }
 
