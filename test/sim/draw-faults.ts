@@ -14,6 +14,15 @@ import {
   WILD_JUMP_MAX_MS,
 } from './faults'
 
+/** Each place is drawn if a number from 0 to 1 is below its bound, and not below an earlier one. */
+const ROT_PLACES: readonly (readonly [number, RotPlace])[] = [
+  [0.3, 'tables'],
+  [0.55, 'any'],
+  [0.7, 'directory'],
+  [0.9, 'log'],
+  [1, 'hints'],
+]
+
 /** Windows of each kind, spread over the run. One stream per kind: kinds can be taken out singly. */
 export function drawFaults(
   seed: number,
@@ -286,11 +295,11 @@ class FaultDrawer {
     return this.times(2, () => {
       const kill = this.window({ type: 'kill', node }, 3_000)
       const draw = random.unit()
-      const where: RotPlace =
-        draw < 0.3 ? 'tables' : draw < 0.7 ? 'any' : draw < 0.9 ? 'log' : 'hints'
+      const where = ROT_PLACES.find(([below]) => draw < below)![1]
       const draws = Array.from({ length: 2 * (1 + random.below(4)) }, () => random.unit())
       const action = { type: 'rot', node, where, draws } as const
-      if (where === 'any') return [{ kind, atMs: kill.atMs, forMs: 0, action }]
+      if (where === 'any' || where === 'directory')
+        return [{ kind, atMs: kill.atMs, forMs: 0, action }]
       return [kill, { kind, atMs: kill.atMs + Math.floor(kill.forMs / 2), forMs: 0, action }]
     })
   }

@@ -72,6 +72,7 @@ export class Ending {
     await cluster.run(Promise.all(finish), 600_000)
     await cluster.run(clients[0]!.readAtomic(FINAL_TIMEOUT_MS), 600_000)
     await cluster.run(Promise.all(clients.map(({ client }) => client.disconnect())), 60_000)
+    await world.lives.awaitRepair()
     await this.comeToRest()
     const { operator } = world
     if (operator !== undefined) await cluster.run(operator.checkCells())

@@ -152,9 +152,11 @@ export type FaultAction =
 
 export type Direction = readonly [from: string, to: string]
 
-/** Files that lie still: those of tables, of the commit log, of hints. */
-/** 'any': the node stops in order, and any of its files gets any kind of damage. */
-export type RotPlace = 'tables' | 'log' | 'hints' | 'any'
+/**
+ * The files in which bits flip. 'any': the node stops in order, and any of its files gets any kind
+ * of damage. 'directory': an old copy replaces all its files.
+ */
+export type RotPlace = 'tables' | 'log' | 'hints' | 'any' | 'directory'
 
 export interface People {
   readonly nodes: number

@@ -1,17 +1,19 @@
 import type { CassioError } from '@cassiopeia/client'
 import type { SimulatedCluster } from '@cassiopeia/server'
-import { type Copy, copyOf } from './damage/damages'
-import { nodeName, type RotPlace, STOPPING_TYPES } from './faults'
+import { type Copy, copyOf, putBack } from './damage/damages'
+import { type FaultKind, nodeName, POWER_KINDS, type RotPlace, STOPPING_TYPES } from './faults'
 import type { History } from './history'
 import { type DiskAction, LaidDiskFaults } from './laid-faults'
 import { NodeGauges } from './node-gauges'
 import { Proofs } from './proofs'
 import { watchRewrites } from './rewrites'
 import { watchClock } from './right-clocks'
-import { damageAny, rot } from './rot'
+import { damageAny, isOutdated, rot } from './rot'
 
 /** Virtual time that nodes have to come up again at the end. */
 const RESTART_LIMIT_MS = 60_000
+/** Virtual time that a damaged node has for the rest of its repair, once all calls have ended. */
+const REPAIR_LIMIT_MS = 300_000
 /** How often the nodes are looked at. */
 const LOOK_EVERY_MS = 100
 /** After which a node that has stopped by itself, or could not start, is started again. */
@@ -51,8 +53,10 @@ export class NodeLives {
   /** Nodes that began with an empty disk during the run, and have not served yet. */
   private readonly empty = new Set<number>()
   private damagedNode: number | undefined
-  /** Each node's files when it last began to serve. */
-  private readonly copies = new Map<number, Copy>()
+  /** Each node's files when it first and last began to serve. */
+  private readonly copies = new Map<number, { first: Copy; last: Copy }>()
+  /** The rollback of the damaged node's directory. It is due until the first copy is outdated. */
+  private rollback: 'due' | 'done' | undefined
   /** Nodes whose disks have been full or have failed, so that their watermarks may be outdated. */
   private readonly unmarked = new Set<number>()
   private healed = false
@@ -63,7 +67,7 @@ export class NodeLives {
     private readonly cluster: SimulatedCluster,
     private nodes: number,
     private readonly history: History,
-    private readonly keepsCopies = false,
+    private readonly kinds: readonly FaultKind[],
   ) {
     this.rules = {
       restart: (node) => cluster.restart(node),
@@ -161,6 +165,11 @@ export class NodeLives {
   /** Damages files of a node that is down. At most one node of a run is damaged. */
   rot(node: number, where: RotPlace, draws: readonly number[]): string[] {
     if ((this.damagedNode ?? node) !== node) return []
+    if (where === 'directory') {
+      this.damagedNode = node
+      this.rollback ??= 'due'
+      return [`the directory of ${nodeName(node)} will be rolled back`]
+    }
     if (where === 'any') return this.stopAndDamage(node, draws)
     if (this.cluster.machine(node).alive) return []
     const done = rot(this.cluster.machine(node).disk, where, draws)
@@ -176,13 +185,45 @@ export class NodeLives {
       if (this.starts.get(node)?.token !== token) return
       this.end(node, 'kill')
       if (!this.unmarked.has(node)) {
-        this.note(damageAny(machine.disk, this.copies.get(node)!, draws).join(', '))
+        this.note(damageAny(machine.disk, this.copies.get(node)!.last, draws).join(', '))
       }
       this.startLater(node)
     }
     this.damagedNode = node
     this.starts.set(node, { promise: this.cluster.node(node).close().then(damage, damage), token })
     return [`${nodeName(node)} stops`]
+  }
+
+  private rollBack(node: number): void {
+    const { first } = this.copies.get(node)!
+    const peers = this.alive
+      .filter((each) => each !== node)
+      .map((each) => this.cluster.machine(each).disk)
+    const mayLosePower = POWER_KINDS.some((kind) => this.kinds.includes(kind))
+    if (!isOutdated(first, peers, mayLosePower)) return
+    this.rollback = 'done'
+    this.end(node, 'kill')
+    putBack(this.cluster.machine(node).disk, first)
+    this.note(`/data of ${nodeName(node)} is rolled back`)
+    this.startLater(node)
+  }
+
+  /** Whether a node has stopped because the others have noticed its rollback. */
+  private isRefusedCopy(node: number, error: CassioError | undefined): boolean {
+    return this.rollback === 'done' && node === this.damagedNode && error?.code === 'CASSIO_CORRUPT'
+  }
+
+  /** Waits until the damaged node has repaired itself, and reports it if that does not happen. */
+  async awaitRepair(): Promise<void> {
+    const node = this.damagedNode
+    const limitMs = this.nowMs + REPAIR_LIMIT_MS
+    while (node !== undefined && !this.gone.has(node)) {
+      const state = this.serves(node) ? this.cluster.node(node).unreadiness() : 'it is down'
+      if (!/repairs itself|it is down/.test(state ?? '')) return
+      if (this.nowMs > limitMs)
+        return this.incident('self-repair', `${nodeName(node)} has not repaired itself: ${state}`)
+      await this.cluster.advance(RETRY_MS)
+    }
   }
 
   /** Ends what keeps nodes down, and resolves when all serve that are to. */
@@ -223,7 +264,10 @@ export class NodeLives {
 
   private adopt(node: number): void {
     const running = this.cluster.node(node)
-    if (this.keepsCopies) this.copies.set(node, copyOf(this.cluster.machine(node).disk))
+    if (this.kinds.includes('rot')) {
+      const last = copyOf(this.cluster.machine(node).disk)
+      this.copies.set(node, { first: this.copies.get(node)?.first ?? last, last })
+    }
     const unreadiness = running.unreadiness() ?? ''
     if (unreadiness.includes('repairs itself')) {
       if (node === this.damagedNode) this.note(`${nodeName(node)} repairs itself`)
@@ -282,7 +326,7 @@ export class NodeLives {
     }
     // A new node must create its files. Any other node starts on a full disk.
     const lacksSpace = this.empty.has(node) && error.message.includes('ENOSPC')
-    if (!isExcused && !lacksSpace) {
+    if (!isExcused && !lacksSpace && !this.isRefusedCopy(node, error)) {
       this.incident('restart', `${nodeName(node)} did not start again: ${error.message}`)
     }
     this.startLater(node)
@@ -301,6 +345,7 @@ export class NodeLives {
     this.cluster.simulation.at(this.nowMs + LOOK_EVERY_MS, () => {
       if (this.over) return
       for (let node = 0; node < this.nodes; node += 1) this.look(node)
+      if (this.rollback === 'due' && !this.healed) this.rollBack(this.damagedNode!)
       this.lookAgain()
     })
   }
@@ -322,7 +367,7 @@ export class NodeLives {
         return
       }
       const message = `${nodeName(node)} stopped by itself: ${error?.code} ${error?.message}`
-      if (this.troubled.has(node)) this.note(message)
+      if (this.troubled.has(node) || this.isRefusedCopy(node, error)) this.note(message)
       else this.incident('fatal', message)
       this.gauges.count('stoppedByDisk', 1)
     }

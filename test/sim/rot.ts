@@ -1,4 +1,5 @@
 import type { SimFileSystem } from '@cassiopeia/env'
+import { unpack } from '@cassiopeia/protocol'
 import {
   BATCH_HEADER_BYTES,
   decodeBatchHeader,
@@ -11,11 +12,13 @@ import type { RotPlace } from './faults'
 
 /** Where `SimulatedCluster` lets a node keep its data. */
 const DATA_DIRECTORY = '/data'
-const DIRECTORIES: Readonly<Record<Exclude<RotPlace, 'any'>, string>> = Object.freeze({
-  tables: `${DATA_DIRECTORY}/tables/`,
-  log: `${DATA_DIRECTORY}/commit-log/`,
-  hints: `${DATA_DIRECTORY}/hints/`,
-})
+const DIRECTORIES: Readonly<Record<Exclude<RotPlace, 'any' | 'directory'>, string>> = Object.freeze(
+  {
+    tables: `${DATA_DIRECTORY}/tables/`,
+    log: `${DATA_DIRECTORY}/commit-log/`,
+    hints: `${DATA_DIRECTORY}/hints/`,
+  },
+)
 
 /** Part of a file in which a flipped bit must be found out. */
 interface Range {
@@ -62,6 +65,33 @@ export function damageAny(disk: SimFileSystem, older: Copy, draws: readonly numb
     done.push(`${path} ${damage}`)
   }
   return done
+}
+
+const RECORD_HEADER_BYTES = 16
+
+/**
+ * Whether all peers have stored a higher mark of a node than this copy of its directory has. A
+ * younger copy cannot be told from the present directory (docs/concepts/assumptions.md).
+ */
+export function isOutdated(
+  copy: Copy,
+  peers: readonly SimFileSystem[],
+  mayLosePower: boolean,
+): boolean {
+  const read = (bytes: Buffer | undefined) =>
+    (bytes === undefined ? {} : unpack(bytes.subarray(RECORD_HEADER_BYTES))) as {
+      nodeId?: string
+      mark?: number
+      peers?: [string, number[]][]
+    }
+  const { nodeId } = read(copy.get(`${DATA_DIRECTORY}/identity`))
+  const { mark = 0 } = read(copy.get(`${DATA_DIRECTORY}/mark`))
+  const path = `${DATA_DIRECTORY}/${mayLosePower ? 'mark' : 'mark.recent'}`
+  return peers.every(
+    (disk) =>
+      disk.paths().includes(path) &&
+      read(disk.peek(path)).peers?.some(([id, [, known]]) => id === nodeId && known! > mark),
+  )
 }
 
 function wholeFiles(disk: SimFileSystem, paths: readonly string[]): Range[] {

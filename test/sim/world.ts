@@ -31,7 +31,7 @@ export class World {
     private readonly history: History,
     readonly cluster: SimulatedCluster,
   ) {
-    this.lives = new NodeLives(cluster, plan.nodes, history, plan.kinds.includes('rot'))
+    this.lives = new NodeLives(cluster, plan.nodes, history, plan.kinds)
     this.links = new LaidLinkFaults(cluster.simulation)
     const { lives, links } = this
     const parts = { plan, cluster, lives, links, history }
