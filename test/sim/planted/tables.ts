@@ -1,4 +1,5 @@
 import {
+  CheckedSource,
   contentOfCell,
   type Entry,
   isDatedCell,
@@ -17,6 +18,7 @@ import { ConditionRules } from '../../../packages/server/src/services/tables/con
 import { ConditionService } from '../../../packages/server/src/services/tables/conditions/condition-service'
 import { HeaderStore } from '../../../packages/server/src/services/tables/conditions/header-store'
 import { NamedRows } from '../../../packages/server/src/services/tables/conditions/named-rows'
+import { Pauses } from '../../../packages/server/src/services/tables/conditions/pauses'
 import { BatchHold } from '../../../packages/server/src/services/tables/rows/batch-hold'
 import { BatchLog } from '../../../packages/server/src/services/tables/rows/batch-log'
 import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
@@ -32,6 +34,7 @@ import { all, type ClusterBug, type PlantedBug, replace } from './planted-bug'
 const WRONG_ROWS = ['acknowledged-write-lost', 'stale-row']
 const CONDITIONS = ['packages/server/test/tables/conditions']
 const WHOLE_BATCHES = ['packages/server/test/tables/whole-batches']
+const SERIAL_READS = ['packages/server/test/tables/serial-reads']
 const SCENARIOS = ['test/sim/tables/scenarios']
 
 /** Selects small runs that have only this workload, and an ambush at the step if one is given. */
@@ -261,6 +264,21 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
     seedsMax: 12,
     rules: ['batch-torn'],
     plant: () => replace(NamedRows, 'readWithWritten', () => NamedRows.prototype.read),
+  },
+  {
+    // No CQL partition of a seed exceeds a slice.
+    name: 'tables: a SERIAL read beyond one snapshot is not checked',
+    rig: 'tests',
+    suites: SERIAL_READS,
+    tests: 'beyond one snapshot',
+    plant: () => replace(CheckedSource, 'check', () => async () => {}),
+  },
+  {
+    name: 'tables: changes do not wait for a long SERIAL read',
+    rig: 'tests',
+    suites: SERIAL_READS,
+    tests: 'a stream of conditions',
+    plant: () => replace(Pauses, 'endOf', () => () => undefined),
   },
   {
     name: 'tables: a batch that has its record is reported as not applied',

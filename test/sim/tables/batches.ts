@@ -11,7 +11,7 @@ const LOOK_EVERY_MS = 5_000
 
 /**
  * Clients write logged batches to several partitions of two tables. In the end each batch has all
- * its rows or none: all if it was acknowledged or its timeout had the type BATCH, and none if it has
+ * its rows or none: all if it was acknowledged or its timeout had the type BATCH, and none if it
  * failed. Every second row is written by an addition to a list, which must have one item however
  * often the batch is replayed. The tables have the shortest grace period.
  */

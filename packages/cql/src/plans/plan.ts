@@ -63,7 +63,15 @@ export interface Execution extends Bindings {
 
 /** Reads rows at the execution's level, and leaves out what has expired by its `wallMs`. */
 export interface TableReader {
-  /** At SERIAL and LOCAL_SERIAL, the page is linearizable with the partition's conditions. */
+  /**
+   * At SERIAL and LOCAL_SERIAL, runs an attempt with a reader whose pages of a partition are
+   * linearizable with its conditions. The attempt may fail with `SnapshotChanged`.
+   * @returns undefined at other consistency levels.
+   */
+  readSerially?(
+    execution: Execution,
+    attempt: (reader: TableReader) => Promise<RowsResult>,
+  ): Promise<RowsResult> | undefined
   readPartition(read: PartitionRead, execution: Execution): Promise<RowPage>
   /**
    * The shortcut `tables.row-by-key`, for a table without clustering columns.

@@ -111,11 +111,24 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
   }
 }
 
+/** Returns a source with the newest cell of each key among those of two sources. */
+export function mergedSource(one: CellSource, other: CellSource): CellSource {
+  return {
+    takesFilters: one.takesFilters && other.takesFilters,
+    pace: async (answer) => one.pace?.(answer) ?? answer,
+    read: async (ranges, bytesMax) => {
+      const [a, b] = await Promise.all([one.read(ranges, bytesMax), other.read(ranges, bytesMax)])
+      const pages = a.pages.slice(0, b.pages.length)
+      return { pages: pages.map((page, i) => mergePages(page, b.pages[i]!, ranges[i]!)) }
+    },
+  }
+}
+
 /** Passes reads on, and keeps all cells that they return. A cell may be listed more than once. */
 export class RecordingSource implements CellSource {
   cells: Buffer[] = []
 
-  constructor(private readonly source: CellSource) {}
+  constructor(readonly source: CellSource) {}
 
   replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
     const isOther = (cell: Buffer) => !prefix.equals(cellKey(cell, 0).subarray(0, prefix.length))

@@ -13,7 +13,7 @@ export class SnapshotChanged extends Error {}
 export class SnapshotFull extends Error {}
 
 /** More cells than fit into any answer. */
-const ALL_CELLS = 2 ** 24
+export const ALL_CELLS: number = 2 ** 24
 /** After each change, the snapshot fetches this many times more than before. */
 const CHANGE_GROWTH = 4
 /** The same for a statement that begins again, which costs more. */
@@ -227,7 +227,7 @@ function widened(range: CellRange, cells: number): CellRange {
 }
 
 /** Whether the page has ended before its range and its limit of cells. */
-function isCut({ cellsMax }: CellRange, { cells, isComplete }: CellPage): boolean {
+export function isCut({ cellsMax }: CellRange, { cells, isComplete }: CellPage): boolean {
   return !isComplete && cells.length < cellsMax
 }
 

@@ -96,8 +96,11 @@ function execute(
   }
   const tokens = keys === undefined ? tokenRangeOf(where.token, execution) : undefined
   const read = (collector: RowCollector, restarts: number): Promise<RowsResult> => {
-    const reading: Reading = { query, execution, reader, ranges, collector, start, restarts }
-    return (tokens ? readTokens(reading, tokens) : readKeys(reading, keys!)).catch((error) => {
+    const attempt = (reader: TableReader) => {
+      const reading: Reading = { query, execution, reader, ranges, collector, start, restarts }
+      return tokens ? readTokens(reading, tokens) : readKeys(reading, keys!)
+    }
+    return (reader.readSerially?.(execution, attempt) ?? attempt(reader)).catch((error) => {
       if (!(error instanceof SnapshotChanged)) throw error
       return read(new RowCollector(query, execution, limit, partitionLimit, start), restarts + 1)
     })

@@ -119,7 +119,7 @@ export class RowJudge {
       }
     }
     const { proofMs, leadMs } = rule.terms
-    // Unfinished batches extend the grace period from one proof to the next, for any length of time.
+    // Unfinished batches extend the grace period from one proof to the next, maybe for days.
     const isSpentSoon =
       lastExpiry === 0 && graceEndMs > proofMs + 1 && graceEndMs <= proofMs + SOON_MS
     const isChanged =

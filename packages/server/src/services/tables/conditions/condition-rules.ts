@@ -16,7 +16,7 @@ import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
 
 /** A condition's timestamp rises above those that it has read, unless they are further ahead. */
 const AHEAD_MS_MAX = 10_000
-/** A driver's timestamp may be this far behind the leader's clock, for the statement's way there. */
+/** A driver's timestamp may be this far behind the leader's clock, for the network's delay. */
 const DRIVER_BEHIND_MS = 50
 /** It may be this far ahead, because drivers count within a millisecond. */
 const DRIVER_AHEAD_MS = 1

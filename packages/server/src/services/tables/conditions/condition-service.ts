@@ -9,10 +9,11 @@ import {
   type PartitionRead,
   RecordingSource,
   type RowPage,
+  type RowsResult,
   type RowWrite,
-  readPartitionPage,
   type Schema,
   type Table,
+  type TableReader,
   type TokenRead,
   type WriteType,
 } from '@cassiopeia/cql'
@@ -45,6 +46,7 @@ import { type LeaderAnswer, type LeaderRequest, weightOfRequest } from './leader
 import { NamedRows } from './named-rows'
 import { PartitionLeader } from './partition-leader'
 import type { ConditionParts } from './parts'
+import { SerialReader, type SerialReaderParts } from './serial-reader'
 
 const METHOD = 'table-condition'
 /** How long a leader waits for a cluster map that its caller already has. */
@@ -64,6 +66,7 @@ const NO_CELLS: readonly Buffer[] = Object.freeze([])
  *
  * - `PartitionLeader` queues the `Job`s of each CQL partition, and forms groups.
  * - `GroupRound` serves a group. Read it first. `NamedRows` reads the rows for it.
+ * - `SerialReader` serves a driver's page at SERIAL, if need be by a `LongRead` with `Pauses`.
  * - `HeaderStore` reads and replaces headers, and completes the changes that they list.
  * - `ConditionRules` has the rules that safety rests on.
  * - `leader-call.ts` has the messages between caller and leader.
@@ -76,6 +79,7 @@ export class ConditionService implements ConditionStore {
   private readonly schema: () => Schema
   private readonly headers: HeaderStore
   private readonly leader: PartitionLeader
+  private readonly readerParts: SerialReaderParts
 
   constructor(private readonly parts: ConditionParts) {
     const { rules } = this
@@ -83,6 +87,13 @@ export class ConditionService implements ConditionStore {
     this.schema = parts.schema
     this.headers = new HeaderStore(parts, rules)
     this.leader = new PartitionLeader({ ...parts, rules, headers: this.headers })
+    this.readerParts = {
+      ...parts,
+      rules,
+      headers: this.headers,
+      placeOf: (read) => this.placeOf(read),
+      askLeader: (place, request, deadlineMs) => this.ask(place, request, false, deadlineMs),
+    }
   }
 
   write(writes: readonly RowWrite[], type: WriteType, execution: Execution): Promise<void> {
@@ -94,8 +105,15 @@ export class ConditionService implements ConditionStore {
   }
 
   readPartition(read: PartitionRead, execution: Execution): Promise<RowPage> {
-    if (isSerialLevel(execution.level)) return this.readSerial(read, execution)
     return this.rows.readPartition(read, execution)
+  }
+
+  readSerially(
+    execution: Execution,
+    attempt: (reader: TableReader) => Promise<RowsResult>,
+  ): Promise<RowsResult> | undefined {
+    if (!isSerialLevel(execution.level)) return undefined
+    return new SerialReader(this.readerParts, execution).run(attempt)
   }
 
   readOnlyRow(
@@ -152,22 +170,6 @@ export class ConditionService implements ConditionStore {
 
   close(): void {
     this.leader.close()
-  }
-
-  private async readSerial(subject: PartitionRead, execution: Execution): Promise<RowPage> {
-    const { node } = this.parts
-    const { deadlineMs } = execution
-    node.transport.tracing?.spanOf(execution)?.carry(subject)
-    const place = this.placeOf(subject)
-    let sentAlong = NO_CELLS
-    if (this.rules.sendsAlong(node.view.rowOf(place.partition))) {
-      const local = this.localSource(execution)
-      await readPartitionPage(local, subject, { wallMs: node.wallMs() })
-      sentAlong = local.cells
-    }
-    const answer = await this.ask(place, { kind: 'read', subject, sentAlong }, false, deadlineMs)
-    invariant(answer.kind === 'page', 'a read is answered with a page')
-    return answer.page
   }
 
   private ask(

@@ -32,6 +32,7 @@ import type { HeaderPlace, HeaderStore, SettledHeader } from './header-store'
 import type { Job } from './job'
 import type { LeaderAnswer } from './leader-request'
 import { NamedRows } from './named-rows'
+import { atOneMoment, LARGEST_SNAPSHOT } from './one-moment'
 import type { ConditionParts } from './parts'
 
 export interface GroupRoundParts extends ConditionParts {
@@ -152,7 +153,14 @@ export class GroupRound {
     const work: Promise<unknown>[] = []
     for (const job of jobs) {
       if (job.request.kind !== 'read') continue
-      const reading = readPartitionPage(source, job.request.subject, { wallMs }).then(
+      const { subject } = job.request
+      // Most of a larger snapshot would be dropped, because only its first page is sent.
+      const reading = atOneMoment(source, (checked, restarts) =>
+        readPartitionPage(checked, subject, {
+          wallMs,
+          limits: restarts > 0 ? LARGEST_SNAPSHOT : undefined,
+        }),
+      ).then(
         (page) => this.outcomes.set(job, { kind: 'page', page: { ...page, snapshot: undefined } }),
         (error) => this.refuse(job, error),
       )

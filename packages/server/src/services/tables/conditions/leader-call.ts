@@ -58,7 +58,9 @@ export function parseCall(params: unknown): LeaderCall {
     typeof (request as { timestamp?: unknown }).timestamp === 'bigint' &&
     Array.isArray(checks) &&
     Array.isArray(effects)
+  const { pause } = fieldsOf<{ pause: object }>(request)
   const isValid =
+    (pause === undefined || typeof fieldsOf<{ id: string }>(pause).id === 'string') &&
     Number.isSafeInteger(epoch) &&
     Number.isSafeInteger(table) &&
     Buffer.isBuffer(partitionKey) &&

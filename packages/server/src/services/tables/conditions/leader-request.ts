@@ -1,4 +1,5 @@
 import type { PartitionChange, PartitionRead, RowPage, Value } from '@cassiopeia/cql'
+import type { PauseStep } from './pauses'
 
 /** What the leader of a CQL partition is asked to do. */
 export type LeaderRequest = {
@@ -11,7 +12,12 @@ export type LeaderRequest = {
       /** The driver's timestamp. */
       readonly timestamp: bigint
     }
-  | { readonly kind: 'read'; readonly subject: PartitionRead }
+  | {
+      readonly kind: 'read'
+      readonly subject: PartitionRead
+      /** A pause begins with the answer. Its other steps read nothing. 0.5.0 ignores this field. */
+      readonly pause?: PauseStep
+    }
 )
 
 export type LeaderAnswer =

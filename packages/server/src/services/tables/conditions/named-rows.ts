@@ -5,6 +5,7 @@ import {
   type FoundRows,
   invalid,
   type PartitionChange,
+  type PartitionSnapshot,
   type Row,
   type RowContent,
   readPartitionPage,
@@ -13,6 +14,7 @@ import {
   type Table,
 } from '@cassiopeia/cql'
 import { KeyMap } from '@cassiopeia/protocol'
+import { atOneMoment, LARGEST_SNAPSHOT } from './one-moment'
 
 /** The conditions that are decided together may read this many bytes of cells. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
@@ -46,7 +48,6 @@ export class NamedRows implements FoundRows {
       return await this.read(source, changes, written)
     } catch (error) {
       if (!(error instanceof CqlError) || changes.length > 1) throw error
-      this.rows.clear()
       return this.read(source, changes)
     }
   }
@@ -60,19 +61,40 @@ export class NamedRows implements FoundRows {
     changes: readonly PartitionChange[],
     others: readonly (readonly Buffer[])[] = [],
   ): Promise<this> {
-    const { table, partitionKey, wallMs } = this
+    const { table } = this
     const named = new KeyMap<readonly Buffer[]>()
     for (const row of [...changes.flatMap(rowsReadBy), ...others])
       named.set(rowName(table, row), row)
     const ranges = [...named]
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([, row]) => ({ start: row, includesStart: true, end: row, includesEnd: true }))
+    return atOneMoment(source, (checked, restarts) => this.readRanges(checked, ranges, restarts))
+  }
+
+  private async readRanges(
+    source: CellSource,
+    ranges: readonly ClusteringRange[],
+    restarts: number,
+  ): Promise<this> {
+    const { table, partitionKey, wallMs } = this
+    const options = { wallMs, limits: LARGEST_SNAPSHOT, readsAllDeletes: true }
+    this.rows.clear()
+    let snapshot: PartitionSnapshot | undefined
     const rowsMax = ranges.length + 1
     let after: Buffer | undefined
     let bytes = 0
     do {
-      const read = { table, partitionKey, ranges, after, rowsMax, isReverse: false }
-      const page = await readPartitionPage(source, read, { wallMs, readsAllDeletes: true })
+      const read = {
+        table,
+        partitionKey,
+        ranges,
+        after,
+        rowsMax,
+        isReverse: false,
+        snapshot,
+        restarts,
+      }
+      const page = await readPartitionPage(source, read, options)
       const [found] = page.partitions
       if (after === undefined) this.statics = found?.statics
       for (const row of found?.rows ?? []) this.rows.set(rowName(table, row.clustering), row)
@@ -81,6 +103,7 @@ export class NamedRows implements FoundRows {
         throw invalid(`The conditions read more than ${READ_BYTES_MAX} bytes. Test fewer rows.`)
       }
       after = page.next
+      snapshot = page.snapshot
     } while (after !== undefined)
     return this
   }

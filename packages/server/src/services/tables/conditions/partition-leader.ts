@@ -5,6 +5,7 @@ import { GroupRound, type GroupRoundParts } from './group-round'
 import type { HeaderPlace } from './header-store'
 import { Job } from './job'
 import type { LeaderAnswer, LeaderRequest } from './leader-request'
+import { Pauses } from './pauses'
 
 /** The most requests that wait for one CQL partition, so that a hot one leaves room for others. */
 const QUEUE_JOBS_MAX = 4_096
@@ -18,6 +19,10 @@ const GROUP_WEIGHT_MAX = 1024 * 1024
 const READ_WEIGHT = 64 * 1024
 /** The share of the node's memory for the rows that rounds read. */
 const READS_SHARE = 1 / 32
+const NO_ROWS: LeaderAnswer = Object.freeze({
+  kind: 'page',
+  page: { partitions: [], next: undefined, openPartitionKey: undefined, hiddenCells: 0, bytes: 0 },
+})
 
 /**
  * Queues the requests of each CQL partition, and serves them in groups, one group at a time. Any
@@ -30,10 +35,12 @@ export class PartitionLeader {
   private readonly deadlines: Deadlines
   /** Not the budget of `SELECT`s, because those hold their shares while they wait for a round. */
   private readonly budget: ReadBudget
+  private readonly pauses: Pauses
   private weight = 0
   private isClosed = false
 
   constructor(private readonly parts: GroupRoundParts) {
+    this.pauses = new Pauses(parts.ports.timers)
     this.deadlines = new Deadlines(parts.ports.timers, parts.time)
     const readBytes = parts.node.settings.memory.totalBytes * READS_SHARE
     this.budget = new ReadBudget(readBytes, parts.ports, parts.time)
@@ -48,12 +55,18 @@ export class PartitionLeader {
   ): Promise<LeaderAnswer> {
     return new Promise((resolve, reject) => {
       if (this.isClosed) throw closedError()
+      const pause = request.kind === 'read' ? request.pause : undefined
+      const onAnswer = (answer: LeaderAnswer) => {
+        if (pause !== undefined) this.pauses.apply(place.name, pause)
+        resolve(answer)
+      }
+      if (pause !== undefined && pause.step !== 'begin') return onAnswer(NO_ROWS)
       const waiting = this.queues.get(place.name)
       const isFull = this.jobs.size >= JOBS_MAX || this.weight + weight > WEIGHT_MAX
       if ((isFull && this.jobs.size > 0) || (waiting?.length ?? 0) >= QUEUE_JOBS_MAX) {
         throw new CassioError('CASSIO_OVERLOADED', 'too many conditions and counters are waiting')
       }
-      const job = new Job(request, weight, deadlineMs, resolve, reject, this.onEnd)
+      const job = new Job(request, weight, deadlineMs, onAnswer, reject, this.onEnd)
       this.jobs.add(job)
       this.weight += weight
       this.deadlines.add(job)
@@ -66,6 +79,7 @@ export class PartitionLeader {
     this.isClosed = true
     for (const job of this.jobs) job.fail(closedError())
     this.deadlines.close()
+    this.pauses.close()
   }
 
   private readonly onEnd = (job: Job): void => {
@@ -80,8 +94,12 @@ export class PartitionLeader {
     // Requests that arrive in the same turn of the event loop share a group.
     await Promise.resolve()
     for (let group = this.takeGroup(queue); group.length > 0; group = this.takeGroup(queue)) {
+      // Later reads wait behind a change, so that their pauses cannot starve it.
+      const hasChange = group.some(({ request }) => request.kind === 'change')
+      const paused = hasChange ? this.pauses.endOf(place.name) : undefined
       try {
-        await this.runRound(place, group)
+        if (paused !== undefined) await paused
+        else await this.runRound(place, group)
       } catch (error) {
         for (const job of group) job.fail(error)
       }

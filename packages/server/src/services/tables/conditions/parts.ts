@@ -13,7 +13,7 @@ import type { RowStore } from '../rows/row-store'
 /** The parts of a node that conditions need. */
 export interface ConditionParts {
   readonly node: NodeContext
-  readonly ports: Pick<Ports, 'clock' | 'timers'>
+  readonly ports: Pick<Ports, 'clock' | 'random' | 'timers'>
   readonly time: LoopTime
   readonly calls: Pick<PeerCalls, 'call'>
   readonly stamper: Pick<Stamper, 'servingRefusal'>

@@ -165,7 +165,7 @@ export class BatchLog {
   }
 
   /**
-   * Returns a key for a record, and the consistency level at which to write it. That is LOCAL_QUORUM
+   * Returns a key for a record, and the consistency level of its write. That is LOCAL_QUORUM
    * if some partition has the replicas for it, and otherwise the batch's own.
    */
   private placeRecord(cells: readonly Buffer[], own: ConsistencyCode): [Buffer, ConsistencyCode] {
