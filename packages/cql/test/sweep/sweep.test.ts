@@ -1,5 +1,11 @@
 import { KeyedRandom } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, CELL_STAMP_AT, isTombstone, writeStamp } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  cellKey,
+  isTombstone,
+  writeStamp,
+} from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { byTier } from '../../../../test/tiers'
 import {
@@ -369,7 +375,7 @@ test.each<[string, WriteTarget, Entry]>([
       world.sweep()
     }
     const { live } = world.leader
-    expect(live).toContain(listed[0])
+    expect(live.map((cell) => cellKey(cell, 0))).toContainEqual(cellKey(listed[0]!, 0))
     // A restore adds the listed cells that are missing.
     expect(await world.read([...live, listed[0]!])).toBe(await world.read(live))
   },
