@@ -39,9 +39,11 @@ export class WriteSplitter {
   /** How many bits were set since the slots have aged. */
   private newBits = 0
 
+  /** @param isDated Whether a write with this timestamp will probably be dated. */
   constructor(
     private readonly shapesMax: number = WHOLE_SHAPES_MAX,
     private readonly slotCount: number = SLOTS,
+    private readonly isDated: (timestamp: bigint) => boolean = () => false,
   ) {}
 
   /** Returns writes with the same effect; `writes` itself if none was split. */
@@ -108,7 +110,9 @@ export class WriteSplitter {
     const shape = hashes.reduce((sum, hash) => (sum + hash) | 0)
     const shapes = this.noteShape(row, shape)
     if (shapes <= LARGE_SHAPES_MAX) return [named]
-    const isRepeated = hashes.map((hash) => shapes > this.shapesMax && this.note(hash, hash))
+    // Dated cells overwrite nothing, and a pile for each small element costs a reader more.
+    const splitsSmall = shapes > this.shapesMax && !this.isDated(write.timestamp)
+    const isRepeated = hashes.map((hash) => splitsSmall && this.note(hash, hash))
     return separate(
       named.map((entry) => [entry]),
       (part, i) => isRepeated[i]! || isLarge(part),

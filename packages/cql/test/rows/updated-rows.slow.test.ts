@@ -101,6 +101,11 @@ describe('split writes', () => {
     expect(wholeUpdates).toBeLessThan(15)
   })
 
+  test('the small elements of dated writes stay together', () => {
+    const writes = Array.from({ length: 100 }, (_, t) => writeOf(t, someKeys('m')))
+    expect(new WriteSplitter(0, 64, () => true).split(writes)).toBe(writes)
+  })
+
   test('new elements stay together, also in a row with many shapes', () => {
     const splitter = new WriteSplitter()
     const writes = Array.from({ length: 100 }, (_, t) => writeOf(t, [put(2 * t), put(2 * t + 1)]))

@@ -70,7 +70,10 @@ export class CellWriter {
     private readonly stamper: Stamper,
     tuning: Tuning,
   ) {
-    this.splitter = new WriteSplitter(tuning.threshold('tables.whole-shapes', WHOLE_SHAPES_MAX, 0))
+    const shapesMax = tuning.threshold('tables.whole-shapes', WHOLE_SHAPES_MAX, 0)
+    const isDated = (timestamp: bigint) =>
+      Math.abs(stamper.reading.stampTimeMs - Number(timestamp) / 1000) >= this.recentMs
+    this.splitter = new WriteSplitter(shapesMax, undefined, isDated)
     this.recentMs = Math.min(RECENT_MS, node.settings.clockAheadMaxMs / 2)
   }
 
