@@ -91,7 +91,7 @@ export class DiskMark {
 
   /**
    * Called when a peer has accepted this start. Until then the number does not rise. Otherwise an
-   * old copy that is cut off could reach the number that the others know, and pass at its next start.
+   * old copy that is cut off could reach the number that its peers know, and pass later.
    */
   onAdmitted(): void {
     if (!this.isAdmitted) this.risenMs = Number.NEGATIVE_INFINITY

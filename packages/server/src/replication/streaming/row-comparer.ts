@@ -42,7 +42,7 @@ export class RowComparer {
   private batchSize: number
   /** The tasks of running comparisons. */
   private readonly taken = new Set<RowTask>()
-  /** Whether the next step asks all holders about damage: after a failure, and while any has some. */
+  /** Whether to ask all holders about damage: after a failure, and while any has some. */
   private suspectsDamage = false
   private readonly troubledUntilMs = new Map<number, number>()
   /** Leaving holders that could not take part, by seat. */

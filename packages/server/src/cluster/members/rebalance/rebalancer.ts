@@ -99,7 +99,7 @@ const SCALE_MAX = 8
 export class Rebalancer {
   /**
    * By partition: the row version in which a damaged replica leaves, because it has blocked a move.
-   * `DamagedReplicas` fills it. A new leader may move the row back, until the next report of damage.
+   * `DamagedReplicas` fills it. A new leader may move the row back until the next report.
    */
   readonly evictions = new Map<number, number>()
   private readonly rowsMovingMax: number
