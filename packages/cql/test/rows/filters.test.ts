@@ -158,10 +158,10 @@ describe('filters: what a read costs', () => {
     const source = sourceOf(() => {
       requests += 1
       if (requests > 12) throw new Error('the read starves')
-      replica.add(cellOf(update(3 * requests, 4)))
+      replica.add(cellOf(update(requests - 100, 4)))
       return replica
     })
     const page = await readPartitionPage(source, { ...ALL, isReverse: true }, { wallMs: 0 })
-    expect(page.partitions[0]!.rows[0]!.clustering[0]!.readInt32BE()).toBe(3 * requests)
+    expect(page.partitions[0]!.rows[0]!.clustering[0]!.readInt32BE()).toBe(requests - 100)
   })
 })

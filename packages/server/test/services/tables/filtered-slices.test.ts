@@ -155,6 +155,15 @@ describe('filtered slices', () => {
     expect([await replica.costOf(ranges[19]!), await replica.costOf(ranges[0]!)]).toEqual([0, 64])
   })
 
+  test('a burst of large reads: the first ends before most have read their cells', async () => {
+    const replica = new Replica()
+    const range = { ...replica.fill(2_000), cellsMax: 2_000, rankBelow: newerThan(0n) }
+    const reads = Array.from({ length: 20 }, () => replica.read([range]))
+    await Promise.race(reads)
+    expect(replica.cellsRead).toBeLessThan(10 * 2_000)
+    for (const [page] of await Promise.all(reads)) expect(page!.cells.length).toBe(2_000)
+  })
+
   test('a read is refused, or finds few cells: writes are not observed afterwards', async () => {
     const replica = new Replica()
     const [own, other] = [replica.fill(3), replica.fill(3, int(1))]

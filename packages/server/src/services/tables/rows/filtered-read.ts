@@ -54,14 +54,19 @@ export class FilteredRead {
   omitted = 0
   private readonly written: Buffer[] = []
   private writtenBytes = 0
+  private keptBytes = 0
 
-  /** @param pace Called after each step with the number of its cells. It may delay or end the read. */
+  /**
+   * @param pace Called after each step with the number of its cells. It may delay or end the read.
+   * @param keptBytesMax The read gives up once more bytes than this have passed its filters.
+   */
   constructor(
     private readonly parts: FilteredReadParts,
     private readonly slice: Slice,
     private readonly prefix: string,
     private readonly zones: ZoneMap,
     private readonly pace: (cells: number) => Promise<void>,
+    private readonly keptBytesMax: number,
   ) {}
 
   /** Must be called with each cell of the CQL partition that becomes visible during `answer`. */
@@ -70,16 +75,16 @@ export class FilteredRead {
       compareKeyOf(cell, 0, lower) >= 0 && compareKeyOf(cell, 0, upper) < 0
     if (!this.slice.ranges.some(hasKey)) return
     this.writtenBytes += cell.length
-    if (!this.hasMissedWrites) this.written.push(cell)
+    if (!this.hasOverflowed) this.written.push(cell)
   }
 
-  /** @returns the encoded answer; undefined if so much was written that the read must be repeated. */
+  /** @returns the encoded answer; undefined if the read lacks memory, and must be repeated. */
   async answer(bytesMax: number): Promise<Buffer | undefined> {
     const pages: SlicePage[] = []
     let bytesLeft = bytesMax
     for (const range of this.slice.ranges) {
       const page = await this.readPage(range, bytesLeft)
-      if (page === undefined || this.hasMissedWrites) return undefined
+      if (page === undefined || this.hasOverflowed) return undefined
       pages.push(page)
       for (const { length } of page.cells) bytesLeft -= length
       if (bytesLeft <= 0) break
@@ -87,8 +92,8 @@ export class FilteredRead {
     return encodeAnswer(this.slice.ranges, this.withWritten(pages), bytesMax)
   }
 
-  private get hasMissedWrites(): boolean {
-    return this.writtenBytes > this.parts.writtenBytesMax
+  private get hasOverflowed(): boolean {
+    return this.writtenBytes > this.parts.writtenBytesMax || this.keptBytes > this.keptBytesMax
   }
 
   private async readPage(range: SliceRange, bytesMax: number): Promise<SlicePage | undefined> {
@@ -109,7 +114,7 @@ export class FilteredRead {
         : range.cellsMax - cells.length
       const writtenBefore = this.written.length
       const step = await this.step(span, isReverse, cellsMax, limit)
-      if (this.hasMissedWrites) return undefined
+      if (this.hasOverflowed) return undefined
       if (isFiltered) this.record(step, limit, this.written.slice(writtenBefore))
       this.omitted += step.count - step.kept.length
       await this.pace(step.count)
@@ -154,7 +159,10 @@ export class FilteredRead {
       const end = at + cellSize(cells, at)
       const rank = rankOfCell(cells.subarray(at, end))
       if (rank < lowest) lowest = rank
-      if (rank < limit) kept.push(copyOf(cells, at, end))
+      if (rank < limit) {
+        this.keptBytes += end - at
+        if (!this.hasOverflowed) kept.push(copyOf(cells, at, end))
+      }
       at = end
     }
     let span = asked

@@ -1,5 +1,5 @@
 import { PARTITION_KEY_AT, partAtOf, TOKEN_END } from '@cassiopeia/cql'
-import type { Tuning } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Tuning } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -21,6 +21,9 @@ const ALL_ZONES_BYTES_MAX = 4 * 1024 * 1024
 /** The memory for the zones of one CQL partition. A read may have to pass all these zones. */
 const ZONES_BYTES_MAX = 512 * 1024
 const ZONE_CELLS_MIN = 64
+/** A read that keeps more bytes begins again as a large one, of which only a few run at a time. */
+const SMALL_READ_BYTES = 32 * 1024
+const LARGE_READS_MAX = 4
 
 export interface FilteredSlicesParts {
   readonly store: FilteredReadParts['store'] & Pick<CellStore, 'observe'>
@@ -56,6 +59,7 @@ export class FilteredSlices {
   private readonly byPartition = new Map<number, KeyMap<Followed>>()
   /** The CQL partitions without reads, from the least recently used one. */
   private readonly idle = new Set<Followed>()
+  private readonly largeReads = new ConcurrencyLimit(LARGE_READS_MAX)
   private bytes = 0
   private readonly bytesMax: number
   private readonly zonesBytesMax: number
@@ -81,20 +85,31 @@ export class FilteredSlices {
       if (nowMs() < deadlineMs) return
       throw new CassioError('CASSIO_TIMEOUT', 'the deleted rows could not be passed in time')
     }
-    for (;;) {
+    const attempt = async (keptBytesMax: number) => {
+      await pace(0)
       const followed = this.follow(slice.partition, prefix)
-      const read = new FilteredRead(this.readParts, slice, prefix, followed.zones, pace)
+      const read = new FilteredRead(
+        this.readParts,
+        slice,
+        prefix,
+        followed.zones,
+        pace,
+        keptBytesMax,
+      )
       followed.reads.add(read)
       try {
-        const answer = await read.answer(bytesMax)
-        if (answer !== undefined) return answer
-        await pace(0)
+        return await read.answer(bytesMax)
       } finally {
         followed.reads.delete(read)
         if (followed.reads.size === 0) this.release(followed)
         onOmitted(slice.partition, read.omitted)
       }
     }
+    let answer = await attempt(SMALL_READ_BYTES)
+    while (answer === undefined) {
+      answer = await this.largeReads.run(() => attempt(Number.POSITIVE_INFINITY))
+    }
+    return answer
   }
 
   /** The store calls this for every write while any CQL partition is followed. */
