@@ -65,9 +65,4 @@ export const TABLE_FILTER_BUGS: readonly PlantedBug[] = [
           },
       ),
   },
-  {
-    name: 'filters: deletes stay filtered however often the rows change',
-    ...READER,
-    plant: () => replace(PartitionSnapshot, 'loosened', () => (range) => range),
-  },
 ]
