@@ -15,7 +15,7 @@ export const ISOLATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'isolation: a view of the store shows later overwrites',
     rig: 'tests',
-    suites: ['packages/storage/test/engine/range/range-reader'],
+    suites: ['packages/storage/test/engine/range/views'],
     tests: 'views',
     plant: () => replace(MemtableView, 'onReplaced', () => () => {}),
   },

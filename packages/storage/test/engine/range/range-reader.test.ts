@@ -1,23 +1,22 @@
-import type { SimProcess, Simulation } from '@cassiopeia/env'
 import { cellKey, cellValue } from '@cassiopeia/protocol'
-import { NEVER_PROVEN, type ShortRange, Visit } from '../../../src'
+import type { ShortRange } from '../../../src'
 import { RANGE_KEYS_MAX } from '../../../src/engine/range/short-range'
 import { RangeFinder } from '../../../src/memtable/range-finder'
-import { makeCell, plant, simulate, type TestOptions } from '../../support'
+import { makeCell, plant, simulate } from '../../support'
 import {
+  cellsOf,
+  keyOf,
+  numbers,
   openFewPartitions,
   type Page,
   readAllPages,
   readPage,
   readPageNow,
   restOf,
+  testStore,
   UNLIMITED,
 } from './range-support'
 
-const keyOf = (i: number, partition = 0) => `${partition}/${String(i).padStart(6, '0')}`
-const numbers = (count: number, from = 0) => Array.from({ length: count }, (_, i) => from + i)
-const cellsOf = (list: readonly number[], ms: number, value = 'v') =>
-  list.map((i) => makeCell({ key: keyOf(i), ms, value }))
 const tombstonesOf = (list: readonly number[], ms: number) =>
   list.map((i) => makeCell({ key: keyOf(i), ms, tombstone: true }))
 const keysOf = (page: Pick<Page, 'cells'> | undefined) =>
@@ -26,19 +25,6 @@ const keysOf = (page: Pick<Page, 'cells'> | undefined) =>
 const ALL: ShortRange = { partition: 0, ...UNLIMITED }
 const FIRST: ShortRange = { ...ALL, cellsMax: 1 }
 const LAST: ShortRange = { ...FIRST, reverse: true }
-
-type World = Awaited<ReturnType<typeof openFewPartitions>> & { sim: Simulation; node: SimProcess }
-
-function testStore(name: string, options: TestOptions, run: (world: World) => Promise<void>): void {
-  test(`short ranges: ${name}`, async () => {
-    const { sim, node } = simulate(1)
-    await sim.run(async () => {
-      const opened = await openFewPartitions(node.ports, [], { proof: NEVER_PROVEN, ...options })
-      await run({ ...opened, sim, node })
-      await opened.store.close()
-    })
-  })
-}
 
 afterEach(() => jest.restoreAllMocks())
 
@@ -227,52 +213,4 @@ describe('short ranges: in tables', () => {
       await store.close()
     })
   })
-})
-
-describe('views', () => {
-  for (const count of [3, 3_000]) {
-    const even = numbers(count).map((i) => 2 * i)
-
-    testStore(
-      `${count} keys: a view misses later writes, flushes and merges`,
-      {},
-      async (world) => {
-        const { store, write } = world
-        await write(cellsOf(even, 1))
-        const view = store.view(0)!
-        for (const ms of [2, 3]) await write(cellsOf(numbers(2 * count), ms))
-        const expected = Buffer.concat(cellsOf(even, 1))
-        expect(Buffer.concat(await readAllPages(store, { ...ALL, view })).equals(expected)).toBe(
-          true,
-        )
-        await store.compact()
-        const reversed = await readAllPages(store, { ...ALL, view, reverse: true })
-        expect(Buffer.concat(reversed.reverse()).equals(expected)).toBe(true)
-        view.release()
-      },
-    )
-  }
-
-  testStore(
-    'a scan waits for the disk: a snapshot misses the writes meanwhile',
-    {},
-    async (world) => {
-      const { store, write } = world
-      await write(cellsOf(numbers(4_000), 1, 'x'.repeat(500)))
-      await store.flush()
-      for (const isSnapshot of [false, true]) {
-        const ms = isSnapshot ? 4 : 2
-        await write(cellsOf([0, 3_998, 3_999], ms, 'old'))
-        const seen: string[] = []
-        let writing: Promise<void> | undefined
-        await store.scanRange({ partitions: [0], isSnapshot }, (cell, at) => {
-          writing ??= write(cellsOf([0, 3_998, 3_999], ms + 1, 'new'))
-          seen.push(`${cellValue(cell, at)}`)
-          return Visit.next
-        })
-        await writing
-        expect([seen[0], seen.at(-1)]).toEqual(['old', isSnapshot ? 'old' : 'new'])
-      }
-    },
-  )
 })

@@ -1,7 +1,15 @@
 /** Reads short ranges with promises, and computes what they should return. */
+import type { SimProcess, Simulation } from '@cassiopeia/env'
 import { cellKey, cellSize, keyHash } from '@cassiopeia/protocol'
-import type { CellStore, RangePage, RangeSink, ShortRange, StorePorts } from '../../../src'
-import { openClient, type TestOptions } from '../../support'
+import {
+  type CellStore,
+  NEVER_PROVEN,
+  type RangePage,
+  type RangeSink,
+  type ShortRange,
+  type StorePorts,
+} from '../../../src'
+import { makeCell, openClient, simulate, type TestOptions } from '../../support'
 
 export const UNLIMITED = { cellsMax: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY }
 
@@ -115,4 +123,27 @@ export function cellsIn(
     .filter(({ key }) => upper === undefined || key.compare(upper) < 0)
     .sort((a, b) => sign * a.key.compare(b.key))
     .map(({ cell }) => cell)
+}
+
+export const keyOf = (i: number, partition = 0) => `${partition}/${String(i).padStart(6, '0')}`
+export const numbers = (count: number, from = 0) =>
+  Array.from({ length: count }, (_, i) => from + i)
+export const cellsOf = (list: readonly number[], ms: number, value = 'v') =>
+  list.map((i) => makeCell({ key: keyOf(i), ms, value }))
+
+type World = Awaited<ReturnType<typeof openFewPartitions>> & { sim: Simulation; node: SimProcess }
+
+export function testStore(
+  name: string,
+  options: TestOptions,
+  run: (world: World) => Promise<void>,
+): void {
+  test(`short ranges: ${name}`, async () => {
+    const { sim, node } = simulate(1)
+    await sim.run(async () => {
+      const opened = await openFewPartitions(node.ports, [], { proof: NEVER_PROVEN, ...options })
+      await run({ ...opened, sim, node })
+      await opened.store.close()
+    })
+  })
 }
