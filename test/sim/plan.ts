@@ -233,6 +233,14 @@ function withSlowProcessors(plan: Plan): Plan {
   return { ...plan, kinds: [...kinds, 'slowProcessor'], faults }
 }
 
+/** Only then does the first attempt of a repeated write lose against all later writes. */
+function areMostClocksSteady(faults: Plan['faults'], nodes: number): boolean {
+  const jumping = faults.flatMap(({ action }) =>
+    action.type === 'clockJump' || action.type === 'strobe' ? [action.node] : [],
+  )
+  return new Set(jumping).size < nodes / 2
+}
+
 function makeUsualPlan(seed: number): Plan {
   const random = new KeyedRandom(seed, 'plan:shape')
   const kinds = withUnsetClocks(seed, drawKinds(random))
@@ -254,6 +262,7 @@ function makeUsualPlan(seed: number): Plan {
   const lullMs = hasLull ? Math.round(windowMs * random.between(1, 1.5)) : 0
   const chaosMs = busyMs + lullMs
   const staysDead = drawStaysDead(random, nodes, kinds)
+  const faults = drawFaults(seed, kinds, { nodes, clients }, chaosMs)
   return {
     seed,
     mood,
@@ -266,15 +275,14 @@ function makeUsualPlan(seed: number): Plan {
     node,
     client: drawClientOptions(new KeyedRandom(seed, 'plan:client'), {
       isCalm: mood === 'calm',
-      // A clock that jumps by more than an attempt lasts may let an earlier attempt win after all.
-      neverRepeats: kinds.includes('jump') || kinds.includes('strobe'),
+      neverRepeats: !areMostClocksSteady(faults, nodes),
     }),
     keys,
     operations: drawOperations(seed, clients, keys, {
       chaosMs,
       lull: { atMs: Math.round(busyMs * random.between(0.3, 0.7)), forMs: lullMs },
     }),
-    faults: drawFaults(seed, kinds, { nodes, clients }, chaosMs),
+    faults,
   }
 }
 

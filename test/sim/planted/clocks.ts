@@ -1,4 +1,5 @@
 import { ClockCheck } from '../../../packages/server/src/base/clock/clock-check'
+import type { ClockSlew } from '../../../packages/server/src/base/clock/clock-slew'
 import { ClockWatch } from '../../../packages/server/src/base/clock/clock-watch'
 import { HybridClock } from '../../../packages/server/src/base/clock/hybrid-clock'
 import { Stamper } from '../../../packages/server/src/base/clock/stamper'
@@ -60,6 +61,23 @@ export const CLOCK_BUGS: readonly PlantedBug[] = [
       'packages/server/test/node/wrong-clock',
     ],
     plant: () => replace(HybridClock, 'isTooFarAhead', () => () => false),
+  },
+  {
+    // Seeds seldom let two clocks jump just before an attempt is lost.
+    rig: 'tests',
+    name: 'stamps follow a jump that a single peer confirms',
+    suites: ['packages/server/test/node/clock-jump'],
+    tests: 'a minority of 5',
+    plant: () =>
+      replace(
+        Stamper,
+        'onPeerClocks',
+        (onPeerClocks) =>
+          function (this: Stamper, ...report: Parameters<Stamper['onPeerClocks']>) {
+            onPeerClocks.apply(this, report)
+            ;(this as unknown as { slew: ClockSlew }).slew.skipTo(report[1].wallMs)
+          },
+      ),
   },
   {
     name: 'a node serves though its clock was never set',

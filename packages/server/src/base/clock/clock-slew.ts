@@ -15,7 +15,9 @@ const SLACK_MS = 50
  * this node would get errors for seconds.
  */
 export class ClockSlew {
-  private slewedMs = Number.NEGATIVE_INFINITY
+  /** The wall clock has jumped too far for slewing. The node must issue no stamps meanwhile. */
+  isFarBehind = false
+  private slewedMs = Number.POSITIVE_INFINITY
   private updatedMs = 0
 
   /** The highest wall time that may go into a stamp until the next `update`. */
@@ -23,14 +25,15 @@ export class ClockSlew {
     return this.slewedMs + SLACK_MS
   }
 
-  /** @param lagMaxMs A wall clock that is further ahead than this is followed immediately. */
+  /** @param lagMaxMs A wall clock that is further ahead than this sets `isFarBehind`. */
   update(wallMs: number, monotonicMs: number, lagMaxMs: number): void {
     const ms = this.slewedMs + (monotonicMs - this.updatedMs) * RATE_MAX
-    this.slewedMs = wallMs - ms > lagMaxMs ? wallMs : Math.min(wallMs, ms)
+    this.slewedMs = Math.min(wallMs, ms)
+    this.isFarBehind = wallMs - ms > lagMaxMs
     this.updatedMs = monotonicMs
   }
 
-  /** Skips to a time that a peer's clock has reached too, as when a slow clock is corrected. */
+  /** Skips to a time that most clocks have reached, as when a slow clock is corrected. */
   skipTo(ms: number): void {
     this.slewedMs = Math.max(this.slewedMs, ms)
   }

@@ -28,6 +28,8 @@ export function readingAfter({ wallMs, stampTimeMs }: ClockReading, ms: number):
 }
 
 interface Peer {
+  /** The peer's wall clock minus this node's monotonic clock, which no jump here changes. */
+  readonly offsetMs: number
   /** By how much the peer's wall clock is ahead of this node's. */
   readonly wallAheadMs: number
   /** By how much this node's stamp time is ahead of the peer's. */
@@ -113,13 +115,19 @@ export class ClockWatch {
    * uncertain.
    * @returns the peer's stamp time if this node must continue from there. Usually undefined.
    */
-  observe(peer: string, theirs: ClockReading, own: ClockReading, doubtMs = 0): number | undefined {
+  observe(
+    peer: string,
+    theirs: ClockReading,
+    own: ClockReading & { readonly monotonicMs?: number },
+    doubtMs = 0,
+  ): number | undefined {
+    const offsetMs = theirs.wallMs - (own.monotonicMs ?? 0)
     const wallAheadMs = theirs.wallMs - own.wallMs
     const aheadMs = own.stampTimeMs - theirs.stampTimeMs
     const isUnset = theirs.wallMs < this.earliestMs
     this.isUnset = own.wallMs < this.earliestMs
     const isInDoubt = this.isInDoubt(-wallAheadMs, doubtMs) || this.isInDoubt(aheadMs, doubtMs)
-    if (isUnset || !isInDoubt) this.peers.set(peer, { wallAheadMs, aheadMs, isUnset })
+    if (isUnset || !isInDoubt) this.peers.set(peer, { offsetMs, wallAheadMs, aheadMs, isUnset })
     this.update()
     if (isUnset || !this.mustFollow(theirs, own) || !this.isRight(wallAheadMs)) return undefined
     return theirs.stampTimeMs
@@ -148,6 +156,18 @@ export class ClockWatch {
     const timed = this.withTime().length
     const unset = this.peers.size - timed
     return timed < (this.others - unset) / 2
+  }
+
+  /**
+   * The highest `Peer.offsetMs` that half of the peers have reached. With this node they are a
+   * majority. A peer that has not reported counts as behind, and an unset clock does not count.
+   */
+  get majorityOffsetMs(): number {
+    const offsets = this.withTime().map(({ offsetMs }) => offsetMs)
+    const silent = Math.max(0, this.others - this.peers.size)
+    const required = Math.ceil((offsets.length + silent) / 2)
+    if (required === 0) return Number.POSITIVE_INFINITY
+    return offsets.sort((a, b) => b - a)[required - 1] ?? Number.NEGATIVE_INFINITY
   }
 
   /** Whether a peer's clock is wrong, as far as this node knows. Such a peer refuses requests. */

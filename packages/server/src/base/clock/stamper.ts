@@ -255,8 +255,8 @@ export class Stamper {
     const delayMs = ageOf(read?.latestMs)
     const doubtMs = ageOf(read?.earliestMs) - delayMs
     const now = readingAfter(theirs, delayMs)
-    this.slew.skipTo(Math.min(now.wallMs, own.wallMs))
     const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs)
+    this.slew.skipTo(own.monotonicMs + this.options.clockWatch.majorityOffsetMs)
     if (followMs !== undefined) {
       const ms = Math.floor(Math.min(followMs, STAMP_TIME_MS_MAX))
       // This time is reserved next, so that it survives a restart.
@@ -351,7 +351,7 @@ export class Stamper {
   private slewedAt(wallMs: number): number {
     const { clock } = this.ports
     if (wallMs > this.slew.limitMs) this.updateSlew(clock.monotonicMs(), clock.wallMs())
-    return this.timeAt(Math.min(wallMs, this.slew.limitMs))
+    return this.timeAt(this.slew.isFarBehind ? wallMs : Math.min(wallMs, this.slew.limitMs))
   }
 
   /**
@@ -360,7 +360,8 @@ export class Stamper {
    */
   private updateSlew(monotonicMs: number, wallMs: number): void {
     const { clockWatch, clockAheadMaxMs } = this.options
-    this.slew.update(wallMs, monotonicMs, clockWatch.hasPeers ? clockAheadMaxMs : 0)
+    if (!clockWatch.hasPeers) this.slew.skipTo(wallMs)
+    this.slew.update(wallMs, monotonicMs, clockAheadMaxMs)
   }
 
   /**
@@ -431,11 +432,12 @@ export class Stamper {
   }
 
   /**
-   * Whether no other node has confirmed the wall clock since the start, or since it has jumped in
+   * Whether too few nodes have confirmed the wall clock since the start, or since it has jumped in
    * either direction. A node that has started alone trusts its own clock after a while.
    */
   private isUnconfirmed(): boolean {
     const { clockWatch } = this.options
+    if (this.slew.isFarBehind) return true
     if (!clockWatch.isAwaiting) return false
     return clockWatch.jumped || this.ports.clock.monotonicMs() < this.startedMs + ALONE_MS
   }

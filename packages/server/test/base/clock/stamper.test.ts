@@ -87,6 +87,25 @@ describe('stamper', () => {
     expect(world.stamp()).toBe(0)
   })
 
+  test('stamper: two of five clocks jump far ahead, and two are silent: no stamps', async () => {
+    const world = await opened(1, 4)
+    world.process.skewClock(60_000)
+    for (const wallMs of [world.wallMs, world.wallMs - 60_000]) {
+      world.stamper.onPeerClocks(`peer-${wallMs}`, { wallMs, stampTimeMs: wallMs })
+    }
+    expect(world.code).toBe('CASSIO_STAMP_AHEAD')
+  })
+
+  test('stamper: its clock jumps far ahead, and most of the way back: the rest is slewed', async () => {
+    const world = await opened(1, 2)
+    world.process.skewClock(60_000)
+    world.hear(-60_000)
+    world.process.skewClock(-57_000)
+    world.hear(-3_000)
+    await world.simulation.advance(1_000)
+    expect(world.stamp()).toBeCloseTo(-2_850, -1)
+  })
+
   test.each([0, 2])('stamper: %d peers, none behind after a jump: no slewing', async (peers) => {
     const world = await opened(1, peers)
     world.process.skewClock(3_000)
