@@ -131,13 +131,6 @@ export interface DatacenterLoss {
   readonly heir?: string | undefined
 }
 
-/** A Paxos round that has kept the version `changed` of a key, and given it the stamp `ballot`. */
-export interface Rewrite {
-  readonly key: string
-  readonly changed: string
-  readonly ballot: string
-}
-
 /** What happened in a run, as data: checkers are functions of it. */
 export interface History {
   readonly plan: Plan
@@ -150,7 +143,6 @@ export interface History {
   /** How often a node was killed or stopped by itself. */
   deaths: number
   loss?: DatacenterLoss
-  rewrites?: Rewrite[]
   /** In a run of programs: the keys that were judged, and those that needed the exception. */
   programKeys?: { readonly judged: number; readonly excepted: number }
   /** What went wrong outside of any call: a node that did not start again, one that stopped. */

@@ -6,7 +6,6 @@ import type { History } from './history'
 import { type DiskAction, LaidDiskFaults } from './laid-faults'
 import { NodeGauges } from './node-gauges'
 import { Proofs } from './proofs'
-import { watchRewrites } from './rewrites'
 import { watchClock } from './right-clocks'
 import { damageAny, isOutdated, rot } from './rot'
 
@@ -276,7 +275,6 @@ export class NodeLives {
     this.gauges.adopt(node, running)
     this.proofs.adopt(node, running)
     watchClock(node, running, this.history)
-    watchRewrites(running, this.history)
   }
 
   private end(node: number, how: 'kill' | 'powerCut'): void {

@@ -38,18 +38,10 @@ export class MadeHistory implements History {
   readonly epochMs = 0
   deaths = 0
   loss?: DatacenterLoss
-  readonly rewrites: NonNullable<History['rewrites']> = []
 
   constructor(plan: Partial<Plan> = {}) {
     const usual = { mood: 'mixed', nodes: 3, kinds: [], faults: [] } as const
     this.plan = { ...makePlan(SEED), ...usual, ...plan }
-  }
-
-  /** A round keeps the version with one stamp, and gives it another. */
-  rewrite(changedMs: number, ballotMs: number): this {
-    const key = this.records[0]!.key
-    this.rewrites.push({ key, changed: stamp(changedMs), ballot: stamp(ballotMs) })
-    return this
   }
 
   set(value: string, at: Details['at'], stampMs: number, details: Partial<Details> = {}): this {

@@ -14,7 +14,7 @@ export interface Promises {
 }
 
 export function promisesOf(history: History): Promises {
-  const { plan, rewrites = [] } = history
+  const { plan } = history
   if (plan.sites !== undefined) return new DatacenterPromises(history, plan.sites)
   const factor = replicationFactorOf(plan)
   const requiredAt = (level: Level) =>
@@ -23,14 +23,9 @@ export function promisesOf(history: History): Promises {
   // may be lost for good, or be no member any more without knowing it yet.
   const meet = (a: Level, b: Level) =>
     plan.mood === 'members' ? a !== 'ONE' && b !== 'ONE' : requiredAt(a) + requiredAt(b) > factor
-  // A majority decides a round, so it may overwrite a version that no majority has.
-  const isOvertaken = ({ level, key, stamp }: OperationRecord) =>
-    stamp !== undefined &&
-    !meet(level, 'QUORUM') &&
-    rewrites.some((each) => each.key === key && each.changed < stamp && stamp < each.ballot)
   return {
-    scopeOf: (call) => (isOvertaken(call) ? 'overtaken' : call.level),
-    meet: (earlier, later) => meet(earlier.level, later.level) && !isOvertaken(earlier),
+    scopeOf: (call) => call.level,
+    meet: (earlier, later) => meet(earlier.level, later.level),
     isKept: ({ level }) => meet(level, 'QUORUM'),
   }
 }

@@ -56,19 +56,9 @@ table('order', checkOrder, [
     [],
   ],
   [
-    'a write at ONE is missed at ALL after a round on the older version: passes',
-    made().set('a', [0, 1], 1).set('b', [2, 3], 2, ONE).rewrite(1, 3).get('a', [4, 5], 1, ALL),
-    [],
-  ],
-  [
-    'a write at ONE is missed at ALL after a round with a lower ballot: found',
-    made().set('a', [0, 1], 1).set('b', [2, 3], 3, ONE).rewrite(1, 2).get('a', [4, 5], 1, ALL),
+    'a write at ONE is missed at ALL: found',
+    made().set('a', [0, 1], 1).set('b', [2, 3], 2, ONE).get('a', [4, 5], 1, ALL),
     ['acknowledged-write-lost'],
-  ],
-  [
-    'a write at QUORUM is missed after a round on the older version: found',
-    made().set('a', [0, 1], 1).set('b', [2, 3], 2).rewrite(1, 3).get('a', [4, 5], 1),
-    ['acknowledged-write-lost', 'time-travel'],
   ],
   [
     'a write at ONE is read at ONE where there is one replica: found',

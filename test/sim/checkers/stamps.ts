@@ -47,7 +47,8 @@ function checkNodes(history: History): Violation[] {
   )
   for (const write of history.records.filter(isAcknowledged)) {
     if (atomicKeys.has(write.key)) continue
-    const tag = write.stamp!.slice(write.stamp!.lastIndexOf('-') + 1)
+    // The last digit depends on the consistency level.
+    const tag = write.stamp!.slice(write.stamp!.lastIndexOf('-') + 1, -1)
     byTag.set(tag, [...(byTag.get(tag) ?? []), write])
   }
   for (const writes of byTag.values()) {

@@ -1,9 +1,9 @@
 import { ElementSession } from '../../../packages/server/src/replication/headers/element-session'
 import { OutsideReplicas } from '../../../packages/server/src/replication/paxos/home/outside-replicas'
-import { PlainGuard } from '../../../packages/server/src/replication/paxos/home/plain-guard'
 import { ContendedLockQueue } from '../../../packages/server/src/replication/paxos/proposer/contended-lock-queue'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { TripTimes } from '../../../packages/server/src/replication/paxos/steps/trip-times'
+import { PlainGuard } from '../../../packages/server/src/replication/replica/plain-guard'
 import { TransactionCoordinator } from '../../../packages/server/src/replication/transactions/transaction-coordinator'
 import {
   type AwayTransaction,

@@ -1,5 +1,12 @@
-import { CELL_STAMP_AT, hasGivenStamp, STAMP_BYTES } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  hasGivenStamp,
+  KEY_KINDS,
+  kindOfKey,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
 import { WriteCoordinator } from '../../../packages/server/src/replication/coordinator/write-coordinator'
+import { WeakGuard } from '../../../packages/server/src/replication/paxos/acceptor/weak-guard'
 import { SerialService } from '../../../packages/server/src/replication/paxos/serial-service'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
 import { PurgeRecord } from '../../../packages/server/src/replication/replica/purge-record'
@@ -50,10 +57,46 @@ export const SERIAL_BUGS: readonly PlantedBug[] = [
       ),
   },
   {
-    // Writes at ONE promise too little for the checkers of seeds.
+    // It costs only time, which the checkers of seeds do not see.
     rig: 'tests',
     name: 'a refused condition writes its key again',
     suites: ['packages/server/test/replication/paxos/write-at-one'],
+    tests: 'no round is needed',
     plant: () => replace(SerialService, 'mayBeIdle', () => () => false),
+  },
+  {
+    // This bug and the next need a round without a change while one replica alone has a write.
+    rig: 'tests',
+    name: 'a round that changes nothing overwrites a write at ONE',
+    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    tests: 'the write stays',
+    plant: () => replace(WeakGuard, 'hiddenBy', () => () => undefined),
+  },
+  {
+    rig: 'tests',
+    name: 'a read at ALL that becomes a round asks only a majority',
+    suites: ['packages/server/test/replication/paxos/write-at-one'],
+    tests: 'a read at ALL comes first',
+    plant: () => replace(SerialService, 'seesWeakWrites', () => () => false),
+  },
+  {
+    // No workload gives one whole stamp to several values.
+    rig: 'tests',
+    name: 'every claim of a stamp is granted',
+    suites: ['packages/server/test/replication/paxos/same-timestamp'],
+    tests: 'give one whole stamp',
+    plant: () =>
+      replace(
+        SerialService,
+        'run',
+        (run) =>
+          function (
+            this: SerialService,
+            ...[key, task, ...rest]: Parameters<SerialService['run']>
+          ) {
+            const blind: typeof task = (state, stamp) => task({ ...state, value: undefined }, stamp)
+            return run.call(this, key, kindOfKey(key) === KEY_KINDS.claim ? blind : task, ...rest)
+          },
+      ),
   },
 ]

@@ -67,6 +67,8 @@ const NODE_KINDS = {
   holder:   row('holders\0',      'none',   false, false, 'cells', 'none',  'count', 'consul'),
   lease:    row('leases\0',       'prefix', false, false, 'cells', 'none',  'count', 'root'),
   record:   row('transactions\0', 'none',   false, false, 'records', 'none', 'none', 'root'),
+  // Which content may use a stamp that a client has given. These keys expire within minutes.
+  claim:    row('claims\0',       'none',   false, false, 'none',  'none',  'none',  'root'),
   // All other reserved keys. A later release may have written them.
   unknown:  row('',               'none',   false, false, 'cells', 'none',  'count', 'root'),
 }

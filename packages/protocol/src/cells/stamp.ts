@@ -4,7 +4,8 @@ import { readUint16, readUint32, writeUint16, writeUint32 } from '../common/byte
  *
  *  0  u48  milliseconds since the Unix epoch
  *  6  u16  counter within the millisecond
- *  8  8 B  node tag: the first 8 bytes of the coordinator's node id (a UUID)
+ *  8  8 B  node tag: the first 8 bytes of the coordinator's node id (a UUID), except that the
+ *          last bit is 0 exactly if the write needs no majority
  *
  * Big-endian, so comparing the 16 bytes compares the stamps. They are not converted to BigInt,
  * because they are stored and compared inside buffers.

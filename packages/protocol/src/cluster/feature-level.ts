@@ -88,6 +88,10 @@ export const FeatureLevel = Object.freeze({
   wholeRepairs: 8,
   /** A range of a slice may have a filter. */
   filteredSlices: 8,
+  /** A stamp shows whether its write needs a majority, and Paxos rounds keep those that do not. */
+  weakWrites: 8,
+  /** A write that gives a whole stamp claims it first, under a reserved key. */
+  stampClaims: 8,
 })
 
 /** The highest level that this release supports. */

@@ -64,6 +64,7 @@ import { restoreLocks } from '../replication/replica/locked-keys'
 import { PromiseLog } from '../replication/replica/promise-log'
 import { PurgeRecord } from '../replication/replica/purge-record'
 import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
+import { strongTag } from '../replication/replica/weak-writes'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
 import { readBlockRecord } from '../services/keyspaces/block-record'
@@ -285,7 +286,7 @@ async function openParts(
     const { reserveAheadMs, clockAheadMaxMs } = settings
     const newest = store.newestStamp()
     const stamperOptions = {
-      tag: nodeTag(identity.nodeId),
+      tag: strongTag(nodeTag(identity.nodeId)),
       reserveAheadMs,
       restAfterMs: restAfterMs(settings, ports),
       clockAheadMaxMs,

@@ -75,6 +75,8 @@ export class ClusterView {
    * Then it no longer matters what each peer has announced in its handshake.
    */
   readonly hasBaseline: boolean
+  /** See `FeatureLevel.weakWrites`. */
+  readonly marksWeakWrites: boolean
   private readonly isAlone: boolean
   private holdsAllAlone: boolean | undefined
   /**
@@ -126,6 +128,7 @@ export class ClusterView {
     const isSame = previous !== undefined && hasSameMembers(previous.map, map)
     this.membersEpoch = isSame ? previous.membersEpoch : map.epoch
     this.hasBaseline = featureLevelOf(map) >= FeatureLevel.baseline
+    this.marksWeakWrites = featureLevelOf(map) >= FeatureLevel.weakWrites
     this.everyone = map.members.map(({ id }) => map.seats.indexOf(id))
     if (this.table.memberIds.some((id) => !map.seats.includes(id)) || this.everyone.includes(-1)) {
       throw new CassioError('CASSIO_CORRUPT', 'the cluster map and its placement table disagree')

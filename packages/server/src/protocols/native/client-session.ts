@@ -73,7 +73,7 @@ import { answerCall } from './answer-call'
 import { GATED_METHODS, guardCall, isUnrefused } from './call-guards'
 import { chunkRequester } from './chunk-requester'
 import { decodedBytes } from './decoded-bytes'
-import { putWithStamp } from './given-stamps'
+import { markGiven, putWithStamp } from './given-stamps'
 import { refuseUnbegun, WaitingRequests } from './waiting-requests'
 
 /** The longest timeout, as in the client's options. A more distant deadline is cut to it. */
@@ -413,7 +413,10 @@ export class ClientSession implements LinkOwner, Requester {
     }
     const isGiven = hasGivenStamp(cell, at)
     const isTimeOnly = isGiven && hasEmptyTag(cell, at)
-    if (isTimeOnly) tagByContent(cell, at)
+    if (isTimeOnly) {
+      tagByContent(cell, at)
+      markGiven(this.node.coordinator, cell, at, partition, level)
+    }
     if (!this.fixTimes(id, cell, at, isAbsolute)) return
     const deadlineMs = this.deadlineOf(buffer, from + Request.deadline)
     this.open(id, to - from, level)

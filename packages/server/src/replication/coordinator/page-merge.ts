@@ -128,7 +128,7 @@ export function findProposals(
  * Finds plain (non-Paxos) writes that are the key's newest change, but do not have the highest
  * stamp. This happens when a Paxos round has not seen the write, and writes the old value again
  * under a higher stamp. A round can miss a write that was acknowledged at LOCAL_QUORUM in a
- * datacenter that does not run Paxos. Pure.
+ * datacenter that does not run Paxos, or at ONE. Pure.
  */
 export function findHiddenWrites(replicaPages: readonly PackedPage[]): Map<string, Buffer> {
   const found = new KeyMap<Buffer>()

@@ -18,12 +18,14 @@ import {
   type StampText,
   setCellExpiryMs,
   stampText,
+  versionOf,
   writeCell,
 } from '@cassiopeia/protocol'
 import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { OperationOptions, SerialService } from '../paxos/serial-service'
 import { isCell } from '../paxos/steps/step-format'
+import { newestWeakWrite } from '../replica/weak-writes'
 import type { Requester } from './operation'
 
 /**
@@ -46,6 +48,8 @@ export type SerialWrites = Pick<
   | 'lookUpCell'
   | 'isReachable'
   | 'awaitCell'
+  | 'applyPlain'
+  | 'seesWeakWrites'
   | 'hasEarlierMember'
   | 'isContended'
 >
@@ -83,6 +87,24 @@ function areStamps(list: unknown): list is readonly StampText[] {
 /** Requests that need replicas outside the home stay here, where `Home` tracks their rounds. */
 function mayForward({ home }: SerialWrites, key: Buffer, level: ConsistencyCode): boolean {
   return home?.reachesOutside(key, level) !== true
+}
+
+/** Rule 3 of `weak-writes.ts`. @returns false if too few replicas have answered. Never rejects. */
+async function collectWeakWrite(
+  serial: SerialWrites,
+  key: Buffer,
+  level: ConsistencyCode,
+  deadlineMs: number,
+): Promise<boolean> {
+  const cells: (Buffer | undefined)[] = []
+  if (!(await serial.awaitCell(key, level, (cell) => cells.push(cell) > 0, deadlineMs)))
+    return false
+  const weak = newestWeakWrite(cells, undefined)
+  if (!weak || cells.every((cell) => cell && versionOf(cell, 0) >= versionOf(weak, 0))) return true
+  return serial.applyPlain(weak, deadlineMs).then(
+    () => true,
+    () => false,
+  )
 }
 
 async function runRead(
@@ -126,6 +148,12 @@ export function readAsSerial(
 ): void {
   requester.spanOf?.(token)?.carry(key)
   const read = async () => {
+    if (
+      serial.seesWeakWrites(key, level) &&
+      !(await collectWeakWrite(serial, key, level, deadlineMs))
+    ) {
+      throw new CassioError('CASSIO_TIMEOUT', 'the replicas have not answered in time')
+    }
     const params: PlainCall = { plain: { key } }
     const outcome = mayForward(serial, key, level)
       ? await serial.forwarder.forwardRead(key, params, deadlineMs)
@@ -180,6 +208,13 @@ export function writeAsSerial(
     })
   }
   const write = async () => {
+    if (
+      serial.seesWeakWrites(key, level) &&
+      !(await collectWeakWrite(serial, key, level, deadlineMs))
+    ) {
+      const message = `fewer than ${required} replicas have answered in time`
+      throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
+    }
     const result = await serial.runFor(homeRequest, run)
     if (await serial.reach(key, level, deadlineMs)) return result
     const message = `a majority has the write, but fewer than ${required} replicas have confirmed it`
@@ -235,8 +270,8 @@ export async function settleStampedWrite(
   { key, stamp, level, deadlineMs, expectedMs }: StampedWrite,
 ): Promise<'written' | 'superseded' | undefined> {
   let outcome: 'written' | 'superseded' = 'written'
-  const isSettled = (cell: Buffer) => {
-    if (stampText(cell, CELL_STAMP_AT) < stamp) return false
+  const isSettled = (cell?: Buffer) => {
+    if (cell === undefined || stampText(cell, CELL_STAMP_AT) < stamp) return false
     if (precedenceOf(cell, 0) !== stamp) outcome = 'superseded'
     return true
   }

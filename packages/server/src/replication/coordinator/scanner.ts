@@ -35,11 +35,13 @@ import {
 import {
   avoidsHome,
   describeLack,
+  isLinearizable,
   isWeak,
   leavesHome,
   seatsAmong,
 } from '../../cluster/topology/row-levels'
 import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
+import { isWeakCell } from '../replica/weak-writes'
 import { type AnsweredPartition, confirmNext, needsNext } from './confirm-next'
 import {
   findDisputedPartitions,
@@ -333,7 +335,7 @@ export class Scanner {
   /** Whether a keys-only scan needs whole cells, to find writes that a Paxos round has missed. */
   private needsRecords(view: ClusterView, scan: Scan, pages: readonly PackedPage[]): boolean {
     const matters = (key: Buffer) => mayHideWrite(view, scan, key)
-    return view.hasDatacenters && hasDisputedKey(pages, this.ports.wallMs(), matters)
+    return mayHideAny(view, scan) && hasDisputedKey(pages, this.ports.wallMs(), matters)
   }
 
   /**
@@ -365,9 +367,9 @@ export class Scanner {
       // Replicas outside the home datacenters may count too: they get only decided cells.
       return isFinal && replicas >= quorum(factor)
     })
-    const decided = view.hasDatacenters ? findHiddenWrites(pages) : new KeyMap<Buffer>()
-    for (const name of decided.keys()) {
-      if (!mayHideWrite(view, scan, Buffer.from(name, 'latin1'))) decided.delete(name)
+    const decided = mayHideAny(view, scan) ? findHiddenWrites(pages) : new KeyMap<Buffer>()
+    for (const [name, cell] of decided) {
+      if (!mayHideWrite(view, scan, cellKey(cell, 0), isWeakCell(cell, 0))) decided.delete(name)
     }
     if (open.length === 0 && decided.size === 0) return { frontier }
     const reads = open.map(async ({ afterKey: key }) => {
@@ -430,11 +432,18 @@ function forEachPrefix(request: PageParams, prefixes: Scan['prefixes']): readonl
 /**
  * Whether a Paxos round may have missed a write of this key that the scan must return. That is so
  * if the level counts replicas outside the home datacenters (those that run Paxos). Within the home
- * datacenters, a round has seen every write that a majority had.
+ * datacenters, a round has seen every write that a majority had, but not every weak write.
  */
-function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer): boolean {
+function mayHideWrite(view: ClusterView, { level }: Scan, key: Buffer, mayBeWeak = true): boolean {
   const row = view.rowOf(partitionOfKey(key, view.table.partitionBits))
-  return leavesHome(row, ConsistencyLevel[level])
+  const code = ConsistencyLevel[level]
+  if (view.hasDatacenters && leavesHome(row, code)) return true
+  return view.marksWeakWrites && mayBeWeak && !isLinearizable(view, row, code)
+}
+
+/** Spares the usual scans the search for such writes. */
+function mayHideAny(view: ClusterView, { level }: Scan): boolean {
+  return view.hasDatacenters || level === 'ALL' || level === 'TWO' || level === 'THREE'
 }
 
 function cursorOf(partition: number, afterKey: Buffer | undefined): ScanCursor {

@@ -35,11 +35,12 @@ import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { isLinearizable } from '../../cluster/topology/row-levels'
+import { includesMajority, isLinearizable } from '../../cluster/topology/row-levels'
 import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
+import { markStrength } from '../replica/weak-writes'
 import { BusyReplicas } from './busy-replicas'
 import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
@@ -425,6 +426,7 @@ export class WriteCoordinator implements WriteSink {
       return
     }
     if (stamper.stamp(write.cell, write.stampAt, ports.time.wallMs)) {
+      if (!write.core.isLinearizable) markByLevel(write)
       const joinsRounds =
         write.core.isLinearizable && this.conflicted.has(write.hash, ports.time.nowMs)
       if (joinsRounds) this.finishAsSerial(write)
@@ -630,6 +632,7 @@ export class WriteCoordinator implements WriteSink {
     if (write.earlierStamps.length === 0) this.stampAndSend(write)
     else {
       writeHeir(write.core.newest, this.shared.ports.random.unit(), write.cell, write.stampAt)
+      markByLevel(write)
       stamper.observe(write.cell, write.stampAt)
       this.send(write)
     }
@@ -681,6 +684,10 @@ export class WriteCoordinator implements WriteSink {
     const operation = this.shared.operations.find(slotOf(ticket), serialOf(ticket))
     return operation instanceof WriteOperation ? operation : undefined
   }
+}
+
+function markByLevel({ cell, cellAt, row, level }: WriteOperation): void {
+  markStrength(cell, cellAt, !includesMajority(row, level))
 }
 
 /** Whether the write's present cell can never take effect. The core knows only the last send. */

@@ -5,6 +5,7 @@ import {
   CELL_STAMP_AT,
   type ConsistencyCode,
   ConsistencyLevel,
+  cellKey,
   checkSizes,
   compareStamps,
   invariant,
@@ -33,6 +34,7 @@ import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
 import { SerialReplica } from './acceptor/serial-replica'
 import { StepService } from './acceptor/step-service'
+import { WeakGuard } from './acceptor/weak-guard'
 import { ContendedKeys } from './common/contended-keys'
 import { type PaxosTuning, paxosTuning } from './common/paxos-tuning'
 import { Forwarder } from './forwarder'
@@ -198,6 +200,7 @@ export class SerialService {
     })
     this.coordinator = new SerialCoordinator({
       isPurged: (key) => this.isPurged(key),
+      marksWeakWrites: () => this.view!.marksWeakWrites,
       headers: this.headers,
       acceptors: (partition, span) => this.acceptors(partition, span),
       tracing: parts.tracing,
@@ -235,6 +238,8 @@ export class SerialService {
     const before = this.view
     this.view = view
     if (view.hasDatacenters) this.home ??= this.openHome()
+    if (view.marksWeakWrites && !view.isSoleEverywhere)
+      this.parts.local.weakGuard ??= this.openWeakGuard()
     if (before === undefined) return
     // Drops the Paxos promises that no longer bind. Promises that this node made while it was still
     // copying a partition did not count for any majority, and coordinators will ask this node
@@ -248,6 +253,32 @@ export class SerialService {
       return hasCopied || (before.hasDatacenters && this.hasLeftHome(before, partition))
     }
     for (const promise of promises.all()) if (isVoid(promise)) promises.lift(promise)
+  }
+
+  private openWeakGuard(): WeakGuard {
+    const { store, local, time, ports } = this.parts
+    return new WeakGuard({
+      store,
+      timers: ports.timers,
+      covers: (partition) =>
+        !this.view!.isSole(partition) &&
+        !local.isStranded(partition) &&
+        !local.guard?.covers(partition),
+      rowVersion: (partition) => this.view!.rowOf(partition).version,
+      apply: (plain) => this.applyPlain(plain, time.refresh() + FINISH_MS),
+    })
+  }
+
+  /** Runs a round for `Task.plain`. @throws as `run`. */
+  applyPlain(plain: Buffer, deadlineMs: number): Promise<unknown> {
+    const options = { plain, comesBack: false }
+    return this.run(cellKey(plain, 0), () => ({ result: null }), deadlineMs, options)
+  }
+
+  /** Whether a request at this consistency level must see weak writes that a round can miss. */
+  seesWeakWrites(key: Buffer, level: ConsistencyCode): boolean {
+    if (!this.view!.marksWeakWrites || level === ConsistencyLevel.EACH_QUORUM) return false
+    return this.exceedsMajority(this.partitionOf(key), level)
   }
 
   private openHome(): Home {
@@ -377,8 +408,7 @@ export class SerialService {
    * Like `run`, for an operation that may be idle: it may find nothing to change, for example
    * because its condition fails. If that is likely, the key is first read from a majority, and the
    * operation is tried on the result. If the operation changes nothing, it is done: that took one
-   * request to each replica, and wrote nothing. A Paxos round would have written the key again, and
-   * overwritten any write at ONE that the majority had not seen yet.
+   * request to each replica, and wrote nothing. A Paxos round would have written the key again.
    *
    * Not for retries: their own first attempt may be why they find nothing to change.
    */
@@ -451,7 +481,8 @@ export class SerialService {
     const operation = (_: KeyState, stamp: StampText) => ({ result: momentOf(stamp) })
     const moment = await this.run(key, operation, deadlineMs, { mayRepeat: true }).catch(() => {})
     if (typeof moment !== 'string') return false
-    const isNewEnough = (cell: Buffer) => momentOf(stampText(cell, CELL_STAMP_AT)) >= moment
+    const isNewEnough = (cell?: Buffer) =>
+      cell !== undefined && momentOf(stampText(cell, CELL_STAMP_AT)) >= moment
     return this.awaitCell(key, level, isNewEnough, deadlineMs)
   }
 
@@ -462,7 +493,7 @@ export class SerialService {
   async awaitCell(
     key: Buffer,
     level: ConsistencyCode,
-    isNewEnough: (cell: Buffer) => boolean,
+    isNewEnough: (cell: Buffer | undefined) => boolean,
     deadlineMs: number,
   ): Promise<boolean> {
     const partition = this.partitionOf(key)

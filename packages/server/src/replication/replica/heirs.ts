@@ -16,7 +16,8 @@ const DISTANCE_MAX = BigInt(16 * STEP_MAX)
 
 /** Writes the stamp of an heir of `lower` to `target[at]`. @param unit A random number in [0, 1). */
 export function writeHeir(lower: Buffer, unit: number, target: Buffer, at: Offset): void {
-  const stamp = numberOf(lower, 0) + 1n + BigInt(Math.floor(unit * STEP_MAX))
+  // At least 2, because `markStrength` may clear the last bit.
+  const stamp = numberOf(lower, 0) + 2n + BigInt(Math.floor(unit * STEP_MAX))
   target.writeBigUInt64BE(stamp >> 64n, at)
   target.writeBigUInt64BE(BigInt.asUintN(64, stamp), at + 8)
 }

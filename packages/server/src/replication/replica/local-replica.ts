@@ -40,18 +40,20 @@ const UNWATCHED: WriteObserver = Object.freeze({
   noting: (_mode: WriteMode, _cell: Buffer, _at: number, sink: WriteSink) => sink,
 })
 
-/** Refuses atomic cells that would undo a newer plain write: see `paxos/home/plain-guard.ts`. */
+export type Verdict = 'free' | 'hides' | 'unknown'
+
+/** Refuses atomic cells that would undo a newer plain write: see `replica/plain-guard.ts`. */
 export interface CellGuard {
-  /** Whether this datacenter acknowledges the partition's writes without the Paxos datacenters. */
+  /** Whether this replica may have acknowledged writes of the partition that a round has missed. */
   covers(partition: Partition): boolean
   /** Called for every cell before it is stored. 'unknown' if the key cannot be read immediately. */
-  judge(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): 'free' | 'hides' | 'unknown'
+  judge(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): Verdict
   /** Like `judge`, but waits for the read. The verdict holds only while `onVerdict` runs. */
   judgeLater(
     cell: Buffer,
     partition: Partition,
     hash: KeyHash,
-    onVerdict: (verdict: 'free' | 'hides' | 'unknown') => void,
+    onVerdict: (verdict: Verdict) => void,
   ): void
 }
 
@@ -81,7 +83,8 @@ export interface PlacedCell {
  * 1. `write` asks the `CellGuard`, which exists only in a cluster with datacenters.
  * 2. `checkPartition` refuses the cell if its partition is closed or belongs to another keyspace,
  *    or if its stamp is not above the partition's repair cutoff (`repair-cutoffs.ts`).
- * 3. `checkKey` refuses it if this node has promised a later Paxos ballot (`promises.ts`).
+ * 3. `checkKey` refuses it if this node has promised a later Paxos ballot (`promises.ts`), or if
+ *    it would undo a write at ONE (`weak-writes.ts`).
  * 4. `commit` passes it to the store, and keeps promises, locks, watches and `RecentCells` current.
  *
  * `replica-service.ts` serves the reads and writes of other nodes, and `page-reader.ts` their scans.
@@ -104,8 +107,12 @@ export class LocalReplica {
   purges: PurgeRecord | undefined
   /** Called with each cell that is passed to the store. The cell is valid during the call only. */
   onCell: (cell: Buffer, at: Offset, partition: Partition, hash: KeyHash) => void = () => {}
-  /** Set once the cluster has datacenters. */
+  /** Set once the cluster has datacenters. It covers the replicas that take no part in rounds. */
   guard: CellGuard | undefined
+  /** Covers the other replicas. */
+  weakGuard: CellGuard | undefined
+  /** The cell that a guard need not judge again. */
+  private cleared: Buffer | undefined
   /** Whether no Paxos round can end until the partition has moved: see `isStranded`. */
   isStranded: (partition: Partition) => boolean = () => false
   /** The Paxos promise that has caused the latest refusal of a cell. */
@@ -143,11 +150,12 @@ export class LocalReplica {
     if (verdict === 'free')
       return this.checkPartition(mode, cell, at, partition, hash, sink, token, parent)
     if (verdict === 'hides') return ReplicaOutcome.hides
-    this.writeLater(mode, cell, at, partition, hash, sink, token, parent)
+    this.writeLater(this.guard!, mode, cell, at, partition, hash, sink, token, parent)
     return undefined
   }
 
   private writeLater(
+    guard: CellGuard,
     mode: WriteMode,
     borrowed: Buffer,
     at: Offset,
@@ -158,13 +166,18 @@ export class LocalReplica {
     parent?: StampText,
   ): void {
     const cell = Buffer.from(borrowed.subarray(at, at + cellSize(borrowed, at)))
-    this.guard!.judgeLater(cell, partition, hash, (verdict) => {
-      const isTaken =
-        verdict === 'free' &&
-        this.checkPartition(mode, cell, 0, partition, hash, sink, token, parent) === undefined
-      if (isTaken) return
-      const { hides, overloaded } = ReplicaOutcome
-      sink.onWriteFailed(token, new LateRefusal(verdict === 'hides' ? hides : overloaded))
+    guard.judgeLater(cell, partition, hash, (verdict) => {
+      const { hides, overloaded, promised } = ReplicaOutcome
+      let refusal: ReplicaOutcome | undefined = verdict === 'hides' ? hides : overloaded
+      if (verdict === 'free') {
+        this.cleared = cell
+        refusal = this.checkPartition(mode, cell, 0, partition, hash, sink, token, parent)
+        this.cleared = undefined
+      }
+      if (refusal === undefined) return
+      // A late refusal carries no ballot. `hides` also tells a read to continue as a round.
+      const isContended = refusal === hides || refusal === promised
+      sink.onWriteFailed(token, new LateRefusal(isContended ? hides : overloaded))
     })
   }
 
@@ -207,7 +220,12 @@ export class LocalReplica {
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
     const refusal = this.partitionRefusal(cell, 0, partition)
-    return refusal ?? this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    if (refusal !== undefined) return refusal
+    // All replicas have had the cell, so it hides nothing.
+    this.cleared = cell
+    const outcome = this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    this.cleared = undefined
+    return outcome
   }
 
   private partitionRefusal(
@@ -226,7 +244,7 @@ export class LocalReplica {
     at: Offset,
     partition: Partition,
     hash: KeyHash,
-    sink: WriteSink,
+    sink: ReplicaSink,
     token: CallToken,
     parent?: StampText,
   ): ReplicaOutcome | undefined {
@@ -238,6 +256,13 @@ export class LocalReplica {
       this.keptOut = promise
       return ReplicaOutcome.promised
     }
+    const isJudged = cell === this.cleared || this.weakGuard === undefined
+    const verdict = isJudged ? 'free' : this.weakGuard!.judge(cell, at, partition, hash)
+    if (verdict === 'hides') return ReplicaOutcome.hides
+    if (verdict === 'unknown') {
+      this.writeLater(this.weakGuard!, mode, cell, at, partition, hash, sink, token, parent)
+      return undefined
+    }
     if (!this.isCopying && this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
@@ -246,6 +271,7 @@ export class LocalReplica {
     this.commit(superseded, mode, cell, at, partition, hash, counted, token, parent)
     // The promise stays open, although the cell's lock has just replaced it.
     if (isKeptOut && isLocked(cell, at)) this.promises.add({ ...promise, isLocked: true })
+    sink.onTaken?.()
     return undefined
   }
 

@@ -67,6 +67,8 @@ export interface KeyPast {
 export interface ReplicaSink extends WriteSink {
   /** @param isDisputed A read or a Paxos round may have used the cell before `newest` came. */
   onWritten(token: CallToken, newest: Buffer | undefined, at: Offset, isDisputed?: boolean): void
+  /** Called right after the cell is passed to the store, which a `CellGuard` may have delayed. */
+  readonly onTaken?: (() => void) | undefined
 }
 
 /**

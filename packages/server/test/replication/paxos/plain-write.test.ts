@@ -37,7 +37,7 @@ test('a plain write without a majority: an earlier attempt may have applied it',
   const error = await new Promise<CassioError>((resolve) => {
     const requester = { onFailed: (_: number, failure: CassioError) => resolve(failure) }
     const runFor: SerialService['runFor'] = (_, work) => work()
-    const serial = { run, runFor } as unknown as SerialWrites
+    const serial = { run, runFor, seesWeakWrites: () => false } as unknown as SerialWrites
     const [tried, asker] = [['00'.repeat(16)], requester as unknown as Requester]
     writeAsSerial(serial, {
       cell,

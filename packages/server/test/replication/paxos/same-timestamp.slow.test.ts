@@ -32,11 +32,11 @@ function withClient(nodes: number, body: Body) {
   })
 }
 
-/** Stores a cell as a coordinator of an earlier version did: with the tag 0. */
+/** Stores a cell as a coordinator of an earlier version did: a time gets the tag 0. */
 async function storeOld(
   cluster: SimulatedCluster,
   nodes: readonly number[],
-  timestamp: number,
+  timestamp: number | string,
   value: string | undefined,
   expiryMs = 0,
 ): Promise<void> {
@@ -52,6 +52,21 @@ async function storeOld(
     local.write(WriteMode.write, cell, 0, partition, hash, { onWritten() {} }, 0)
   }
   await cluster.advance(100)
+}
+
+/** Writes each letter through a client of its own, since one client keeps its writes in order. */
+async function setTogether(
+  cluster: SimulatedCluster,
+  letters: string,
+  options: { timestamp: string },
+): Promise<string[]> {
+  const clients: CassioClient[] = []
+  for (const _ of letters) clients.push(await connectClient(cluster))
+  const receipts = await cluster.run(
+    Promise.all(clients.map((each, i) => each.set('k', letters[i], options))),
+  )
+  await cluster.run(Promise.all(clients.map((each) => each.disconnect())))
+  return receipts.map(({ stamp }) => stamp)
 }
 
 describe.each([1, 3])('same timestamp: %d nodes', (nodes) => {
@@ -96,6 +111,24 @@ describe.each([1, 3])('same timestamp: %d nodes', (nodes) => {
       await cluster.run(mirror.close())
     })
   })
+
+  test.each(['abc', 'cba'])(
+    'concurrent writes %s give one whole stamp: one keeps it',
+    async (values) => {
+      await withClient(nodes, async (client, time, cluster) => {
+        const mirror = client.mirror('k')
+        await cluster.run(mirror.ready)
+        const timestamp = `${time}-0-1234567812345678`
+        const stamps = await setTogether(cluster, values, { timestamp })
+        expect(new Set(stamps).size).toBe(3)
+        expect(stamps).toContain(timestamp)
+        const update = await cluster.run(client.set('k', 'lost', { ifStamp: stamps[1]! }))
+        await cluster.advance(500)
+        expect([update.applied, mirror.get('k')]).toEqual([false, 'c'])
+        await cluster.run(mirror.close())
+      })
+    },
+  )
 
   test('a smaller value with the stamp of one in a value file: it is superseded', async () => {
     await withClient(nodes, (client, _timestamp, cluster) =>
@@ -149,6 +182,36 @@ describe.each([1, 3])('same timestamp: %d nodes', (nodes) => {
     })
   })
 })
+
+test('same timestamp: writes at ONE without a majority: only equal values share a stamp', async () => {
+  await withClient(3, async (client, time, cluster) => {
+    cluster.partition([
+      [0, 1],
+      [2, 'client'],
+    ])
+    await cluster.advance(15_000)
+    const options = {
+      timestamp: `${time + 15_000}-0-1234567812345678`,
+      consistency: 'ONE',
+    } as const
+    const stamps: string[] = []
+    for (const value of 'aba')
+      stamps.push((await cluster.run(client.set('k', value, options))).stamp)
+    const [a, b, again] = stamps
+    expect([a === b, a === again]).toEqual([false, true])
+  })
+})
+
+test.each([0, 1, 2])(
+  'same timestamp: only node %d has the stamp: another value gets another',
+  async (node) => {
+    await withClient(3, async (client, time, cluster) => {
+      const timestamp = `${time}-0-1234567812345679`
+      await storeOld(cluster, [node], timestamp, 'a')
+      expect((await cluster.run(client.set('k', 'b', { timestamp }))).stamp).not.toBe(timestamp)
+    })
+  },
+)
 
 describe('same stamp, from an earlier version', () => {
   test('a large value that nodes remember is deleted: it does not return', async () => {

@@ -98,11 +98,13 @@ export class SerialReplica {
       sink.onFailed(token, new CassioError('CASSIO_INVALID', message))
       return
     }
-    const writing = new Writing(sink, token, next === undefined ? 1 : 2)
+    // An earlier promise of the next ballot would keep the cell itself out.
+    const onTaken =
+      next && (() => this.afterKept(this.promise(step, hash, isLocked(cell, 0)), writing))
+    const writing: Writing = new Writing(sink, token, next === undefined ? 1 : 2, onTaken)
     const outcome = local.write(WriteMode.write, cell, 0, partition, hash, writing, 0, parent)
-    if (outcome === undefined) {
-      if (next !== undefined) this.afterKept(this.promise(step, hash, isLocked(cell, 0)), writing)
-    } else if (outcome === ReplicaOutcome.promised) {
+    if (outcome === undefined) return
+    if (outcome === ReplicaOutcome.promised) {
       const promise = local.promises.of(hash, key)
       invariant(promise !== undefined, 'a promise has kept the cell out')
       sink.onAnswer(token, refusalAbove(promise.ballot))
@@ -232,6 +234,7 @@ class Writing implements WriteSink, PromiseWaiter {
     private readonly sink: StepSink,
     private readonly token: number,
     private left: number,
+    readonly onTaken: (() => void) | undefined,
   ) {}
 
   onWritten(_: number, newest: Buffer | undefined, at: number): void {

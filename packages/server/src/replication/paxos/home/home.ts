@@ -21,6 +21,7 @@ import type { PeerLink } from '../../../base/transport/peer-link'
 import type { ClusterView, Row } from '../../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../../cluster/topology/row-levels'
 import type { Hints } from '../../hints/hints'
+import { PlainGuard } from '../../replica/plain-guard'
 import type { PaxosTuning } from '../common/paxos-tuning'
 import type { Task } from '../operations/advance'
 import type { HomeAcceptors } from '../proposer/acceptor-set'
@@ -47,7 +48,6 @@ import {
   reachesOutside,
 } from './home-replicas'
 import { OutsideReplicas } from './outside-replicas'
-import { PlainGuard } from './plain-guard'
 import { UndeclaredKeys } from './undeclared-keys'
 
 /**

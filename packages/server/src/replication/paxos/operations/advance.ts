@@ -154,7 +154,7 @@ export interface Task {
   /** The result to return in step 3, when the outcome is unknown. If unset, that is an error. */
   readonly ifForgotten?: unknown
   /**
-   * A plain cell from outside the home datacenters (rule 1 of `home.ts`). If its stamp is above
+   * A plain cell that rounds may have missed (`home.ts`, `weak-writes.ts`). If its stamp is above
    * `KeyState.precedence`, it takes effect in place of `run`, as if it had arrived in time. The
    * task's name must be later than the cell's stamp.
    */
@@ -203,6 +203,8 @@ export interface AdvanceInput {
   readonly key: Buffer
   /** Undefined if no replica has a cell. */
   readonly newest: Buffer | undefined
+  /** A weak write that `newest` has missed. It is applied as soon as the key has no lock. */
+  readonly missed?: Buffer | undefined
   /** Tombstones up to this moment may have been purged. */
   readonly forgotten: Moment
   /** The stamp of the next cell. */
@@ -326,10 +328,16 @@ export function advance(input: AdvanceInput): Advance {
       return { state: 'refused', error: error as Error }
     }
   }
+  const applyMissed = (missed: Buffer): void => {
+    const isNewer = stampText(missed, CELL_STAMP_AT) > keyState.changed
+    if (isNewer && keyState.lock === undefined) applyPlain(missed, last)
+  }
   const outcomes: TaskOutcome[] = []
+  if (input.missed !== undefined) applyMissed(input.missed)
   for (const task of tasks) {
     if (outcomes.length > 0 && shouldContinue?.() === false) break
     outcomes.push(carryOut(task, stampBefore(last, tasks.length - 1 - outcomes.length)))
+    if (input.missed !== undefined) applyMissed(input.missed)
   }
   const { changed, fence, owner, precedence, lock } = keyState
   const isChanged = keyState.value !== undefined && changed !== before.changed

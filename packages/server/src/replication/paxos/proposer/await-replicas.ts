@@ -26,7 +26,7 @@ export interface AwaitReplicasParts {
  */
 export async function awaitReplicas(
   key: Buffer,
-  isNewEnough: (cell: Buffer) => boolean,
+  isNewEnough: (cell: Buffer | undefined) => boolean,
   deadlineMs: number,
   parts: AwaitReplicasParts,
 ): Promise<boolean> {
@@ -44,14 +44,14 @@ export async function awaitReplicas(
 
 async function haveEnough(
   key: Buffer,
-  isNewEnough: (cell: Buffer) => boolean,
+  isNewEnough: (cell: Buffer | undefined) => boolean,
   parts: AwaitReplicasParts,
 ) {
   const acceptors = parts.acceptors()
   const look = new Step(StepKind.look, acceptors.epoch, acceptors.partition, key)
   const { isReached } = await askQuorum(acceptors, async (replica) => {
     const { cell } = await askReplica(replica, look)
-    if (cell !== undefined && isNewEnough(cell)) return
+    if (isNewEnough(cell)) return
     throw new CassioError('CASSIO_FAILED', 'the replica has an older cell')
   })
   return isReached

@@ -1,6 +1,7 @@
 import { type Moment, momentOf, type ReplicaQuorum, type StampText } from '@cassiopeia/protocol'
 import { standsFor } from '../../replica/heirs'
 import type { KeyPast, PastCell } from '../../replica/recent-cells'
+import { isWeakStamp } from '../../replica/weak-writes'
 
 /**
  * Decides whether an operation has taken effect, when the key's own record no longer says so: a
@@ -48,6 +49,7 @@ export class Lineage {
   /**
    * @param reports By replica; undefined for one that has not answered.
    * @param importsPlain Whether rounds may get plain writes from other datacenters: `Task.plain`.
+   * Otherwise they import only weak writes.
    */
   constructor(
     reports: readonly (KeyPast | undefined)[],
@@ -72,6 +74,7 @@ export class Lineage {
   fateOf(attempts: Attempts): Fate {
     const { quorum, unsure } = this
     const first = firstMomentOf(attempts)
+    const importable = this.importsPlain ? attempts.sent : attempts.sent.filter(isWeakStamp)
     /** For each version of the key: the operation's fate if that version was chosen. */
     const fates = new Map<StampText, Fate>(attempts.sent.map((by) => [by, { by }]))
     const ofVersion = (version: StampText | undefined): Fate => {
@@ -86,10 +89,10 @@ export class Lineage {
       const { changed, since, parent } = round
       const isChange = momentOf(changed) === moment
       const inherited = ofVersion(isChange ? parent : changed)
-      if (inherited !== 'never' || !this.importsPlain) return inherited
+      if (inherited !== 'never') return inherited
       // A round that imports a plain write has two parents. Its record begins at that write.
       const base = parent === undefined || parent === stamp ? changed : parent
-      const mayImport = attempts.sent.some((sent) => base < sent && momentOf(sent) <= since)
+      const mayImport = importable.some((sent) => base < sent && momentOf(sent) <= since)
       return mayImport ? 'unknown' : ofVersion(base)
     }
     let mayBeChosen = quorum.isMet(unsure)

@@ -20,6 +20,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { ElementSession } from '../../headers/element-session'
 import { copyOfStamp, isLater } from '../../replica/promises'
+import { newestWeakWrite } from '../../replica/weak-writes'
 import type { Advance, History } from '../operations/advance'
 import {
   advance,
@@ -88,6 +89,8 @@ export interface RoundPorts {
   /** Returns a new ballot; asynchronously if this node must first reserve more stamps on disk. */
   ballot(): Buffer | Promise<Buffer>
   readonly stragglerWait: StragglerWait
+  /** See `FeatureLevel.weakWrites`. */
+  marksWeakWrites?(): boolean
 }
 
 const NO_TAG = Buffer.alloc(STAMP_BYTES / 2)
@@ -138,7 +141,8 @@ export async function runRound(
   invariant(acceptors.quorum.isMet(tally.agreed), 'a majority has promised')
   const cell = newestOf(cells)
   const forgotten = cell === undefined ? forgottenBy(forgottenMs) : NEVER
-  const current = { cell, forgotten, lock: lockAmong(cells, cell) }
+  const missed = ports.marksWeakWrites?.() ? newestWeakWrite(cells, cell) : undefined
+  const current = { cell, missed, forgotten, lock: lockAmong(cells, cell) }
   return await decide(key, acceptors, ballot, current, work, ports)
 }
 
@@ -160,6 +164,7 @@ async function decide(
   ballot: Buffer,
   current: {
     readonly cell: Buffer | undefined
+    readonly missed?: Buffer | undefined
     readonly forgotten: Moment
     readonly lock: HeldLock | undefined
   },
@@ -177,6 +182,7 @@ async function decide(
   const input = {
     key,
     newest: current.cell,
+    missed: current.missed,
     forgotten,
     ballot,
     tasks: all,

@@ -1,7 +1,7 @@
 import { type CassioError, cellKey, cellSize, isSerial } from '@cassiopeia/protocol'
 import type { CellStore, ReadSink } from '@cassiopeia/storage'
-import { hides } from '../../replica/hides'
-import type { CellGuard } from '../../replica/local-replica'
+import { hides } from './hides'
+import type { CellGuard, Verdict } from './local-replica'
 
 /**
  * Rule 3 of `home.ts`: a replica outside the home (the datacenters that run Paxos) refuses an
@@ -11,6 +11,7 @@ import type { CellGuard } from '../../replica/local-replica'
  * have missed a write at LOCAL_QUORUM that was still on its way to the home. The round's cell then
  * has the old value and the higher stamp, and would undo an acknowledged write. So the replica
  * keeps its plain cell and sends it to the home, which later returns a cell with that value.
+ * `WeakGuard` does the same within the home, for writes at ONE.
  */
 
 /** The most reads of the stored cell per check. A plain write during a read forces a new read. */
@@ -34,16 +35,16 @@ export class PlainGuard implements CellGuard {
     return this.parts.covers(partition)
   }
 
-  judge(cell: Buffer, at: number, partition: number, hash: number): 'free' | 'hides' | 'unknown' {
+  judge(cell: Buffer, at: number, partition: number, hash: number): Verdict {
     const { store } = this.parts
     if (!isSerial(cell, at)) {
-      const reading = this.reading.get(hash)
+      const reading = this.reading.size > 0 ? this.reading.get(hash) : undefined
       if (reading !== undefined) reading.arrivals += 1
       return 'free'
     }
     if (!this.covers(partition)) return 'free'
-    if (store.isPending(hash)) return 'unknown'
-    let verdict: ReturnType<CellGuard['judge']> = 'unknown'
+    if (this.mustSettle(cell, at, hash)) return 'unknown'
+    let verdict: Verdict = 'unknown'
     const sink: ReadSink = {
       onRead: (_token, held, heldAt) => {
         verdict = this.keeps(cell, at, held, heldAt) ? 'hides' : 'free'
@@ -59,17 +60,17 @@ export class PlainGuard implements CellGuard {
     cell: Buffer,
     partition: number,
     hash: number,
-    onVerdict: (verdict: 'free' | 'hides' | 'unknown') => void,
+    onVerdict: (verdict: Verdict) => void,
   ): Promise<void> {
     const { store } = this.parts
     const reading = this.reading.get(hash) ?? { checks: 0, arrivals: 0 }
     this.reading.set(hash, reading)
     reading.checks += 1
-    let verdict: ReturnType<CellGuard['judge']> = 'unknown'
+    let verdict: Verdict = 'unknown'
     for (let reads = 0; reads < READS_MAX && verdict === 'unknown'; reads += 1) {
       const { arrivals } = reading
       try {
-        if (store.isPending(hash)) await store.settled()
+        if (this.mustSettle(cell, 0, hash)) await store.settled()
         const isKept = await this.readAndCompare(cell, partition, hash)
         if (isKept) verdict = 'hides'
         else if (arrivals === reading.arrivals) verdict = 'free'
@@ -84,6 +85,17 @@ export class PlainGuard implements CellGuard {
     onVerdict(verdict)
   }
 
+  /** Whether a read could miss a pending write that `cell` would hide. */
+  protected mustSettle(_cell: Buffer, _at: number, hash: number): boolean {
+    return this.parts.store.isPending(hash)
+  }
+
+  /** Returns a copy of the write in `held` that `cell` would hide, if there is one. */
+  protected hiddenBy(cell: Buffer, at: number, held: Buffer, heldAt: number): Buffer | undefined {
+    if (!hides(cell, at, held, heldAt)) return undefined
+    return Buffer.from(held.subarray(heldAt, heldAt + cellSize(held, heldAt)))
+  }
+
   private readAndCompare(cell: Buffer, partition: number, hash: number): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const sink: ReadSink = {
@@ -96,8 +108,8 @@ export class PlainGuard implements CellGuard {
   }
 
   private keeps(cell: Buffer, at: number, held: Buffer | undefined, heldAt: number): boolean {
-    if (held === undefined || !hides(cell, at, held, heldAt)) return false
-    this.parts.onKept(Buffer.from(held.subarray(heldAt, heldAt + cellSize(held, heldAt))))
-    return true
+    const hidden = held && this.hiddenBy(cell, at, held, heldAt)
+    if (hidden !== undefined) this.parts.onKept(hidden)
+    return hidden !== undefined
   }
 }

@@ -8,8 +8,8 @@ import {
   writeCell,
 } from '@cassiopeia/protocol'
 import type { ReadSink } from '@cassiopeia/storage'
-import { PlainGuard } from '../../../../src/replication/paxos/home/plain-guard'
-import { hides } from '../../../../src/replication/replica/hides'
+import { hides } from '../../../src/replication/replica/hides'
+import { PlainGuard } from '../../../src/replication/replica/plain-guard'
 
 const KEY = Buffer.from('key')
 const stampOf = (ms: number) => Buffer.alloc(STAMP_BYTES).fill(ms, 5, 6)

@@ -1,0 +1,99 @@
+import type { Timers } from '@cassiopeia/env'
+import {
+  CELL_STAMP_AT,
+  cellKey,
+  cellRecordBytes,
+  cellSize,
+  compareStamps,
+  isSerial,
+  type KeyHash,
+  KeySet,
+  type Offset,
+  type Partition,
+  stampMs,
+  versionOf,
+} from '@cassiopeia/protocol'
+import type { Verdict } from '../../replica/local-replica'
+import { PlainGuard, type PlainGuardParts } from '../../replica/plain-guard'
+import { isLater } from '../../replica/promises'
+import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
+
+/** The size of the hash table of the times of weak writes. A power of two. */
+const SLOTS = 4_096
+/** The most rounds at a time. The next hint or repair finds the other writes again. */
+const RESCUES_MAX = 1_024
+
+export interface WeakGuardParts extends Omit<PlainGuardParts, 'onKept'> {
+  /** Returns the version of a partition's replica set. */
+  readonly rowVersion: (partition: Partition) => number
+  /** Runs a round that applies a plain cell. */
+  readonly apply: (plain: Buffer) => Promise<unknown>
+  readonly timers: Timers
+}
+
+/** Rule 1 of `weak-writes.ts`. Only the cells of rounds that change nothing cost a read. */
+export class WeakGuard extends PlainGuard {
+  /** By the key's hash: the highest time of a weak write that has arrived. */
+  private readonly newestMs = new Float64Array(SLOTS).fill(-1)
+  /** The keys whose writes are being applied, as latin1. */
+  private readonly rescuing = new KeySet()
+
+  constructor(private readonly own: WeakGuardParts) {
+    super({ ...own, onKept: (plain) => own.timers.soon(() => void this.rescue(plain)) })
+  }
+
+  override judge(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): Verdict {
+    if (isWeakCell(cell, at)) {
+      const slot = hash & (SLOTS - 1)
+      this.newestMs[slot] = Math.max(this.newestMs[slot]!, stampMs(cell, at + CELL_STAMP_AT))
+    } else if (
+      !isSerial(cell, at) ||
+      !isLater(cell, at + CELL_STAMP_AT, cell, changedAt(cell, at))
+    ) {
+      return 'free'
+    }
+    return super.judge(cell, at, partition, hash)
+  }
+
+  /** A move would miss a cell that is stored after the replica set has changed, so that is refused. */
+  override judgeLater(
+    cell: Buffer,
+    partition: Partition,
+    hash: KeyHash,
+    onVerdict: (verdict: Verdict) => void,
+  ): Promise<void> {
+    const version = this.own.rowVersion(partition)
+    return super.judgeLater(cell, partition, hash, (verdict) =>
+      onVerdict(this.own.rowVersion(partition) === version ? verdict : 'unknown'),
+    )
+  }
+
+  /** The slowest replica of a busy key always has pending cells, but seldom weak ones. */
+  protected override mustSettle(cell: Buffer, at: Offset, hash: KeyHash): boolean {
+    const mayBeWeak = this.newestMs[hash & (SLOTS - 1)]! >= stampMs(cell, changedAt(cell, at))
+    return mayBeWeak && super.mustSettle(cell, at, hash)
+  }
+
+  protected override hiddenBy(
+    cell: Buffer,
+    at: Offset,
+    held: Buffer,
+    heldAt: Offset,
+  ): Buffer | undefined {
+    if (compareStamps(held, heldAt + CELL_STAMP_AT, cell, at + CELL_STAMP_AT) >= 0) return undefined
+    return weakWriteAbove(versionOf(cell, at), held, heldAt)
+  }
+
+  private async rescue(plain: Buffer): Promise<void> {
+    const name = cellKey(plain, 0).toString('latin1')
+    if (this.rescuing.has(name) || this.rescuing.size >= RESCUES_MAX) return
+    this.rescuing.add(name)
+    await this.own.apply(plain).catch(() => {})
+    this.rescuing.delete(name)
+  }
+}
+
+/** Returns the offset of `SerialRecord.changed`. */
+function changedAt(cell: Buffer, at: Offset): Offset {
+  return at + cellSize(cell, at) - cellRecordBytes(cell, at)
+}
