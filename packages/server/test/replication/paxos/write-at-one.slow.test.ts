@@ -166,7 +166,9 @@ describe('write at ONE: a round has missed it', () => {
       const write: Step = (client, cluster) => cluster.run(client.del('k', { consistency: 'ONE' }))
       const list: Step = (client, cluster) =>
         cluster.run(async () => {
-          for await (const found of client[method]({ consistency: 'ALL' })) return found
+          const options = { consistency: 'ALL' } as const
+          const listed = method === 'scan' ? client.scan(options) : client.keys(options)
+          for await (const found of listed) return found
           return 'none'
         })
       expect(await valueAfter(round(), { write, read: beforeRescue(list) })).toBe('none')
