@@ -1,4 +1,5 @@
 import { readUint16, readUint32 } from '../common/bytes'
+import { compareRanges } from '../common/compare-ranges'
 import { CassioError } from '../common/errors'
 import { KEY_KINDS, RESERVED_BYTE } from './key-kinds'
 import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
@@ -55,7 +56,10 @@ export function cqlPrefixBytes(bytes: Buffer, from = 0, to: number = bytes.lengt
 export function shareCqlPartition(a: Buffer, b: Buffer | undefined): boolean {
   const length = cqlPrefixBytes(a)
   return (
-    length > 0 && b !== undefined && b.length > length && a.compare(b, 0, length, 0, length) === 0
+    length > 0 &&
+    b !== undefined &&
+    b.length > length &&
+    compareRanges(a, 0, length, b, 0, length) === 0
   )
 }
 
