@@ -19,6 +19,17 @@ async function pipeline(client: RespClient, lines: string): Promise<unknown> {
   return (await Promise.all(asked)).at(-1)
 }
 
+/** Writes through a node with pauses, and returns how many of the writes waited for a lease. */
+async function countWaits(cluster: SimulatedCluster, node: number): Promise<number> {
+  const waits = jest.spyOn(cluster.node(node).context.ttlLease, 'wait')
+  const redis = await RespClient.dial(cluster, node)
+  for (let i = 0; i < 4; i += 1) {
+    expect(await cluster.run(pipeline(redis, 'SELECT shop|SET k 1'))).toBe('OK')
+    await cluster.advance(1_300)
+  }
+  return waits.mock.calls.length
+}
+
 test.each([
   [60_000, null],
   [null, 60_000],
@@ -46,6 +57,8 @@ test.each([
         'SELECT shop|INCR e',
         "SELECT shop|EVAL redis.call('set','f',1) 0",
         'MULTI|SELECT shop|SET g 1|EXEC',
+        "EVAL redis.call('select',1)redis.call('set','i',1) 0",
+        "MULTI|EVAL redis.call('select',1)redis.pcall('set','j',1) 0|EXEC",
       ]) {
         writes.push(pipeline(await RespClient.dial(cluster, late), lines))
       }
@@ -53,29 +66,42 @@ test.each([
       const head = `PUT /v1/keys/h?keyspace=shop HTTP/1.1\r\nHost: ${address}\r\nConnection: close`
       http.write(Buffer.from(`${head}\r\nContent-Length: 1\r\n\r\n1`))
       const redis = await RespClient.dial(cluster, late)
-      const script = "EVAL redis.call('select',1)redis.call('set','i',1) 0"
-      expect(String(await cluster.run(pipeline(redis, script)))).toContain('CASSIO_UNAVAILABLE')
       await cluster.advance(100)
       held.mockRestore()
       await cluster.run(Promise.all(writes))
       await http.untilClosed()
 
-      const count = () => cluster.run(pipeline(redis, 'SELECT shop|EXISTS a b c d e f g h i'))
-      expect(await count()).toBe(8)
+      const count = () => cluster.run(pipeline(redis, 'SELECT shop|EXISTS a b c d e f g h i j'))
+      expect(await count()).toBe(10)
       await cluster.advance(61_000)
-      expect(await count()).toBe(to === null ? 8 : 0)
+      expect(await count()).toBe(to === null ? 10 : 0)
     }),
 )
 
-test('keyspaces: a node cannot store a map with the same TTLs: its writes succeed', () =>
+test.each([
+  [8, 1],
+  [7, 0],
+])(
+  'keyspaces: at feature level %d, a node cannot store a map with the same TTLs: %d writes wait',
+  (featureLevelMax, count) =>
+    withCluster({ ...OPTIONS, node: { ...OPTIONS.node, featureLevelMax } }, async (cluster) => {
+      await createKeyspaces(cluster, 'shop')
+      const late = followerOf(cluster)
+      holdMaps(cluster, late)
+      await createKeyspaces(cluster, 'other')
+      expect(await countWaits(cluster, late)).toBe(count)
+    }),
+)
+
+test('keyspaces: after idling, a crash of a peer or a restart: no write waits for a lease', () =>
   withCluster(OPTIONS, async (cluster) => {
     await createKeyspaces(cluster, 'shop')
-    const late = followerOf(cluster)
-    holdMaps(cluster, late)
-    await createKeyspaces(cluster, 'other')
-    await cluster.advance(2_000)
-    const redis = await RespClient.dial(cluster, late)
-    expect(await cluster.run(pipeline(redis, 'SELECT shop|SET k 1'))).toBe('OK')
+    await cluster.advance(30_000)
+    expect(await countWaits(cluster, 0)).toBe(0)
+    cluster.kill(2)
+    expect(await countWaits(cluster, 0)).toBe(0)
+    await cluster.run(cluster.restart(2))
+    expect(await countWaits(cluster, 2)).toBe(0)
   }))
 
 test('keyspaces: a node is cut off: ttlMs changes only where that node is no quorum', () =>

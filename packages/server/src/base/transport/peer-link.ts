@@ -126,6 +126,8 @@ export class PeerLink implements LinkOwner {
   clockAheadMaxMs = Number.POSITIVE_INFINITY
   /** When the peer last had no newer default TTLs than this node: see `ttl-lease.ts`. */
   confirmedMs = Number.NEGATIVE_INFINITY
+  /** A map of this node and a newer one of the peer that have the same default TTLs. */
+  sameTtls: { readonly ownEpoch: number; readonly epoch: number } | undefined = undefined
   /** When the latest attempt to connect began, by the monotonic clock. */
   dialledMs = 0
   /** The certificate chain that this node presented in the latest attempt to connect. */

@@ -223,7 +223,10 @@ export class GossipService {
     sender.hasAsked = false
     if (typeof epoch === 'number') membership.changes.onEpoch(address, epoch)
     const sent = this.sentAt(sender, monotonicMs)
-    if (peer?.nodeId === nodeId && Number(epoch) > 0 && Number(epoch) <= membership.epoch) {
+    const hasNoNewerTtls =
+      Number(epoch) <= membership.epoch ||
+      (peer?.sameTtls?.ownEpoch === membership.epoch && peer.sameTtls.epoch === epoch)
+    if (peer?.nodeId === nodeId && Number(epoch) > 0 && hasNoNewerTtls) {
       peer.confirmedMs = Math.max(peer.confirmedMs, sent?.earliestMs ?? sender.sinceMs)
     }
     if (areAllSerial === true) serial.onAllUpgraded()

@@ -21,6 +21,8 @@ import {
   CassioError,
   type ConsistencyCode,
   ConsistencyLevel,
+  FeatureLevel,
+  featureLevelOf,
   keyspaceIdOfKey,
   replicaBits,
   sha256Of,
@@ -71,6 +73,7 @@ export class TtlLease {
   allows(id: number, level: ConsistencyCode = QUORUM): boolean {
     const { nowMs } = this.ports.time
     if (!this.waiters.has(id) && this.covers(id, nowMs)) return true
+    if (!this.isInUse) return true
     const [row] = this.rowsOf(id)
     return row === undefined || !includesMajority(row, level)
   }
@@ -104,6 +107,7 @@ export class TtlLease {
 
   /** Call it before a default TTL changes. @throws CassioError CASSIO_UNAVAILABLE. */
   checkChange(id: number): void {
+    if (!this.isInUse) return
     const { view } = this
     const down = view.everyone
       .filter((seat) => !view.isLive(seat))
@@ -121,6 +125,7 @@ export class TtlLease {
   async settleChange(epoch: number, idOf: () => number): Promise<void> {
     const { time, timers } = this.ports
     await this.parts.membership.reach(epoch, ANSWER_MS)
+    if (!this.isInUse) return
     const { view } = this
     const behind: string[] = []
     let knownMs = time.nowMs
@@ -147,6 +152,10 @@ export class TtlLease {
       tables.flatMap(({ number, defaultTtlSeconds: ttl }) => (ttl ? [number, ttl] : [])),
     ]
     return sha256Of(Buffer.from(JSON.stringify(ttls))).toString('hex')
+  }
+
+  private get isInUse(): boolean {
+    return featureLevelOf(this.view.map) >= FeatureLevel.ttlLeases
   }
 
   private get view(): ClusterView {
@@ -232,6 +241,8 @@ export class TtlLease {
       epoch > 0 &&
       (epoch <= membership.epoch || (await call('default-ttls')) === this.hashOfDefaults())
     if (isConfirmed) peer.confirmedMs = Math.max(peer.confirmedMs, askedMs)
+    if (isConfirmed && epoch > membership.epoch)
+      peer.sameTtls = { ownEpoch: membership.epoch, epoch }
     this.asked.delete(peer)
     for (const id of this.waiters.keys()) this.answer(id)
   }

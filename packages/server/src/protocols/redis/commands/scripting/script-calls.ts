@@ -2,7 +2,7 @@
 
 import { seededUnit, type Unit, unpacked } from '@cassiopeia/collections'
 import type { ScriptCall } from '@cassiopeia/lua'
-import { CassioError, ownRefusal, refusal } from '@cassiopeia/protocol'
+import { ownRefusal, refusal } from '@cassiopeia/protocol'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import type { AtomicKeys } from '../../../../services/keys/transaction-keys'
 import { firstUnmet, guardCommand } from '../../check-command'
@@ -55,15 +55,15 @@ export function callsOn(
     try {
       args = withWholeKeys(keyspace, spec, args)
       guardCommand(session, spec, args, keyspace)
-      if (keyspace.id !== options.keyspace.id && flags.includes('write')) {
-        requireTtlLease(session, keyspace.prefix)
-      }
       if (name === 'select') {
         keyspace = findKeyspace(session.gateway, args[0]!)
         return OK
       }
     } catch (error) {
       return caught(error)
+    }
+    if (keyspace.id !== options.keyspace.id && flags.includes('write')) {
+      requireTtlLease(session, scans, keyspace)
     }
     if (isScan(spec)) {
       if (forwardedBytes(args) > SCAN_BYTES_MAX) throw tooLong(name)
@@ -98,15 +98,17 @@ export function callsOn(
   return Object.assign(call, { isAllowed })
 }
 
-/** A script cannot wait, so the lease is renewed for the client's next attempt. */
-function requireTtlLease({ gateway }: Caller, prefix: Buffer): void {
-  const lease = gateway.node.ttlLease.waitForKeys([prefix], gateway.deadlineMs)
-  if (lease === undefined) return
-  lease.catch(() => {})
-  throw new CassioError(
-    'CASSIO_UNAVAILABLE',
-    "this node must first confirm the keyspace's settings",
-  )
+/** A script cannot wait. So it stops as for a scan, and starts again once there is a lease. */
+function requireTtlLease(
+  { gateway }: Caller,
+  scans: TransactionScans,
+  keyspace: ClientKeyspace,
+): void {
+  const { ttlLease } = gateway.node
+  if (keyspace.id === 0 || ttlLease.allows(keyspace.id)) return
+  const run = () => ttlLease.wait(keyspace.id, gateway.deadlineMs).then(() => OK)
+  const call = { spec: { name: 'select', run }, args: [], keyspace, number: 0 }
+  if (!scans.has(call)) throw new ScanNeeded(scans, call)
 }
 
 /**
