@@ -76,5 +76,5 @@ function changedUsers([subcommand = '', ...rest]: readonly string[]): readonly s
 }
 
 function notAtomic(what: string): Error {
-  return ownRefusal(`${what} cannot be atomic with later commands on keys; send it outside MULTI`)
+  return ownRefusal(`${what} cannot be atomic with later commands on keys`)
 }

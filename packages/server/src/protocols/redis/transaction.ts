@@ -18,6 +18,7 @@ import { EarlyCommands, MAY_RUN_EARLY } from './early-commands'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
+import { maySplitAfter, warnNotAtomic } from './not-atomic'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
@@ -60,6 +61,7 @@ const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
 /** A reply up to this size is never replaced by `REPLY_DROPPED`, which is about as large. */
 const SMALL_REPLY_BYTES = 256
+const NOTHING_WATCHED: Watched = new Map()
 const REPLY_DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
@@ -139,7 +141,7 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. For the exceptions, see `early-commands.ts`.
+   * run after the commit. For the exceptions, see `early-commands.ts` and `runInSteps`.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
@@ -153,21 +155,69 @@ export class Transaction {
     if (node.settings.respAtomicOnly && queue.length > 1) checkIsolated(queue, keyService.isAtomic)
     const usesKeys = watched.size > 0 || queue.some(isOnKeys)
     if (!keyService.isAtomic || !usesKeys) return this.runEach(session, watched)
-    const end = queue.findLastIndex((each) => isOnKeys(each) || isFlush(each)) + 1
-    const needsPreparing = queue.some(
-      (each, i) => i < end && (isFlush(each) || MAY_RUN_EARLY.has(each.command.spec.name)),
-    )
-    return needsPreparing
-      ? this.runPrepared(session, watched, end)
-      : this.runWhole(session, watched)
+    if (!queue.slice(0, dataEnd(queue)).some(isBarrier)) return this.runWhole(session, watched)
+    return this.part(queue)
+      .runPrepared(session, watched)
+      .catch((error: unknown) => {
+        if (!maySplitAfter(error, queue.some(isFlush))) throw error
+        return this.runInSteps(session, watched)
+      })
+  }
+
+  /** Returns a transaction of these commands. Preparing it leaves this transaction unchanged. */
+  private part(queue: readonly Queued[]): Transaction {
+    const part = new Transaction(this.account, this.keyspace)
+    part.commandCount = this.commandCount
+    for (const queued of queue) {
+      part.queue.push(queued)
+      for (const { length } of queued.args) part.bytes += length
+    }
+    return part
+  }
+
+  /**
+   * Runs a queue that cannot be one transaction. An error would break programs that were written
+   * for earlier releases.
+   *
+   * Each barrier runs alone, and the commands between two barriers are one transaction. If the node
+   * refuses that too, they run one by one, unless no command on keys follows any barrier.
+   */
+  private async runInSteps(session: RespSession, watched: Watched): Promise<Reply> {
+    // A barrier cannot be undone. The first step on data checks the watched keys again.
+    if (await hasChanged(session, watched)) return NO_ARRAY
+    warnNotAtomic(session, 'MULTI')
+    const mayRunEach = this.queue.findIndex(isBarrier) < this.queue.findLastIndex(isOnKeys)
+    const steps = splitAtBarriers(this.queue)
+    const first = steps.find((step) => dataEnd(step) > 0)
+    const replies: Reply[] = []
+    const turn = new TurnLimit(session.gateway.node.transport)
+    const size = new ReplySizeLimit(session)
+    for (const step of steps) {
+      if (turn.isDue) await turn.yield()
+      const guards = step === first ? watched : NOTHING_WATCHED
+      const runEach = (queue: readonly Queued[]) => this.part(queue).runEach(session, guards)
+      const recover = (error: unknown) => {
+        if (mayRunEach && maySplitAfter(error, false)) return runEach(step)
+        const reply = partError(error)
+        if (step === first) throw reply
+        // Later steps depend on this step's commands without keys, such as SELECT.
+        return runEach(step.map((each) => (isOnKeys(each) ? answered(each, reply) : each)))
+      }
+      const more = await (step.some(isOnKeys)
+        ? this.part(step).runPrepared(session, guards).catch(recover)
+        : runEach(step))
+      if (more === NO_ARRAY) return more
+      for (const reply of more as Reply[]) replies.push(limited(reply, size))
+    }
+    return replies
   }
 
   /** Prepares and runs the transaction. Unless it commits, AUTH and HELLO are undone. */
-  private async runPrepared(session: RespSession, watched: Watched, end: number): Promise<Reply> {
+  private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
     const { login, version, name } = session
     let reply: Reply = NO_ARRAY
     try {
-      await this.prepare(session, end).catch(abort)
+      await this.prepare(session, dataEnd(this.queue)).catch(abort)
       reply = await this.runWhole(session, watched)
       return reply
     } finally {
@@ -365,6 +415,25 @@ function isFlush({ command: { spec } }: Queued): boolean {
   return spec.atomicFlush !== undefined
 }
 
+/** Whether a command has no keys, but later commands on keys must not overtake it. */
+function isBarrier(queued: Queued): boolean {
+  return isFlush(queued) || MAY_RUN_EARLY.has(queued.command.spec.name)
+}
+
+/** Returns the index after the last flush or command on keys. */
+function dataEnd(queue: readonly Queued[]): number {
+  return queue.findLastIndex((each) => isOnKeys(each) || isFlush(each)) + 1
+}
+
+function splitAtBarriers(queue: readonly Queued[]): Queued[][] {
+  const steps: Queued[][] = [[]]
+  for (const queued of queue) {
+    if (isBarrier(queued)) steps.push([queued], [])
+    else steps.at(-1)!.push(queued)
+  }
+  return steps
+}
+
 /** Returns a stand-in for a command whose reply is known. Like PING, it needs no grant. */
 function answered(queued: Queued, reply: Reply): Queued {
   const { group, since, summary } = queued.command.spec
@@ -500,12 +569,15 @@ async function replyOf(
     // An earlier command of the transaction may have been AUTH or ACL SETUSER.
     recheckIfPermissionsChanged(session.login, queued)
     checkKeyspace(queued)
-    const reply = await queued.command.run(session, queued.args)
-    const bytes = bytesIn(reply)
-    return bytes <= SMALL_REPLY_BYTES || size.fits(bytes) ? reply : REPLY_DROPPED
+    return limited(await queued.command.run(session, queued.args), size)
   } catch (error) {
     return partError(error)
   }
+}
+
+function limited(reply: Reply, size: ReplySizeLimit): Reply {
+  const bytes = bytesIn(reply)
+  return bytes <= SMALL_REPLY_BYTES || size.fits(bytes) ? reply : REPLY_DROPPED
 }
 
 /** Returns one command's error in a form that clients do not retry: the other commands have run. */

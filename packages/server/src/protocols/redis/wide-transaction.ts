@@ -1,4 +1,4 @@
-/** Lets a flush or a blocking pop use more keys than other transactions may. */
+/** Lets a prepared MULTI or a blocking pop use more keys than other transactions may. */
 import { ownRefusal } from '@cassiopeia/protocol'
 import type { RespSession } from './resp-session'
 
@@ -13,7 +13,7 @@ export function wideOptions(
   keyCount: number,
 ): { readonly extraKeys: number; readonly deadlineMs: number } {
   if (keyCount > WIDE_KEYS_MAX) {
-    throw ownRefusal(`one atomic step can use ${WIDE_KEYS_MAX} keys; name fewer keys`)
+    throw ownRefusal(`one atomic step can use ${WIDE_KEYS_MAX} keys`)
   }
   const extraMs = Math.floor(keyCount / KEYS_PER_TIMEOUT) * gateway.node.settings.respTimeoutMs
   return { extraKeys: keyCount, deadlineMs: gateway.keyService.deadlineMs() + extraMs }

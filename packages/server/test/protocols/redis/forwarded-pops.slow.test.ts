@@ -148,3 +148,11 @@ test('resp: BLPOP: a key beyond the 10,000th fills just before the pop: takes fr
     })
     expect(await cluster.run(worker.ask('BLPOP', ...keys, 0))).toEqual(['high', 'job'])
   }))
+
+test('resp: BLPOP: more empty keys than a transaction holds: takes from the next key', () =>
+  withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await RespClient.dial(cluster)
+    const keys = Array.from({ length: 20_000 }, (_, i) => `q${i}`)
+    await cluster.run(client.ask('RPUSH', 'last', 'job'))
+    expect(await cluster.run(client.ask('BLPOP', ...keys, 'last', 0))).toEqual(['last', 'job'])
+  }))

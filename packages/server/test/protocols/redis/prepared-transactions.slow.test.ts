@@ -1,4 +1,4 @@
-import { WIDE_KEYS_MAX } from '../../../src/protocols/redis/wide-transaction'
+import { CassioError } from '@cassiopeia/protocol'
 import { withCluster } from '../../node/support'
 import { RespClient } from './resp-client'
 
@@ -46,7 +46,7 @@ test.each([
   [1, 'INCR n,FLUSHDB'],
   [1, `${'FLUSHDB,'.repeat(20)}INCR n`],
   [1, 'HELLO 3 SETNAME x,INCR n,CASSIO.EXPLAIN n,INCR n'],
-  [10_500, 'INCR n,FLUSHDB,INCR n'],
+  [1_000, 'INCR n,FLUSHDB,INCR n'],
 ])(
   'resp: %d keys, and a watched one changes just before the commit: %s does nothing',
   (count, lines) =>
@@ -75,17 +75,40 @@ test.each([
     }),
 )
 
-test('resp: a MULTI flushes too many keys: it is refused, and changes nothing', () =>
+test('resp: a MULTI flushes too many keys: it runs in steps, and the node warns once', () =>
   withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
     const client = await RespClient.dial(cluster)
-    await cluster.run(client.ask('SET', 'old', 1))
-    const { context } = cluster.node(0)
-    const scan = context.scan.bind(context)
-    jest.spyOn(context, 'scan').mockImplementationOnce(async (...given) => {
-      const page = await scan(...given)
-      return { ...page, cells: Buffer.concat(new Array(WIDE_KEYS_MAX + 1).fill(page.cells)) }
-    })
-    const reply = await cluster.run(exec(client, 'INCR a', 'FLUSHDB', 'INCR n'))
-    expect(String(reply)).toMatch(/EXECABORT .* send the flush outside MULTI/)
-    expect(await cluster.run(client.ask('KEYS', '*'))).toEqual(['old'])
+    const { transport, keyService } = cluster.node(0).context
+    const warn = jest.spyOn(transport.repeatedLines, 'warn')
+    const commits = jest.spyOn(keyService, 'transact')
+    for (const [lines, replies] of [
+      ['FLUSHDB,INCR a,INCR n,DBSIZE', ['OK', 1, 1, 2]],
+      ['INCR a,INCR n,FLUSHDB,DBSIZE', [2, 2, 'OK', 0]],
+    ] as const) {
+      await cluster.run(client.ask('MSET', ...Array.from({ length: 2_002 }, (_, i) => i)))
+      await cluster.run(client.ask('WATCH', 0))
+      commits.mockClear()
+      expect(await cluster.run(exec(client, ...lines.split(',')))).toEqual(replies)
+      expect(commits).toHaveBeenCalledTimes(1)
+    }
+    expect(warn.mock.calls.filter(([event]) => event.includes('not atomic'))).toHaveLength(1)
   }))
+
+test.each([
+  ['FLUSHDB,INCR n', 'CASSIO_QUOTA', 'none', /^OK,1$/, ['n']],
+  ['INCR n,FLUSHDB', 'CASSIO_QUOTA', 'none', /^Error: OOM/, ['old']],
+  ['FLUSHDB,INCR n,PING', 'CASSIO_TIMEOUT', 'none', /^OK,Error: .*,PONG$/, []],
+  ['FLUSHDB,INCR n', 'CASSIO_TIMEOUT', 'unknown', /^Error: .*may have been/, ['old']],
+  ['FLUSHDB,INCR n', 'CASSIO_UNAVAILABLE', 'none', /^Error: CLUSTERDOWN/, ['old']],
+] as const)(
+  'resp: the commits of %s fail with %s, applied %s: EXEC answers %p',
+  (lines, code, applied, reply, keys) =>
+    withCluster({ ...OPTIONS, nodes: 1 }, async (cluster) => {
+      const client = await RespClient.dial(cluster)
+      await cluster.run(client.ask('SET', 'old', 1))
+      const error = new CassioError(code, 'failed', { applied })
+      jest.spyOn(cluster.node(0).context.keyService, 'transact').mockRejectedValue(error)
+      expect(String(await cluster.run(exec(client, ...lines.split(','))))).toMatch(reply)
+      expect(await cluster.run(client.ask('KEYS', '*'))).toEqual(keys)
+    }),
+)

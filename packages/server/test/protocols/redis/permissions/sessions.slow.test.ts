@@ -118,15 +118,27 @@ describe('resp permissions: logins', () => {
     }))
 
   test.each([
-    ['AUTH ryan pw|ACL WHOAMI', /^null$/],
-    ['ACL DELUSER ryan', /^null$/],
-    ['ACL DELUSER ryan|AUTH ryan pw', /EXECABORT .* a login after ACL .* outside MULTI/],
-    ['AUTH ryan pw|ACL SETUSER ryan off', /EXECABORT .* own user .* outside MULTI/],
-  ])('resp: a MULTI with %s does not commit: login and users stay', (lines, reply) =>
+    ['ACL SETUSER ryan ~our:*|AUTH ryan pw', /^OK,OK,1,Error: NOPERM/],
+    ['DBSIZE|AUTH ryan pw', /^0,OK,1,Error: NOPERM/],
+    ['AUTH ryan pw|ACL SETUSER ryan ~their:*', /^OK,.*,1,/],
+  ])('resp: a MULTI with %s cannot be atomic: it runs in steps', (lines, reply) =>
+    withRedisUsers(async ({ root, user }) => {
+      await user('ryan', '~my:* +@all')
+      await root.pipeline(['MULTI', ...lines.split('|'), 'INCR my:a', 'INCR their:a'])
+      expect(String(await root.ask('EXEC'))).toMatch(reply)
+    }),
+  )
+
+  test.each([
+    'AUTH ryan pw|ACL WHOAMI',
+    'ACL DELUSER ryan',
+    'ACL DELUSER ryan|AUTH ryan pw',
+    'AUTH ryan pw|ACL SETUSER ryan off',
+  ])('resp: a MULTI with %s does not commit: login and users stay', (lines) =>
     withRedisUsers(async ({ root, user }) => {
       await user('ryan', '~my:* +@all')
       await root.pipeline(['WATCH my:a', 'SET my:a 1', 'MULTI', ...lines.split('|'), 'INCR my:a'])
-      expect(String(await root.ask('EXEC'))).toMatch(reply)
+      expect(await root.ask('EXEC')).toBeNull()
       await root.expect(['ACL WHOAMI', 'default'], ['GET my:a', '1'], ['AUTH ryan pw', 'OK'])
     }),
   )

@@ -2,7 +2,6 @@ import { CassioError, kindOfKey, syntaxError } from '@cassiopeia/protocol'
 import { deleteKeys, deletionLevel } from '../../../../replication/coordinator/delete-keys'
 import type { ClientKeyspace } from '../../../../services/keys/client-keyspace'
 import { oneOf, optional, word } from '../../arguments/command-arguments'
-import { COUNT_MAX } from '../../arguments/scan-options'
 import { commandRefused } from '../../check-command'
 import { Command, type CommandSpec, type Flushes, type MultiKeyOperation } from '../../command'
 import { scanKeys } from '../../key-scan'
@@ -10,8 +9,9 @@ import { OK, type Reply } from '../../protocol/reply'
 import { mayFlush } from '../../required-permissions'
 import type { RespSession } from '../../resp-session'
 import { prefixOf } from '../../whole-keys'
-import { WIDE_KEYS_MAX } from '../../wide-transaction'
 
+/** The flushes of a transaction delete at most this many keys, so that it commits in time. */
+const ATOMIC_KEYS_MAX = 1_000
 const MODE = optional(oneOf('mode', word('ASYNC'), word('SYNC')))
 
 export const FLUSH_COMMANDS: readonly CommandSpec[] = ['flushdb', 'flushall'].map((name) => ({
@@ -90,11 +90,10 @@ async function atomicFlush(
     const level = deletionLevel(node.view, session.levelIn(keyspace))
     let from = 0
     do {
-      const page = await scanKeys(session, keyspace, from, COUNT_MAX, undefined, level)
+      const page = await scanKeys(session, keyspace, from, ATOMIC_KEYS_MAX, undefined, level)
       flushes.listedCount += page.keys.length
-      if (flushes.listedCount > WIDE_KEYS_MAX) {
-        const limit = `a transaction can flush ${WIDE_KEYS_MAX} keys`
-        throw new CassioError('CASSIO_INVALID', `${limit}; send the flush outside MULTI`)
+      if (flushes.listedCount > ATOMIC_KEYS_MAX) {
+        throw new CassioError('CASSIO_INVALID', `a transaction can flush ${ATOMIC_KEYS_MAX} keys`)
       }
       for (const name of page.keys) listed.push(keyspace.wholeKey(name))
       from = page.next
