@@ -9,7 +9,7 @@ import { mergeRow } from './merge-row'
 import { type PageLimits, type PageOptions, PageTally } from './page-tally'
 import { PartitionSnapshot, SnapshotChanged, SnapshotFull } from './partition-snapshot'
 import { applyDeletes, DeleteFinder } from './range-deletes'
-import type { PartitionRead, PartitionRows, Read, Row, RowContent, RowPage } from './row'
+import type { PartitionRows, Row, RowContent } from './row'
 import {
   BEHIND_PARTS,
   KeyPart,
@@ -19,6 +19,7 @@ import {
   placeEndOf,
   writePartitionPrefix,
 } from './row-key'
+import type { PartitionRead, Read, RowPage } from './row-page'
 import { appended, completeRow, type StoredRow, splitRows } from './stored-row'
 
 const NO_CELLS: readonly Buffer[] = Object.freeze([])

@@ -4,7 +4,7 @@ import { type ReadSpan, spansOf } from './clustering'
 import { parseCursor } from './cursor'
 import { type PageOptions, PageTally } from './page-tally'
 import { PartitionReader, spansAfter } from './partition-reader'
-import type { PartitionRows, RowPage, TokenRead } from './row'
+import type { PartitionRows } from './row'
 import {
   BEHIND_PARTS,
   haveSameBytes,
@@ -13,6 +13,7 @@ import {
   partAtOf,
   tokenPrefix,
 } from './row-key'
+import type { RowPage, TokenRead } from './row-page'
 
 const TOKEN_AT = CELL_HEADER_BYTES + COLOCATED_TOKEN_AT
 

@@ -6,7 +6,7 @@ import type { ClusterView } from '../cluster/topology/cluster-view'
 import { relearnVotes } from '../cluster/topology/lost-votes'
 import type { RepairState } from '../replication/repair/repair-state'
 import type { LocalReplica } from '../replication/replica/local-replica'
-import type { ReplicaDamage } from '../replication/streaming/damage-survey'
+import type { ReplicaDamage } from '../replication/streaming/mover-ports'
 import type { DirectoryCheck, Loss } from './directory-check'
 
 const LOG_EVERY_MS = 10_000

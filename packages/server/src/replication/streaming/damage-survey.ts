@@ -1,18 +1,8 @@
 import type { CassioError } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import type { MoverPorts } from './mover-ports'
+import type { MoverPorts, ReplicaDamage } from './mover-ports'
 
 const TIMEOUT_MS = 2_000
-
-/** The answer to the call `replica-damage`. Times are those of the node's wall clock. */
-export interface ReplicaDamage {
-  /** The partitions of which the node's replica is damaged or distrusted. */
-  readonly partitions: readonly number[]
-  /** When the node began to distrust its replicas. Absent if it trusts them. */
-  readonly sinceMs?: number
-  /** When an operator last accepted a loss of its data. */
-  readonly acceptedMs?: number
-}
 
 /** By seat. A node that has not answered is absent. */
 export type DamageSurvey = ReadonlyMap<number, ReplicaDamage>

@@ -9,7 +9,16 @@ import type { RepairLimits } from '../repair/repair-limits'
 import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
-import type { ReplicaDamage } from './damage-survey'
+
+/** The answer to the call `replica-damage`. Times are those of the node's wall clock. */
+export interface ReplicaDamage {
+  /** The partitions of which the node's replica is damaged or distrusted. */
+  readonly partitions: readonly number[]
+  /** When the node began to distrust its replicas. Absent if it trusts them. */
+  readonly sinceMs?: number
+  /** When an operator last accepted a loss of its data. */
+  readonly acceptedMs?: number
+}
 
 /** What `Mover` needs to stream partitions to this node and to compare their replicas. */
 export interface MoverPorts {
