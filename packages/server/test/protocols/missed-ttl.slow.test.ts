@@ -104,7 +104,7 @@ test('keyspaces: after idling, a crash of a peer or a restart: no write waits fo
     expect(await countWaits(cluster, 2)).toBe(0)
   }))
 
-test('keyspaces: a node is cut off: ttlMs changes only where that node is no quorum', () =>
+test('keyspaces: a node is cut off: a change of ttlMs names it', () =>
   withCluster(OPTIONS, async (cluster) => {
     await createKeyspaces(cluster, 'shop')
     await editKeyspace(cluster, { action: 'create', name: 'cache', replicationFactor: 1 })
@@ -112,9 +112,9 @@ test('keyspaces: a node is cut off: ttlMs changes only where that node is no quo
     const change = (name: string, ttlMs: number) =>
       editKeyspace(cluster, { action: 'change', name, ttlMs })
     cluster.partition([[late], [0, 3 - late]])
-    await expect(change('cache', 1_000)).rejects.toMatchObject({ applied: 'unknown' })
+    const pending = [cluster.contactPoints[late]]
+    expect(await change('cache', 1_000)).toMatchObject({ pending })
     await cluster.advance(10_000)
-    await expect(change('cache', 2_000)).rejects.toMatchObject({ applied: 'none' })
     await change('shop', 2_000)
     const redis = await RespClient.dial(cluster, late)
     const weak = 'SELECT shop|CASSIO.CONSISTENCY ONE|SET k 1'

@@ -6,10 +6,11 @@
  *    do that, so a healthy node rarely has to ask.
  * 2. A write needs a *lease*: a quorum of any partition of its keyspace has confirmed the defaults,
  *    at most `TTL_LEASE_MS` before the write arrived. The write needs a quorum anyway.
- * 3. A change is acknowledged when all members have it. Or else the members that lack it must not
- *    be a quorum of any partition, and `TTL_LEASE_MS` must pass after that is known.
+ * 3. A change is acknowledged when all members have it. Or else `TTL_LEASE_MS` after the reachable
+ *    ones have it; the answer then names the others.
  *
- * So the lease of a write that follows the acknowledgement includes a replica that had the change.
+ * So the lease of a write that follows the acknowledgement includes a replica that had the change,
+ * unless the named members are a quorum by themselves.
  *
  * Rejected:
  * - Replicas refuse writes that were made with an older map. The coordinator's own replica would
@@ -31,7 +32,7 @@ import type { PeerLink } from '../../base/transport/peer-link'
 import type { TransportPorts } from '../../base/transport/transport-ports'
 import { type ClusterView, quorumOf, type Row } from '../../cluster/topology/cluster-view'
 import { hasMap, type MapParts } from '../../cluster/topology/has-map'
-import { haveQuorum, rowsOfKeyspaces } from '../../cluster/topology/keyspace-quorums'
+import { rowsOfKeyspaces } from '../../cluster/topology/keyspace-quorums'
 import { includesMajority } from '../../cluster/topology/row-levels'
 import { replicaCause } from '../../replication/coordinator/coordination'
 
@@ -105,41 +106,20 @@ export class TtlLease {
     return this.rowsOf(id).some((row) => this.isLive(row))
   }
 
-  /** Call it before a default TTL changes. @throws CassioError CASSIO_UNAVAILABLE. */
-  checkChange(id: number): void {
-    if (!this.isInUse) return
-    const { view } = this
-    const down = view.everyone
-      .filter((seat) => !view.isLive(seat))
-      .map((seat) => view.addressOf(seat))
-    if (haveQuorum(view, down, this.rowsOf(id))) {
-      throw new CassioError('CASSIO_UNAVAILABLE', `nothing was changed: ${mayUseFormer(down)}`)
-    }
-  }
-
-  /**
-   * Resolves when the change in the map of this epoch may be acknowledged.
-   * @param idOf Returns the id of the keyspace, which only the new map may have.
-   * @throws CassioError CASSIO_TIMEOUT if the members that lack the map are a quorum.
-   */
-  async settleChange(epoch: number, idOf: () => number): Promise<void> {
+  /** Resolves when the change in the map of this epoch may be acknowledged. */
+  async settleChange(epoch: number): Promise<void> {
     const { time, timers } = this.ports
     await this.parts.membership.reach(epoch, ANSWER_MS)
     if (!this.isInUse) return
     const { view } = this
-    const behind: string[] = []
+    let isEverywhere = true
     let knownMs = time.nowMs
     const ask = async (seat: number) => {
       if (await hasMap(this.parts, view, seat, epoch)) knownMs = time.refresh()
-      else behind.push(view.addressOf(seat))
+      else isEverywhere = false
     }
     await Promise.all(view.everyone.map(ask))
-    if (behind.length === 0) return
-    const rows = this.rowsOf(idOf())
-    if (rows.length === 0 || haveQuorum(this.view, behind, rows)) {
-      const message = `the change was made, but ${mayUseFormer(behind)}`
-      throw new CassioError('CASSIO_TIMEOUT', message, { applied: 'unknown' })
-    }
+    if (isEverywhere) return
     await sleep(timers, Math.max(0, knownMs + TTL_LEASE_MS - time.refresh()))
   }
 
@@ -246,11 +226,4 @@ export class TtlLease {
     this.asked.delete(peer)
     for (const id of this.waiters.keys()) this.answer(id)
   }
-}
-
-function mayUseFormer(addresses: readonly string[]): string {
-  return (
-    `${addresses.join(', ')} did not answer, and could go on using the former time to live at ` +
-    'QUORUM. Try again when they are back, or remove them'
-  )
 }

@@ -82,14 +82,11 @@ export class KeyspaceService {
     const edit = parseKeyspaceEdit(Object.fromEntries(others))
     membership.features.require(FeatureLevel.keyspaces, 'keyspaces')
     const setsTtl = edit.action === 'change' && edit.ttlMs !== undefined
-    const { keyspaces = [] } = membership.view!.map
-    const known = keyspaces.find(({ name, isDropped }) => name === edit.name && !isDropped)
-    if (setsTtl && known !== undefined) ttlLease.checkChange(known.id)
     const editId = ports.random.bytes(EDIT_ID_BYTES)
     const deciding = members.answer('keyspace-edit', { edit, editId, ...attempt }, '', deadlineMs)
     const decided = await audited(login, `keyspace ${JSON.stringify(edit)}`, deciding)
     const { epoch, keyspace } = decided as Omit<KeyspaceAnswer, 'pending'>
-    const settled = setsTtl && keyspace && ttlLease.settleChange(epoch, () => keyspace.id)
+    const settled = setsTtl && keyspace && ttlLease.settleChange(epoch)
     const [pending] = await Promise.all([this.membersWithout(epoch), settled])
     return { epoch, keyspace, pending }
   }

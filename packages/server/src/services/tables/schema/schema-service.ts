@@ -155,10 +155,6 @@ export class SchemaService {
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
-    const ttlKeyspace = keyspaceOfNewTtl(edit)
-    // An unknown keyspace gets an id without partitions.
-    const ttlKeyspaceId = () => keyspaceIdsOf(node.view.map).get(ttlKeyspace!) ?? -1
-    if (ttlKeyspace !== undefined) node.ttlLease.checkChange(ttlKeyspaceId())
     const dropped = this.rowsDroppedBy(edit)
     const send = (sent: StatementEdit) =>
       this.sending.run(() =>
@@ -174,11 +170,7 @@ export class SchemaService {
     const members = 'keyspace' in edit.statement ? this.parts.keyspaces.load() : undefined
     const [behind] = await Promise.all([
       members?.membersWithout(epoch) ?? this.membersWithout(epoch),
-      ttlKeyspace !== undefined &&
-        refusal === undefined &&
-        node.ttlLease.settleChange(epoch, ttlKeyspaceId).catch(({ message }: Error) => {
-          throw writeTimeout(message)
-        }),
+      setsDefaultTtl(edit) && refusal === undefined && node.ttlLease.settleChange(epoch),
     ])
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
     if (needsAll && behind.length > 0) {
@@ -266,11 +258,9 @@ export class SchemaService {
   }
 }
 
-/** Returns the table's keyspace if the statement sets a default TTL. */
-function keyspaceOfNewTtl({ statement, keyspace }: StatementEdit): string | undefined {
-  if (statement.kind !== 'alterTable' || !('properties' in statement.alteration)) return undefined
-  const setsTtl = statement.alteration.properties.some(([name]) => name === 'default_time_to_live')
-  return setsTtl ? (statement.name.keyspace ?? keyspace) : undefined
+function setsDefaultTtl({ statement }: StatementEdit): boolean {
+  if (statement.kind !== 'alterTable' || !('properties' in statement.alteration)) return false
+  return statement.alteration.properties.some(([name]) => name === 'default_time_to_live')
 }
 
 function writeTimeout(message: string): CqlError {
