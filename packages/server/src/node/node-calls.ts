@@ -1,4 +1,4 @@
-import type { Ports } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Ports } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -49,7 +49,7 @@ import { readDecided } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
 import { PAST_PEERS } from '../replication/paxos/steps/past-call'
 import type { RepairService } from '../replication/repair/repair-service'
-import { answerPage } from '../replication/replica/page-reader'
+import { answerPage, readInTurn, TABLE_PAGES_MAX } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { WATCH_PEERS } from '../replication/watch/watch-calls'
@@ -112,6 +112,7 @@ const DESCRIPTION_LENGTH_MAX = 4_096
 
 /** Dispatches control calls (named remote calls) of clients and other nodes to the services. */
 export class NodeCalls {
+  private readonly tablePages = new ConcurrencyLimit(TABLE_PAGES_MAX)
   /** Forwarded operations in progress. Outside their rounds, they read replicas or await a map. */
   forwardedInFlight = 0
   /** When another node last forwarded an operation that it cannot repeat elsewhere. */
@@ -434,6 +435,7 @@ export class NodeCalls {
     if (ofAccess !== undefined) return ofAccess
     const view = await this.viewFor(params)
     if (method === 'page') this.checkTableOf(params)
+    if (method === 'page' && isTableScan(params)) return this.answerTableScan(params, deadlineMs)
     const answer =
       answerPage(store, method, params, this.parts.pageBytes) ??
       repair.serve(view, method, params, from) ??
@@ -442,6 +444,17 @@ export class NodeCalls {
     if (answer !== undefined) return answer
     if (method === 'move-fences') return answerCutoffs(node.coordinator.shared.local, view, params)
     return method === 'vote' ? this.explainer.vote(view, parseKey(params)) : unknownMethod(method)
+  }
+
+  private answerTableScan(params: unknown, deadlineMs: number): Promise<unknown> {
+    const { node, store, pageBytes } = this.parts
+    const isLate = () => node.nowMs() >= deadlineMs
+    return readInTurn(this.tablePages, isLate, async () => {
+      // A partition or the table may have gone during the wait.
+      await this.viewFor(params)
+      this.checkTableOf(params)
+      return answerPage(store, 'page', params, pageBytes)
+    })
   }
 
   /** @throws CassioError CASSIO_STALE_MAP if a scan asks for the rows of a retired CQL table. */
@@ -468,6 +481,12 @@ export class NodeCalls {
     checkReplicas(view, epoch!, partitionsOf(view, params))
     return view
   }
+}
+
+/** Moves read hidden keys too, but of whole partitions. */
+function isTableScan(params: unknown): boolean {
+  const { withHidden, from } = params as Readonly<Record<string, unknown>>
+  return withHidden === true && from !== undefined
 }
 
 /** Returns the partitions that a call names. Whether the call is valid is checked later. */

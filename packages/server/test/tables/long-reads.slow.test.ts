@@ -95,3 +95,25 @@ test('select: sudden bursts of large reads: their cells are charged, and all suc
     }
   })
 })
+
+test('select: many scans at once: each replica reads two pages at a time', async () => {
+  const schema = ['CREATE TABLE t (k int PRIMARY KEY)']
+  await withTables({ nodes: 2, schema }, async (world, cluster) => {
+    const peaks = [0, 0]
+    for (const index of peaks.keys()) {
+      const { store } = cluster.node(index).context.coordinator.shared
+      const scanRange = store.scanRange.bind(store)
+      let running = 0
+      jest.spyOn(store, 'scanRange').mockImplementation(async (range, visit) => {
+        if (range.isSnapshot !== true) return scanRange(range, visit)
+        peaks[index] = Math.max(peaks[index]!, ++running)
+        await cluster.simulation.sleep(20)
+        running -= 1
+        return scanRange(range, visit)
+      })
+    }
+    const session = world.newSession([0])
+    await cluster.run(Promise.all(upTo(8).map(() => session.run('SELECT k FROM t'))))
+    expect(peaks).toEqual([2, 2])
+  })
+})

@@ -1,4 +1,4 @@
-import { type Ports, tuningOf } from '@cassiopeia/env'
+import { ConcurrencyLimit, type Ports, tuningOf } from '@cassiopeia/env'
 import { partitionOfKey, partitionsOfPrefix } from '@cassiopeia/placement'
 import {
   CassioError,
@@ -40,7 +40,14 @@ import {
   leavesHome,
   seatsAmong,
 } from '../../cluster/topology/row-levels'
-import { PAGE_BYTES_MAX, PAGE_CELLS_MAX, readPage, readPageByKey } from '../replica/page-reader'
+import {
+  PAGE_BYTES_MAX,
+  PAGE_CELLS_MAX,
+  readInTurn,
+  readPage,
+  readPageByKey,
+  TABLE_PAGES_MAX,
+} from '../replica/page-reader'
 import { isWeakCell } from '../replica/weak-writes'
 import { type AnsweredPartition, confirmNext, needsNext } from './confirm-next'
 import {
@@ -142,6 +149,7 @@ interface Question {
  */
 export class Scanner {
   private readonly pageBytes: number
+  private readonly tablePages = new ConcurrencyLimit(TABLE_PAGES_MAX)
 
   constructor(
     private readonly store: CellStore,
@@ -389,7 +397,9 @@ export class Scanner {
     deadlineMs: number,
   ): Promise<PackedPage> {
     if (member === view.ownIndex) {
-      const page = await (method === 'page' ? readPage : readPageByKey)(this.store, request)
+      const read = () => (method === 'page' ? readPage : readPageByKey)(this.store, request)
+      const isLate = () => this.ports.nowMs() >= deadlineMs
+      const page = await (request.withHidden ? readInTurn(this.tablePages, isLate, read) : read())
       // A node deletes a partition after the map in which it has given it away.
       const newest = this.ports.view ?? view
       const isGone = (partition: number) =>

@@ -1,4 +1,4 @@
-import { type Ports, tuningOf } from '@cassiopeia/env'
+import { type ConcurrencyLimit, type Ports, tuningOf } from '@cassiopeia/env'
 import {
   CassioError,
   CellPacker,
@@ -23,6 +23,23 @@ import { LowestCells } from './lowest-cells'
 /** The most bytes of cells in one page, unless a single cell is larger. */
 export const PAGE_BYTES_MAX = 1024 * 1024
 export const PAGE_CELLS_MAX = 10_000
+/**
+ * A node reads this many pages of CQL tables at a time for itself, and as many for its peers. Each
+ * holds several copies of its largest cells.
+ */
+export const TABLE_PAGES_MAX = 2
+
+/** Begins `read` in its turn. Late reads leave the line without any work, which bounds it. */
+export function readInTurn<Page>(
+  limit: ConcurrencyLimit,
+  isLate: () => boolean,
+  read: () => Promise<Page>,
+): Promise<Page> {
+  return limit.run(() => {
+    if (isLate()) throw new CassioError('CASSIO_TIMEOUT', 'the scan has waited too long for others')
+    return read()
+  })
+}
 
 /** The size of the pages that this node sends to others. */
 export function pageBytesOf(ports: Pick<Ports, 'tuning'>): number {
