@@ -61,7 +61,7 @@ export const TABLE_FILTER_BUGS: readonly PlantedBug[] = [
         'acceptsAnyFilter',
         (accepts) =>
           function (this: object, range) {
-            return accepts.call(Object.assign(this, { hasHeadChanged: false }), range)
+            return accepts.call(Object.assign(this, { mayLackDeletes: false }), range)
           },
       ),
   },

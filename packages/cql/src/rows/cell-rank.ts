@@ -1,7 +1,6 @@
 import { isTombstone } from '@cassiopeia/protocol'
 import { timestampAtOf } from './cell-value'
 import { spanOfPlace } from './clustering'
-import { NEVER } from './hides'
 import { KeyPart, partAtOf, placeEndOf } from './row-key'
 
 /**
@@ -31,6 +30,7 @@ export const LOWEST_RANK: Rank = ''
 export const HIGHEST_RANK: Rank = '\u0100'
 /** With this limit, a range of rows lacks only its tombstones. */
 const ABOVE_TIMESTAMPS: Rank = '\xff'.repeat(9)
+const TIMESTAMP_MIN = -(2n ** 63n)
 
 /** @param limit Undefined if there is no filter. */
 export function passesFilter(cell: Buffer, limit: Rank | undefined): boolean {
@@ -51,7 +51,7 @@ export function rankOfCell(cell: Buffer): Rank {
 
 /** Returns the limit for the cells of rows that a delete with this timestamp does not hide. */
 export function newerThan(timestamp: bigint): Rank {
-  if (timestamp === NEVER) return ABOVE_TIMESTAMPS
+  if (timestamp < TIMESTAMP_MIN) return ABOVE_TIMESTAMPS
   const bytes = Buffer.allocUnsafe(8)
   bytes.writeBigInt64BE(timestamp)
   return invertedTimestamp(bytes, 0)

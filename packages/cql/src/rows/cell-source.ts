@@ -30,6 +30,8 @@ export interface CellAnswer {
 export interface CellSource {
   /** Whether ranges may have a `rankBelow`. */
   readonly takesFilters?: boolean | undefined
+  /** Whether the deadline of this source has passed. */
+  readonly isLate?: boolean
   /** All pages show the same moment. @param bytesMax Limits the answer, beyond its first cell. */
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer>
   /** Hands over cells that were read earlier, after a pause if the event loop needs one. */

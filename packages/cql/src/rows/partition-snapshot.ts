@@ -24,6 +24,9 @@ const FILTERED_GROWTH_MAX = CHANGE_GROWTH ** 2
 const BLIND_GROWTH = 5
 /** Each new range asks for at least this share of the held cells. */
 const HELD_SHARE = 1 / 4
+/** The share after `MANY_EXTENSIONS`. By then, skipping cells costs more than fetching them. */
+const LATE_HELD_SHARE = 3
+const MANY_EXTENSIONS = 12
 
 /**
  * Shows a reader one moment of a CQL partition, however many requests the reader makes.
@@ -46,6 +49,7 @@ const HELD_SHARE = 1 / 4
  * An interval that was fetched with a filter (`cell-rank.ts`) is fetched again with the same one,
  * and serves ranges whose filters are as strict. A filter of rows rests on deletes in the head. So
  * while the head is unchanged, the omitted cells are hidden, and the interval serves any range.
+ * A filter within one row may rest on that row's delete, so then the rows must be unchanged too.
  *
  * Rejected: snapshots that replicas keep between requests. They would tie a read to its first
  * replicas, and hold memtables for coordinators that have died.
@@ -58,10 +62,12 @@ export class PartitionSnapshot implements CellSource {
   /** How many times more is fetched than the reader expects to need. */
   growth: number
   private isFull = false
-  private wasExtended = false
-  private hasHeadChanged = false
+  private extensions = 0
+  private filtersWithinRow = false
+  private mayLackDeletes = false
   private ranges: readonly CellRange[] | undefined
   private pages: readonly CellPage[] | undefined
+  private fetchedBy: CellSource | undefined
   private indexed: HeldCells | undefined
 
   constructor(
@@ -80,6 +86,7 @@ export class PartitionSnapshot implements CellSource {
   hold(ranges: readonly CellRange[], pages: readonly CellPage[]): void {
     this.ranges = ranges
     this.pages = pages
+    this.fetchedBy = this.source
     this.indexed = undefined
   }
 
@@ -96,15 +103,26 @@ export class PartitionSnapshot implements CellSource {
     }
     let pages = this.serve(wanted, this.isFull)
     if (pages.length === 0 && !this.isFull) {
-      await this.extend(wanted)
-      pages = this.serve(wanted, true)
-    } else if (pages.length === 0 && this.mayEnd && this.filtersRows(wanted[0]!)) {
+      // Under a loosened filter, all new cells may be ones that the reader does not want.
+      while (pages.length === 0 && !this.isFull) {
+        await this.extend(wanted)
+        pages = this.serve(wanted, true)
+      }
+    } else if (
+      pages.length === 0 &&
+      this.mayEnd &&
+      isOfRows(wanted[0]!) &&
+      this.filtersRows(wanted[0]!)
+    ) {
       await this.replaceRows(wanted)
       pages = this.serve(wanted, true)
     }
     if (pages.length > 0) return source.pace?.({ pages }) ?? { pages }
     if (this.mayEnd && this.partOf(wanted[0]!) === KeyPart.rows) throw new SnapshotFull()
-    return source.read(wanted, this.limits.snapshotBytesMax)
+    const answer = await source.read(wanted, this.limits.snapshotBytesMax)
+    // The sweep waits only for one page's deadline before it removes the deletes of held rows.
+    if (this.mayEnd && this.fetchedBy?.isLate === true) throw new SnapshotFull()
+    return answer
   }
 
   replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
@@ -119,7 +137,7 @@ export class PartitionSnapshot implements CellSource {
   }
 
   private acceptsAnyFilter(range: CellRange): boolean {
-    return !this.hasHeadChanged && this.partOf(range) === KeyPart.rows
+    return !this.mayLackDeletes && this.partOf(range) === KeyPart.rows
   }
 
   private filtersRows(range: CellRange): boolean {
@@ -146,10 +164,11 @@ export class PartitionSnapshot implements CellSource {
     const ranges: CellRange[] = held.intervals.map(({ lower, upper, rankBelow }) => {
       return { lower, upper, isReverse: false, cellsMax: ALL_CELLS, rankBelow }
     })
-    const least = Math.ceil(held.count * HELD_SHARE)
+    const share = this.extensions < MANY_EXTENSIONS ? HELD_SHARE : LATE_HELD_SHARE
+    const least = Math.ceil(held.count * share)
     for (const range of wanted) {
       const { begun, rest } = held.restOf(this.loosened(range))
-      const isBlind = range.cellsExpected === undefined || this.wasExtended
+      const isBlind = range.cellsExpected === undefined || this.extensions > 0
       const guess = isBlind ? BLIND_GROWTH * (begun?.cells.length ?? 0) : 0
       const cells = Math.max(guess, least, (range.cellsExpected ?? range.cellsMax) * growth)
       if (rest !== undefined) ranges.push(widened(rest, cells))
@@ -162,12 +181,13 @@ export class PartitionSnapshot implements CellSource {
       for (const range of wanted) ranges.push(...this.marginsOf(range, Math.ceil(cellsMax)))
     }
     const pages = this.useful(ranges, await this.source!.read(ranges, limits.snapshotBytesMax))
-    this.wasExtended = true
+    this.extensions += 1
+    this.filtersWithinRow ||= this.filtersRows(wanted[0]!) && !isOfRows(wanted[0]!)
     if (pages.length <= held.intervals.length) return
     this.hold(ranges, pages)
     const changed = held.firstChanged(pages)
     if (changed === undefined) return
-    this.hasHeadChanged ||= this.partOf(changed) !== KeyPart.rows
+    this.mayLackDeletes ||= this.filtersWithinRow || this.partOf(changed) !== KeyPart.rows
     this.growth *= CHANGE_GROWTH
     throw new SnapshotChanged()
   }
@@ -233,7 +253,12 @@ export function isCut({ cellsMax }: CellRange, { cells, isComplete }: CellPage):
 
 /** The reader takes rows in order, so it cannot use the pages behind an incomplete one. */
 function endsRows(range: CellRange, page: CellPage): boolean {
-  return !page.isComplete && range.cellsExpected !== undefined
+  return !page.isComplete && isOfRows(range)
+}
+
+/** False for the head, and for the rest of a row. */
+function isOfRows(range: CellRange): boolean {
+  return range.cellsExpected !== undefined
 }
 
 function isOneRow({ cells }: CellPage): boolean {

@@ -1,6 +1,7 @@
 import { CELL_HEADER_BYTES, cellKey, compareRanges, isTombstone } from '@cassiopeia/protocol'
 import type { Table } from '../schema'
-import type { CellSource } from './cell-source'
+import { newerThan, passesFilter, type Rank } from './cell-rank'
+import type { CellRange, CellSource } from './cell-source'
 import { timestampOfCell } from './cell-value'
 import { BEFORE, BEHIND } from './clustering'
 import { NEVER } from './hides'
@@ -15,10 +16,13 @@ import {
   placeEndOf,
   SHAPE_BYTES,
 } from './row-key'
+import { writeShape } from './shape'
 import { timestampOfDatedKey } from './write-cells'
 
 /** Follows a shape, and sorts behind all its dated cells. */
 const BEHIND_DATED = Buffer.alloc(DATED_BYTES + 1, 0xff)
+/** A row that has this many times `cellsMin` cells, and goes on, may be worth a filter. */
+const LONG_ROW_FACTOR = 4
 
 /** The cells of one row, or the static cells of a CQL partition, before they are merged. */
 export class StoredRow {
@@ -116,11 +120,34 @@ export async function completeRow(
   const row = isReverse ? new StoredRow(begun.last, begun.placeAt, begun.placeEnd) : begun
   const rest = new RestOfRow(source, row, around.tally)
   let valueBytes = row.cells.reduce((sum, cell) => sum + cell.length - keyEndOf(cell), 0)
+  // Static cells have no `cover`, and no filter leaves them out.
+  let cover = source.takesFilters ? around.cover : undefined
   while (!rest.isComplete) {
-    for (const cell of await rest.read()) valueBytes += cell.length - keyEndOf(cell)
+    if (cover !== undefined && rest.ownDeletes !== undefined) {
+      await cover(row)
+      rest.rankBelow = filterFor(row, rest.ownDeletes)
+      cover = undefined
+    }
+    const isLong = row.count >= LONG_ROW_FACTOR * around.tally.limits.cellsMin
+    for (const cell of await rest.read(isLong && cover !== undefined))
+      valueBytes += cell.length - keyEndOf(cell)
     if (valueBytes > around.tally.limits.rowBytesMax) return condense(source, rest, around)
   }
   return row
+}
+
+/** Returns a filter for the rest of a row, if most of its cells so far are deleted or swept. */
+function filterFor(row: StoredRow, ownDeletes: readonly Buffer[]): Rank | undefined {
+  let { deleted } = row
+  for (const cell of ownDeletes) {
+    // The row's delete must pass the filter itself, because it hides the cells that were read.
+    if (!isTombstone(cell, 0) && timestampOfCell(cell) > deleted) {
+      deleted = timestampOfCell(cell) - 1n
+    }
+  }
+  const limit = newerThan(deleted)
+  const passing = row.cells.filter((cell) => passesFilter(cell, limit))
+  return 2 * passing.length < row.count ? limit : undefined
 }
 
 /** Reads on through a `RowCondenser`, and lets go of each page. */
@@ -158,6 +185,9 @@ class RestOfRow {
   isComplete = false
   /** All keys of the row begin with it. */
   readonly prefix: Buffer
+  /** The newest cells that delete just this row, once they are known. */
+  ownDeletes: readonly Buffer[] | undefined
+  rankBelow: Rank | undefined
   private lower: Buffer
   private cellsMax: number
   private pilesSkipped = 0
@@ -173,11 +203,18 @@ class RestOfRow {
     if (row.count > 0) this.advance()
   }
 
-  /** Returns the cells that it has added, with tombstones. */
-  async read(): Promise<readonly Buffer[]> {
-    const { lower, cellsMax } = this
-    const range = { lower, upper: keyWithin(this.prefix, BEHIND), isReverse: false, cellsMax }
-    const { cells, isComplete } = (await this.source.read([range])).pages[0]!
+  /**
+   * Returns the cells that it has added, with tombstones.
+   * @param withDeletes Whether the same request also fetches `ownDeletes`.
+   */
+  async read(withDeletes = false): Promise<readonly Buffer[]> {
+    const { lower, cellsMax, rankBelow, prefix } = this
+    const range = { lower, upper: keyWithin(prefix, BEHIND), isReverse: false, cellsMax, rankBelow }
+    const { pages } = await this.source.read(withDeletes ? [deletesOf(prefix), range] : [range])
+    if (withDeletes) this.ownDeletes = pages[0]!.cells
+    const page = pages[Number(withDeletes)]
+    if (page === undefined) return []
+    const { cells, isComplete } = page
     for (const cell of cells) this.row.add(cell)
     this.isComplete = isComplete
     if (!isComplete) this.advance()
@@ -198,6 +235,13 @@ class RestOfRow {
       this.cellsMax = tally.moreThan(this.cellsMax)
     }
   }
+}
+
+/** Returns the range of a row's recent delete and of its newest dated one. */
+function deletesOf(prefix: Buffer): CellRange {
+  const lower = Buffer.concat([prefix], prefix.length + SHAPE_BYTES)
+  writeShape(lower, prefix.length, [{ kind: 'delete' }])
+  return { lower, upper: keyWithin(lower, BEHIND, BEHIND_DATED), isReverse: false, cellsMax: 2 }
 }
 
 /** Whether the last cell is dated, and a live cell of its shape has a higher timestamp. */

@@ -13,7 +13,7 @@ import { type Draw, int } from './random-writes'
 /** Writes to one CQL partition with many rows, and many deletes of ranges. */
 export const WIDE: Table = schemaFromStatements([
   "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
-  'CREATE TABLE k.wide (p int, c int, a blob, b blob, PRIMARY KEY (p, c))',
+  'CREATE TABLE k.wide (p int, c int, a blob, b blob, m map<int, int>, PRIMARY KEY (p, c))',
 ]).table('k', 'wide')
 export const WIDE_KEY: Buffer = int(0)
 

@@ -366,7 +366,7 @@ export class ReplicaSource implements TableSource {
     return answer
   }
 
-  private get isLate(): boolean {
+  get isLate(): boolean {
     return this.context.node.nowMs() >= this.deadlineMs
   }
 

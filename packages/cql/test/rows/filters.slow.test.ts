@@ -15,7 +15,7 @@ import {
 } from '../../src/rows'
 import { CassandraModel, isInRange } from '../cassandra-model'
 import { TINY_PAGES } from '../memory-tables'
-import { ALL_ROWS, linesOf, readPages } from './random-writes'
+import { ALL_ROWS, int, linesOf, readPages } from './random-writes'
 import { cellOf, deletion, drawWrite, rowsFrom, update, WIDE, WIDE_KEY } from './wide-writes'
 
 const ALL: PartitionRead = {
@@ -29,6 +29,16 @@ const ALL: PartitionRead = {
 
 function times<T>(length: number, make: (i: number) => T): T[] {
   return Array.from({ length }, (_, i) => make(i))
+}
+
+function element(c: number, time: number, key: number): RowWrite {
+  const column = WIDE.columnsByName.get('m')!.number
+  const entry = { kind: 'element', column, path: int(key), value: int(time), expiry: 0 } as const
+  return { ...update(c, time), entries: [entry] }
+}
+
+function rowDeletion(c: number, time: number): RowWrite {
+  return { ...update(c, time), entries: [{ kind: 'delete' }] }
 }
 
 function listOf(writes: readonly RowWrite[]): CellList {
@@ -55,6 +65,9 @@ describe('filters: against the model of Cassandra', () => {
     const random = new KeyedRandom(seed, 'filters')
     const draw = (count: number) => random.u32() % count
     const writes = times(draw(200), () => drawWrite(draw, ROWS, draw(30) - 5))
+    for (const c of [0, ROWS - 1].filter(() => draw(2) === 0)) {
+      writes.push(...times(draw(80), (key) => element(c, draw(30), key)), rowDeletion(c, draw(32)))
+    }
     const drawRead = (): PartitionRead => {
       const c = draw(ROWS)
       const range = [ALL_ROWS, ALL_ROWS, rowsFrom(c, c), rowsFrom(c, c + draw(ROWS))][draw(4)]!
@@ -90,10 +103,47 @@ describe('filters: against the model of Cassandra', () => {
         last = draw(replicas.length)
         return replicas[last]!
       })
-      const limits = { ...PAGE_LIMITS, cellsMin: 2 + draw(60) }
+      const limits = { ...PAGE_LIMITS, cellsMin: 2 + draw(draw(2) === 0 ? 60 : 3) }
       const page = await readPartitionPage(source, read, { wallMs: 0, limits })
       expect(linesOf(page.partitions)).toEqual(expected(versions[last]!, read, read.rowsMax))
     }
+  })
+})
+
+describe('filters: the cells change between two requests', () => {
+  /** Switches to the second version at each request in turn. */
+  async function check(versions: RowWrite[][], read: PartitionRead): Promise<void> {
+    const replicas = versions.map(listOf)
+    const limits = { ...PAGE_LIMITS, cellsMin: 2 }
+    for (let switchAt = 1; switchAt < 8; switchAt += 1) {
+      let requests = 0
+      const source = sourceOf(() => replicas[Number(++requests > switchAt)]!)
+      const page = await readPartitionPage(source, read, { wallMs: 0, limits })
+      const last = versions[Number(requests > switchAt)]!
+      expect(linesOf(page.partitions)).toEqual(expected(last, read, read.rowsMax))
+    }
+  }
+
+  test('a row is deleted and written again, behind many other deletes: it is found', async () => {
+    const others = times(100, (c) => deletion(2, rowsFrom(3 * c + 1, 3 * c + 2)))
+    const before = [...others, deletion(1), update(1_000, 1), update(0, 2)]
+    await check([before, [...before, deletion(4, rowsFrom(0, 500)), update(0, 5)]], ALL)
+  })
+
+  test('a delete is swept while a full snapshot holds its rows: they stay deleted', async () => {
+    const live = [...times(3, (c) => deletion(1, rowsFrom(-9, c - 5))), update(0, 1)]
+    const swept = [...times(50, (c) => update(1 + c, 1)), deletion(2, rowsFrom(1, 50))]
+    const options = { wallMs: 0, limits: { ...PAGE_LIMITS, cellsMin: 2, snapshotBytesMax: 2_000 } }
+    const first = listOf([...live, ...swept])
+    const { next, snapshot } = await readPartitionPage(first, { ...ALL, rowsAhead: 50 }, options)
+    Object.assign(first, { isLate: true })
+    const page = await readPartitionPage(listOf(live), { ...ALL, after: next, snapshot }, options)
+    expect(page.partitions).toEqual([])
+  })
+
+  test('the next replica lacks the delete of a row: it shows the whole row', async () => {
+    const elements = times(400, (key) => element(0, 1 + key, key))
+    await check([[...elements, rowDeletion(0, 380)], elements], ALL)
   })
 })
 
@@ -131,6 +181,26 @@ describe('filters: what a read costs', () => {
       expect(cost).toMatchObject({ requests: 2, found: [900] })
       expect(cost.cells).toBeLessThan(40)
     }
+  })
+
+  const elements = times(COUNT, (key) => cellOf(element(0, 1, key)))
+  test.each([
+    ['the row', rowDeletion(0, 4)],
+    ['a range', deletion(4, rowsFrom(0, 5))],
+    ['the partition', deletion(4)],
+  ])('most elements under a delete of %s are not fetched', async (_, hiding) => {
+    const cells = [...elements, cellOf(hiding), cellOf(update(0, 5))]
+    for (const isReverse of [false, true]) {
+      const cost = await costOf(cells, { ranges: [rowsFrom(0, 0)], isReverse })
+      expect(cost.found).toEqual([0])
+      expect(cost.cells).toBeLessThan(1_500)
+    }
+  })
+
+  test('a row with 100 piles of dated cells takes few requests', async () => {
+    const cells = times(5_000, (i) => cellOf(element(0, 3 * i, i % 100)))
+    const cost = await costOf(cells, { ranges: [rowsFrom(0, 0)] })
+    expect(cost.requests).toBeLessThanOrEqual(16)
   })
 
   test('deleted rows fill the first answer: the second one passes all others', async () => {
