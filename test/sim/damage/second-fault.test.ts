@@ -64,6 +64,21 @@ test.each([
     }, nodes),
 )
 
+test('a loss is accepted while the other damaged replica is down: that one keeps its data', () =>
+  Scene.run(async (scene) => {
+    const { cluster } = scene
+    await fill(scene)
+    cluster.kill(1)
+    cluster.machine(1).disk.unlink('/data/promises')
+    await scene.sleep(5_000)
+    scene.disk.put('/data/accept-damage', Buffer.alloc(0))
+    await lose(scene, 'MANIFEST')
+    await scene.sleep(5_000)
+    await cluster.restart(1)
+    await accept(scene, 1)
+    await expectWhole(scene)
+  }, 2))
+
 deepTest('an accepted loss does not hold up the repair of later damage', () =>
   Scene.run(async (scene) => {
     await fill(scene)

@@ -53,7 +53,7 @@ export interface LossRecord {
     readonly epoch: number
     readonly total: number
   }
-  /** When the node began to distrust its replicas: see `unfitHolders`. */
+  /** When the node last ran with trusted replicas: see `unfitHolders`. */
   readonly sinceMs?: number
   /** When an operator last accepted a loss of replicas. */
   readonly acceptedMs?: number
@@ -125,6 +125,7 @@ export class DirectoryCheck {
       if (systemCode(error) !== 'CASSIO_CORRUPT') throw error
     })
     const mark = await DiskMark.open(`${settings.dataDirectory}/mark`, ports.disk, identity?.nodeId)
+    mark.clock = ports.clock
     const disk = new WatermarkedDisk(ports.disk, mark.watermarks)
     const check = new DirectoryCheck(settings, { ...ports, disk }, tls, mark)
     await check.checkFiles()
@@ -249,7 +250,10 @@ export class DirectoryCheck {
         losses.delete('map') && (own !== undefined || !isAccepted || stored === undefined)
       const map = needsMap ? (own ?? (await this.fetchMap(cause, identity, stored))) : stored
       const nowMs = Math.floor(ports.clock.wallMs())
-      const sinceMs = this.record.losses.includes('replicas') ? this.record.sinceMs : undefined
+      // A node that was down has given nothing to a replica whose loss was accepted meanwhile.
+      const sinceMs = this.record.losses.includes('replicas')
+        ? this.record.sinceMs
+        : this.mark.storedMs
       const acceptedMs = isAccepted && losses.has('replicas') ? nowMs : this.record.acceptedMs
       const { replicas, floor: oldFloor } = this.record
       const floor = losses.delete('starts') ? this.floorAfter(identity) : oldFloor

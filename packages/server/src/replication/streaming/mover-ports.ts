@@ -14,7 +14,7 @@ import type { LocalReplica } from '../replica/local-replica'
 export interface ReplicaDamage {
   /** The partitions of which the node's replica is damaged or distrusted. */
   readonly partitions: readonly number[]
-  /** When the node began to distrust its replicas. Absent if it trusts them. */
+  /** When the node last ran with trusted replicas. Absent if it trusts them. */
   readonly sinceMs?: number
   /** When an operator last accepted a loss of its data. */
   readonly acceptedMs?: number
