@@ -167,6 +167,25 @@ describe('read repair', () => {
     })
   })
 
+  test("a batch exceeds a busy store's limit of pending writes: it is copied", async () => {
+    const node = { ...ONLY_READS, memoryBytesMax: 16 * 1024 * 1024 }
+    await withTables({ ...options, node }, async (world, cluster) => {
+      const { local, store } = sharedOf(cluster, 1)
+      const written = jest.spyOn(local, 'writeTogether')
+      await runAt(world, 1, 'UPDATE t SET n = 1 WHERE p = 2 AND c = 1', CqlLevel.ALL)
+      const { cell, partition, hash } = written.mock.calls[0]![1][0]!
+      written.mockRestore()
+      await writeAlone(world, padded(24, 50_000))
+      const group = store.group.bind(store)
+      jest.spyOn(store, 'group').mockImplementation((...args) => {
+        store.write(cell, 0, partition, hash, { onWritten() {}, onWriteFailed() {} }, 0)
+        return group(...args)
+      })
+      await readRow(world, 1, 7)
+      expect(await numbersAt(world, 1)).toHaveLength(24)
+    })
+  })
+
   test('a later batch has replaced a part: both are copied, and no earlier one', async () => {
     await withTables(options, async (world) => {
       await writeAlone(world, [set(0, 9)])

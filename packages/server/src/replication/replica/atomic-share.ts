@@ -13,7 +13,7 @@ const LARGE_BYTES = 4 * 1024
 export class AtomicShare {
   private bytes = 0
 
-  constructor(private readonly pendingBytesMax: number) {}
+  constructor(readonly pendingBytesMax: number) {}
 
   /** How many bytes a cell counts against the share: 0 unless it is large and atomic. */
   static bytesOf(mode: WriteMode, cell: Buffer, at: number): number {

@@ -373,7 +373,8 @@ export class LocalReplica {
     if (this.buggify?.('replica.refuse')) return new LateRefusal(ReplicaOutcome.overloaded)
     this.isCopying = true
     try {
-      return store.group(bytes, give)
+      // In full, a large group would fit only into an idle store, so repair could starve.
+      return store.group(Math.min(bytes, this.atomicShare.pendingBytesMax / 2), give)
     } finally {
       this.isCopying = false
     }
