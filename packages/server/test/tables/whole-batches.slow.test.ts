@@ -1,6 +1,7 @@
 /** Logged and conditional batches take effect as a whole, however late they are finished. */
-import { CqlLevel } from '@cassiopeia/cql'
-import { CassioError } from '@cassiopeia/protocol'
+import { CqlLevel, datedCell } from '@cassiopeia/cql'
+import { CassioError, CELL_STAMP_AT } from '@cassiopeia/protocol'
+import { ConditionRules } from '../../src/services/tables/conditions/condition-rules'
 import { HeaderStore } from '../../src/services/tables/conditions/header-store'
 import { BatchLog } from '../../src/services/tables/rows/batch-log'
 import { CellWriter } from '../../src/services/tables/rows/cell-writer'
@@ -40,6 +41,39 @@ test('batches: finished after the grace period: whole, and deletes stay in force
     // The hidden rows go, and then their deletes.
     for (let i = 0; i < 20 && removed() < 2 * keys.length; i += 1) await cluster.advance(10_000)
     expect(removed()).toBe(2 * keys.length)
+  })
+})
+
+test('batches: a live replica cannot store an old record: the others finish it', async () => {
+  await withTables({ schema }, async (world, cluster) => {
+    const { store } = cluster.node(2).coordinator.shared
+    const full = new CassioError('CASSIO_DISK_FULL', 'the disk is full')
+    jest.spyOn(store, 'group').mockReturnValue(full)
+    jest.spyOn(store, 'write').mockImplementation((_cell, _at, _partition, _hash, sink, token) => {
+      void Promise.resolve().then(() => sink.onWriteFailed(token, full))
+    })
+    const stalled = jest.spyOn(BatchLog.prototype, 'tick').mockReturnValue()
+    jest.spyOn(CellWriter.prototype, 'writeAll').mockRejectedValueOnce(TIMEOUT)
+    await world.failure(batchOf(insert(1, 1), insert(2, 1)))
+    await cluster.advance(35_000)
+    stalled.mockRestore()
+    await cluster.advance(12_000)
+    for (const k of [1, 2]) expect(await valuesIn(world, k)).toEqual([1])
+  })
+})
+
+test('conditions: a dated cell was written again: it counts only as a copy', async () => {
+  await withTables({ schema, nodes: 1 }, async (world) => {
+    const write = jest.spyOn(HeaderStore.prototype, 'write')
+    await world.run(`${insert(1, 1)} IF NOT EXISTS`)
+    const stampedWith = (byte: number) =>
+      datedCell(write.mock.calls[0]![1][0]!).fill(byte, CELL_STAMP_AT, CELL_STAMP_AT + 1)
+    const header = { timestamp: 1n, cells: [stampedWith(0)], isLasting: true }
+    const find = async () => [stampedWith(1)]
+    const findProven = async () => [undefined]
+    const rules = new ConditionRules()
+    expect(await rules.lacking(header, true, find, findProven)).toEqual(header.cells)
+    expect(await rules.lacking(header, true, find)).toEqual([])
   })
 })
 

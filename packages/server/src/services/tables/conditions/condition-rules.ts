@@ -1,5 +1,6 @@
 import {
   datedCell,
+  isDatedCell,
   type PartitionChange,
   type PartitionHeader,
   timestampOfCell,
@@ -48,7 +49,10 @@ export class ConditionRules {
     const orders = (await find(cells)).map((found, at) =>
       found === undefined ? -1 : compareStamps(found, CELL_STAMP_AT, cells[at]!, CELL_STAMP_AT),
     )
-    const absent = cells.filter((_, at) => orders[at]! < 0)
+    // The copy of a dated cell has the same key, and a later stamp.
+    const absent = cells.filter((cell, at) =>
+      isDatedCell(cell) ? orders[at] !== 0 : orders[at]! < 0,
+    )
     const copies = await findCopies(absent.map((cell) => datedCell(cell)))
     const lacking = absent.filter((_, at) => copies[at] === undefined)
     const isBegun = orders.includes(0) || lacking.length < absent.length

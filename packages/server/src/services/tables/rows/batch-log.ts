@@ -253,7 +253,7 @@ export class BatchLog {
     const nowMs = this.stampTimeMs
     const isOld = cells.some((cell) => nowMs - stampMs(cell, CELL_STAMP_AT) >= OLD_MS)
     // A hint may have brought the record ahead of its delete, long after the sweep has gone on.
-    if (isOld) record = await this.read(key, [ALL, EACH_QUORUM, ...QUORUMS])
+    if (isOld) record = await this.readWidely(key)
     if (record === undefined || isTombstone(record, 0)) return
     const dated: Buffer[] = []
     const waiting: Buffer[] = []
@@ -281,6 +281,14 @@ export class BatchLog {
       await this.replace(batchRecordCell(key, waiting, true))
     }
     if (schema() === this.schema) this.waiting.add(key.toString('latin1'))
+  }
+
+  /** Asks all replicas. One that refuses, as with a full or damaged disk, counts as down. */
+  private readWidely(key: Buffer): Promise<Buffer | undefined> {
+    return this.read(key, [ALL, EACH_QUORUM, ...QUORUMS]).catch((error: CassioError) => {
+      if (error.code !== 'CASSIO_UNAVAILABLE') throw error
+      return this.read(key, [EACH_QUORUM, ...QUORUMS])
+    })
   }
 
   /** Reads a record from its replicas, because this one may only have missed the delete. */
