@@ -208,7 +208,9 @@ export function writeAsSerial(
     })
   }
   const write = async () => {
+    // `Home` reads other datacenters itself, and a second trip there may not fit into the attempt.
     if (
+      serial.home?.reachesOutside(key, level) !== true &&
       serial.seesWeakWrites(key, level) &&
       !(await collectWeakWrite(serial, key, level, deadlineMs))
     ) {
