@@ -16,7 +16,7 @@ import type { CqlEvent } from '../wire/responses'
 import { typeOfClassName } from './custom-types'
 
 /** The answer to a statement. Unless its kind is 'rows', it has no columns and no rows. */
-export interface CqlResult extends RowsResult {
+export interface CqlResult extends Omit<RowsResult, 'packedRows'> {
   readonly kind: 'void' | 'rows' | 'keyspace' | 'schemaChange'
   readonly warnings: readonly string[]
   readonly traceId: Buffer | undefined

@@ -97,7 +97,7 @@ export class RandomWrites {
 
 /** Reads page after page, and joins the parts of each CQL partition. */
 export async function readPages(
-  read: (after: Buffer | undefined) => Promise<RowPage>,
+  read: (after: Buffer | undefined) => Promise<Omit<RowPage, 'snapshot'>>,
 ): Promise<ModelPartition[]> {
   const partitions: ModelPartition[] = []
   let after: Buffer | undefined

@@ -225,7 +225,7 @@ export class GossipService {
     const sent = this.sentAt(sender, monotonicMs)
     const hasNoNewerTtls =
       Number(epoch) <= membership.epoch ||
-      (peer?.sameTtls?.ownEpoch === membership.epoch && peer.sameTtls.epoch === epoch)
+      (peer?.sameTtls?.ownEpoch === membership.epoch && peer?.sameTtls?.epoch === epoch)
     if (peer?.nodeId === nodeId && Number(epoch) > 0 && hasNoNewerTtls) {
       peer.confirmedMs = Math.max(peer.confirmedMs, sent?.earliestMs ?? sender.sinceMs)
     }

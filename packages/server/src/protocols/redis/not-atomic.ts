@@ -1,5 +1,5 @@
 /** Decides when a command that cannot be atomic runs in several steps, and reports it. */
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, isOfKind } from '@cassiopeia/protocol'
 import { ReplyError } from './protocol/reply'
 import type { RespSession } from './resp-session'
 
@@ -7,12 +7,6 @@ const ADVICE = Object.freeze({
   MULTI: 'Send FLUSHDB, FLUSHALL, AUTH, HELLO, ACL and CASSIO.EXPLAIN outside MULTI.',
   'blocking pop': 'Name fewer keys.',
 })
-/** Smaller steps would fail in the same way, and leave the transaction half done. */
-const FINAL_CODES: ReadonlySet<string> = new Set([
-  'CASSIO_UNAVAILABLE',
-  'CASSIO_CLOSED',
-  'CASSIO_INTERNAL',
-])
 /** The warnings that each gateway has logged. */
 const warned = new WeakMap<object, Set<string>>()
 
@@ -32,6 +26,8 @@ export function warnNotAtomic({ gateway, remote }: RespSession, kind: keyof type
 export function maySplitAfter(error: unknown, hasFlush: boolean): boolean {
   const isUnapplied =
     error instanceof ReplyError || (error instanceof CassioError && error.applied === 'none')
-  if (!isUnapplied || FINAL_CODES.has(error.code)) return false
+  if (!isUnapplied) return false
+  // Smaller steps would fail in the same way, and leave the transaction half done.
+  if (error.code === 'CASSIO_UNAVAILABLE' || isOfKind(error.code, 'stopping', 'bug')) return false
   return hasFlush || error.code !== 'CASSIO_TIMEOUT'
 }
