@@ -3,7 +3,6 @@ import {
   CELL_HEADER_BYTES,
   cellKeyLength,
   cellSize,
-  expiredTombstone,
   isDead,
   isTombstone,
   keyHash,
@@ -13,7 +12,6 @@ import { MergeIterator } from '../merge/merge-iterator'
 import { copyKey, type Position } from '../table/position'
 import { TableKind } from '../table/table-info'
 import type { TableWriter } from '../table/writer/table-writer'
-import { clearReferenceFlag } from '../values/reference'
 import {
   type JobResult,
   type MergeJob,
@@ -163,13 +161,8 @@ class DataMerge {
   }
 
   private addTombstone(writer: TableWriter, buffer: Buffer, at: number): void {
-    if (isTombstone(buffer, at)) {
-      this.add(writer, buffer, at)
-      return
-    }
-    const tombstone = expiredTombstone(buffer, at)
-    clearReferenceFlag(tombstone, 0)
-    this.add(writer, tombstone, 0)
+    if (isTombstone(buffer, at)) this.add(writer, buffer, at)
+    else this.add(writer, this.parts.values.tombstoneOf(buffer, at), 0)
   }
 
   private add(writer: TableWriter, cell: Buffer, at: number): void {

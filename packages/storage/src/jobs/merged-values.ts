@@ -1,6 +1,14 @@
 import type { Disk } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, cellSize, KEY_BYTES_MAX } from '@cassiopeia/protocol'
 import {
+  CELL_HEADER_BYTES,
+  cellSize,
+  cellWithoutValue,
+  expiredTombstone,
+  isSerial,
+  KEY_BYTES_MAX,
+} from '@cassiopeia/protocol'
+import {
+  clearReferenceFlag,
   isReference,
   isSeparable,
   locationOf,
@@ -67,6 +75,16 @@ export class MergedValues {
     if (typeof whole === 'string') return cell.subarray(at, at + cellSize(cell, at))
     if (!isSeparable(whole, 0, this.job.bytesMin)) return whole
     return this.refer(cell, at, whole, 0, location.crc)
+  }
+
+  /** Like `expiredTombstone`, also for a reference, whose SERIAL record is in the value file. */
+  tombstoneOf(cell: Buffer, at: number): Buffer {
+    if (!isReference(cell, at)) return expiredTombstone(cell, at)
+    const whole = isSerial(cell, at) && this.source.read(locationOf(cell, at))
+    if (Buffer.isBuffer(whole)) return expiredTombstone(whole, 0)
+    const bare = cellWithoutValue(cell, at)
+    clearReferenceFlag(bare, 0)
+    return expiredTombstone(bare, 0)
   }
 
   close(): Promise<void> {

@@ -11,23 +11,27 @@ import {
   featureLevelOf,
   isSerial,
   isTombstone,
+  nodeTag,
   type Offset,
   type Partition,
   reconcile,
+  STAMP_BYTES,
   stampJustAfter,
   stampText,
   versionOf,
   withoutRecord,
 } from '@cassiopeia/protocol'
-import { quorumOf } from '../../cluster/topology/cluster-view'
-import { includesMajority } from '../../cluster/topology/row-levels'
+import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
+import { includesMajority, isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
+import { standsFor } from '../../replication/replica/heirs'
+import { hides } from '../../replication/replica/hides'
 import type { PlacedCell } from '../../replication/replica/local-replica'
-import { markStrength } from '../../replication/replica/weak-writes'
+import { isWeakCell, markStrength } from '../../replication/replica/weak-writes'
 import { claimStamp, contentOf, stampBeside } from './stamp-claims'
 
-/** How long a write waits for the replicas that its consistency level does not need. */
+/** How long a write waits for the replicas beyond a majority. */
 const LOOK_MS = 100
 
 /** A write whose stamp was given by the client, which saw it in an earlier answer. */
@@ -58,7 +62,8 @@ export function putWithStamp(
 ): void {
   const { reads, writes, shared } = coordinator
   const { cell, partition, hash, level, deadlineMs } = write
-  const put = () => writes.put(requester, token, level, deadlineMs, cell, 0, partition, hash)
+  const put = (needed = level) =>
+    writes.put(requester, token, needed, deadlineMs, cell, 0, partition, hash)
   const putUnique = () => {
     if (featureLevelOf(shared.view!.map) < FeatureLevel.stampClaims) put()
     else void makeStampUnique(coordinator, write).then(put)
@@ -79,7 +84,7 @@ export function putWithStamp(
         markGiven(coordinator, cell, 0, partition, level)
       }
       // Deferred, because the store may still be in the middle of this read.
-      shared.ports.timers.soon(isTied ? put : putUnique)
+      shared.ports.timers.soon(isTied ? () => put() : putUnique)
     },
     onNotFound: () => shared.ports.timers.soon(putUnique),
     onFailed: (_token, error) => requester.onFailed(token, error),
@@ -90,52 +95,95 @@ export function putWithStamp(
   reads.get(reader, token, level, deadlineMs, key, 0, key.length, partition, hash)
 }
 
+/** What the replicas of a key have reported about a given stamp. */
+interface StampUse {
+  /** A version with the stamp and another content. */
+  rival?: Buffer
+  /** A replica has the write already. */
+  isRepeat?: boolean
+  /** A Paxos round has stored an older version above the stamp. */
+  isHidden?: boolean
+  hasMajority?: boolean
+  hasAll?: boolean
+}
+
 /**
- * Changes the write's stamp if a single replica or a claim (`stamp-claims.ts`) has it for another
- * content. The write that wins the tie-break ends up with the higher stamp. Never rejects.
+ * Changes the write's stamp if a replica or a claim (`stamp-claims.ts`) has it for another content.
+ * The write that wins the tie-break ends up with the higher stamp. If a silent replica may have
+ * acknowledged the stamp, the write gets one that only its content can have.
+ *
+ * @returns the consistency level to write at. A write that keeps its stamp needs a quorum: the stamp
+ * cannot mark it as weak, and must be found after the claim has expired. Never rejects.
  */
-async function makeStampUnique(coordinator: Coordinator, write: StampedWrite): Promise<void> {
+async function makeStampUnique(
+  coordinator: Coordinator,
+  write: StampedWrite,
+): Promise<ConsistencyCode> {
   const { shared } = coordinator
   const { cell, partition, level, deadlineMs, hasTtl } = write
   const content = contentOf(cell, hasTtl)
   const untilMs = (shared.ports.time.refresh() + deadlineMs) / 2
-  try {
-    const rival = await findRival(coordinator, write, untilMs)
-    const order = rival
-      ? reconcile(cell, 0, rival, 0)
-      : content.compare(await claimStamp(shared, cell, content, untilMs))
-    if (order === 0) return
-    if (order > 0) stampJustAfter(cell, 0)
-    else stampBeside(cell, content, -1n)
-  } catch {
-    // A write at ONE must not need a majority. It gets a stamp that only its content can have.
-    stampBeside(cell, content, 1n)
+  const { rival, isRepeat, isHidden, hasMajority, hasAll } = await findUse(
+    coordinator,
+    write,
+    untilMs,
+  )
+  const row = shared.view!.rowOf(partition)
+  let order: number | undefined
+  if (rival !== undefined) order = reconcile(cell, 0, rival, 0)
+  else if (isRepeat) order = 0
+  else if (hasAll || (hasMajority && !isWeakNodeStamp(shared.view!, cell))) {
+    // The write will be reported as superseded, so a replica that is behind must not apply it late.
+    if (isHidden && includesMajority(row, level)) markStrength(cell, 0, false)
+    const first = await claimStamp(shared, cell, content, untilMs).catch(() => undefined)
+    order = first && content.compare(first)
   }
+  if (order === 0) return hasMajority && isWeak(row, level) ? quorumAbove(level) : level
+  if (order !== undefined && order > 0) stampJustAfter(cell, 0)
+  else stampBeside(cell, content, order === undefined ? 1n : -1n)
   markGiven(coordinator, cell, 0, partition, level)
+  return level
 }
 
-/** Returns a version with the write's stamp and another content, if a replica reports one soon. */
-async function findRival(
+/** Whether a node of this cluster may have issued the cell's stamp for a weak write. */
+function isWeakNodeStamp({ map }: ClusterView, cell: Buffer): boolean {
+  if (!isWeakCell(cell, 0)) return false
+  const head = cell.subarray(0, CELL_STAMP_AT + STAMP_BYTES / 2)
+  return map.members.some(({ id }) => {
+    const issued = Buffer.concat([head, nodeTag(id)])
+    markStrength(issued, 0, true)
+    return standsFor(cell, CELL_STAMP_AT, issued, CELL_STAMP_AT)
+  })
+}
+
+async function findUse(
   { shared }: Coordinator,
   write: StampedWrite,
   untilMs: number,
-): Promise<Buffer | undefined> {
-  const stamp = stampText(write.cell, CELL_STAMP_AT)
-  let rival: Buffer | undefined
+): Promise<StampUse> {
+  const { cell, partition } = write
+  const stamp = stampText(cell, CELL_STAMP_AT)
+  const use: StampUse = {}
   const note = (held?: Buffer) => {
-    if (held === undefined || versionOf(held, 0) !== stamp) return true
+    if (held === undefined) return true
+    use.isHidden ||= hides(held, 0, cell, 0)
+    if (versionOf(held, 0) !== stamp) return true
     const plain = isSerial(held, 0) ? withoutRecord(held, 0) : held
-    if (!isRepeatOf(write, plain, 0)) rival = plain
+    if (isRepeatOf(write, plain, 0)) use.isRepeat = true
+    else use.rival = plain
     return true
   }
+  const view = shared.view!
+  const row = view.rowOf(partition)
+  const ask = async (level: ConsistencyCode, endMs: number) =>
+    quorumOf(row, level).joint.isMet(view.liveAmong(row.targets)) &&
+    shared.serial!.awaitCell(cellKey(cell, 0), level, note, endMs).catch(() => false)
   const { nowMs } = shared.ports.time
-  const endMs = nowMs + Math.min(LOOK_MS, (untilMs - nowMs) / 2)
-  // ALL asks no replica if one is down.
-  const levels = [ConsistencyLevel.QUORUM, ConsistencyLevel.ALL]
-  await Promise.all(
-    levels.map((level) => shared.serial!.awaitCell(cellKey(write.cell, 0), level, note, endMs)),
-  )
-  return rival
+  const [hasMajority, hasAll] = await Promise.all([
+    ask(ConsistencyLevel.QUORUM, untilMs),
+    ask(ConsistencyLevel.ALL, nowMs + Math.min(LOOK_MS, (untilMs - nowMs) / 2)),
+  ])
+  return { ...use, hasMajority, hasAll }
 }
 
 /** Marks whether a write is weak, in a tag that this node has made from the write's content. */

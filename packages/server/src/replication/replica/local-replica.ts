@@ -57,6 +57,14 @@ export interface CellGuard {
   ): void
 }
 
+/** Also guards the hints of weak writes: rule 4 of `weak-writes.ts`. */
+export interface HintGuard extends CellGuard {
+  /** Whether the newer cell `held` has missed the hinted write. If so, a round begins to apply it. */
+  rescuesHint(hint: Buffer, partition: Partition, held: Buffer, heldAt: Offset): boolean
+  /** Returns a sink that reports such a hint as refused, so that it is sent again. */
+  guardingHint(hint: Buffer, at: Offset, partition: Partition, sink: WriteSink): WriteSink
+}
+
 /** Guards the partitions of keyspaces other than 0. */
 export interface KeyspaceCells {
   /** @returns why a cell is refused: its partition belongs to another keyspace, or is not ready. */
@@ -110,7 +118,7 @@ export class LocalReplica {
   /** Set once the cluster has datacenters. It covers the replicas that take no part in rounds. */
   guard: CellGuard | undefined
   /** Covers the other replicas. */
-  weakGuard: CellGuard | undefined
+  weakGuard: HintGuard | undefined
   /** The cell that a guard need not judge again. */
   private cleared: Buffer | undefined
   /** Whether no Paxos round can end until the partition has moved: see `isStranded`. */
@@ -266,7 +274,9 @@ export class LocalReplica {
     if (!this.isCopying && this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
-    const counted = this.atomicShare.counting(atomicBytes, sink)
+    const guarded =
+      mode === WriteMode.hint && this.weakGuard?.guardingHint(cell, at, partition, sink)
+    const counted = this.atomicShare.counting(atomicBytes, guarded || sink)
     const superseded = isKeptOut ? undefined : promise
     this.commit(superseded, mode, cell, at, partition, hash, counted, token, parent)
     // The promise stays open, although the cell's lock has just replaced it.

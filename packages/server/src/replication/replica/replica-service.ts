@@ -280,7 +280,8 @@ export class ReplicaService implements WriteSink, ReadSink {
     const hint = Buffer.from(buffer.subarray(cellAt, cellAt + cellSize(buffer, cellAt)))
     const sink: ReadSink = {
       onRead: (_, newest, at) => {
-        if (newest !== undefined && reconcile(newest, at, hint, 0) >= 0) {
+        const isNewer = newest !== undefined && reconcile(newest, at, hint, 0) >= 0
+        if (isNewer && !this.local.weakGuard?.rescuesHint(hint, partition, newest, at)) {
           this.onWritten(token, newest, at)
           return
         }

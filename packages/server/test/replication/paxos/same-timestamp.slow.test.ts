@@ -213,6 +213,54 @@ test.each([0, 1, 2])(
   },
 )
 
+describe('whole stamp: node 2 is cut off', () => {
+  async function cutOff(cluster: SimulatedCluster): Promise<void> {
+    cluster.heal()
+    cluster.partition([[0, 1, 'client'], [2]])
+    await cluster.advance(6_000)
+  }
+
+  test('it alone has acknowledged the stamp: another value gets another', async () => {
+    await withClient(3, async (client, _, cluster) => {
+      cluster.partition([
+        [0, 1],
+        [2, 'client'],
+      ])
+      await cluster.advance(6_000)
+      const { stamp } = await cluster.run(client.set('k', 'b', { consistency: 'ONE' }))
+      await cutOff(cluster)
+      expect((await cluster.run(client.set('k', 'a', { timestamp: stamp }))).stamp).not.toBe(stamp)
+    })
+  })
+
+  test('stamps of another cluster at ONE: a quorum stores them unchanged, without a wait', async () => {
+    await withClient(3, async (client, time, cluster) => {
+      await cutOff(cluster)
+      const { clock } = cluster.clientPorts()
+      const beganMs = clock.monotonicMs()
+      for (const last of '89') {
+        const stamp = `${time + 6_000}-0-123456781234567${last}`
+        const set = client.set('k', last, { timestamp: stamp, consistency: 'ONE' })
+        expect(await cluster.run(set)).toMatchObject({ stamp, required: 2 })
+      }
+      expect(clock.monotonicMs() - beganMs).toBeLessThan(200)
+    })
+  })
+
+  test('a round has superseded the write at QUORUM: it never appears', async () => {
+    await withClient(3, async (client, time, cluster) => {
+      await cluster.run(client.set('k', 'old'))
+      await cutOff(cluster)
+      await cluster.run((await RespClient.dial(cluster)).ask('INCR', 'k'))
+      const timestamp = `${time + 5_000}-0-1234567812345678`
+      expect((await cluster.run(client.set('k', 'new', { timestamp }))).superseded).toBe(true)
+      cluster.heal()
+      await cluster.advance(10_000)
+      expect(await cluster.run(client.get('k', { consistency: 'ALL' }))).toBe('old')
+    })
+  })
+})
+
 describe('same stamp, from an earlier version', () => {
   test('a large value that nodes remember is deleted: it does not return', async () => {
     await withClient(3, async (client, timestamp, cluster) => {

@@ -1,17 +1,26 @@
 import type { CassioClient } from '@cassiopeia/client'
-import { isSerial, keyHash, NEVER, STAMP_BYTES, WriteMode } from '@cassiopeia/protocol'
+import {
+  isSerial,
+  isTombstone,
+  keyHash,
+  NEVER,
+  NO_STAMP,
+  STAMP_BYTES,
+  WriteMode,
+} from '@cassiopeia/protocol'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { advance } from '../../../src/replication/paxos/operations/advance'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { partsOf } from '../transactions/internals'
+import { type Internal, partsOf } from '../transactions/internals'
 
 type Step = (client: CassioClient, cluster: SimulatedCluster) => Promise<unknown>
 
 const KEY = Buffer.from('k')
 
 interface Stages {
+  readonly old?: { readonly value: string; readonly ttlMs?: number }
   readonly write?: Step
   readonly read?: Step
 }
@@ -27,14 +36,14 @@ const setAtOne: Step = (client, cluster) =>
 /** Returns what is left of a write that only node 2 had while the others served `meanwhile`. */
 async function valueAfter(
   meanwhile: Step,
-  { write = setAtOne, read = readLater }: Stages = {},
+  { old = { value: 'old' }, write = setAtOne, read = readLater }: Stages = {},
 ): Promise<unknown> {
   let value: unknown
   await withCluster(
     { nodes: 3, seed: 7, node: { partitionBits: byTier(10, 12) } },
     async (cluster) => {
       const client = await connectClient(cluster)
-      await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))
+      await cluster.run(client.set('k', old.value, { consistency: 'ALL', ttlMs: old.ttlMs }))
       cluster.partition([
         [0, 1],
         [2, 'client'],
@@ -64,10 +73,10 @@ function round(effect: object = {}): Step {
   }
 }
 
-/** Runs `step` while node 2 begins no round for its write. */
+/** Runs `step` while no replica begins a round for the write. */
 function beforeRescue(step: Step): Step {
   return async (client, cluster) => {
-    partsOf(cluster, 2).local.weakGuard.rescue = () => {}
+    for (const node of [0, 1, 2]) partsOf(cluster, node).local.weakGuard.rescue = () => {}
     await cluster.advance(5_000)
     return step(client, cluster)
   }
@@ -127,7 +136,30 @@ describe('write at ONE: a round has missed it', () => {
     expect(await valueAfter(round(), { write })).toBe('new')
   })
 
-  test('its only copy is the cell of an undecided round: it stays', async () => {
+  test.each([3, 1_000_000])(
+    'the older value of %d bytes expires and is compacted: it stays',
+    async (bytes) => {
+      const meanwhile: Step = async (client, cluster) => {
+        await round()(client, cluster)
+        for (const ms of [0, 10_000]) {
+          await cluster.advance(ms)
+          for (const node of [0, 1]) await cluster.run(partsOf(cluster, node).store.compact())
+        }
+        const { cell } = await cluster.run<{ cell: Buffer }>(
+          partsOf(cluster, 0).serial.lookUpCell(KEY),
+        )
+        expect(isTombstone(cell, 0)).toBe(true)
+      }
+      const old = { value: 'x'.repeat(bytes), ttlMs: 18_000 }
+      expect(await valueAfter(meanwhile, { old })).toBe('new')
+    },
+  )
+
+  const change = { tokens: [NO_STAMP], mayRepeat: true, run: () => ({ next: null, result: null }) }
+  test.each<[string, Internal[]]>([
+    ['round', []],
+    ['change', [change]],
+  ])('an undecided %s has replaced its only copy: it stays', async (_, tasks) => {
     const write: Step = async (client, cluster) => {
       await setAtOne(client, cluster)
       const { serial, stamper, local, time } = partsOf(cluster, 2)
@@ -140,7 +172,7 @@ describe('write at ONE: a round has missed it', () => {
         newest,
         forgotten: NEVER,
         ballot,
-        tasks: [],
+        tasks,
         wallMs: time.wallMs,
       })
       expect(

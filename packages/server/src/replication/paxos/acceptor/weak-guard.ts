@@ -10,10 +10,13 @@ import {
   KeySet,
   type Offset,
   type Partition,
+  ReplicaOutcome,
   stampMs,
   versionOf,
 } from '@cassiopeia/protocol'
-import type { Verdict } from '../../replica/local-replica'
+import type { WriteSink } from '@cassiopeia/storage'
+import type { HintGuard, Verdict } from '../../replica/local-replica'
+import { LateRefusal } from '../../replica/outcomes'
 import { PlainGuard, type PlainGuardParts } from '../../replica/plain-guard'
 import { isLater } from '../../replica/promises'
 import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
@@ -31,8 +34,8 @@ export interface WeakGuardParts extends Omit<PlainGuardParts, 'onKept'> {
   readonly timers: Timers
 }
 
-/** Rule 1 of `weak-writes.ts`. Only the cells of rounds that change nothing cost a read. */
-export class WeakGuard extends PlainGuard {
+/** Rules 1 and 4 of `weak-writes.ts`. Only cells of rounds that change nothing cost a read. */
+export class WeakGuard extends PlainGuard implements HintGuard {
   /** By the key's hash: the highest time of a weak write that has arrived. */
   private readonly newestMs = new Float64Array(SLOTS).fill(-1)
   /** The keys whose writes are being applied, as latin1. */
@@ -66,6 +69,26 @@ export class WeakGuard extends PlainGuard {
     return super.judgeLater(cell, partition, hash, (verdict) =>
       onVerdict(this.own.rowVersion(partition) === version ? verdict : 'unknown'),
     )
+  }
+
+  rescuesHint(hint: Buffer, partition: Partition, held: Buffer, heldAt: Offset): boolean {
+    if (!isWeakCell(hint, 0) || !this.covers(partition)) return false
+    const missed = this.hiddenBy(held, heldAt, hint, 0)
+    if (missed !== undefined) this.own.timers.soon(() => void this.rescue(missed))
+    return missed !== undefined
+  }
+
+  guardingHint(hint: Buffer, at: Offset, partition: Partition, sink: WriteSink): WriteSink {
+    if (sink.ignoresNewer === true || !isWeakCell(hint, at)) return sink
+    const copy = Buffer.from(hint.subarray(at, at + cellSize(hint, at)))
+    return {
+      onWritten: (token, newest, newestAt) => {
+        if (newest !== undefined && this.rescuesHint(copy, partition, newest, newestAt)) {
+          sink.onWriteFailed(token, new LateRefusal(ReplicaOutcome.hides))
+        } else sink.onWritten(token, newest, newestAt)
+      },
+      onWriteFailed: (token, error) => sink.onWriteFailed(token, error),
+    }
   }
 
   /** The slowest replica of a busy key always has pending cells, but seldom weak ones. */

@@ -1,0 +1,73 @@
+import { FeatureLevel } from '@cassiopeia/protocol'
+import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { connectClient } from '../../packages/server/test/node/support'
+import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
+import { partsOf } from '../../packages/server/test/replication/transactions/internals'
+import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
+
+const NODES = [0, 1, 2]
+
+function start(featureLevelMax: number = FeatureLevel.weakWrites): Promise<SimulatedCluster> {
+  const node = { partitionBits: 10, hintBytesMax: 0, featureLevelMax }
+  return startCluster({ simulated: true, seed: 'formats', node })
+}
+
+interface Fixture {
+  /** Only node 2 has the last write of `weak`. The others have an expired round's tombstone above it. */
+  readonly nodes: readonly FrozenFiles[]
+  /** A stamp of the deleted key `claimed`, which only its claim still shows. */
+  readonly timestamp: string
+}
+
+async function make(): Promise<Fixture> {
+  await using cluster = await start()
+  const client = await connectClient(cluster)
+  const timestamp = `${Math.floor(cluster.clientPorts().clock.wallMs())}-0-1234567812345679`
+  await cluster.run(client.set('claimed', 'a', { timestamp }))
+  await cluster.run(client.del('claimed'))
+  await cluster.run(client.set('weak', 'old', { consistency: 'ALL', ttlMs: 10_000 }))
+  const redis = await RespClient.dial(cluster)
+  cluster.partition([[0, 1], [2]])
+  await cluster.advance(6_000)
+  const isolated = await RespClient.dial(cluster, 2)
+  await cluster.run(isolated.ask('CASSIO.CONSISTENCY', 'ONE'))
+  await cluster.run(isolated.ask('SET', 'weak', 'new'))
+  await cluster.advance(100)
+  await cluster.run(redis.ask('INCR', 'weak'))
+  await cluster.advance(10_000)
+  for (const node of NODES) await cluster.run(partsOf(cluster, node).store.compact())
+  await cluster.run(client.disconnect())
+  return { nodes: NODES.map((node) => filesOf(cluster.machine(node))), timestamp }
+}
+
+test('formats: a weak stamp, the record of an expired value and a claim keep their meaning', async () => {
+  const { nodes, timestamp } = await frozen('stamps-1', make)
+  await using cluster = await start()
+  for (const node of NODES) {
+    cluster.kill(node)
+    cluster.machine(node).disk.wipe()
+    putFiles(cluster.machine(node), nodes[node]!)
+  }
+  await cluster.advance(30_000)
+  await cluster.run(Promise.all(NODES.map((node) => cluster.restart(node))))
+  await cluster.advance(3_000)
+  const client = await connectClient(cluster)
+  expect(await cluster.run(client.get('weak', { consistency: 'ALL' }))).toBe('new')
+  expect((await cluster.run(client.set('claimed', 'b', { timestamp }))).stamp).not.toBe(timestamp)
+  await cluster.run(client.disconnect())
+})
+
+test('formats: at the feature level of 0.5.0: a given stamp is not marked, and not claimed', async () => {
+  await using cluster = await start(FeatureLevel.weakWrites - 1)
+  const client = await connectClient(cluster)
+  const time = Math.floor(cluster.clientPorts().clock.wallMs())
+  const timestamp = `${time}-0-1234567812345678`
+  await cluster.run(async () => {
+    const { stamp } = await client.del('k', { timestamp: time, consistency: 'ONE' })
+    expect(stamp).toBe(`${time}-0-00ffffffffffffff`)
+    await client.set('k', 'a', { timestamp })
+    await client.del('k')
+    expect((await client.set('k', 'b', { timestamp })).stamp).toBe(timestamp)
+    await client.disconnect()
+  })
+})
