@@ -14,6 +14,7 @@ import {
 import { byTier } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import type { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
+import { markStrength } from '../../../src/replication/replica/weak-writes'
 import type { WatchCursor } from '../../../src/replication/watch/cursor'
 import { connectClient, withCluster } from '../../node/support'
 import { encodeRequest, RespClient } from '../../protocols/redis/resp-client'
@@ -230,6 +231,7 @@ test.each([
       const key = Buffer.from('k')
       writeCell(cell, 0, key, Buffer.from('new'), 0, ValueKind.text)
       cell.writeUIntBE(Math.floor(cluster.clientPorts().clock.wallMs()) - 1, CELL_STAMP_AT, 6)
+      markStrength(cell, 0, false)
       // The write reaches its replica while the others decide without it.
       const { local, serial } = partsOf(cluster, 2)
       const refuse = () => Promise.resolve({ above: Buffer.alloc(16), forgottenMs: 0 })
