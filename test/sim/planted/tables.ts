@@ -169,11 +169,24 @@ export const TABLE_BUGS: readonly PlantedBug[] = [
         HeaderStore,
         'complete',
         () =>
-          function (this: HeaderStore, place, { cells }, _isProven, deadlineMs) {
-            return this.write(place, cells, deadlineMs).catch((error: CassioError) => {
+          async function (this: HeaderStore, place, { cells }, _isProven, deadlineMs) {
+            await this.write(place, cells, deadlineMs).catch((error: CassioError) => {
               if (error.code !== 'CASSIO_STAMP_OLD') throw error
             })
+            return 'original' as const
           },
+      ),
+  },
+  {
+    name: 'tables: headers forget a late completion before it is proven',
+    rig: 'tests',
+    suites: WHOLE_BATCHES,
+    tests: 'misses a late completion',
+    plant: () =>
+      replace(
+        ConditionRules,
+        'inheritedFrom',
+        (inheritedFrom) => (header, proofMs) => inheritedFrom(header, proofMs),
       ),
   },
   {

@@ -6,9 +6,10 @@ import { timestampOfCell } from './cell-value'
  * The *header* of a CQL partition is the value of an atomic key: see `headerKeyOf`. Conditional
  * writes and changes of counters take effect by replacing it.
  *
- *    0  u8   the form: 2 if the header has replaced another one, and otherwise 1; plus `LASTING`
+ *    0  u8   the form: the number of 8-byte fields that follow; plus `LASTING`
  *    1  i64  the highest timestamp that these writes have used
- *    9  i64  only in form 2: the lowest timestamp of the replaced header
+ *    9  i64  from form 2 on: `replacedLowest`
+ *   17  i64  in form 3: `holdUntilMs`
  *            the listed cells, one after the other, each with its stamp
  *
  * @see docs/internals/conditions.md
@@ -23,28 +24,36 @@ export interface PartitionHeader {
    */
   readonly replacedLowest?: bigint | undefined
   /**
+   * Set if an earlier change was completed with dated copies, which some replica may still lack.
+   * Later headers keep this header's `replacedLowest` until a proof has reached this time.
+   */
+  readonly holdUntilMs?: number | undefined
+  /**
    * Whether the change is completed at any age. Below feature level 8, a change is given up if a
    * proof finds none of its cells, and a SERIAL read may have reported that.
    */
   readonly isLasting?: boolean | undefined
 }
 
-const Form = Object.freeze({ first: 1, replacing: 2 })
+const Form = Object.freeze({ first: 1, replacing: 2, holding: 3 })
 const LASTING = 4
 const REPLACED_AT = 9
+const HOLD_AT = 17
 
 function fixedBytesOf(form: number): number {
-  if (form !== Form.first && form !== Form.replacing) throw unreadable()
-  return form === Form.first ? REPLACED_AT : REPLACED_AT + 8
+  if (form < Form.first || form > Form.holding) throw unreadable()
+  return 1 + 8 * form
 }
 
 export function encodeHeader(header: PartitionHeader): Buffer {
-  const { timestamp, cells, replacedLowest, isLasting } = header
-  const form = replacedLowest === undefined ? Form.first : Form.replacing
+  const { timestamp, cells, replacedLowest, holdUntilMs, isLasting } = header
+  const laterForm = holdUntilMs === undefined ? Form.replacing : Form.holding
+  const form = replacedLowest === undefined ? Form.first : laterForm
   const fixed = Buffer.allocUnsafe(fixedBytesOf(form))
   fixed[0] = isLasting ? form | LASTING : form
   fixed.writeBigInt64BE(timestamp, 1)
   if (replacedLowest !== undefined) fixed.writeBigInt64BE(replacedLowest, REPLACED_AT)
+  if (form === Form.holding) fixed.writeBigInt64BE(BigInt(holdUntilMs!), HOLD_AT)
   return Buffer.concat([fixed, ...cells])
 }
 
@@ -64,7 +73,8 @@ export function decodeHeader(value: Buffer): PartitionHeader {
     at += size
   }
   const replacedLowest = cellsAt > REPLACED_AT ? value.readBigInt64BE(REPLACED_AT) : undefined
-  const header = { timestamp: value.readBigInt64BE(1), cells, replacedLowest }
+  const holdUntilMs = cellsAt > HOLD_AT ? Number(value.readBigInt64BE(HOLD_AT)) : undefined
+  const header = { timestamp: value.readBigInt64BE(1), cells, replacedLowest, holdUntilMs }
   return value[0]! & LASTING ? { ...header, isLasting: true } : header
 }
 

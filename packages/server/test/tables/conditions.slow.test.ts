@@ -320,7 +320,7 @@ deepTest('conditions: cutoffs refuse listed cells at level 7: it waits for a pro
         expect(await world.run(STEP, stepOf(k, 0), { timestamp })).toEqual(APPLIED)
       }
       await waitsForProof()
-      jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue()
+      jest.spyOn(HeaderStore.prototype, 'complete').mockResolvedValue('original')
       await expect(waitsForProof()).rejects.toHaveProperty('matcherResult')
     },
   )

@@ -1,10 +1,13 @@
 /** Logged and conditional batches take effect as a whole, however late they are finished. */
-import { CqlLevel, datedCell } from '@cassiopeia/cql'
-import { CassioError, CELL_STAMP_AT } from '@cassiopeia/protocol'
+import { CqlLevel, datedCell, parseRowKey } from '@cassiopeia/cql'
+import { CassioError, CELL_STAMP_AT, cellKey } from '@cassiopeia/protocol'
+import { deepOnly } from '../../../../test/tiers'
+import { leadingMember } from '../../src/cluster/topology/leadership'
 import { ConditionRules } from '../../src/services/tables/conditions/condition-rules'
 import { HeaderStore } from '../../src/services/tables/conditions/header-store'
 import { BatchLog } from '../../src/services/tables/rows/batch-log'
 import { CellWriter } from '../../src/services/tables/rows/cell-writer'
+import { PartitionPasses } from '../../src/services/tables/sweep/partition-passes'
 import { type TableWorld, withTables } from './cluster'
 
 const schema = [
@@ -135,6 +138,52 @@ test.each([7, 8])(
       expect(await valuesIn(world, 2)).toEqual([1])
       await cluster.advance(150_000)
       for (const k of [1, 2]) expect(await valuesIn(world, k)).toEqual([1, 2])
+    })
+  },
+)
+
+test.each(['forgets', ...deepOnly('remembers')])(
+  'conditions: the sweeping replica misses a late completion, the leader %s it: the delete stays',
+  async (memory) => {
+    await withTables({ schema, node: FAST_REPAIR }, async (world, cluster) => {
+      if (memory === 'forgets')
+        jest.spyOn(HeaderStore.prototype, 'guess').mockReturnValue(undefined)
+      const write = jest.spyOn(HeaderStore.prototype, 'write').mockRejectedValueOnce(TIMEOUT)
+      const replace = jest.spyOn(HeaderStore.prototype, 'replace')
+      const stalled = jest.spyOn(PartitionPasses.prototype, 'pass').mockResolvedValue()
+      await world.failure(`${insert(1, 1)} IF NOT EXISTS`)
+      await world.run('DELETE FROM t WHERE k = 1 AND c = 1')
+      await cluster.advance(100_000)
+      // This write causes a proof beyond the delete's grace period.
+      await world.run(insert(1, 2, 2))
+      await cluster.advance(40_000)
+
+      const { partition } = write.mock.calls[0]![0]
+      const { store } = [0, 1, 2]
+        .map((index) => cluster.node(index).coordinator.shared)
+        .find(({ view }) => leadingMember(view!, partition) === view!.ownIndex)!
+      const keep = store.write.bind(store)
+      const missing = jest.spyOn(store, 'write').mockImplementation((...call) => {
+        const [cell, at, , , sink, token] = call
+        if (!parseRowKey(cellKey(cell, at))?.isDated) keep(...call)
+        else void Promise.resolve().then(() => sink.onWriteFailed(token, TIMEOUT))
+      })
+      // This round completes the change, but does not replace the header.
+      await world.run(`${insert(1, 2)} IF NOT EXISTS`)
+      for (const c of [3, 4, 5]) await world.run(`${insert(1, c, c)} IF NOT EXISTS`)
+      stalled.mockRestore()
+      await cluster.advance(12_000)
+      missing.mockRestore()
+      expect(await valuesIn(world, 1, CqlLevel.ALL)).toEqual([2, 3, 4, 5])
+
+      // The hold ends although the partition stays busy.
+      for (let i = 0; i < 6; i += 1) {
+        await cluster.advance(20_000)
+        await world.run('UPDATE t SET v = 2 WHERE k = 1 AND c = 2 IF EXISTS')
+      }
+      const [previous, last] = replace.mock.calls.slice(-2).map((call) => call[2])
+      expect(last).toMatchObject({ replacedLowest: previous!.timestamp, holdUntilMs: undefined })
+      expect(await valuesIn(world, 1, CqlLevel.ALL)).toEqual([2, 3, 4, 5])
     })
   },
 )

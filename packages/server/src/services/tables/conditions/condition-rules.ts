@@ -1,6 +1,7 @@
 import {
   datedCell,
   isDatedCell,
+  lowestTimestamp,
   type PartitionChange,
   type PartitionHeader,
   timestampOfCell,
@@ -23,6 +24,11 @@ const DRIVER_BEHIND_MS = 50
 const DRIVER_AHEAD_MS = 1
 /** Counters ignore timestamps above this one, so that their own stay within 64 bits. */
 const TIMESTAMP_MAX = 2n ** 63n - 2n ** 48n
+/** Another leader may copy the same cells until its round ends, and its clock may be ahead. */
+const COPYING_MS = 60_000
+
+/** The fields that a header gets from the one that it replaces. */
+export type Inherited = Pick<PartitionHeader, 'replacedLowest' | 'holdUntilMs'>
 
 /** Returns the stored cell under the key of each given cell. Only its stamp is needed. */
 type FindCells = (cells: readonly Buffer[]) => Promise<readonly (Buffer | undefined)[]>
@@ -57,6 +63,26 @@ export class ConditionRules {
     const lacking = absent.filter((_, at) => copies[at] === undefined)
     const isBegun = orders.includes(0) || lacking.length < absent.length
     return isLasting || isBegun || !isProven ? lacking : []
+  }
+
+  /**
+   * Returns the fields by which the next header keeps the sweep from removing deletes.
+   *
+   * A dated copy of a listed cell has a new stamp, so the proof that ends a delete's grace period
+   * need not cover it. A sweeping replica that lacks the copy would find that the delete hides
+   * nothing. So all later headers hold the deletes from the copy's timestamp on, until a proof
+   * covers its stamp. The sweep reads a header before its rows, so it sees the hold or the copy.
+   *
+   * @param copiedMs The time of stamps at which copies of the header's cells were found or written.
+   */
+  inheritedFrom(header: PartitionHeader, proofMs: number, copiedMs?: number): Inherited {
+    const { replacedLowest, holdUntilMs = 0 } = header
+    const inherited =
+      holdUntilMs > proofMs
+        ? { replacedLowest, holdUntilMs }
+        : { replacedLowest: lowestTimestamp(header) }
+    if (copiedMs === undefined) return inherited
+    return { ...inherited, holdUntilMs: Math.max(holdUntilMs, Math.ceil(copiedMs) + COPYING_MS) }
   }
 
   /**

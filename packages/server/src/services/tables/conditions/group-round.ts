@@ -3,7 +3,6 @@ import {
   type CellSource,
   CqlError,
   decideChange,
-  lowestTimestamp,
   type PartitionChange,
   placeEndOf,
   type ReadMemory,
@@ -118,14 +117,16 @@ export class GroupRound {
   /** Steps 4 and 5. @returns false if nothing was changed, and nothing will be. */
   private async commit(read: SettledHeader): Promise<boolean> {
     const { parts, place, timestamp, deadlineMs } = this
-    const { headers, time } = parts
+    const { headers, rules, local, time } = parts
     const applied = this.jobs.filter((job) => hasCells(this.outcomes.get(job)))
     // A job that has just timed out counts as not applied, but the others have seen its cells.
     if (applied.some((job) => job.isOver)) return false
     invariant(timestamp > read.timestamp, 'the timestamps of a header rise')
     const cells = [...this.listed.values()]
     const isLasting = featureLevelOf(parts.node.view.map) >= FeatureLevel.lastingBatches
-    const next = { timestamp, cells, replacedLowest: read.lowest, isLasting }
+    const { replacedLowest } = read.inherited
+    const holdUntilMs = isLasting ? read.inherited.holdUntilMs : undefined
+    const next = { timestamp, cells, replacedLowest, holdUntilMs, isLasting }
     const mark = (mayBeApplied: boolean) => {
       for (const job of applied) job.mayBeApplied = mayBeApplied
     }
@@ -139,7 +140,8 @@ export class GroupRound {
       return false
     }
     await headers.write(place, cells, Math.max(deadlineMs, time.nowMs + WRITE_MS_MIN))
-    headers.remember(place, { version, timestamp, lowest: lowestTimestamp(next) })
+    const inherited = rules.inheritedFrom(next, local.cutoffs.provenOf(place.partition))
+    headers.remember(place, { version, timestamp, inherited })
     return true
   }
 

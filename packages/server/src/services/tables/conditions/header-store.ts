@@ -1,10 +1,4 @@
-import {
-  decodeHeader,
-  encodeHeader,
-  lowestTimestamp,
-  newestListedMs,
-  type PartitionHeader,
-} from '@cassiopeia/cql'
+import { decodeHeader, encodeHeader, newestListedMs, type PartitionHeader } from '@cassiopeia/cql'
 import {
   BoundedMap,
   CassioError,
@@ -14,7 +8,7 @@ import {
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { Task } from '../../../replication/paxos/operations/advance'
-import type { ConditionRules } from './condition-rules'
+import type { ConditionRules, Inherited } from './condition-rules'
 import type { ConditionParts } from './parts'
 
 /** Where the header of a CQL partition is stored. */
@@ -32,8 +26,8 @@ export interface SettledHeader {
   readonly version: StampText
   /** 0 if the CQL partition has no header. */
   readonly timestamp: bigint
-  /** Its `lowestTimestamp`; undefined if the CQL partition has no header. */
-  readonly lowest: bigint | undefined
+  /** The fields for the next header; none if the CQL partition has no header. */
+  readonly inherited: Inherited
 }
 
 /** The settled headers in memory have keys of this many bytes, with the overhead of each entry. */
@@ -69,20 +63,31 @@ export class HeaderStore {
 
   /** Reads the header atomically, and makes sure that a quorum has the listed cells. */
   async settle(place: HeaderPlace, deadlineMs: number): Promise<SettledHeader> {
-    const { serial, local, rows } = this.parts
+    const { serial, local, rows, stamper } = this.parts
     const { value, changed: version } = await serial.read(place.key, deadlineMs)
-    if (value === undefined) return { version, timestamp: 0n, lowest: undefined }
+    if (value === undefined) return { version, timestamp: 0n, inherited: {} }
     const header = decodeHeader(value.bytes)
-    const isProven = newestListedMs(header) <= local.cutoffs.provenOf(place.partition)
-    const cells = await this.rules.lacking(header, isProven, (some) =>
+    const proofMs = local.cutoffs.provenOf(place.partition)
+    const isProven = newestListedMs(header) <= proofMs
+    const find = (some: readonly Buffer[]) =>
       rows.readCells(
         some.map((cell) => cellKey(cell, 0)),
         QUORUM,
         deadlineMs,
-      ),
-    )
-    if (cells.length > 0) await this.complete(place, { ...header, cells }, isProven, deadlineMs)
-    return { version, timestamp: header.timestamp, lowest: lowestTimestamp(header) }
+      )
+    let isCopied = false
+    const cells = await this.rules.lacking(header, isProven, find, async (some) => {
+      const copies = await find(some)
+      isCopied = copies.some((copy) => copy !== undefined)
+      return copies
+    })
+    if (cells.length > 0) {
+      const written = await this.complete(place, { ...header, cells }, isProven, deadlineMs)
+      isCopied ||= written === 'copied'
+    }
+    const copiedMs = isCopied ? stamper.hybridMs : undefined
+    const inherited = this.rules.inheritedFrom(header, proofMs, copiedMs)
+    return { version, timestamp: header.timestamp, inherited }
   }
 
   /** Checks that a version is still the header. */
@@ -148,9 +153,9 @@ export class HeaderStore {
   }
 
   /** Call it after a round with this version, once a quorum has the version's listed cells. */
-  remember({ name }: HeaderPlace, { version, timestamp, lowest }: SettledHeader): void {
+  remember({ name }: HeaderPlace, { version, timestamp, inherited }: SettledHeader): void {
     const untilMs = this.parts.time.nowMs + (timestamp === 0n ? ABSENCE_MS : REMEMBERED_MS)
-    this.remembered.setNewest(name, { version, timestamp, lowest, untilMs })
+    this.remembered.setNewest(name, { version, timestamp, inherited, untilMs })
   }
 
   /**
@@ -162,11 +167,15 @@ export class HeaderStore {
     { cells, isLasting }: PartitionHeader,
     isProven: boolean,
     deadlineMs: number,
-  ): Promise<void> {
-    const writeDated = () => this.parts.rows.writeAsDated(cells, undefined, QUORUM, deadlineMs)
+  ): Promise<'original' | 'copied'> {
+    const writeDated = async () => {
+      await this.parts.rows.writeAsDated(cells, undefined, QUORUM, deadlineMs)
+      return 'copied' as const
+    }
     if (isProven) return writeDated()
     try {
       await this.write(place, cells, deadlineMs)
+      return 'original'
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_STAMP_OLD') throw error
       if (isLasting) return writeDated()

@@ -16,7 +16,7 @@ export interface ConditionParts {
   readonly ports: Pick<Ports, 'clock' | 'random' | 'timers'>
   readonly time: LoopTime
   readonly calls: Pick<PeerCalls, 'call'>
-  readonly stamper: Pick<Stamper, 'servingRefusal'>
+  readonly stamper: Pick<Stamper, 'servingRefusal' | 'hybridMs'>
   readonly local: Pick<LocalReplica, 'cutoffs'>
   readonly serial: SerialService
   readonly repair: Pick<RepairService, 'markDirty'>
