@@ -20,9 +20,13 @@ export class Scene {
     readonly client: CassioClient,
   ) {}
 
-  static async run(play: (scene: Scene) => Promise<void>, nodes = 3): Promise<void> {
+  static async run(
+    play: (scene: Scene) => Promise<void>,
+    nodes: number | Record<string, number> = 3,
+  ): Promise<void> {
     const node = { partitionBits: 10, antiEntropy: false, memtableBytes: 65_536 }
-    const cluster = await startCluster({ simulated: true, seed: chooseSeed(), nodes, node })
+    const layout = typeof nodes === 'number' ? { nodes } : { datacenters: nodes }
+    const cluster = await startCluster({ simulated: true, seed: chooseSeed(), ...layout, node })
     const { contactPoints } = cluster
     const client = new CassioClient({ contactPoints, ports: cluster.clientPorts(), timeoutMs: 400 })
     await cluster.run(async () => {

@@ -1,53 +1,11 @@
 import { deepOnly, deepTest } from '../../tiers'
+import { accept, expectWhole, fill, lose, options } from './operator'
 import { Scene } from './scene'
-
-const KEYS = Array.from({ length: 100 }, (_, i) => `key-${i}`)
-const options = { timeoutMs: 20_000 }
-
-async function fill(scene: Scene): Promise<void> {
-  await Promise.all(KEYS.map((key) => scene.client.set(key, key, { consistency: 'ALL' })))
-  await scene.change()
-  await scene.sleep(2_000)
-}
-
-/** Restarts the first nodes, each without one file. Without `MANIFEST` a node has no data left. */
-async function lose({ cluster }: Scene, ...files: readonly string[]): Promise<void> {
-  for (const [node, file] of files.entries()) {
-    cluster.kill(node)
-    cluster.machine(node).disk.unlink(`/data/${file}`)
-  }
-  await Promise.all(files.map((_, node) => cluster.restart(node)))
-}
-
-/** Does what the node's status says. */
-async function accept(scene: Scene, node: number): Promise<void> {
-  const { cluster, client } = scene
-  await scene.sleep(25_000)
-  const status = await client.status(cluster.contactPoints[node])
-  expect(JSON.stringify(status)).toContain('touch /data/accept-damage')
-  cluster.machine(node).disk.put('/data/accept-damage', Buffer.alloc(0))
-  await cluster.restart(node)
-}
 
 async function beginToReplace({ cluster, client }: Scene, old: number): Promise<void> {
   const by = await cluster.startNewcomer()
   const replace = [{ old: cluster.contactPoints[old]!, by: cluster.contactPoints[by]! }]
   await client.members({ action: 'change', change: { replace } }, options)
-}
-
-async function expectWhole(scene: Scene): Promise<void> {
-  const { cluster, client } = scene
-  const unfinished = () =>
-    cluster.contactPoints.flatMap((_, index) => {
-      if (!cluster.isRunning(index)) return []
-      const node = cluster.node(index)
-      return node.unreadiness() ?? (node.context.view!.map.rows.size || [])
-    })
-  for (let look = 0; look < 60 && (look === 0 || unfinished().length > 0); look += 1) {
-    await scene.sleep(3_000)
-  }
-  expect(unfinished()).toEqual([])
-  expect(await client.getMany(KEYS, { consistency: 'ALL', ...options })).toEqual(KEYS)
 }
 
 test.each([
@@ -79,12 +37,13 @@ test('a loss is accepted while the other damaged replica is down: that one keeps
     await expectWhole(scene)
   }, 2))
 
-deepTest('an accepted loss does not hold up the repair of later damage', () =>
+deepTest('after a repair, an accepted loss does not hold up the next rebuild', () =>
   Scene.run(async (scene) => {
     await fill(scene)
     await lose(scene, 'promises', 'promises')
     for (const node of [0, 1]) await accept(scene, node)
     await expectWhole(scene)
+    await scene.client.repair(options)
     await lose(scene, 'MANIFEST')
     await expectWhole(scene)
   }, 2),

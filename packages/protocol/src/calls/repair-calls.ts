@@ -143,6 +143,8 @@ export interface RepairList extends RepairCall, RepairLimits {
   /** One bit for each leaf. */
   readonly leaves: Buffer
   readonly afterKey?: Buffer
+  /** Asks for what can still be read despite damage. Releases up to 0.5.0 ignore it. */
+  readonly isSalvage?: boolean
 }
 
 export interface RepairListed {
@@ -164,6 +166,8 @@ export interface RepairFetch extends RepairCall {
    * Releases up to 0.5.0 ignore it.
    */
   readonly wholeBytesMax?: number
+  /** Asks for what can still be read despite damage. Releases up to 0.5.0 ignore it. */
+  readonly isSalvage?: boolean
 }
 
 export interface RepairCells {
@@ -186,6 +190,8 @@ export interface RepairApply extends RepairCall {
 export interface RepairRestore extends RepairApply {
   /** The proof that the comparison relied on. A node with a later proof refuses. */
   readonly provenMs: number
+  /** Stores the cells even if a later ballot is promised. The promise stays. */
+  readonly passesPromises?: boolean
 }
 
 /** Asks a replica to send its cells for some keys to other replicas. */
@@ -269,6 +275,8 @@ export interface RepairPromises extends RepairCall {
 
 export interface RepairPromised {
   readonly promises: readonly KeyPromise[]
+  /** Whether an accepted loss has left the replica of one of the partitions incomplete. */
+  readonly isIncomplete?: boolean
   /** Whether more promises follow after the last one. */
   readonly isCut?: boolean
 }

@@ -33,6 +33,7 @@ import {
   writeIdentity,
 } from '../cluster/topology/node-identity'
 import { isOnlyVoter } from '../cluster/topology/voters'
+import type { RepairState } from '../replication/repair/repair-state'
 import { damageOfPromises } from '../replication/replica/promise-log'
 import { SetAside } from './set-aside'
 import { SpareSpace } from './spare-space'
@@ -53,8 +54,6 @@ export interface LossRecord {
     readonly epoch: number
     readonly total: number
   }
-  /** When the node last ran with trusted replicas: see `unfitHolders`. */
-  readonly sinceMs?: number
   /** When an operator last accepted a loss of replicas. */
   readonly acceptedMs?: number
   /** The least generation and mark with which the node starts. */
@@ -125,7 +124,6 @@ export class DirectoryCheck {
       if (systemCode(error) !== 'CASSIO_CORRUPT') throw error
     })
     const mark = await DiskMark.open(`${settings.dataDirectory}/mark`, ports.disk, identity?.nodeId)
-    mark.clock = ports.clock
     const disk = new WatermarkedDisk(ports.disk, mark.watermarks)
     const check = new DirectoryCheck(settings, { ...ports, disk }, tls, mark)
     await check.checkFiles()
@@ -151,8 +149,16 @@ export class DirectoryCheck {
   }
 
   /** Called once the store is open. An operator's acceptance holds for this start alone. */
-  async finish(): Promise<void> {
+  async finish(state: Pick<RepairState, 'markIncomplete' | 'save'>, nodeId: string): Promise<void> {
     if (!this.isAccepted) return
+    const map = await this.readMap()
+    if (map !== undefined && this.record.acceptedMs !== undefined) {
+      const view = new ClusterView(map, nodeId, new Map())
+      for (const partition of map.versions.keys()) {
+        if (view.rowOf(partition).targets.includes(view.ownIndex)) state.markIncomplete(partition)
+      }
+      await state.save()
+    }
     await removeIfThere(this.ports.disk, `${this.directory}/${ACCEPT_FILE}`)
     await syncDirectory(this.ports.disk, this.directory)
   }
@@ -250,10 +256,6 @@ export class DirectoryCheck {
         losses.delete('map') && (own !== undefined || !isAccepted || stored === undefined)
       const map = needsMap ? (own ?? (await this.fetchMap(cause, identity, stored))) : stored
       const nowMs = Math.floor(ports.clock.wallMs())
-      // A node that was down has given nothing to a replica whose loss was accepted meanwhile.
-      const sinceMs = this.record.losses.includes('replicas')
-        ? this.record.sinceMs
-        : this.mark.storedMs
       const acceptedMs = isAccepted && losses.has('replicas') ? nowMs : this.record.acceptedMs
       const { replicas, floor: oldFloor } = this.record
       const floor = losses.delete('starts') ? this.floorAfter(identity) : oldFloor
@@ -274,7 +276,6 @@ export class DirectoryCheck {
           cause,
           ...(isListed && { replicas }),
           ...(floor && { floor }),
-          ...(losses.has('replicas') && { sinceMs: sinceMs ?? nowMs }),
           ...(acceptedMs !== undefined && { acceptedMs }),
         })
       })

@@ -281,7 +281,7 @@ async function openParts(
     // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
     await identity.commit(check.record.losses.length > 0)
-    await check.finish()
+    await check.finish(repairState, identity.nodeId)
     await purges.save()
     const { reserveAheadMs, clockAheadMaxMs } = settings
     const newest = store.newestStamp()

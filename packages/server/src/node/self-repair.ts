@@ -15,7 +15,7 @@ export interface SelfRepairParts {
   readonly check: DirectoryCheck
   readonly store: Pick<CellStore, 'distrust' | 'damagedFiles' | 'damagedPartitions'>
   readonly local: Pick<LocalReplica, 'distrusted'>
-  readonly repairState: Pick<RepairState, 'leave'>
+  readonly repairState: Pick<RepairState, 'leave' | 'incompletePartitions'>
   readonly calls: Pick<PeerCalls, 'call'>
   /** Has `DamageWatch` ask the store for its damaged partitions. */
   readonly onDamage: () => void
@@ -55,11 +55,11 @@ export class SelfRepair {
   /** Answers the call `replica-damage`. */
   async replicaDamage(): Promise<ReplicaDamage> {
     const partitions = await this.parts.store.damagedPartitions()
-    const { sinceMs, acceptedMs } = this.parts.check.record
+    const incomplete = this.parts.repairState.incompletePartitions()
     return {
       partitions,
-      ...(sinceMs !== undefined && this.has('replicas') && { sinceMs }),
-      ...(acceptedMs !== undefined && { acceptedMs }),
+      ...(this.left.length > 0 && { isDistrusted: true }),
+      ...(incomplete.length > 0 && { incomplete }),
     }
   }
 
@@ -105,7 +105,7 @@ export class SelfRepair {
 
   findings(node: string): Finding[] {
     const message = this.progress
-    const advice = `The repair needs all other replicas. Check the disk. If another replica is damaged too, or lost for good, each damaged node waits for you. ${this.parts.check.acceptAdvice}`
+    const advice = `The repair needs all other replicas. Check the disk. If another replica is damaged too, not yet repaired after accept-damage, or lost for good, each damaged node waits for you. ${this.parts.check.acceptAdvice}`
     return message === undefined ? [] : [{ kind: 'data-damaged', node, message, advice }]
   }
 

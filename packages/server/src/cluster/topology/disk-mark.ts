@@ -1,4 +1,4 @@
-import type { Clock, Disk } from '@cassiopeia/env'
+import type { Disk } from '@cassiopeia/env'
 import { type CassioError, type Hello, type NodeLoad, pack, unpack } from '@cassiopeia/protocol'
 import { readRecord, type Watermark, Watermarks, writeRecord } from '@cassiopeia/storage'
 
@@ -28,7 +28,6 @@ interface MarkRecord {
   readonly mark: number
   readonly nodeId?: string
   readonly generation?: number
-  readonly writtenMs?: number
   readonly files?: readonly [string, Watermark][]
   readonly peers?: readonly [string, PeerMark][]
 }
@@ -46,13 +45,9 @@ interface MarkRecord {
 export class DiskMark {
   /** Set before the first write. */
   nodeId = ''
-  /** Dates the records. Set before the first write. */
-  clock: Pick<Clock, 'wallMs'> | undefined
   readonly watermarks: Watermarks
   /** The node's generation when the watermarks were stored. */
   readonly storedGeneration: number
-  /** The wall time of the last record before this start. */
-  readonly storedMs: number | undefined
   /** The number on the disk when this node started. */
   born: number
   /** The number on the disk now. */
@@ -68,11 +63,10 @@ export class DiskMark {
   private constructor(
     private readonly path: string,
     private readonly disk: Disk,
-    { mark, generation = 0, writtenMs, files, peers }: MarkRecord,
+    { mark, generation = 0, files, peers }: MarkRecord,
   ) {
     this.watermarks = new Watermarks(path.replace(/.mark$/, ''), new Map(files))
     this.storedGeneration = generation
-    this.storedMs = writtenMs
     this.peers = new Map(peers)
     this.born = mark
     this.value = mark
@@ -176,7 +170,6 @@ export class DiskMark {
       mark,
       nodeId: this.nodeId,
       generation,
-      ...(this.clock && { writtenMs: Math.floor(this.clock.wallMs()) }),
       files: [...this.watermarks.byName],
       peers: [...this.peers],
     }

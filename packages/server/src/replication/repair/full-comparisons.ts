@@ -9,6 +9,7 @@
  * - when a user asks for it;
  * - when a replica has no proof of its own, because the cluster is new or the replica has just
  *   joined. After damage, a lost disk or an accepted loss of data, a replica always joins anew;
+ * - after `accept-damage` (`RepairState.isIncomplete`);
  * - after a replica's clock was set back (`ClockSetBack`): it may have purged values too early;
  * - when the last full comparison has not succeeded. Each replica records that (`RepairState`).
  */

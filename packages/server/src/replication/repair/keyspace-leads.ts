@@ -128,7 +128,8 @@ export class KeyspaceLeads {
     const { cutoffs, unproven } = state
     const isFullDue = this.parts.fullDue()
     for (const partition of state.recordedInKeyspaces()) {
-      if (cutoffs.provenOf(partition) > 0 && isFullDue(partition)) unproven.add(partition)
+      const isDue = cutoffs.provenOf(partition) > 0 && isFullDue(partition)
+      if (isDue || state.isIncomplete(partition)) unproven.add(partition)
     }
   }
 

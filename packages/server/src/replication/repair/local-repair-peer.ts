@@ -182,7 +182,8 @@ export class LocalRepairPeer implements RepairPeer {
     let until: Buffer | undefined
     // An entry needs a cell's value only if a client has chosen the cell's stamp. The scan returns
     // such values even with `withoutValues`.
-    const range = { partitions: [partition], afterKey, withoutValues: true }
+    const skipsDamage = call.isSalvage === true
+    const range = { partitions: [partition], afterKey, withoutValues: true, skipsDamage }
     await this.parts.store.scanRange(range, (cell, at) => {
       examined += 1
       const keyAt = at + CELL_HEADER_BYTES
@@ -231,7 +232,7 @@ export class LocalRepairPeer implements RepairPeer {
 
   /** Reads the key at `from`, and the next keys of its CQL partition until it has `bytesMin`. */
   private async readRun(
-    { partition, keys }: RepairFetch,
+    { partition, keys, isSalvage }: RepairFetch,
     from: number,
     bytesMin: number,
   ): Promise<{ run: Buffer[]; end: number }> {
@@ -239,7 +240,7 @@ export class LocalRepairPeer implements RepairPeer {
     let bytes = 0
     let end = from
     do {
-      const cell = await this.readOrSalvage(partition, keys[end]!)
+      const cell = await this.readOrSalvage(partition, keys[end]!, isSalvage === true)
       if (cell !== undefined) run.push(cell)
       bytes += cell?.length ?? 0
       end += 1
@@ -268,7 +269,8 @@ export class LocalRepairPeer implements RepairPeer {
    * `provenMs`. If this node has a later proof, it refuses: the cell may have been deleted since,
    * and its tombstone purged.
    */
-  async restore({ partition, provenMs, cells }: RepairRestore): Promise<RepairApplied> {
+  async restore(call: RepairRestore): Promise<RepairApplied> {
+    const { partition, provenMs, cells, passesPromises } = call
     const { local, counters, wallMs } = this.parts
     if (local.cutoffs.provenOf(partition) > provenMs) {
       throw new CassioError('CASSIO_OVERLOADED', 'another comparison has proven more meanwhile')
@@ -280,7 +282,9 @@ export class LocalRepairPeer implements RepairPeer {
       // not matter if the proof advances during this read.
       const hasExpired = !isTombstone(cell, 0) && isExpired(cell, 0, wallMs())
       if (hasExpired && (await this.read(partition, cellKey(cell, 0))) === undefined) return false
-      const outcome = await outcomeOf((sink) => local.restore(cell, partition, hash, sink))
+      const outcome = await outcomeOf((sink) =>
+        local.restore(cell, partition, hash, sink, passesPromises === true),
+      )
       if (outcome === ReplicaOutcome.applied && !isExpiryTombstone(cell))
         counters.cellsRestored += 1
       return outcome === ReplicaOutcome.applied
@@ -330,7 +334,10 @@ export class LocalRepairPeer implements RepairPeer {
     // Writes that were accepted before the partition's replicas changed must be visible to the
     // comparison.
     await this.parts.store.sync()
-    return promisesAbout(this.parts.local.promises, call, this.limits)
+    const { local, state } = this.parts
+    const promised = promisesAbout(local.promises, call, this.limits)
+    const isIncomplete = call.partitions.some((partition) => state.isIncomplete(partition))
+    return isIncomplete ? { ...promised, isIncomplete } : promised
   }
 
   async promise({ partition, promises }: RepairPromise): Promise<void> {
@@ -413,10 +420,17 @@ export class LocalRepairPeer implements RepairPeer {
     return this.parts.salvage?.isAllowed(partition) === true
   }
 
-  /** Like `read`. A salvaged replica falls back to its newest readable cell above the proof. */
-  private readOrSalvage(partition: number, key: Buffer): Promise<Buffer | undefined> {
+  /**
+   * Like `read`. A salvaged replica falls back to its newest readable cell above the proof.
+   * @param isAsked The caller asks for that fallback, also below the proof.
+   */
+  private readOrSalvage(
+    partition: number,
+    key: Buffer,
+    isAsked = false,
+  ): Promise<Buffer | undefined> {
     const read = this.read(partition, key)
-    if (!this.maySalvage(partition)) return read
+    if (!isAsked && !this.maySalvage(partition)) return read
     return read.catch(async (error: unknown) => {
       if (!isDamage(error)) throw error
       const { store, local } = this.parts
@@ -425,7 +439,7 @@ export class LocalRepairPeer implements RepairPeer {
       let found: Buffer | undefined
       await store.scanRange(range, (cell, at) => {
         const isProven = stampMs(cell, at + CELL_STAMP_AT) <= local.cutoffs.provenOf(partition)
-        if (!isProven) found = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
+        if (isAsked || !isProven) found = Buffer.from(cell.subarray(at, at + cellSize(cell, at)))
         return Visit.stop
       })
       return found

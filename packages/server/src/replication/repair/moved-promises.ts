@@ -54,6 +54,8 @@ import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
  * its own cell is locked.
  */
 export class MovedPromises {
+  /** Whether a participant has answered in step 1 that it has an incomplete replica. */
+  hasIncomplete = false
   /** Whether step 3 has begun. */
   private isHandingOver = false
   /** The promise with the highest ballot found in step 1, by partition and key. */
@@ -68,7 +70,8 @@ export class MovedPromises {
   async gather(peer: RepairPeer, partitions: readonly number[]): Promise<void> {
     let call: RepairPromises = { epoch: this.epoch, partitions }
     for (;;) {
-      const { promises, isCut = false } = await peer.promises(call)
+      const { promises, isCut = false, isIncomplete } = await peer.promises(call)
+      this.hasIncomplete ||= isIncomplete === true
       for (const promise of promises) this.note(promise)
       const last = promises.at(-1)
       if (!isCut || last === undefined) return

@@ -111,6 +111,7 @@ export class RepairSession {
     const { epoch, paged, relays } = context.plan
     const promises = new MovedPromises(epoch, context.sizes)
     let works = await this.onAll(all, (peer, mine) => promises.gather(peer, mine))
+    if (promises.hasIncomplete) works = await this.refill(works)
     if (paged === undefined) await this.copyByKeys(works)
     else await this.copyByPages(await this.begin(works))
     works = context.unblocked(works)
@@ -121,6 +122,17 @@ export class RepairSession {
       return promises.handOver(participant.peer, partitions)
     })
     for (const work of context.unblocked(works)) context.finish(work, 'compared')
+  }
+
+  /** @returns the partitions that are not blocked. */
+  private async refill(works: readonly Work[]): Promise<Work[]> {
+    const { context } = this
+    for (const work of works) {
+      await context.plan
+        .refill?.(work.partition)
+        .catch((error: Error) => context.block(work, context.own, error.message))
+    }
+    return context.unblocked(works)
   }
 
   private copyByKeys(works: readonly Work[]): Promise<void> {

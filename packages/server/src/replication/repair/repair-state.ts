@@ -8,6 +8,7 @@ const DIRTY = 1
 const JOINED = 2
 const FULL_DUE = 4
 const FILLING = 8
+const INCOMPLETE = 16
 const KEYSPACES_SUFFIX = '-keyspaces'
 
 /**
@@ -24,6 +25,7 @@ const KEYSPACES_SUFFIX = '-keyspaces'
  *                 4, full: compare the proven cells too. Releases up to 0.3.0 ignore this bit
  *                 8, filling: the previous field holds no time, but the partition's version in the
  *                    cluster map when this node joined. Only with datacenters
+ *                 16, incomplete: see `isIncomplete`. Releases up to 0.5.0 ignore this bit
  *
  * Keyspaces other than 0 have their rows in a second file, `repair-keyspaces`. That file may be 63
  * times as large, and is written only when its rows change. Each keyspace has a *block* of
@@ -38,7 +40,7 @@ export class RepairState {
   /** Resolves when the store's pending writes are visible or refused. Set by `RepairService`. */
   settled: () => Promise<void> = async () => {}
   private flags: Uint8Array
-  /** The partitions that `doubtProofs` has marked since their last comparison began. */
+  /** The partitions that were doubted or marked as incomplete since their last comparison began. */
   private readonly doubted = new Set<number>()
   private readonly fillVersions = new Map<number, number>()
   /** By block; undefined while a block has nothing to record. */
@@ -149,7 +151,10 @@ export class RepairState {
 
   /** Whether this node may lack proven cells, so that the next comparison must read all cells. */
   isFullDue(partition: number): boolean {
-    return (this.flags[partition]! & FULL_DUE) !== 0 || this.cutoffs.provenOf(partition) === 0
+    return (
+      (this.flags[partition]! & (FULL_DUE | INCOMPLETE)) !== 0 ||
+      this.cutoffs.provenOf(partition) === 0
+    )
   }
 
   /** Makes all comparisons of the partition full, until one of them has succeeded. */
@@ -165,6 +170,25 @@ export class RepairState {
       this.doubted.add(partition)
       if (partition >= this.cutoffs.blockSize) this.unproven.add(partition)
     }
+  }
+
+  /**
+   * Whether an operator has accepted a loss of this replica's data, and no full comparison of all
+   * replicas has succeeded since. Another replica may then have the only copy of any write.
+   */
+  isIncomplete(partition: number): boolean {
+    return (this.flags[partition]! & INCOMPLETE) !== 0
+  }
+
+  incompletePartitions(): number[] {
+    return [...this.flags.keys()].filter((partition) => this.isIncomplete(partition))
+  }
+
+  markIncomplete(partition: number): void {
+    this.cover(partition + 1)
+    this.setFlags(partition, this.flags[partition]! | INCOMPLETE)
+    this.doubted.add(partition)
+    this.markDirty(partition)
   }
 
   onBegun(partition: number): void {
@@ -211,7 +235,7 @@ export class RepairState {
   verify(partition: number, cutoffMs: number, wallMs: number, isFull = true): boolean {
     this.verifiedMs[partition] = wallMs
     this.fillVersions.delete(partition)
-    if (isFull && !this.doubted.has(partition)) this.flags[partition]! &= ~FULL_DUE
+    if (isFull && !this.doubted.has(partition)) this.flags[partition]! &= ~(FULL_DUE | INCOMPLETE)
     this.markClean(partition)
     return this.cutoffs.prove(partition, cutoffMs)
   }

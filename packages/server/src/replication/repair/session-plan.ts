@@ -30,6 +30,8 @@ export interface SessionPlan {
    * which costs less between datacenters.
    */
   readonly isMove?: boolean
+  /** Runs before a move's copy if a participant is incomplete: see `streaming/refill.ts`. */
+  readonly refill?: (partition: number) => Promise<void>
   /**
    * Present from `FeatureLevel.partialRepair` on. Digests then come in pages. They skip the cells
    * that are already proven, unless a replica or `isFullDue` asks for a full comparison.

@@ -121,6 +121,8 @@ export class LocalReplica {
   weakGuard: HintGuard | undefined
   /** The cell that a guard need not judge again. */
   private cleared: Buffer | undefined
+  /** True while `restore` stores a cell that no promise may keep out. */
+  private passesPromises = false
   /** Whether no Paxos round can end until the partition has moved: see `isStranded`. */
   isStranded: (partition: Partition) => boolean = () => false
   /** The Paxos promise that has caused the latest refusal of a cell. */
@@ -225,13 +227,16 @@ export class LocalReplica {
     partition: Partition,
     hash: KeyHash,
     sink: WriteSink,
+    passesPromises = false,
   ): ReplicaOutcome | undefined {
     if (this.closed.has(partition)) return ReplicaOutcome.overloaded
     const refusal = this.partitionRefusal(cell, 0, partition)
     if (refusal !== undefined) return refusal
     // All replicas have had the cell, so it hides nothing.
     this.cleared = cell
+    this.passesPromises = passesPromises
     const outcome = this.checkKey(WriteMode.repair, cell, 0, partition, hash, sink, 0)
+    this.passesPromises = false
     this.cleared = undefined
     return outcome
   }
@@ -260,7 +265,12 @@ export class LocalReplica {
     const isKeptOut = promise !== undefined && keepsOut(promise, cell, at)
     const isDeferred =
       promise !== undefined && mode === WriteMode.write && defers(promise, cell, at)
-    if (isDeferred || (isKeptOut && !(mode === WriteMode.repair && this.isStranded(partition)))) {
+    if (
+      isDeferred ||
+      (isKeptOut &&
+        !this.passesPromises &&
+        !(mode === WriteMode.repair && this.isStranded(partition)))
+    ) {
       this.keptOut = promise
       return ReplicaOutcome.promised
     }

@@ -33,8 +33,8 @@ export async function surveyDamage(
  * Returns the holders that must not count in the comparison of a moving partition.
  *
  * A damaged replica is emptied in the end, because the other replicas have all its writes. That is
- * not true of a replica whose own loss an operator has accepted since: it may have lost more. So
- * such a replica does not count either, and the move waits until the other damage is accepted too.
+ * not true of an incomplete replica. So that one counts only if `Refill` can read the damaged ones.
+ * Otherwise the move waits until the other damage is accepted too.
  *
  * @param reported The holder that leaves because it has reported damage, or -1.
  */
@@ -46,14 +46,11 @@ export function unfitHolders(
 ): number[] {
   const isDamaged = (seat: number) => survey.get(seat)?.partitions.includes(partition) === true
   const damaged = holders.filter((seat) => seat === reported || isDamaged(seat))
-  const damagedSinceMs = (seat: number): number => {
-    const answer = survey.get(seat)
-    // The node is down, or will withdraw its report.
-    if (answer === undefined || (!isDamaged(seat) && answer.acceptedMs !== undefined)) return 0
-    return answer.sinceMs ?? Number.POSITIVE_INFINITY
-  }
-  const sinceMs = Math.min(...damaged.map(damagedSinceMs))
-  const acceptedMs = (seat: number): number =>
-    survey.has(seat) ? (survey.get(seat)!.acceptedMs ?? 0) : Number.POSITIVE_INFINITY
-  return holders.filter((seat) => damaged.includes(seat) || acceptedMs(seat) > sinceMs)
+  const mayBeIncomplete = (seat: number) =>
+    !survey.has(seat) || survey.get(seat)!.incomplete?.includes(partition) === true
+  // In the second case the node is down, or will withdraw its report.
+  const mustWait = damaged.some((seat) =>
+    isDamaged(seat) ? survey.get(seat)!.isDistrusted : mayBeIncomplete(seat),
+  )
+  return holders.filter((seat) => damaged.includes(seat) || (mustWait && mayBeIncomplete(seat)))
 }

@@ -10,14 +10,14 @@ import type { RepairService } from '../repair/repair-service'
 import type { RepairState } from '../repair/repair-state'
 import type { LocalReplica } from '../replica/local-replica'
 
-/** The answer to the call `replica-damage`. Times are those of the node's wall clock. */
+/** The answer to the call `replica-damage`. */
 export interface ReplicaDamage {
   /** The partitions of which the node's replica is damaged or distrusted. */
   readonly partitions: readonly number[]
-  /** When the node last ran with trusted replicas. Absent if it trusts them. */
-  readonly sinceMs?: number
-  /** When an operator last accepted a loss of its data. */
-  readonly acceptedMs?: number
+  /** Whether it is repairing itself. It then gives out nothing of these partitions. */
+  readonly isDistrusted?: boolean
+  /** See `RepairState.isIncomplete`. */
+  readonly incomplete?: readonly number[]
 }
 
 /** What `Mover` needs to stream partitions to this node and to compare their replicas. */

@@ -11,6 +11,7 @@ import { type DamageSurvey, surveyDamage, unfitHolders } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, leadsMove, type MovingRows, type RowTask } from './moving-rows'
 import type { Pace } from './pace'
+import { Refill } from './refill'
 import type { StepResult } from './work-loop'
 
 /** The most partitions in one comparison. After a failed comparison, the next ones are smaller. */
@@ -183,6 +184,7 @@ export class RowComparer {
       complete: false,
       cutoffMs: NO_CUTOFF_MS,
       isMove: true,
+      refill: this.refillOf(view, batch),
       ...(isRemote && {
         ...cutoffs(),
         paged: { isFullDue: () => false },
@@ -221,6 +223,22 @@ export class RowComparer {
     if (compared > 0) this.onCompared()
     else if (reason !== '') throw new Error(reason)
     return keys
+  }
+
+  /** Returns `SessionPlan.refill`. The partitions of a batch share one survey. */
+  private refillOf(
+    view: ClusterView,
+    batch: ReadonlyMap<RowTask, readonly number[]>,
+  ): (partition: number) => Promise<void> {
+    let survey: DamageSurvey | undefined
+    return async (partition) => {
+      const tasks = [...batch.keys()]
+      const holders = new Set(tasks.flatMap(({ row }) => row.holders))
+      survey ??= await surveyDamage(view, holders, this.ports)
+      const others = batch.get(tasks.find((task) => task.partition === partition)!)!
+      const refill = new Refill(view, partition, this.ports, (bytes) => this.count(bytes))
+      await refill.run(survey, [view.ownIndex, ...others])
+    }
   }
 
   private count(bytes: number): void {

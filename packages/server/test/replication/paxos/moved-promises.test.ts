@@ -65,7 +65,8 @@ function makeNode(name: string, { timers }: Pick<Ports, 'timers'>): Node {
   local.keep = log.keep
   const stamper = { isTooFarAhead: () => false, observe: () => {} } as unknown as Stamper
   const parts = { store, local, stamper, monotonicMs: () => 0 }
-  const unused = { partitionBits: MODEL_BITS } as LocalRepairParts
+  const state = { isIncomplete: (_partition: number) => false }
+  const unused = { partitionBits: MODEL_BITS, state } as LocalRepairParts
   const peer = new LocalRepairPeer({ ...unused, ...parts })
   return { name, peer, local, voter: new SerialReplica({ ...parts, log }), kept }
 }

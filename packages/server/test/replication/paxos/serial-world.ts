@@ -84,7 +84,8 @@ class Replica implements RowNode {
     }
     this.peer = new SerialReplica({ ...parts, log })
     // The rest is not used where replicas change.
-    const unused = { partitionBits: BITS, counters: new Counters() } as LocalRepairParts
+    const state = { isIncomplete: (_partition: number) => false }
+    const unused = { partitionBits: BITS, counters: new Counters(), state } as LocalRepairParts
     this.repairer = new LocalRepairPeer({ ...unused, ...parts })
   }
 
