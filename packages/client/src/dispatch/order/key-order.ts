@@ -18,6 +18,12 @@ const GROUP_MAX = 1_024
 const BACKLOG_MIN = 16
 /** How long a floor is kept. By then every clock that may assign stamps has passed it. */
 const FLOOR_LIFE_MS = 10_000
+/**
+ * After a jump of its clock, a node's stamps gain up to this much between two readings. A floor
+ * that is taken this long after an attempt's end is above its stamp all the same. Adding it to the
+ * floor instead would drive the nodes' clocks ahead.
+ */
+const STAMP_GAIN_MS = 150
 /** How long writes wait for a transaction's function, which may itself be waiting for them. */
 const FUNCTION_WAIT_MS = 10
 /** How long writes wait for a transaction in all, as nodes do for a stuck one. */
@@ -339,7 +345,7 @@ function admits({ running, holder, strays }: Lane, { hold, body }: Operation): b
 }
 
 function quietAtMs({ strays }: Lane): number {
-  return Math.max(...strays.map(({ deadlineMs }) => deadlineMs)) + ATTEMPT_GRACE_MS
+  return Math.max(...strays.map(({ deadlineMs }) => deadlineMs)) + ATTEMPT_GRACE_MS + STAMP_GAIN_MS
 }
 
 /** Removes the writes that go with `first` from the queue. Reads stay, and follow the group. */
