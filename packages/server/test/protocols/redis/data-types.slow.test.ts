@@ -281,16 +281,19 @@ describe('resp: hashes, lists, sets and sorted sets', () => {
       const source = await RespClient.dial(cluster, 1)
       const waits = ['BLPOP q 0', 'BLMOVE none other LEFT RIGHT 0', 'XREAD BLOCK 0 STREAMS s 0']
       const outcomes = new Set<string>()
-      for (let afterMs = 0; afterMs <= 80; afterMs += 20) {
+      // The push begins this long after the stop. Only the early ones race with it in every world.
+      for (const afterMs of [-10, -5, 0, 20, 40, 60, 80]) {
         const answers: Promise<unknown>[] = []
         for (const [i, wait] of waits.entries()) {
           const client = await RespClient.dial(cluster, 0, `waits-${afterMs}-${i}`)
           answers.push(client.ask(...wait.split(' ')))
         }
         await cluster.advance(200)
-        const closing = cluster.node(0).close()
-        await cluster.advance(afterMs)
-        await cluster.run(source.ask('RPUSH', 'q', 'job'))
+        const { simulation } = cluster
+        const closing = simulation.sleep(10).then(() => cluster.node(0).close())
+        await cluster.run(
+          simulation.sleep(10 + afterMs).then(() => source.ask('RPUSH', 'q', 'job')),
+        )
         const [popped, ...others] = await cluster.run(Promise.all(answers))
         await cluster.run(closing)
         expect(others).toEqual([new Error('closed'), new Error('closed')])
