@@ -16,6 +16,8 @@ const { SimConnection } = load('env/dist/sim/sim-connection')
 
 const IN_FLIGHT = 64
 const REQUESTS = 3 * IN_FLIGHT
+/** One slow message makes all reads in flight ask another replica, so the median counts. */
+const ROUNDS = 3
 /** All of CQL, but for the loaders that a node begins with. */
 const CQL_MODULE = /\/(packages\/cql|protocols\/cql|services\/tables)\/(?!\w+-loader\.js)/
 const VALUE = 'v'.repeat(100)
@@ -109,14 +111,19 @@ async function main() {
   const costs = {}
   const measure = async (name, work) => {
     await run(work, 0)
-    for (const each of Object.keys(counts)) counts[each] = 0
-    const stop = v8.promiseHooks.onInit(() => {
-      if (isOfNode()) counts.promises += 1
-    })
-    await run(work, REQUESTS)
-    stop()
-    const counted = { ...counts }
-    counted.heapKib = (await allocatedBy(() => run(work, 2 * REQUESTS))) / 1024
+    const rounds = []
+    for (let round = 1; round <= ROUNDS; round += 1) {
+      for (const each of Object.keys(counts)) counts[each] = 0
+      const stop = v8.promiseHooks.onInit(() => {
+        if (isOfNode()) counts.promises += 1
+      })
+      await run(work, round * REQUESTS)
+      stop()
+      rounds.push({ ...counts })
+    }
+    const medianOf = (what) => rounds.map((each) => each[what]).sort((a, b) => a - b)[ROUNDS >> 1]
+    const counted = Object.fromEntries(Object.keys(counts).map((what) => [what, medianOf(what)]))
+    counted.heapKib = (await allocatedBy(() => run(work, (ROUNDS + 1) * REQUESTS))) / 1024
     const each = Object.entries(counted).map(([what, count]) => [what, count / REQUESTS])
     costs[name] = Object.fromEntries(each)
   }

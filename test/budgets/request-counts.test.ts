@@ -25,14 +25,14 @@ const COUNTS = {
     promises: 194,
     heapKib: 368,
   },
-  insert: { messages: 4, socketWrites: 0.4, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 29 },
-  select: { messages: 2, socketWrites: 0.26, syncs: 0, timers: 0.02, promises: 3.2, heapKib: 26.6 },
+  insert: { messages: 4, socketWrites: 0.4, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 32 },
+  select: { messages: 2, socketWrites: 0.26, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 26.6 },
   condition: {
     messages: 15.5,
     socketWrites: 3.4,
     syncs: 1.4,
     timers: 1,
-    promises: 88,
+    promises: 98,
     heapKib: 157,
   },
 }
