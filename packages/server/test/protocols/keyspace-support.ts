@@ -3,8 +3,8 @@ import type { SimulatedCluster } from '../../src'
 import { AccessWorld } from '../cluster/access/support'
 
 /** Changes the keyspaces of a cluster. All its nodes know the change afterwards. */
-export async function editKeyspace(cluster: SimulatedCluster, edit: KeyspaceEdit): Promise<void> {
-  await new AccessWorld(cluster).call('keyspaces', edit)
+export function editKeyspace(cluster: SimulatedCluster, edit: KeyspaceEdit): Promise<unknown> {
+  return new AccessWorld(cluster).call('keyspaces', edit)
 }
 
 /** Creates keyspaces, which get the next numbers. */

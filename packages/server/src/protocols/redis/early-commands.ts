@@ -5,7 +5,7 @@
  * - AUTH and HELLO run early, since they decide what later commands may do.
  * - A change of users cannot be undone, so it runs late, as do the ACL commands after it.
  * - CASSIO.EXPLAIN shows what replicas have stored. It runs early unless an earlier command may
- *   write its key.
+ *   write its key. It cannot run between two writes of its key.
  */
 import { KeySet, ownRefusal } from '@cassiopeia/protocol'
 import type { CommandSpec } from './command'
@@ -30,6 +30,8 @@ const SAME_FOR_ALL: ReadonlySet<string> = new Set([
 
 export class EarlyCommands {
   private readonly written = new KeySet()
+  /** The keys of the CASSIO.EXPLAIN commands that run late. */
+  private readonly explained = new KeySet()
   private mayWriteAnyKey = false
   private hasAclChange = false
   /** A scan or a late command so far, whose result depends on the present user. */
@@ -46,8 +48,14 @@ export class EarlyCommands {
     if (this.isEarly(name, args, user)) return true
     const isFlush = spec.atomicFlush !== undefined
     const isOnKeys = isFlush || spec.plan !== undefined || spec.multiKey !== undefined
-    if (flags.includes('write')) for (const arg of args) this.written.add(arg.toString('latin1'))
-    this.mayWriteAnyKey ||= isFlush || group === 'scripting'
+    const words = flags.includes('write') ? args.map((arg) => arg.toString('latin1')) : []
+    const isOnAnyKey = isFlush || group === 'scripting'
+    if (this.explained.size > 0 && (isOnAnyKey || words.some((word) => this.explained.has(word)))) {
+      throw notAtomic('CASSIO.EXPLAIN of a written key')
+    }
+    if (name === 'cassio.explain') this.explained.add(args[0]!.toString('latin1'))
+    for (const word of words) this.written.add(word)
+    this.mayWriteAnyKey ||= isOnAnyKey
     if (!isOnKeys && !SAME_FOR_ALL.has(name)) this.needsUser = name.toUpperCase()
     return false
   }

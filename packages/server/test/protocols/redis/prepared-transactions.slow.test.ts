@@ -45,7 +45,7 @@ test.each([
   [1, 'FLUSHDB,INCR n'],
   [1, 'INCR n,FLUSHDB'],
   [1, `${'FLUSHDB,'.repeat(20)}INCR n`],
-  [1, 'HELLO 3 SETNAME x,INCR n,CASSIO.EXPLAIN n,INCR n'],
+  [1, 'HELLO 3 SETNAME x,INCR n,CASSIO.EXPLAIN n,INCR m'],
   [1_000, 'INCR n,FLUSHDB,INCR n'],
 ])(
   'resp: %d keys, and a watched one changes just before the commit: %s does nothing',
