@@ -306,6 +306,7 @@ export class StatementRequest implements Execution, Waiter {
   /** @returns true if the statement begins again once its default TTLs are confirmed. */
   private waitsForTtlLease(plan: Plan): boolean {
     const { ttlLease } = this.context.node
+    if (plan.uses.length === 1 && ttlLease.allows(plan.uses[0]!.table.keyspaceId)) return false
     const lacking = plan.uses.filter(({ table }) => !ttlLease.allows(table.keyspaceId))
     if (lacking.length === 0 || this.hasTtlLease) return false
     const level = consistencyOf(plan.writeType === 'CAS' ? CqlLevel.QUORUM : this.level)

@@ -14,6 +14,8 @@ import { AnswerWriter, SLICE_BYTES_MAX } from './slice-format'
 
 /** A slice is a read of several keys and ranges. This many of its keys are read concurrently. */
 const READS_MAX = 8
+/** A range of up to this many cells costs little if it has to be read again. */
+const FEW_CELLS = 64
 
 /** An answer up to this size is sent even if only its hash was asked for: hashing costs more. */
 const UNHASHED_BYTES_MAX = 2 * 1024
@@ -158,7 +160,6 @@ class SliceReader implements ReadSink, RangeSink {
     this.asked = this.rest ?? slice.ranges[this.answer.pages]!
     const { lower, upper, isReverse, cellsMax } = this.asked
     const isOneRead = slice.ranges.length === 1 && cellsMax <= RANGE_KEYS_MAX
-    if (!isOneRead) this.view ??= store.view(slice.partition)
     const range = {
       partition: slice.partition,
       lower,
@@ -169,6 +170,12 @@ class SliceReader implements ReadSink, RangeSink {
       callerBytes: this.answer.bytes,
       withTombstones: true,
       view: this.view,
+    }
+    if (!isOneRead && this.view === undefined) {
+      // Ranges that are read within one turn need no view.
+      if (cellsMax <= FEW_CELLS && store.readRangeNow(range, this, 0)) return
+      this.view = store.view(slice.partition)
+      range.view = this.view
     }
     if (store.isBehindWithReads !== true) store.readRange(range, this, 0)
     else if (!store.readRangeNow(range, this, 0)) this.onReadFailed(0, BEHIND)
