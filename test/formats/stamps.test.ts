@@ -1,5 +1,5 @@
 import { FeatureLevel } from '@cassiopeia/protocol'
-import { type SimulatedCluster, startCluster } from '@cassiopeia/server'
+import { type SimulatedCluster, startCluster } from '../../packages/server/src'
 import { connectClient } from '../../packages/server/test/node/support'
 import { RespClient } from '../../packages/server/test/protocols/redis/resp-client'
 import { partsOf } from '../../packages/server/test/replication/transactions/internals'
