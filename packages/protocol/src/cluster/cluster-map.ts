@@ -446,8 +446,15 @@ function parseLevel(level: unknown): number {
  */
 function runsOf(versions: Uint32Array): number[] {
   const runs: number[] = []
+  // Long runs are passed in strides, which native code compares with the same ones shifted by one.
+  const stride = 1_023
+  const bytesAt = (at: number) =>
+    Buffer.from(versions.buffer, versions.byteOffset + 4 * at, 4 * stride)
+  const isEven = (at: number) =>
+    versions[at + stride] === versions[at] && bytesAt(at).equals(bytesAt(at + 1))
   for (let from = 0, to = 0; from < versions.length; from = to) {
     const version = versions[from]!
+    while (isEven(to)) to += stride
     while (to < versions.length && versions[to] === version) to += 1
     runs.push(to - from, version)
   }

@@ -171,8 +171,9 @@ export class ClusterView {
         const { buffer, byteOffset, byteLength } = versions.subarray(first, first + size)
         return Buffer.from(buffer, byteOffset, byteLength)
       })
-      // Most changes, such as those of a CQL schema, leave most keyspaces as they are.
-      if (was!.equals(is!)) return rows?.slice()
+      // Most changes, such as those of a CQL schema, leave most keyspaces as they are. Both views
+      // would find the same rows, so they share them: copies would be megabytes for each map.
+      if (was!.equals(is!)) return rows
       const isSame = (at: number) => own.versions[first + at] === map.versions[first + at]
       return rows?.map((row, at) => (isSame(at) ? row : undefined))
     })
