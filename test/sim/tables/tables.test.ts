@@ -57,6 +57,15 @@ describe('simulation: tables', () => {
     TIMEOUT_MS,
   )
 
+  deepTest(
+    "the replicas' cutoffs are ahead of a node's clock: a restore through that node waits",
+    async () => {
+      const { counters } = await expectRight(makePlan(TABLE_SEEDS + 515))
+      expect(counters['cql restores']).toBe(1)
+    },
+    TIMEOUT_MS,
+  )
+
   const kinds = deepOnly(
     ['members change', TABLE_SEEDS, 'members'],
     ['several datacenters', TABLE_SEEDS + DATACENTER_SEEDS, 'mixed'],

@@ -162,7 +162,12 @@ export class TableRestores {
     const { QUORUM, EACH_QUORUM } = ConsistencyLevel
     const level = call.consistency === 'EACH_QUORUM' ? EACH_QUORUM : QUORUM
     for (const [table, cells] of this.cellsByFilling(call.cells, login)) {
-      await this.parts.rows.writeAsDated(cells, table, level, deadlineMs)
+      await this.parts.rows.writeAsDated(cells, table, level, deadlineMs).catch((error) => {
+        if (error.code !== 'CASSIO_STAMP_OLD') throw error
+        // Future timestamps can take the replicas' cutoffs past this node's clock for some seconds.
+        // This error makes the client try again, and so get later stamps.
+        throw new CassioError('CASSIO_TIMEOUT', error.message, { applied: 'unknown' })
+      })
     }
     return null
   }
