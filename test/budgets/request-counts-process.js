@@ -109,6 +109,9 @@ async function main() {
     await cluster.advance(20)
   }
   const costs = {}
+  const heaps = []
+  const heapKibOf = async (work, round) =>
+    (await allocatedBy(() => run(work, (ROUNDS + round) * REQUESTS))) / 1024 / REQUESTS
   const measure = async (name, work) => {
     await run(work, 0)
     const rounds = []
@@ -121,9 +124,9 @@ async function main() {
       stop()
       rounds.push({ ...counts })
     }
-    const medianOf = (what) => rounds.map((each) => each[what]).sort((a, b) => a - b)[ROUNDS >> 1]
+    const medianOf = (what) => median(rounds.map((each) => each[what]))
     const counted = Object.fromEntries(Object.keys(counts).map((what) => [what, medianOf(what)]))
-    counted.heapKib = (await allocatedBy(() => run(work, (ROUNDS + 1) * REQUESTS))) / 1024
+    heaps.push({ name, work, kibs: [await heapKibOf(work, 1)] })
     const each = Object.entries(counted).map(([what, count]) => [what, count / REQUESTS])
     costs[name] = Object.fromEntries(each)
   }
@@ -131,10 +134,19 @@ async function main() {
   costs.cqlModules = Object.keys(require.cache).filter((path) => CQL_MODULE.test(path))
   const cql = await cluster.run(connectByCql(cluster))
   for (const [name, work] of Object.entries(STATEMENTS)) await measure(name, (n) => work(cql, n))
+  // Unlike the counts, the heap differs from run to run.
+  for (const { name, work, kibs } of heaps) {
+    while (kibs.length < ROUNDS) kibs.push(await heapKibOf(work, kibs.length + 1))
+    costs[name].heapKib = median(kibs)
+  }
   console.log(JSON.stringify(costs))
   cql.close()
   await cluster.run(client.disconnect())
   await cluster.close()
+}
+
+function median(numbers) {
+  return numbers.toSorted((a, b) => a - b)[numbers.length >> 1]
 }
 
 /** Includes what the client and the simulator allocate. */

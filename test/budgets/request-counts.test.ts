@@ -7,8 +7,8 @@ import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 
 const COUNTS = {
-  set: { messages: 5, socketWrites: 0.26, syncs: 0.16, timers: 0.05, promises: 2.9, heapKib: 18.5 },
-  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 11.5 },
+  set: { messages: 5, socketWrites: 0.26, syncs: 0.16, timers: 0.05, promises: 2.9, heapKib: 17.8 },
+  get: { messages: 3, socketWrites: 0.46, syncs: 0, timers: 0.07, promises: 0.3, heapKib: 11.9 },
   increment: {
     messages: 7,
     socketWrites: 0.96,
@@ -26,14 +26,14 @@ const COUNTS = {
     heapKib: 368,
   },
   insert: { messages: 4, socketWrites: 0.4, syncs: 0.19, timers: 0.02, promises: 6.5, heapKib: 32 },
-  select: { messages: 2, socketWrites: 0.26, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 26.6 },
+  select: { messages: 2, socketWrites: 0.26, syncs: 0, timers: 0.02, promises: 4.2, heapKib: 29 },
   condition: {
     messages: 15.5,
     socketWrites: 3.4,
     syncs: 1.4,
     timers: 1,
     promises: 98,
-    heapKib: 157,
+    heapKib: 167,
   },
 }
 
