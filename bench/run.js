@@ -30,6 +30,7 @@ const BENCHMARKS = {
   idle: { about: 'the cost of an idle node, beside Redis' },
   'idle-keyspaces': { about: 'what 63 idle keyspaces add to the processor time of a node' },
   'large-node': { about: 'a node with 20 GB: its start, memory, cold reads and repair' },
+  'light-load': { about: '100 and 1,000 calls a second beside etcd or Cassandra, and each pause' },
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },
   members: { about: 'adding and replacing a node under load' },
   'moved-cells': { about: 'processor time for each cell that moves to another node' },

@@ -43,6 +43,7 @@ const LOGGING = `<configuration>
  */
 module.exports = {
   name: 'cassandra',
+  createTable,
 
   async unavailable() {
     if (process.platform !== 'linux') return 'it needs 127.0.0.2 and 127.0.0.3, as on Linux'

@@ -17,10 +17,10 @@ module.exports = {
 
   /**
    * `checkout` is the folder of another version that was built, to compare with. Callers may give
-   * `hosts` with a common `port`, and further flags as `settings`.
+   * `hosts` with a common `port`, further flags as `settings`, and `nodeFlags` for Node itself.
    */
   async start({ nodes, directory, cpus, sync = 'group', maxValue, checkout = ROOT, ...given }) {
-    const { hosts = Array(nodes).fill('127.0.0.1'), port, settings } = given
+    const { hosts = Array(nodes).fill('127.0.0.1'), port, settings, nodeFlags = [] } = given
     const ports = port === undefined ? await freePorts(nodes) : hosts.map(() => port)
     const members = ports.map((each, i) => `${hosts[i]}:${each}`)
     const launcher = join(checkout, LAUNCHER)
@@ -32,7 +32,7 @@ module.exports = {
         ...settings,
       }
       const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value])
-      return launch(`cassio-${i}`, process.execPath, [launcher, 'node', ...flags], {
+      return launch(`cassio-${i}`, process.execPath, [...nodeFlags, launcher, 'node', ...flags], {
         cpus,
         directory,
       })
