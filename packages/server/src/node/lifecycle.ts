@@ -91,6 +91,7 @@ export class Lifecycle {
       throw error
     }
     gossipService.start()
+    this.parts.stamper.shareTimer(regular)
     this.regularWork = startRegularWork(regular, {
       ...this.services,
       time,

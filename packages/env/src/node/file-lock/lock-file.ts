@@ -192,6 +192,8 @@ class LockFile implements FileLock {
 
   /** Restores deleted files, unless another process has taken the lock meanwhile. */
   private async restoreFiles(): Promise<void> {
+    // The usual case, without the six hand-overs to other threads that the checks below take.
+    if (this.sign.isIntactHere() && hasClaim(this.path, this.files.claim)) return
     const isSignGone = await this.sign.isGone()
     const isHeld = await this.claimant.holds(this.path)
     // Check the lease only after the reads, because the process may have been paused between them.

@@ -16,7 +16,19 @@
  */
 
 import { spawn } from 'node:child_process'
-import { close, closeSync, fstat, open, openSync, stat, statfs, write, writeSync } from 'node:fs'
+import {
+  close,
+  closeSync,
+  existsSync,
+  fstat,
+  fstatSync,
+  open,
+  openSync,
+  stat,
+  statfs,
+  write,
+  writeSync,
+} from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { promisify } from 'node:util'
@@ -178,6 +190,11 @@ export class LockHeartbeat {
     await this.raising
     this.isOwner = isOwner
     await fs.write(this.descriptor, this.text, 0)
+  }
+
+  /** Whether the sign is in place and held by flock. Its file system is then local, and quick. */
+  isIntactHere(): boolean {
+    return this.isLocked && existsSync(this.path) && fstatSync(this.descriptor).nlink > 0
   }
 
   async isGone(): Promise<boolean> {

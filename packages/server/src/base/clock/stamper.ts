@@ -2,6 +2,7 @@ import type { Clock, Disk, Logger, Timer, Timers } from '@cassiopeia/env'
 import { isDiskFull } from '@cassiopeia/env'
 import { CassioError, formatDuration, invariant, STAMP_MS_MAX, stampMs } from '@cassiopeia/protocol'
 import { asDiskFailure } from '../common/disk-failure'
+import { SharedTimer } from '../common/shared-timer'
 import { ClockCheck, type ClockProblem, clockError } from './clock-check'
 import { ClockSlew } from './clock-slew'
 import { type ClockReading, type ClockWatch, type ReadBetween, readingAfter } from './clock-watch'
@@ -127,7 +128,7 @@ export class Stamper {
     const stamper = new Stamper(clock, reserved, options, ports, onFatal)
     stamper.compareClocks()
     await stamper.reserve(true)
-    stamper.watch()
+    stamper.shareTimer(new SharedTimer(ports.timers, () => ports.clock.monotonicMs()))
     return stamper
   }
 
@@ -469,16 +470,21 @@ export class Stamper {
     return !isNeeded && this.isIdle(this.ports.clock.wallMs())
   }
 
-  private watch(): void {
-    this.timer = this.ports.timers.after(this.options.reserveAheadMs / 5, () => {
-      this.compareClocks()
-      const { wallMs, stampTimeMs } = this.reading
-      if (this.hasSlept(wallMs)) this.endRest(stampTimeMs)
-      if (this.isClockWrong()) this.release()
-      else if (this.mayRest()) this.hasRested = true
-      else void this.reserve()
-      this.watch()
-    })
+  /** From now on the regular check runs whenever `regular` wakes the node anyway. */
+  shareTimer(regular: SharedTimer): void {
+    if (this.closed) return
+    this.timer?.cancel()
+    const toleranceMs = this.options.reserveAheadMs / 5
+    this.timer = regular.add({ intervalMs: () => 0, toleranceMs, run: () => this.tick() })
+  }
+
+  private tick(): void {
+    this.compareClocks()
+    const { wallMs, stampTimeMs } = this.reading
+    if (this.hasSlept(wallMs)) this.endRest(stampTimeMs)
+    if (this.isClockWrong()) this.release()
+    else if (this.mayRest()) this.hasRested = true
+    else void this.reserve()
   }
 
   /**
