@@ -215,6 +215,9 @@ const WORKLOADS = {
     { nodes: 3, callers: 32, fill: stored(200, 64 * KIB) },
     (client, serial) => client.get(`k${serial % 200}`),
   ),
+  'log.inline-syncs': bySdk('set', { nodes: 1, callers: 1 }, (client, serial) =>
+    client.set(`k${serial % 20_000}`, 'v'.repeat(100)),
+  ),
   'paxos.busy-keys': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
     redis.incr('n'),
   ),

@@ -25,7 +25,7 @@ export async function syncDirectory(disk: Disk, directory: string): Promise<void
   }
 }
 
-function syncFailed(cause: unknown): Error {
+export function syncFailed(cause: unknown): Error {
   const message = `a sync failed: ${messageOf(cause)}`
   return Object.assign(new Error(message, { cause }), { code: SYNC_FAILED })
 }

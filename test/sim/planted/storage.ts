@@ -40,6 +40,12 @@ function storageTests(...names: string[]): string[] {
 /** Bugs in what a node keeps. */
 export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
+    name: 'the event loop answers a lone write without its sync',
+    rig: 'engine',
+    suites: storageTests('commit-log/inline-syncs'),
+    plant: () => replace(Segment, 'syncNow', () => () => {}),
+  },
+  {
     // Few seeds restart a node during the seconds in which its own disk is full.
     rig: 'tests',
     name: 'a node does not start on a full disk, as its log cannot be written anew',

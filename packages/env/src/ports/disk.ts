@@ -118,6 +118,10 @@ export interface DiskFile {
    * this as fatal.
    */
   sync(): Promise<void>
+  /** Whether `syncNow` may be called. Not if the event loop also runs somebody else's program. */
+  readonly maySyncNow?: boolean
+  /** Like `sync`, but blocks the event loop. */
+  syncNow?(): void
   /** Cuts the file to `length` bytes, where the next append begins. Durable after `sync`. */
   truncate(length: number): Promise<void>
   /** Closes the file without a sync. May be called twice. */

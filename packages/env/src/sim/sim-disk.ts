@@ -47,6 +47,7 @@ export class SimDisk implements Disk {
     private readonly incarnation: Incarnation,
     private readonly files: SimFileSystem,
     private readonly random: KeyedRandom,
+    readonly maySyncNow = false,
   ) {
     this.names = new OpenNames(files)
   }
@@ -223,10 +224,11 @@ export class SimDisk implements Disk {
    * Like `perform`, but within the current event. After the incarnation's end it throws, because a
    * synchronous call cannot hang.
    */
-  performSync<T>({ kind, subject, apply, breakOff }: Operation<T>): T {
+  performSync<T>({ kind, subject, apply, breakOff, fail }: Operation<T>): T {
     if (!this.incarnation.alive) throw faultError('EIO', kind, subject)
     const fault = this.nextFault(kind)
     if (fault === undefined) return apply()
+    fail?.()
     if (fault === 'short-write') breakOff?.(this.random)
     throw faultError(fault, kind, subject)
   }
@@ -353,12 +355,27 @@ class SimDiskFile implements DiskFile {
   }
 
   sync(): Promise<void> {
+    return this.perform(this.beginSync())
+  }
+
+  /** A synchronous call has no latency, so it would hide a slow disk. */
+  get maySyncNow(): boolean {
+    return this.disk.maySyncNow && this.files.faults.slowFactor <= 1
+  }
+
+  syncNow(): void {
+    if (this.closed) throw systemError('EBADF', 'fdatasync', this.path)
+    this.disk.performSync(this.beginSync())
+  }
+
+  private beginSync(): Operation<void> {
     const part = this.inode.beginSync(this.end)
-    return this.perform({
+    return {
+      subject: this.path,
       kind: 'fdatasync',
       apply: () => this.inode.sync(part),
       fail: () => this.inode.syncFailed(part),
-    })
+    }
   }
 
   truncate(length: number): Promise<void> {

@@ -229,7 +229,9 @@ export class SimProcess {
     const monotonicStartMs = this.fateRandom.below(1_000_000)
     const startMs = epochMs + this.skewMs
     this.clock = new SimClock(scheduler, startMs, monotonicStartMs, epochMs - YEAR_MS)
-    this.simDisk = new SimDisk(scheduler, incarnation, this.disk, this.diskRandom)
+    // Syncs on threads are the usual case here, because a crash can interrupt them.
+    const maySyncNow = tuning.of(this.name).threshold('disk.syncs-on-threads', 1, 0) === 0
+    this.simDisk = new SimDisk(scheduler, incarnation, this.disk, this.diskRandom, maySyncNow)
     const timers = new SimTimers(scheduler, incarnation, this.clock, turns)
     return {
       clock: this.clock,

@@ -104,8 +104,10 @@ export function diskConformance(name: string, makeHarness: () => Promise<DiskHar
     expect((await disk.readFile(path('log'))).toString()).toBe('one two three four')
     const many = Array.from({ length: 3_000 }, (_, index) => Buffer.from(`${index},`))
     file.appendSync(many)
+    file.syncNow!()
     expect(await file.size()).toBe(18 + Buffer.concat(many).length)
     const closing = file.close()
+    expect(() => file.syncNow!()).toThrow(expect.objectContaining({ code: 'EBADF' }))
     expect(() => file.appendSync(text('x'))).toThrow(expect.objectContaining({ code: 'EBADF' }))
     await closing
   })

@@ -17,6 +17,7 @@ import {
   InlineWrites,
   openCellStore,
   pendingBytesFor,
+  type StorePorts,
   type TombstoneProof,
 } from '@cassiopeia/storage'
 import { ClockWatch } from '../base/clock/clock-watch'
@@ -31,7 +32,8 @@ import {
   type NodeSettings,
   withOwnAddress,
 } from '../base/common/options'
-import { withoutShortcuts } from '../base/common/shortcuts'
+import { usesShortcut, withoutShortcuts } from '../base/common/shortcuts'
+import { Flusher } from '../base/transport/flusher'
 import { LoopTime } from '../base/transport/loop-time'
 import { NodeTls } from '../base/transport/node-tls'
 import { PeerCalls } from '../base/transport/peer-calls'
@@ -104,6 +106,7 @@ export interface NodeParts {
   readonly ports: Ports
   readonly time: LoopTime
   readonly turnClock: TurnClock
+  readonly flusher: Flusher
   readonly counters: Counters
   readonly repairState: RepairState
   /** The keyspace id for each keyspace number, as read from the file `keyspaces` at the start. */
@@ -268,8 +271,12 @@ async function openParts(
     passedMs: () => journal?.expiries?.removableUntilMs(passedMs()) ?? passedMs(),
     beforePurge: (times) => purges.beforePurge(times),
   }
+  const flusher = new Flusher(ports.timers, ports)
+  const runBlocking = usesShortcut(ports, 'log.inline-syncs') ? flusher.runBlocking : undefined
   const store = await check.openStore(() =>
-    spare.use(() => openNodeStore(settings, ports, proof, { onFatal, onDamage })),
+    spare.use(() =>
+      openNodeStore(settings, { ...ports, runBlocking }, proof, { onFatal, onDamage }),
+    ),
   )
   const time = new LoopTime(ports.clock)
   const turnClock = new TurnClock(ports.timers, time)
@@ -353,6 +360,7 @@ async function openParts(
       stamper,
       ports,
       time,
+      flusher,
       turnClock,
       counters,
       repairState,
@@ -417,7 +425,7 @@ function partitionsMaxOf({ partitionBits }: NodeSettings): number {
 
 export function openNodeStore(
   settings: NodeSettings,
-  ports: Ports,
+  ports: StorePorts,
   proof: TombstoneProof,
   hooks: { readonly onFatal: (error: CassioError) => void; readonly onDamage: () => void },
 ): Promise<CellStore> {

@@ -120,8 +120,7 @@ interface Wiring {
 export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeServices {
   const transport = transportPorts(
     parts.ports,
-    parts.time,
-    parts.turnClock,
+    parts,
     parts.settings.answerBytesMax,
     parts.tls,
     parts.tracing,

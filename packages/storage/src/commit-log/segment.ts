@@ -1,6 +1,6 @@
 import { type Disk, type DiskFile, isDiskFull, messageOf } from '@cassiopeia/env'
 import { segmentName } from '../file-names'
-import { syncDirectory, syncFile } from '../file-operations'
+import { syncDirectory, syncFailed, syncFile } from '../file-operations'
 import {
   BATCH_HEADER_BYTES,
   type Checksums,
@@ -26,6 +26,8 @@ export class Segment {
   durableBytes = SEGMENT_HEADER_BYTES
   private readonly batchHeader = Buffer.alloc(BATCH_HEADER_BYTES)
   private lastSync: Promise<void> = Promise.resolve()
+  /** The syncs that have been asked for and have not succeeded. */
+  private openSyncs = 0
 
   private constructor(
     readonly number: number,
@@ -127,12 +129,34 @@ export class Segment {
    * system may report success for pages that it has dropped.
    */
   sync(): Promise<void> {
+    this.openSyncs += 1
     this.lastSync = this.lastSync.then(async () => {
       const bytes = this.bytes
       await syncFile(this.file)
       this.durableBytes = bytes
+      this.openSyncs -= 1
     })
     return this.lastSync
+  }
+
+  /** Whether `syncNow` may follow a batch of `bytes`: no sync is open, and the file will not grow. */
+  maySyncNow(bytes: number): boolean {
+    const fits = this.bytes + BATCH_HEADER_BYTES + bytes <= this.preallocatedBytes
+    return fits && this.openSyncs === 0 && this.file.maySyncNow === true
+  }
+
+  /** Like `sync`, but blocks the event loop. */
+  syncNow(): void {
+    try {
+      this.file.syncNow!()
+    } catch (cause) {
+      const error = syncFailed(cause)
+      this.openSyncs += 1
+      this.lastSync = Promise.reject(error)
+      this.lastSync.catch(() => {})
+      throw error
+    }
+    this.durableBytes = this.bytes
   }
 
   async close(): Promise<void> {

@@ -1,4 +1,11 @@
-import { type Clock, type Disk, isDiskFull, type Timer, type Timers } from '@cassiopeia/env'
+import {
+  type Clock,
+  type Disk,
+  isDiskFull,
+  type Timer,
+  type Timers,
+  type Usage,
+} from '@cassiopeia/env'
 import { invariant } from '@cassiopeia/protocol'
 import { segmentName } from '../file-names'
 import { removeIfThere } from '../file-operations'
@@ -11,6 +18,7 @@ import {
   PREALLOCATED_BYTES_MAX,
   SEGMENT_HEADER_BYTES,
 } from './format'
+import { InlineSyncs } from './inline-syncs'
 import { Segment } from './segment'
 
 export interface LogSettings {
@@ -28,6 +36,12 @@ export interface LogPorts {
   readonly disk: Disk
   readonly timers: Timers
   readonly clock: Clock
+  readonly usage?: Usage
+  /**
+   * Runs work that waits for the disk on the event loop, after sending what should not wait for it.
+   * Without this port, only other threads sync.
+   */
+  readonly runBlocking?: ((work: () => void) => void) | undefined
 }
 
 /**
@@ -80,13 +94,14 @@ export class LogWriter {
   private halfMade = false
   private syncTimer: Timer | undefined
   private readonly inline: InlineWrites
+  private readonly inlineSyncs = new InlineSyncs(() => this.ports.usage?.loopActiveMs() ?? 0)
   private readonly preallocatedBytesMax: number
 
   /**
    * @param sealed The segments that recovery found, oldest first; nothing is appended to them. The
    * first batch creates the next segment.
    * @param first The oldest segment that is needed, or a number above all of `sealed` if none is.
-   * @param onSyncFailed Called when any sync has failed: nothing may be written after that.
+   * @param onSyncFailed Called when an asynchronous sync has failed: nothing may be written then.
    */
   constructor(
     private readonly settings: LogSettings,
@@ -151,18 +166,24 @@ export class LogWriter {
         await segment.preallocate(this.preallocatedBytesMax, this.settings.segmentBytes)
         this.written += segment.fileBytes - segment.bytes
       }
+      const begunMs = this.ports.clock.monotonicMs()
       await this.syncSegment(segment)
+      this.inlineSyncs.note(cellCount, begunMs, this.ports.clock.monotonicMs(), false)
     }
     if (this.settings.sync === 'periodic') this.armSync()
   }
 
   /**
-   * Whether `appendNow` would accept a batch of `bytes` bytes. The batch must be small, the sync
-   * mode must not wait for the disk, no new segment may be due, and recent synchronous writes must
-   * have been quick.
+   * Whether `appendNow` would accept a batch of `bytes` bytes. The batch must be small, no new
+   * segment may be due, and recent synchronous writes must have been quick. If the sync mode waits
+   * for the disk, `InlineSyncs` must agree too.
    */
   takesNow(bytes: number, forceRoll: boolean): boolean {
-    return this.settings.sync !== 'group' && !this.mustRoll(forceRoll) && this.inline.takes(bytes)
+    if (this.mustRoll(forceRoll) || !this.inline.takes(bytes)) return false
+    if (this.settings.sync !== 'group') return true
+    const { clock, runBlocking } = this.ports
+    if (runBlocking === undefined || !this.current!.maySyncNow(bytes)) return false
+    return this.inlineSyncs.takes(bytes, clock.monotonicMs())
   }
 
   /**
@@ -177,6 +198,16 @@ export class LogWriter {
     this.noteCells(segment, before)
     this.written += segment.bytes - before
     if (this.settings.sync === 'periodic') this.armSync()
+    if (this.settings.sync === 'group') this.syncNow(segment, cellCount)
+  }
+
+  private syncNow(segment: Segment, cellCount: number): void {
+    const begunMs = this.ports.clock.monotonicMs()
+    segment.syncNow()
+    const nowMs = this.ports.clock.monotonicMs()
+    this.syncTimes.note(begunMs, nowMs)
+    this.inlineSyncs.note(cellCount, begunMs, nowMs, true)
+    this.noteSynced(segment)
   }
 
   /** Cuts off the bytes of an `appendNow` that found the disk full. */
@@ -335,6 +366,10 @@ export class LogWriter {
       this.onSyncFailed(error)
       throw error
     }
+    this.noteSynced(segment)
+  }
+
+  private noteSynced(segment: Segment): void {
     this.syncs += 1
     watermarksOf(this.ports.disk)?.note(this.settings.directory, [
       segment.number,
@@ -390,9 +425,14 @@ export class SyncTimes {
 
   /** @param begunMs The time that was passed to `begin`. */
   end(begunMs: number, nowMs: number): void {
+    this.note(begunMs, nowMs)
+    this.running.splice(this.running.indexOf(begunMs), 1)
+  }
+
+  /** Records synchronous work, which needs no `begin`. */
+  note(begunMs: number, nowMs: number): void {
     this.turnWindow(nowMs)
     this.longestMs = Math.max(this.longestMs, nowMs - begunMs)
-    this.running.splice(this.running.indexOf(begunMs), 1)
   }
 
   /** The longest write or sync of the last 30 to 60 seconds, including unfinished ones. */

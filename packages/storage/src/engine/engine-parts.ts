@@ -1,4 +1,5 @@
 import type { DiskLock, Ports } from '@cassiopeia/env'
+import type { LogPorts } from '../commit-log/writer'
 import type { ChunkPool } from '../memtable/chunk-pool'
 import type { StoreSettings } from '../options'
 import type { RecoveryReport } from '../store'
@@ -8,7 +9,7 @@ import type { MemtableWithLog } from './memtable-with-log'
 import type { PartitionRule } from './partition-rule'
 import type { TableSet } from './versions/table-set'
 
-export type StorePorts = Pick<Ports, 'disk' | 'timers' | 'clock' | 'logger' | 'workers' | 'usage'>
+export type StorePorts = Pick<Ports, 'logger' | 'workers'> & LogPorts
 
 export interface EngineParts {
   readonly settings: StoreSettings

@@ -114,6 +114,7 @@ export class StoreEngine implements CellStore {
       timers,
       clock,
       log,
+      runBlocking: parts.ports.runBlocking,
       reader: this.reader,
       cells: this.cells,
       space,

@@ -3,6 +3,7 @@ import {
   constants,
   fchmod,
   fdatasync,
+  fdatasyncSync,
   fstat,
   fstatSync,
   fsync,
@@ -23,6 +24,7 @@ import { type Logger, silentLogger } from '../../ports/logger'
 import { systemError } from '../../system-error'
 import { guarded, LockGuards } from '../file-lock/lock-guards'
 import { IS_WINDOWS } from '../platform'
+import { thisProcess } from '../process/dedicated-process'
 import { readInPool } from '../threads/thread-pool'
 import { noteFileRead } from '../v8/compile-when-busy'
 import { FreeSpace } from './free-space'
@@ -185,6 +187,7 @@ export class NodeDisk implements Disk {
 }
 
 class NodeDiskFile implements DiskFile {
+  readonly maySyncNow = thisProcess.isDedicated
   private inFlight = 0
   private closed: Promise<void> | undefined
   private whenIdle: (() => void) | undefined
@@ -281,6 +284,12 @@ class NodeDiskFile implements DiskFile {
 
   sync(): Promise<void> {
     return this.change('fdatasync', () => fs.fdatasync(this.descriptor))
+  }
+
+  syncNow(): void {
+    if (this.closed !== undefined) throw systemError('EBADF', 'fdatasync', this.path)
+    fdatasyncSync(this.descriptor)
+    this.guard?.()
   }
 
   truncate(length: number): Promise<void> {

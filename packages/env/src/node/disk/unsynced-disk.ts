@@ -10,7 +10,7 @@ export class UnsyncedDisk extends NodeDisk {
     const file = await super.open(path, mode)
     // Like a sync, this ends in a later turn, and fails if the file is closed.
     file.sync = async () => void (await file.size())
-    return file
+    return Object.assign(file, { maySyncNow: false })
   }
 
   override async syncDirectory(): Promise<void> {}

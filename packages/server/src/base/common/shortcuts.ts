@@ -10,6 +10,7 @@ export const SHORTCUTS = [
   'coordinator.read-at-hand',
   'coordinator.single-replica',
   'coordinator.votes',
+  'log.inline-syncs',
 
   // Atomic operations
   'paxos.busy-keys',

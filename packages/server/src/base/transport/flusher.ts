@@ -26,6 +26,7 @@ export class Flusher {
   readonly earlyBytes: number
   private waiting: Flushable[] = []
   private spare: Flushable[] = []
+  private isBlocking = false
 
   constructor(
     private readonly timers: Timers,
@@ -36,7 +37,19 @@ export class Flusher {
 
   /** Flushes the item at the end of this turn. Do not request it again before then. */
   request(item: Flushable): void {
-    if (this.waiting.push(item) === 1) this.timers.soon(this.run)
+    if (this.waiting.push(item) === 1 && !this.isBlocking) this.timers.soon(this.run)
+  }
+
+  /** Flushes before and after work that blocks, so that other nodes work meanwhile. */
+  readonly runBlocking = (work: () => void): void => {
+    if (this.waiting.length > 0) this.run()
+    this.isBlocking = true
+    try {
+      work()
+    } finally {
+      this.isBlocking = false
+      this.run()
+    }
   }
 
   private readonly run = (): void => {

@@ -7,7 +7,7 @@ import {
   type Timers,
 } from '@cassiopeia/env'
 import type { Tracing } from '../telemetry/tracing'
-import { Flusher } from './flusher'
+import type { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
 import type { NodeTls } from './node-tls'
 import { OutputBudget } from './output-budget'
@@ -38,8 +38,7 @@ export interface TransportPorts {
 /** @param answerBytesMax The most bytes of answers that may wait for slow clients. */
 export function transportPorts(
   { network, timers, random, logger, tuning }: Ports,
-  time: LoopTime,
-  turnClock: TurnClock,
+  { time, turnClock, flusher }: Pick<TransportPorts, 'time' | 'turnClock' | 'flusher'>,
   answerBytesMax: number,
   tls?: NodeTls,
   tracing?: Tracing,
@@ -52,7 +51,7 @@ export function transportPorts(
     repeatedLines: new RepeatedLines(logger, timers),
     time,
     tuning,
-    flusher: new Flusher(timers, { tuning }),
+    flusher,
     outputBudget: new OutputBudget(answerBytesMax, timers),
     turnClock,
     callSlices: new TimeSlices(timers, time, turnClock, { tuning }),

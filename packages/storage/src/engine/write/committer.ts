@@ -8,7 +8,7 @@ import {
   type Offset,
   type Partition,
 } from '@cassiopeia/protocol'
-import type { LogWriter } from '../../commit-log/writer'
+import type { LogPorts, LogWriter } from '../../commit-log/writer'
 import type { WriteSink } from '../../store'
 import { isSeparable } from '../../values/reference'
 import { rewrittenBytesMax } from '../budgets/memory-budget'
@@ -23,7 +23,7 @@ import { type DelayParts, WAITING_MAX, WriteDelay } from './write-delay'
 /** While the log is idle, a batch of this many cells is committed before the turn ends. */
 const EARLY_CELLS = 128
 
-export interface CommitterParts extends DelayParts {
+export interface CommitterParts extends DelayParts, Pick<LogPorts, 'runBlocking'> {
   readonly log: LogWriter
   readonly reader: Reader
   readonly cells: CellCache
@@ -273,6 +273,14 @@ export class Committer {
   private readonly endTurn = (): void => {
     this.turnArmed = false
     this.refusals.deliver()
+    const { settings, runBlocking } = this.parts
+    if (settings.sync !== 'group') this.commitTurn()
+    else if (this.mayCommitNow()) runBlocking!(this.commitTurn)
+    else this.startCommitting()
+  }
+
+  /** Checks again, because what `runBlocking` sends first may cause further writes. */
+  private readonly commitTurn = (): void => {
     if (this.mayCommitNow()) this.commitNow()
     else this.startCommitting()
   }
