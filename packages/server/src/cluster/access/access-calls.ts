@@ -21,7 +21,6 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { Membership } from '../topology/membership'
 import type { AccessControl } from './access-control'
 import { REFUSALS_KEPT } from './audit-log'
-import { hostOf } from './authorization'
 import type { HashedPassword } from './edit-access'
 import type { Login } from './login'
 import type { Need } from './needs/need'
@@ -128,7 +127,11 @@ export class AccessCalls {
       this.parts.membership.features.require(FeatureLevel.cqlTables, 'grants for tables')
     }
     const isOwn = edit.do === 'revoke-token' && need === 'login'
-    const hashed = { ...(await this.withHashes(edit, login)), ...(isOwn && { isOwn }), ...id }
+    const hashed = {
+      ...(await this.parts.access.withHashes(edit, login)),
+      ...(isOwn && { isOwn }),
+      ...id,
+    }
     // Check again: the caller may have lost the permission while the passwords were hashed.
     login.check(need, edit.do)
     const decided = await audited(login, describeEdit(edit), this.parts.decide(hashed, deadlineMs))
@@ -144,22 +147,6 @@ export class AccessCalls {
     }
     const since = typeof sinceEpoch === 'number' && { sinceEpoch }
     return { editId: Buffer.from(editId), ...since, ...restoreRunOf(params) }
-  }
-
-  private async withHashes(
-    edit: AccessEdit<DigestedPassword>,
-    login: Login,
-  ): Promise<AccessEdit<HashedPassword>> {
-    if (!('rules' in edit)) return edit
-    const { access } = this.parts
-    const salt = access.saltOf(edit.name)
-    const hashed = async (rule: UserRule<DigestedPassword>): Promise<UserRule<HashedPassword>> => {
-      if (!('sha256' in rule)) return rule
-      // Edits have their own queue, so they do not wait behind password guesses from the same host.
-      const queueName = `${hostOf(login.origin)} edits`
-      return { do: rule.do, hash: await access.hasher.hash(rule.sha256, salt, queueName) }
-    }
-    return { ...edit, rules: await Promise.all(edit.rules.map(hashed)) }
   }
 
   /** Waits for all members to have this epoch's map. Returns those that do not confirm it. */

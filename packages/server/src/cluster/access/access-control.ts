@@ -1,5 +1,6 @@
 import type { Ports, RepeatedLines } from '@cassiopeia/env'
 import {
+  type AccessEdit,
   CassioError,
   type ClusterMap,
   EVERY_KEYSPACE,
@@ -30,6 +31,7 @@ import {
   type TokenAnswer,
   tokenKey,
   type User,
+  type UserRule,
 } from '@cassiopeia/protocol'
 import type { Stamper } from '../../base/clock/stamper'
 import type { NodeSettings } from '../../base/common/options'
@@ -38,10 +40,11 @@ import {
   clientCertificateError,
 } from '../../base/transport/certificate-trust'
 import type { AuditLog } from './audit-log'
-import { isOnLoopback, type Origin, type Principal, UserDirectory } from './authorization'
+import { hostOf, isOnLoopback, type Origin, type Principal, UserDirectory } from './authorization'
 import { comparePassword, compareSecret } from './compare-password'
-import { noSuchUser } from './edit-access'
+import { editAccess, type HashedPassword, noSuchUser } from './edit-access'
 import { type ForwardedLogin, Login, type LoginOwner, unauthorized } from './login'
+import { type DigestedPassword, parseEdit } from './parse-edit'
 import { PasswordGuard } from './password-guard'
 import { PasswordHasher } from './password-hasher'
 import { UserQuotas } from './user-quotas'
@@ -76,6 +79,8 @@ export interface AccessParts {
  * for an expired token mentions the difference only if it is larger than this.
  */
 const LEAD_SHOWN_MS = 10_000
+/** No cluster map has this epoch, so no token is valid for a user that a preview has added. */
+const PREVIEW_EPOCH = 2 ** 32 - 1
 const WRONG_SECRET = 'the shared secret is missing or wrong'
 const WRONG_PASSWORD = 'the user or the password is wrong, or the user is disabled'
 
@@ -255,6 +260,38 @@ export class AccessControl implements LoginOwner {
   saltOf(user: string): Buffer {
     if (this.clusterId === undefined) throw this.parts.notFormed()
     return passwordSalt(this.directory.find(user)?.saltClusterId ?? this.clusterId, user)
+  }
+
+  async withHashes(
+    edit: AccessEdit<DigestedPassword>,
+    login: Login,
+  ): Promise<AccessEdit<HashedPassword>> {
+    if (!('rules' in edit)) return edit
+    const salt = this.saltOf(edit.name)
+    const hashed = async (rule: UserRule<DigestedPassword>): Promise<UserRule<HashedPassword>> => {
+      if (!('sha256' in rule)) return rule
+      // Edits have their own queue, so they do not wait behind password guesses from the same host.
+      const queueName = `${hostOf(login.origin)} edits`
+      return { do: rule.do, hash: await this.hasher.hash(rule.sha256, salt, queueName) }
+    }
+    return { ...edit, rules: await Promise.all(edit.rules.map(hashed)) }
+  }
+
+  /**
+   * Returns a view for logins in which an edit has been made, and the editor's login in that view.
+   * The cluster's users do not change. The view shares the audit log and the limit on guesses.
+   * @throws CassioError if the edit would fail.
+   */
+  async preview(given: AccessEdit, editor: Login): Promise<[AccessControl, Login]> {
+    editor.check('users', given.do)
+    const edit = await this.withHashes(parseEdit(given, this.directory), editor)
+    const { access, keyspaces } = this.directory
+    const edited = editAccess(access, edit, { epoch: PREVIEW_EPOCH, passedMs: 0, keyspaces })
+    const directory = new UserDirectory(edited.access, keyspaces)
+    const view: AccessControl = Object.assign(Object.create(AccessControl.prototype), this, {
+      directory,
+    })
+    return [view, view.loginOf(editor.principal, editor.origin)]
   }
 
   /** @returns undefined for the default keyspace, and for one that was purged. */

@@ -1,5 +1,6 @@
-import type { ConsistencyCode } from '@cassiopeia/protocol'
+import type { AccessEdit, ConsistencyCode } from '@cassiopeia/protocol'
 import { invariant, keyHash } from '@cassiopeia/protocol'
+import type { UserDirectory } from '../../cluster/access/authorization'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { KeyOperation } from '../../services/keys/key-operation'
 import type { UpdateOptions } from '../../services/keys/key-service'
@@ -93,14 +94,15 @@ export interface CommandSpec {
    * requests then wait for the command.
    */
   readonly alone?: boolean
-  /** Only flushes have it: returns a command that does their work within a transaction. */
-  readonly atomicFlush?: (
+  /** Only flushes have it. Checks and audits the call, and returns the keyspaces to empty. */
+  readonly admitFlush?: (
     session: RespSession,
-    command: Command,
     args: Buffer[],
     selected: ClientKeyspace,
-    flushes: Flushes,
-  ) => Promise<Command>
+    users: UserDirectory,
+  ) => readonly ClientKeyspace[]
+  /** Only ACL has it. Returns the change of users that the call asks for, if any. */
+  readonly editOf?: (args: Buffer[]) => AccessEdit | undefined
   /**
    * Whether the command is a transaction, whatever its keys are. A connection's transactions take
    * effect in order.
@@ -199,13 +201,4 @@ export class Command {
   run(session: RespSession, args: Buffer[]): Reply | Promise<Reply> {
     return this.spec.run(session, args)
   }
-}
-
-/** What the flushes of one transaction share. */
-export interface Flushes {
-  /** The keys that the transaction names. They are deleted even if they were not listed. */
-  readonly named: readonly Buffer[]
-  /** The ids of the keyspaces whose keys have been listed. */
-  readonly listedIds: Set<number>
-  listedCount: number
 }

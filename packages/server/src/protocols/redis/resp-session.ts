@@ -1,5 +1,4 @@
 import type { ConsistencyCode } from '@cassiopeia/protocol'
-import type { Login } from '../../cluster/access/login'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import type { Reply, ReplyError } from './protocol/reply'
 import type { ReplyWriter } from './reply-writer'
@@ -11,7 +10,6 @@ export interface RespSession extends ConnectedClient {
   readonly writer: ReplyWriter
   readonly auth: {
     logIn(user: string, password: Buffer): Promise<void> | undefined
-    restore(login: Login): void
     readonly checkBlocked: (() => void) | undefined
   }
   readonly isInputEnded: boolean

@@ -80,12 +80,6 @@ export class SessionLogin {
       })
   }
 
-  /** Goes back to an earlier login, or logs the client out if that login's user is at a limit. */
-  restore(login: Login): void {
-    if (login === this.login) return
-    this.replace(this.withinLimit(login))
-  }
-
   /** Goes back to the login of a new connection. */
   reset(): void {
     this.replace(this.withinLimit(initialLogin(this.access, this.origin)))
@@ -165,7 +159,7 @@ function anonymousLogin(access: AccessControl, origin: Origin): Login {
  * Checks the credentials of AUTH or HELLO.
  * @throws ReplyError WRONGPASS; CassioError if the node cannot check them now.
  */
-function passwordLogin(
+export function passwordLogin(
   access: AccessControl,
   origin: Origin,
   user: string,

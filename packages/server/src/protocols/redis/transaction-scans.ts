@@ -102,6 +102,11 @@ export class TransactionScans {
    */
   replyTo(caller: Caller, keys: AtomicKeys, call: ScanCall): Reply {
     const changes = new OwnChanges(caller, keys, call.keyspace)
+    if (changes.isFlushed && call.spec.name !== 'scan') {
+      const names = changes.list([], call.args[0] ?? ALL)
+      if (call.spec.name === 'dbsize') return names.length
+      return call.spec.name === 'keys' ? names : names[0]
+    }
     if (call.spec.name === 'randomkey') return this.randomKey(changes, call)
     const before = this.before(call)
     if (call.spec.name === 'dbsize') return changes.count(before as number)
@@ -141,9 +146,14 @@ class OwnChanges {
     private readonly keyspace: ClientKeyspace,
   ) {}
 
+  /** After a flush, only keys that the program has changed can exist. */
+  get isFlushed(): boolean {
+    return this.keys.flushedIds?.has(this.keyspace.id) === true
+  }
+
   hasDeleted(name: Buffer): boolean {
     const key = this.keyspace.wholeKey(name)
-    return this.keys.hasChanged(key) && this.keys.find(key) === undefined
+    return this.keys.hasChanged(key) ? this.keys.find(key) === undefined : this.isFlushed
   }
 
   /** Adjusts DBSIZE. The result is inexact if other clients have since changed these keys. */
@@ -184,7 +194,7 @@ class OwnChanges {
     belongs: (key: Buffer) => boolean,
   ): readonly Buffer[] {
     const [first] = this.keys.changedKeys
-    if (first === undefined) return before
+    if (first === undefined && !this.isFlushed) return before
     const own = new KeySet(changed.map((key) => withoutKeyspace(key).toString('latin1')))
     return [
       ...before.filter((name) => !own.has(name.toString('latin1')) && !this.hasDeleted(name)),

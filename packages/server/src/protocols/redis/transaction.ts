@@ -2,6 +2,7 @@ import {
   CassioError,
   type ConsistencyCode,
   invariant,
+  KeySet,
   ownRefusal,
   type Permissions,
   refusal,
@@ -9,19 +10,20 @@ import {
 import type { ClientAccount } from '../../base/transport/client-budget'
 import type { Login } from '../../cluster/access/login'
 import { byName } from '../../replication/transactions/transaction-job'
+import { nameOf } from '../../replication/transactions/transaction-view'
 import type { ClientKeyspace } from '../../services/keys/client-keyspace'
 import { READ_ONLY_ERROR } from '../../services/keys/request-guards'
 import type { TransactionKeys } from '../../services/keys/transaction-keys'
 import { checkCommand, checkKey } from './check-command'
-import { Command, type Flushes, type MultiKeyOperation } from './command'
-import { EarlyCommands, MAY_RUN_EARLY } from './early-commands'
+import { Command, type MultiKeyOperation } from './command'
 import { forward, wordsOf } from './forwarding'
 import { forEach, ReplySizeLimit } from './key-batch'
 import { CommandRunner, keysOf, operationOf } from './multi-key-command'
-import { maySplitAfter, warnNotAtomic } from './not-atomic'
 import { bytesIn, NO_ARRAY, type Reply, ReplyError } from './protocol/reply'
 import { isCommandError, replyErrorOf, unrepeatable } from './protocol/reply-errors'
 import type { RespSession } from './resp-session'
+import { SessionPreview } from './session-preview'
+import { TransactionFlushes } from './transaction-flushes'
 import {
   isScan,
   type ScanCall,
@@ -30,7 +32,7 @@ import {
   TransactionScans,
 } from './transaction-scans'
 import { TurnLimit } from './turn-limit'
-import { wideOptions } from './wide-transaction'
+import { exceedsLimit, warnNotAtomic } from './wide-transaction'
 
 interface Queued {
   readonly command: Command
@@ -40,8 +42,10 @@ interface Queued {
   readonly keyspace: ClientKeyspace
   /** The value of `Transaction.level` when the command was queued. */
   readonly level: ConsistencyCode | undefined
-  /** The login at the command's place. Only `prepare` sets it. */
-  readonly login?: Login
+  /** A view of the session at the command's place. Only `prepare` sets it. */
+  readonly caller?: RespSession
+  /** Whether an earlier command has flushed `keyspace`. Only `prepare` sets it. */
+  readonly followsFlush?: boolean
 }
 
 /** The version that each watched key had at WATCH, by the key's bytes as a latin1 string. */
@@ -51,6 +55,8 @@ type Watched = ReadonlyMap<string, string>
 const QUEUED_BYTES_MAX = 16 * 1024 * 1024
 /** A transaction whose arguments exceed this size waits until the node has memory to run it. */
 const LARGE_BYTES = 64 * 1024
+/** The memory for each key during a commit. It matters only where keys are not limited. */
+const RUNNING_KEY_BYTES = 2 * 1024
 /** The memory overhead of each queued command and of each of its arguments. */
 const PART_BYTES = 112
 /**
@@ -61,7 +67,7 @@ const UNCOPIED_MAX = 8
 const PAGE_BYTES = 8 * 1024
 /** A reply up to this size is never replaced by `REPLY_DROPPED`, which is about as large. */
 const SMALL_REPLY_BYTES = 256
-const NOTHING_WATCHED: Watched = new Map()
+const BARRIERS: ReadonlySet<string> = new Set(['auth', 'hello', 'acl', 'cassio.explain'])
 const REPLY_DROPPED = new ReplyError(
   'ERR CASSIO_FAILED the command was run, but the answers are too large; split the transaction',
   'CASSIO_FAILED',
@@ -77,7 +83,7 @@ export class Transaction {
   level: ConsistencyCode | undefined
   private readonly queue: Queued[] = []
   /** Set by `prepare`. Another node could not run its result, so that is never forwarded. */
-  private isPrepared = false
+  private flushes: TransactionFlushes | undefined
   /** The size of all arguments. */
   private bytes = 0
   /** The memory that the commands have taken from `account`, the connection's budget. */
@@ -141,7 +147,7 @@ export class Transaction {
 
   /**
    * Runs the commands in order, as one atomic transaction. Commands without keys, such as PUBLISH,
-   * run after the commit. For the exceptions, see `early-commands.ts` and `runInSteps`.
+   * run after the commit. For the exceptions, see `runPrepared`.
    *
    * @returns the replies, or NO_ARRAY if a watched key has changed.
    * @throws ReplyError EXECABORT if the node refuses a command of an atomic transaction. Nothing
@@ -156,98 +162,59 @@ export class Transaction {
     const usesKeys = watched.size > 0 || queue.some(isOnKeys)
     if (!keyService.isAtomic || !usesKeys) return this.runEach(session, watched)
     if (!queue.slice(0, dataEnd(queue)).some(isBarrier)) return this.runWhole(session, watched)
-    return this.part(queue)
-      .runPrepared(session, watched)
-      .catch((error: unknown) => {
-        if (!maySplitAfter(error, queue.some(isFlush))) throw error
-        return this.runInSteps(session, watched)
-      })
-  }
-
-  /** Returns a transaction of these commands. Preparing it leaves this transaction unchanged. */
-  private part(queue: readonly Queued[]): Transaction {
-    const part = new Transaction(this.account, this.keyspace)
-    part.commandCount = this.commandCount
-    for (const queued of queue) {
-      part.queue.push(queued)
-      for (const { length } of queued.args) part.bytes += length
-    }
-    return part
+    return this.runPrepared(session, watched)
   }
 
   /**
-   * Runs a queue that cannot be one transaction. An error would break programs that were written
-   * for earlier releases.
-   *
-   * Each barrier runs alone, and the commands between two barriers are one transaction. If the node
-   * refuses that too, they run one by one, unless no command on keys follows any barrier.
+   * Runs a queue with barriers. Earlier releases ran the commands one by one if a key followed a
+   * barrier, whatever their size. So such a queue still does if no transaction can hold it.
    */
-  private async runInSteps(session: RespSession, watched: Watched): Promise<Reply> {
-    // A barrier cannot be undone. The first step on data checks the watched keys again.
-    if (await hasChanged(session, watched)) return NO_ARRAY
-    warnNotAtomic(session, 'MULTI')
-    const mayRunEach = this.queue.findIndex(isBarrier) < this.queue.findLastIndex(isOnKeys)
-    const steps = splitAtBarriers(this.queue)
-    const first = steps.find((step) => dataEnd(step) > 0)
-    const replies: Reply[] = []
-    const turn = new TurnLimit(session.gateway.node.transport)
-    const size = new ReplySizeLimit(session)
-    for (const step of steps) {
-      if (turn.isDue) await turn.yield()
-      const guards = step === first ? watched : NOTHING_WATCHED
-      const runEach = (queue: readonly Queued[]) => this.part(queue).runEach(session, guards)
-      const recover = (error: unknown) => {
-        if (mayRunEach && maySplitAfter(error, false)) return runEach(step)
-        const reply = partError(error)
-        if (step === first) throw reply
-        // Later steps depend on this step's commands without keys, such as SELECT.
-        return runEach(step.map((each) => (isOnKeys(each) ? answered(each, reply) : each)))
-      }
-      const more = await (step.some(isOnKeys)
-        ? this.part(step).runPrepared(session, guards).catch(recover)
-        : runEach(step))
-      if (more === NO_ARRAY) return more
-      for (const reply of more as Reply[]) replies.push(limited(reply, size))
-    }
-    return replies
-  }
-
-  /** Prepares and runs the transaction. Unless it commits, AUTH and HELLO are undone. */
   private async runPrepared(session: RespSession, watched: Watched): Promise<Reply> {
-    const { login, version, name } = session
-    let reply: Reply = NO_ARRAY
+    const { queue } = this
+    const flushes = new TransactionFlushes(session, queue.flatMap(namedKeys))
+    const prepared = await this.prepare(session, flushes).catch(abort)
     try {
-      await this.prepare(session, dataEnd(this.queue)).catch(abort)
-      reply = await this.runWhole(session, watched)
-      return reply
-    } finally {
-      if (reply === NO_ARRAY) {
-        session.auth.restore(login)
-        session.version = version
-        session.name = name
-      }
+      return await flushes.run(() => prepared.runWhole(session, watched))
+    } catch (error) {
+      const keyFollows = queue.findIndex(isBarrier) < queue.findLastIndex(isOnKeys)
+      if (!keyFollows || !exceedsLimit(error)) throw error
+      warnNotAtomic(session)
+      return this.runEach(session, watched)
     }
   }
 
   /**
-   * Checks the commands before `end` for the user at their place, and runs the early ones. A
-   * command that has run or is forbidden is replaced by its reply, and a flush by its atomic form.
+   * Returns a copy whose commands on data are checked for the user at their place. Changes nothing.
+   *
+   * CASSIO.EXPLAIN shows what replicas have stored, which is never a state within a transaction. It
+   * runs now, unless an earlier command may write its key.
    */
-  private async prepare(session: RespSession, end: number): Promise<void> {
-    const { queue } = this
-    const early = new EarlyCommands()
+  private async prepare(session: RespSession, flushes: TransactionFlushes): Promise<Transaction> {
+    const prepared = new Transaction(this.account, this.keyspace)
+    prepared.commandCount = this.commandCount
+    prepared.bytes = this.bytes
+    prepared.flushes = flushes
+    const preview = new SessionPreview(session)
     const size = new ReplySizeLimit(session)
     const turn = new TurnLimit(session.gateway.node.transport)
-    const named = queue.flatMap(namedKeys)
-    const flushes: Flushes = { named, listedIds: new Set(), listedCount: 0 }
-    this.isPrepared = true
-    for (const [i, queued] of queue.slice(0, end).entries()) {
-      queue[i] = early.add(queued.command.spec, queued.args, session.login.user)
-        ? answered(queued, await replyOf(session, queued, size, turn))
-        : await admitted(session, { ...queued, login: session.login }, flushes)
+    const end = dataEnd(this.queue)
+    const written = new KeySet()
+    let mayWriteAnyKey = false
+    for (const queued of this.queue.slice(0, end)) {
+      if (turn.isDue) await turn.yield()
+      const { name, flags, group } = queued.command.spec
+      const isEarly =
+        name === 'cassio.explain' && !mayWriteAnyKey && !written.has(nameOf(queued.args[0]!))
+      prepared.queue.push(
+        isEarly
+          ? answered(queued, await replyOf(preview.caller, queued, size, turn))
+          : await admitted(preview, queued, flushes),
+      )
+      mayWriteAnyKey ||= isFlush(queued) || group === 'scripting'
+      if (flags.includes('write')) for (const key of namedKeys(queued)) written.add(nameOf(key))
     }
-    const { permissions } = session.login
-    for (let i = 0; i < end; i += 1) queue[i] = { ...queue[i]!, permissions }
+    for (const queued of this.queue.slice(end)) prepared.queue.push(queued)
+    return prepared
   }
 
   private runWhole(session: RespSession, watched: Watched): Promise<Reply> {
@@ -272,17 +239,18 @@ export class Transaction {
 
   private async runInTurn(session: RespSession, watched: Watched): Promise<Reply> {
     const { largeTransactions, deadlineMs } = session.gateway
+    const runningBytes = this.bytes + (this.flushes?.named.length ?? 0) * RUNNING_KEY_BYTES
     // EXEC has just released the commands' memory. Charge it again while they wait.
     this.account.take(this.bytes, 'split the transaction')
     try {
-      await largeTransactions.enter(this.bytes, deadlineMs)
+      await largeTransactions.enter(runningBytes, deadlineMs)
     } finally {
       this.account.give(this.bytes)
     }
     try {
       return await this.runAtomically(session, watched)
     } finally {
-      largeTransactions.give(this.bytes)
+      largeTransactions.give(runningBytes)
     }
   }
 
@@ -290,10 +258,10 @@ export class Transaction {
     for (const queued of this.queue) checkKeyspace(queued)
     const operations = this.queue.map((queued) => {
       if (!isOnKeys(queued)) return undefined
-      return parseOperation(queued.command, sessionAt(session, queued), queued.args)
+      return parseOperation(queued.command, queued.caller ?? session, queued.args)
     })
     const scans = this.scansAmongKeys()
-    if (scans.length > 0) await addScans(session, scans, operations)
+    if (scans.length > 0) await addScans(session, this.queue, scans, operations)
     const names = [...watched.keys()].map((name) => Buffer.from(name, 'latin1'))
     const parsed = this.queue.filter((_, i) => typeof operations[i] === 'function')
     const known = [...names, ...parsed.flatMap(({ command, args }) => keysOf(command.spec, args))]
@@ -337,12 +305,12 @@ export class Transaction {
       return replies
     }
     const replies = await session.gateway.keyService.transact(operation, known, {
-      elsewhere: scans.length === 0 && !this.isPrepared ? forwarder : undefined,
-      ...(this.isPrepared && wideOptions(session, byName(known).size)),
+      elsewhere: scans.length === 0 && this.flushes === undefined ? forwarder : undefined,
+      ...this.flushes?.optionsFor(byName(known).size),
       line: session,
       client: session,
       supplyFor: (error) => {
-        const supply = supplyScan(sessionAt(session, stopped), error)
+        const supply = supplyScan(stopped?.caller ?? session, error)
         return supply && (() => supply().catch(abort))
       },
       level,
@@ -412,26 +380,17 @@ function forwardAll(
 }
 
 function isFlush({ command: { spec } }: Queued): boolean {
-  return spec.atomicFlush !== undefined
+  return spec.admitFlush !== undefined
 }
 
 /** Whether a command has no keys, but later commands on keys must not overtake it. */
 function isBarrier(queued: Queued): boolean {
-  return isFlush(queued) || MAY_RUN_EARLY.has(queued.command.spec.name)
+  return isFlush(queued) || BARRIERS.has(queued.command.spec.name)
 }
 
 /** Returns the index after the last flush or command on keys. */
 function dataEnd(queue: readonly Queued[]): number {
   return queue.findLastIndex((each) => isOnKeys(each) || isFlush(each)) + 1
-}
-
-function splitAtBarriers(queue: readonly Queued[]): Queued[][] {
-  const steps: Queued[][] = [[]]
-  for (const queued of queue) {
-    if (isBarrier(queued)) steps.push([queued], [])
-    else steps.at(-1)!.push(queued)
-  }
-  return steps
 }
 
 /** Returns a stand-in for a command whose reply is known. Like PING, it needs no grant. */
@@ -442,26 +401,27 @@ function answered(queued: Queued, reply: Reply): Queued {
 }
 
 /** Returns a command in the form that the transaction runs. @throws if the node refuses it. */
-async function admitted(session: RespSession, queued: Queued, flushes: Flushes): Promise<Queued> {
+async function admitted(
+  preview: SessionPreview,
+  queued: Queued,
+  flushes: TransactionFlushes,
+): Promise<Queued> {
+  const { caller, access } = preview
   const { command, args, keyspace } = queued
   try {
-    recheckIfPermissionsChanged(session.login, queued)
+    recheckIfPermissionsChanged(caller.login, queued)
   } catch (error) {
     return answered(queued, partError(error))
   }
   try {
-    const flush = await command.spec.atomicFlush?.(session, command, args, keyspace, flushes)
-    return flush === undefined ? queued : { ...queued, command: flush }
+    await preview.add(command.spec, args)
+    const flushed = command.spec.admitFlush?.(caller, args, keyspace, access.directory)
+    if (flushed === undefined) return { ...queued, caller, followsFlush: flushes.has(keyspace) }
+    return { ...queued, command: await flushes.add(command.spec, flushed) }
   } catch (error) {
     if (error instanceof ReplyError) return answered(queued, error)
     throw error
   }
-}
-
-/** Returns a read-only view of the session, with the login that it had at a command's place. */
-function sessionAt(session: RespSession, queued: Queued | undefined): RespSession {
-  const { login = session.login } = queued ?? {}
-  return login === session.login ? session : Object.create(session, { login: { value: login } })
 }
 
 function namedKeys({ command, args }: Queued): readonly Buffer[] {
@@ -503,14 +463,20 @@ function checkIsolated(queue: readonly Queued[], isAtomic: boolean): void {
  */
 async function addScans(
   session: RespSession,
+  queue: readonly Queued[],
   calls: readonly ScanCall[],
   operations: (MultiKeyOperation | ReplyError | undefined)[],
 ): Promise<void> {
-  const [scans, size] = [new TransactionScans(), new ReplySizeLimit(session)]
+  const size = new ReplySizeLimit(session)
+  // Users see different keys, so they share no replies.
+  const byCaller = new Map<RespSession, TransactionScans>()
   try {
     for (const call of calls) {
-      if (!scans.has(call)) size.take(bytesIn(await scans.fetch(session, call)))
-      operations[call.number] = (keys) => scans.replyTo(session, keys, call)
+      const { caller = session, followsFlush } = queue[call.number]!
+      const scans = byCaller.get(caller) ?? new TransactionScans()
+      byCaller.set(caller, scans)
+      if (!followsFlush && !scans.has(call)) size.take(bytesIn(await scans.fetch(caller, call)))
+      operations[call.number] = (keys) => scans.replyTo(caller, keys, call)
     }
   } catch (error) {
     abort(error)

@@ -1,20 +1,39 @@
-/** Lets a prepared MULTI or a blocking pop use more keys than other transactions may. */
-import { ownRefusal } from '@cassiopeia/protocol'
+/** The limits of a prepared MULTI and of a blocking pop, which may use more keys than others. */
+import type { CassioError } from '@cassiopeia/protocol'
 import type { RespSession } from './resp-session'
 
-/** Bounds the memory of such a transaction, and how long it keeps its node from other work. */
-export const WIDE_KEYS_MAX = 20_000
 /** The transaction gets `respTimeoutMs` once more for each of this many keys. */
 const KEYS_PER_TIMEOUT = 2_000
+/** Keeps the deadline within the range of timers. */
+const EXTRA_MS_MAX = 86_400_000
 
-/** @throws ReplyError if there are too many keys. */
+/**
+ * @param keyCount The keys of the transaction. The connection's `account` has bounded them.
+ * @param sweptCount Other keys, which are deleted before the commit.
+ */
 export function wideOptions(
   { gateway }: RespSession,
   keyCount: number,
+  sweptCount = 0,
 ): { readonly extraKeys: number; readonly deadlineMs: number } {
-  if (keyCount > WIDE_KEYS_MAX) {
-    throw ownRefusal(`one atomic step can use ${WIDE_KEYS_MAX} keys`)
-  }
-  const extraMs = Math.floor(keyCount / KEYS_PER_TIMEOUT) * gateway.node.settings.respTimeoutMs
+  const timeouts = Math.round((keyCount + sweptCount) / KEYS_PER_TIMEOUT)
+  const extraMs = Math.min(timeouts * gateway.node.settings.respTimeoutMs, EXTRA_MS_MAX)
   return { extraKeys: keyCount, deadlineMs: gateway.keyService.deadlineMs() + extraMs }
+}
+
+/** The gateways that have logged the warning. */
+const warned = new WeakSet<object>()
+
+/** Logs a warning, once for each node. */
+export function warnNotAtomic({ gateway, remote }: RespSession): void {
+  if (warned.has(gateway)) return
+  warned.add(gateway)
+  const fields = { remote, advice: 'Split the transaction.' }
+  gateway.repeatedLines.warn('a MULTI is not atomic: it exceeds a limit of transactions', fields)
+}
+
+/** Whether a transaction has changed nothing because of a fixed limit, so that no retry helps. */
+export function exceedsLimit(error: unknown): boolean {
+  const { code, applied } = error as Partial<CassioError>
+  return applied !== 'unknown' && (code === 'CASSIO_VALUE_TOO_LARGE' || code === 'CASSIO_INVALID')
 }

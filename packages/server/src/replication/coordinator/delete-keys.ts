@@ -46,6 +46,8 @@ export interface DeleteKeysOptions {
   readonly timeoutMs: number
   /** Called before each delete. If it returns false, the client has gone and the work ends. */
   readonly isWanted?: () => boolean
+  /** Returns the keys of a page that are to be deleted. By default, all are. */
+  readonly select?: (keys: readonly Buffer[]) => readonly Buffer[]
   /** How many keys earlier steps of the same request have deleted. Results and errors count them. */
   readonly deletedBefore?: number
 }
@@ -92,7 +94,7 @@ export async function deleteKeys(
       // Avoids an unhandled rejection if a delete fails first. Otherwise the `await` below throws.
       following?.catch(() => {})
       const keys = unpackCells(cells).map((cell) => cellKey(cell, 0))
-      await deletes.run(keys)
+      await deletes.run(options.select?.(keys) ?? keys)
       page = await following
     }
   } catch (error) {
@@ -102,7 +104,7 @@ export async function deleteKeys(
 }
 
 /** Raises a consistency level to a quorum if it is weaker, so that a scan misses no key. */
-export function deletionLevel(view: ClusterView, level: ConsistencyCode): ConsistencyCode {
+function deletionLevel(view: ClusterView, level: ConsistencyCode): ConsistencyCode {
   return view.allRows.some((row) => isWeak(row, level)) ? quorumAbove(level) : level
 }
 

@@ -136,6 +136,7 @@ export class TransactionCoordinator {
       line,
       supplyFor,
       locksFirst,
+      whileLocked,
       extraKeys,
       undeclared,
     }: TransactionOptions<Result> = {},
@@ -166,6 +167,7 @@ export class TransactionCoordinator {
         line,
         supplyFor,
         locksFirst,
+        whileLocked,
         extraKeys,
         undeclared,
         resolve: end(resolve as (result: unknown) => void),
@@ -317,7 +319,8 @@ export class TransactionCoordinator {
 
   /** @returns whether the whole batch is done; false after a conflict with another write. */
   private async attempt(batch: Batch<Job>, attempts: number): Promise<boolean> {
-    const isLocalRead = attempts === 0 && this.readsAtHand
+    const worksWhileLocked = batch.jobs[0]?.whileLocked !== undefined
+    const isLocalRead = attempts === 0 && this.readsAtHand && !worksWhileLocked
     const { headers, keyspaces } = this.serial
     for (const { keys } of headers.inFlight > 0 ? batch.jobs : []) {
       for (const name of keys.keys()) {
@@ -331,6 +334,7 @@ export class TransactionCoordinator {
     const locksFirst =
       attempts >= this.optimisticAttempts ||
       elements.isOvertaken ||
+      worksWhileLocked ||
       batch.jobs.some((job) => job.locksFirst)
     const mayBeAlone = this.usesSoleCommit && !locksFirst
     const alone = mayBeAlone ? await this.attemptAlone(batch, elements) : undefined
@@ -357,6 +361,8 @@ export class TransactionCoordinator {
     if (!areCurrent(jobs, outcomes) && !(await this.checkUndeclared(jobs, outcomes, held))) {
       return false
     }
+    if (worksWhileLocked && !(await this.workWhileLocked(jobs[0]!, outcomes[0]!, held!)))
+      return false
     // The cluster map may have changed since the programs checked their keyspaces. A client's
     // datacenter may also have begun to acknowledge writes without the home.
     const fitsMap = (): boolean => this.serial.keyspaces === keyspaces && areCurrent(jobs, outcomes)
@@ -381,6 +387,26 @@ export class TransactionCoordinator {
     // If one key is out of reach, transactions that need the others should not wait for long.
     await within(this.ports.timers, APPLYING_MS_MAX + 2 * this.serial.longestTripMs, applied)
     return true
+  }
+
+  /**
+   * Runs `whileLocked`. If that fails, the transaction is rejected.
+   * @returns false if the attempt has been given up.
+   */
+  private async workWhileLocked(
+    job: Job,
+    outcome: ProgramOutcome,
+    held: HeldKeys,
+  ): Promise<boolean> {
+    if (outcome.error !== undefined) return true
+    const renew = (): boolean => !job.isOver && held.renewal.onStep(true)
+    // If the program has found more keys, the next attempt locks them too.
+    if (job.keys.size === held.keys.size) {
+      await job.whileLocked!(outcome.result, held.keys, renew).catch(job.reject)
+      if (!job.isOver) return true
+    }
+    await this.commits.giveUp(held)
+    return false
   }
 
   /**

@@ -10,6 +10,12 @@ import {
   tooManyWrites,
 } from './transaction-view'
 
+/**
+ * Each write beyond the usual limit on keys counts this much more. So the transaction's record fits
+ * into a cell, and stays below `ELEMENTS_MAX` of MessagePack.
+ */
+const EXTRA_WRITE_BYTES = 128
+
 /** See `TransactionOptions.elsewhere`. `keys` are the transaction's keys, as far as known. */
 export type Elsewhere<Result> = (
   deadlineMs: number,
@@ -36,6 +42,19 @@ export interface TransactionOptions<Result> {
   readonly supplyFor?: ((error: Error) => (() => Promise<void>) | undefined) | undefined
   /** Conflicts are likely, so even the first attempt locks the keys before it reads them. */
   readonly locksFirst?: boolean
+  /**
+   * Work on other keys that belongs between the transaction's last check and its commit. It begins
+   * when the body has succeeded and all its keys are locked. It runs again if the commit is lost.
+   * A node runs one such transaction at a time, in a batch of its own. Give no `elsewhere`.
+   * @param renew Call it after each step, to keep the locks. False if the transaction has ended.
+   */
+  readonly whileLocked?:
+    | ((
+        result: unknown,
+        locked: ReadonlyMap<string, Buffer>,
+        renew: () => boolean,
+      ) => Promise<void>)
+    | undefined
   /** Raises the limit on keys by this number. Another node would not, so give no `elsewhere`. */
   readonly extraKeys?: number | undefined
   /** Set if the client's datacenter may have writes that the keys' home has not seen. */
@@ -57,6 +76,7 @@ export interface Job {
   readonly line: object | undefined
   readonly supplyFor: TransactionOptions<unknown>['supplyFor']
   readonly locksFirst?: boolean | undefined
+  readonly whileLocked?: TransactionOptions<unknown>['whileLocked']
   readonly extraKeys?: number | undefined
   readonly undeclared?: UndeclaredKeys | undefined
   resolve(result: unknown): void
@@ -138,7 +158,9 @@ export function runIn(
       const made = program(view)
       if (view.missing.size > missing) throw new Error('keys must be read first')
       if (view.lacksStamp) throw new Error('earlier changes must be committed first')
-      if (view.writtenBytes > limits.writtenBytesMax) throw tooManyWrites(limits)
+      const extraWrites = extraKeys > 0 ? Math.max(0, view.written.length - limits.keysMax) : 0
+      const recordBytes = view.writtenBytes + extraWrites * EXTRA_WRITE_BYTES
+      if (recordBytes > limits.writtenBytesMax) throw tooManyWrites(limits)
       if (!isFirst && view.bytes > READ_BYTES_MAX) throw tooManyBytes()
       return made
     })

@@ -1,5 +1,6 @@
 import {
   ConcurrencyLimit,
+  forEachLimited,
   type Random,
   sleep,
   type Timers,
@@ -474,12 +475,30 @@ function mapLimited<Item, Result>(
   return items.map((item) => limit.run(() => run(item)))
 }
 
+/** Like `Promise.allSettled` of `mapLimited`, but items that wait take no memory. */
+async function settleMany<Item, Result>(
+  items: readonly Item[],
+  run: (item: Item) => Promise<Result>,
+): Promise<PromiseSettledResult<Result>[]> {
+  const ended = new Array<PromiseSettledResult<Result>>(items.length)
+  await forEachLimited(items.values(), KEYS_IN_FLIGHT_MAX, async (item, i) => {
+    try {
+      ended[i] = { status: 'fulfilled', value: await run(item) }
+    } catch (reason) {
+      ended[i] = { status: 'rejected', reason }
+    }
+  })
+  return ended
+}
+
 /** Calls `run` for each item, and waits for all calls, even if one fails. @throws KeyFailure. */
 export async function all<Item extends { readonly key: Buffer }, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
-  const ended = await Promise.allSettled(mapLimited(items, run))
+  const ended = await (items.length <= KEYS_IN_FLIGHT_MAX
+    ? Promise.allSettled(items.map(run))
+    : settleMany(items, run))
   return ended.map((end, i) => {
     if (end.status === 'fulfilled') return end.value
     throw new KeyFailure(items[i]!.key, end.reason)

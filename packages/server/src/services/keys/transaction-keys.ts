@@ -32,6 +32,8 @@ export interface AtomicKeys {
   readonly changedKeys: Iterable<Buffer>
   /** The changed keys that had no value before. */
   readonly newKeys: readonly Buffer[]
+  /** The ids of the keyspaces that the transaction has flushed so far. */
+  readonly flushedIds?: ReadonlySet<number> | undefined
   hasChanged(key: Buffer): boolean
   find(key: Buffer): FoundValue | undefined
   /** @throws the errors of `operation`, or CASSIO_VALUE_TOO_LARGE. Nothing has changed then. */
@@ -61,6 +63,7 @@ export class TransactionKeys implements AtomicKeys {
   /** The changed keys, for clients that wait for a change. */
   readonly changed = new KeyMap<Buffer>()
   readonly newKeys: Buffer[] = []
+  flushedIds: ReadonlySet<number> | undefined
   private messagesBytes = 0
 
   constructor(
@@ -70,6 +73,11 @@ export class TransactionKeys implements AtomicKeys {
 
   get changedKeys(): Iterable<Buffer> {
     return this.changed.values()
+  }
+
+  /** All keys that the transaction's batch has locked or read. */
+  get loadedKeys(): readonly Buffer[] {
+    return this.view.keys
   }
 
   hasChanged(key: Buffer): boolean {

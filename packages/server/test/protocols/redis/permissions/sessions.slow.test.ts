@@ -1,5 +1,6 @@
 import { FILE_KEY_PREFIX, type TokenAnswer } from '@cassiopeia/protocol'
 import { Forwarder } from '../../../../src/replication/paxos/forwarder'
+import { KeyService } from '../../../../src/services/keys/key-service'
 import { partsOf } from '../../../replication/transactions/internals'
 import { createKeyspaces } from '../../keyspace-support'
 import { encodeRequest } from '../resp-client'
@@ -118,14 +119,27 @@ describe('resp permissions: logins', () => {
     }))
 
   test.each([
-    ['ACL SETUSER ryan ~our:*|AUTH ryan pw', /^OK,OK,1,Error: NOPERM/],
-    ['DBSIZE|AUTH ryan pw', /^0,OK,1,Error: NOPERM/],
-    ['AUTH ryan pw|ACL SETUSER ryan ~their:*', /^OK,.*,1,/],
-  ])('resp: a MULTI with %s cannot be atomic: it runs in steps', (lines, reply) =>
+    ['ACL SETUSER ryan ~their:*|AUTH ryan pw', /^1,OK,OK,2,1$/],
+    ['ACL SETUSER ryan wrong|AUTH ryan pw', /^1,Error: ERR.*,OK,2,Error: NOPERM/],
+    ['ACL SETUSER new on >word ~my:* +@all|AUTH new word', /^1,OK,OK,2,Error: NOPERM/],
+    ['ACL DELUSER ryan|AUTH ryan pw', /^1,1,Error: WRONGPASS.*,2,1$/],
+    ['SET b 1|DBSIZE|HELLO 2 AUTH ryan pw|DBSIZE', /^1,OK,2,server.*,1,2,Error: NOPERM/],
+    ['INFO cluster|AUTH ryan pw|ACL WHOAMI', /^1,#.*,OK,ryan,2,Error: NOPERM/s],
+    ['AUTH ryan pw|ACL SETUSER ryan ~their:*', /^1,OK,OK,2,1$/],
+    ['AUTH ryan pw|ACL SETUSER ryan resetkeys ~their:*', /^1,OK,OK,Error: NOPERM.*,1$/],
+    ['AUTH ryan pw|ACL SETUSER ryan ~* -flushall|FLUSHDB', /^1,OK,OK,Error: NOPERM.*,2,1$/],
+    [
+      'ACL SETUSER ryan -@admin|AUTH ryan pw|ACL SETUSER ryan ~*',
+      /^1,OK,OK,Error: NOPERM.*,2,Error: NOPERM/,
+    ],
+  ])('resp: a MULTI with %s: one commit, with the user at each place', (lines, reply) =>
     withRedisUsers(async ({ root, user }) => {
-      await user('ryan', '~my:* +@all')
-      await root.pipeline(['MULTI', ...lines.split('|'), 'INCR my:a', 'INCR their:a'])
+      await user('ryan', '~my:* +@all +@cassio-users')
+      const commits = jest.spyOn(KeyService.prototype, 'transact').mockClear()
+      await root.pipeline(['MULTI', 'INCR my:a', ...lines.split('|'), 'INCR my:a', 'INCR their:a'])
       expect(String(await root.ask('EXEC'))).toMatch(reply)
+      expect(commits).toHaveBeenCalledTimes(1)
+      commits.mockRestore()
     }),
   )
 

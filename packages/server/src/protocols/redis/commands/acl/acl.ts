@@ -90,9 +90,8 @@ export function aclCommand(find: Find): CommandSpec {
       arity: -3,
       arguments: [USERNAME, optional(many(argument('rule')))],
       summary: 'Adds or changes a user, in the whole cluster.',
-      run: async (session, [name, ...words]) => {
-        const rules = parseRules(words, (command) => unsupported(command) !== undefined)
-        await edit(session, { do: 'set-user', name: name!.toString(), rules })
+      run: async (session, args) => {
+        await edit(session, setUser(args))
         return OK
       },
     },
@@ -118,7 +117,21 @@ export function aclCommand(find: Find): CommandSpec {
     subcommands,
     summary: 'Manages users and their permissions.',
     run: runSubcommand('acl', subcommands),
+    editOf: ([subcommand, ...args]) => {
+      const name = args.length > 0 ? subcommand!.toString('latin1').toLowerCase() : ''
+      if (name === 'setuser') return setUser(args)
+      return name === 'deluser' ? { do: 'remove-users', names: userNames(args) } : undefined
+    },
   }
+}
+
+function setUser([name, ...words]: Buffer[]): AccessEdit {
+  const rules = parseRules(words, (command) => unsupported(command) !== undefined)
+  return { do: 'set-user', name: name!.toString(), rules }
+}
+
+function userNames(args: Buffer[]): string[] {
+  return args.map(String).filter(isUserName)
 }
 
 async function usersOf({ gateway, login }: RespSession): Promise<readonly UserInfo[]> {
@@ -146,7 +159,7 @@ async function edit({ gateway, login }: RespSession, change: AccessEdit): Promis
 }
 
 function removeUsers(session: RespSession, args: Buffer[]): Reply | Promise<Reply> {
-  const names = args.map(String).filter(isUserName)
+  const names = userNames(args)
   if (names.includes(ROOT_USER)) throw refusal(`The '${ROOT_USER}' user cannot be removed`)
   if (names.length === 0 || !session.gateway.node.access.hasSecret) return 0
   return edit(session, { do: 'remove-users', names })

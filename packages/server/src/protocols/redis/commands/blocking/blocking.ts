@@ -1,17 +1,13 @@
 import { refusal } from '@cassiopeia/protocol'
-import { TRANSACTION_KEYS_MAX } from '../../../../replication/transactions/transaction-view'
 import type { FoundValue } from '../../../../services/keys/key-operation'
 import { argument, KEY, many } from '../../arguments/command-arguments'
 import { parseScore } from '../../arguments/data-arguments'
 import type { CommandSpec, MultiKeyOperation } from '../../command'
 import type { Forwarder, Words } from '../../forwarding'
-import { forEach } from '../../key-batch'
 import { typeOf } from '../../key-command'
 import { countedKeys } from '../../multi-key-command'
-import { warnNotAtomic } from '../../not-atomic'
 import type { Reply } from '../../protocol/reply'
 import type { RespSession } from '../../resp-session'
-import { WIDE_KEYS_MAX } from '../../wide-transaction'
 import { MOVE_ARGUMENTS, moving as moveBetween, parseSide, TWO_KEYS } from '../lists/list-moves'
 import { attemptForwarder } from './attempt-forwarder'
 import { multiPopArguments } from './multi-pops'
@@ -234,21 +230,9 @@ async function waitFor(
     const isThere = (found: FoundValue | undefined) =>
       found !== undefined && (attempt === 0 || typeOf(found) === TYPES[group])
     for (let i = 0; i < keys.length; i += 1) {
-      const key = keys[i]!
-      if (!(await seemsToHold(session, key, level, isThere))) continue
-      const earlier = keys.slice(0, i < WIDE_KEYS_MAX ? i : TRANSACTION_KEYS_MAX - 1)
-      let first = key
-      if (earlier.length < i) {
-        // The keys that do not fit into the transaction are read again just before it.
-        warnNotAtomic(session, 'blocking pop')
-        const further = keys.slice(earlier.length, i)
-        const holds = (each: Buffer) => seemsToHold(session, each, session.level, isThere)
-        first = further[(await forEach(session, further, holds)).indexOf(true)] ?? key
-      }
-      const reply = await take({ keys: [...earlier, first], isThere, isGone })
+      if (!(await seemsToHold(session, keys[i]!, level, isThere))) continue
+      const reply = await take({ keys: keys.slice(0, i + 1), isThere, isGone })
       if (reply !== undefined) return reply
-      // Another client has emptied the earlier key, so this key is next again.
-      if (first !== key && !isGone()) i -= 1
     }
     return undefined
   })
