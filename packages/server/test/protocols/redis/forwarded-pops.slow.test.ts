@@ -84,7 +84,7 @@ deepTest.each([
 test('resp: BLPOP of 10,000 keys: an earlier key that is filled late goes first', () =>
   withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
     const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
-    const keys = Array.from({ length: 20_000 }, (_, i) => `q${i}`)
+    const keys = Array.from({ length: 10_000 }, (_, i) => `q${i}`)
     await cluster.run(other.ask('RPUSH', 'q9999', 'low'))
     const { keyService } = cluster.node(0).context
     const transact = keyService.transact.bind(keyService)
@@ -138,7 +138,7 @@ test('resp: a pop is forwarded: its answer is as usual, and it is undone if its 
 test('resp: BLPOP: a key beyond the 20,000th fills just before the pop: takes from that key', () =>
   withCluster({ nodes: 1, seed: 1, node: { partitionBits: 10 } }, async (cluster) => {
     const [worker, other] = [await RespClient.dial(cluster), await RespClient.dial(cluster)]
-    const keys = [...Array.from({ length: 10_000 }, (_, i) => `q${i}`), 'high', 'low']
+    const keys = [...Array.from({ length: 20_000 }, (_, i) => `q${i}`), 'high', 'low']
     await cluster.run(other.ask('RPUSH', 'low', 'job'))
     const { keyService } = cluster.node(0).context
     const transact = keyService.transact.bind(keyService)
