@@ -11,10 +11,11 @@ interface Result {
   readonly shortcut: string
   readonly rateGain: { readonly median: number }
   readonly cpuGain: { readonly median: number }
+  readonly bytesGain?: { readonly median: number }
 }
 
 const { verdictOf } = require('../../bench/requests/shortcuts/verdict') as {
-  verdictOf(result: Pick<Result, 'shortcut' | 'cpuGain'>): string
+  verdictOf(result: Pick<Result, 'shortcut' | 'cpuGain' | 'bytesGain'>): string
 }
 const { markdownOf } = require('../../bench/requests/shortcuts/report') as {
   markdownOf(results: readonly Result[]): string
@@ -50,6 +51,14 @@ test.each([
   ['redis.gathered-reads', 1, 'remove'],
 ])('benchmarks: shortcuts: %s with a saving of %d: %s', (shortcut, median, verdict) => {
   expect(verdictOf({ shortcut, cpuGain: { median } })).toBe(verdict)
+})
+
+test.each([
+  [1.25, 'keep for bytes'],
+  [1.24, 'remove'],
+])('benchmarks: shortcuts: a saving of %d in bytes alone: %s', (median, verdict) => {
+  const gains = { cpuGain: { median: 1 }, bytesGain: { median } }
+  expect(verdictOf({ shortcut: 'paxos.leaders', ...gains })).toBe(verdict)
 })
 
 deepTest(

@@ -14,6 +14,7 @@ import { CONTENTION_BUGS } from './planted/contention'
 import { CONVERGENCE_BUGS } from './planted/convergence'
 import { DAMAGE_BUGS } from './planted/damage'
 import { DATACENTER_BUGS } from './planted/datacenters'
+import { DIFFERENCE_BUGS } from './planted/differences'
 import { FILE_BUGS } from './planted/files'
 import { GENERATION_BUGS } from './planted/generations'
 import { GOSSIP_BUGS } from './planted/gossip'
@@ -52,6 +53,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SCHEME_BUGS,
   ...ATOMIC_BUGS,
   ...SERIAL_BUGS,
+  ...DIFFERENCE_BUGS,
   ...HOME_BUGS,
   ...TRANSACTION_BUGS,
   ...CONTENTION_BUGS,

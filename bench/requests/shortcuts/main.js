@@ -71,6 +71,7 @@ async function compare(shortcut, workload) {
       rate: spreadOf(pairs.map(([on]) => on.rate)),
       rateGain: spreadOf(pairs.map(([on, off]) => on.rate / off.rate)),
       cpuGain: spreadOf(pairs.map(([on, off]) => off.cpuMicros / on.cpuMicros)),
+      bytesGain: spreadOf(pairs.map(([on, off]) => off.bytes / on.bytes)),
     }
   } finally {
     await Promise.all(sides.map((side) => side.close()))

@@ -4,7 +4,7 @@ const Redis = require('ioredis')
 const { CassioClient } = require('../../../packages/client')
 const { loadClient } = require('../../../packages/cql')
 const { nodePorts } = require('../../../packages/env')
-const { cpuMicros } = require('../compare/usage')
+const { cpuMicros, networkBytes } = require('../compare/usage')
 const { Cluster, until } = require('../../cluster/members/cluster')
 
 /** Linux counts processor time in steps of this size. */
@@ -90,12 +90,13 @@ class Side {
 
   async measure(run, ms) {
     const used = () => cpuMicros([...this.cluster.nodes.values()].map(({ pid }) => pid))
-    const [fromMicros, fromMs] = [used(), performance.now()]
+    const [fromMicros, fromBytes, fromMs] = [used(), networkBytes(), performance.now()]
     const { done, failed } = await run(ms)
     return {
       failed,
       rate: (done / (performance.now() - fromMs)) * 1_000,
       cpuMicros: Math.max(TICK_MICROS, used() - fromMicros) / done,
+      bytes: (networkBytes() - fromBytes) / done,
     }
   }
 

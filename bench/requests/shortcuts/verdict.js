@@ -1,6 +1,6 @@
 /** The rule that decides whether a shortcut stays. */
 
-/** The processor time without a shortcut over the time with it. This ratio is a saving of a fifth. */
+/** Processor time or bytes without a shortcut, over those with it. This is a saving of a fifth. */
 const SAVING_MIN = 1.25
 
 /**
@@ -11,12 +11,14 @@ const FOR_PLAIN_REQUESTS = ['coordinator.single-replica', 'redis.gathered-reads'
 
 const Verdict = Object.freeze({
   keep: 'keep',
+  keepForBytes: 'keep for bytes',
   keepForPlainRequests: 'keep for plain requests',
   remove: 'remove',
 })
 
-function verdictOf({ shortcut, cpuGain }) {
+function verdictOf({ shortcut, cpuGain, bytesGain }) {
   if (cpuGain.median >= SAVING_MIN) return Verdict.keep
+  if (bytesGain?.median >= SAVING_MIN) return Verdict.keepForBytes
   const isExcused = FOR_PLAIN_REQUESTS.includes(shortcut) && cpuGain.median > 1
   return isExcused ? Verdict.keepForPlainRequests : Verdict.remove
 }

@@ -221,6 +221,22 @@ const WORKLOADS = {
   'paxos.busy-keys': byRedis('INCR of one key', { nodes: 3, callers: 1 }, (redis) =>
     redis.incr('n'),
   ),
+  'paxos.cell-differences': byRedis(
+    'SETRANGE in a string of 256 KiB',
+    { nodes: 3, callers: 1, fill: stored(1, 256 * KIB) },
+    (redis, serial) => redis.setrange('k0', 0, serial),
+  ),
+  // The rounds of a busy key have no prepare, in which replicas would return its cell.
+  'paxos.known-cells': byRedis(
+    'SETRANGE in 20 strings of 100 KiB, with prepares',
+    {
+      nodes: 3,
+      callers: 1,
+      flags: ['--shortcuts-off', 'paxos.busy-keys'],
+      fill: stored(20, 100 * KIB),
+    },
+    (redis, serial) => redis.setrange(`k${serial % 20}`, 0, serial),
+  ),
   'paxos.idle-keys': byRedis(
     'a refused SET NX of a key that was busy',
     { nodes: 3, callers: 1 },

@@ -88,6 +88,8 @@ export const FeatureLevel = Object.freeze({
   splitWrites: 8,
   /** MUTATE has the mode `check`, and read repair copies whole CQL statements. */
   wholeRepairs: 8,
+  /** A Paxos step may name a cell by its stamp, or bring a difference from that cell. */
+  cellDifferences: 8,
   /** A range of a slice may have a filter. */
   filteredSlices: 8,
   /** A stamp shows whether its write needs a majority, and Paxos rounds keep those that do not. */

@@ -14,8 +14,10 @@ export const SHORTCUTS = [
 
   // Atomic operations
   'paxos.busy-keys',
+  'paxos.cell-differences',
   'paxos.idle-keys',
   'paxos.immediate-changes',
+  'paxos.known-cells',
   'paxos.leaders',
   'paxos.sole-replica',
 
@@ -52,8 +54,6 @@ export const SHORTCUTS = [
 /** Shortcuts of earlier releases. `shortcutsOff` accepts their names, which have no effect. */
 export const FORMER_SHORTCUTS: readonly string[] = [
   'moves.sums',
-  'paxos.cell-differences',
-  'paxos.known-cells',
   'paxos.peer-batches',
   'paxos.spare-replicas',
   'sql.by-key',

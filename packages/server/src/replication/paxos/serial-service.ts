@@ -27,6 +27,7 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { PeerLink } from '../../base/transport/peer-link'
 import type { TurnClock } from '../../base/transport/turn-clock'
 import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
+import { staleMapError } from '../../cluster/topology/peer-interface'
 import { Headers } from '../headers/headers'
 import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
@@ -46,6 +47,7 @@ import { Hedges } from './proposer/hedges'
 import { ImmediateChanges } from './proposer/immediate-changes'
 import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
 import { SoleReplica } from './proposer/sole-replica'
+import { KnownCells } from './steps/known-cells'
 import { ownPast, PAST_PEERS } from './steps/past-call'
 import type { PastPeer } from './steps/step'
 import { StepSender, type StepSenderParts } from './steps/step-sender'
@@ -157,7 +159,15 @@ export class SerialService {
     const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
     const monotonicMs = () => ports.clock.monotonicMs()
-    const replica = new SerialReplica({ store, local, log, stamper, monotonicMs })
+    const replica = new SerialReplica({
+      store,
+      local,
+      log,
+      stamper,
+      monotonicMs,
+      tuning,
+      staleError: ({ epoch, partition }) => staleMapError(this.view!, epoch, partition),
+    })
     this.sole = new SoleReplica({ store, local })
     const spreader = () => this.home?.spreader
     this.steps = new StepService({ replica, view: () => this.view, spreader, time })
@@ -171,7 +181,8 @@ export class SerialService {
       time,
     })
     const hedges = new Hedges(ports.timers, time)
-    this.acceptorSetParts = { sender: this.sender, hints, hedges, tuning }
+    const known = new KnownCells(tuning)
+    this.acceptorSetParts = { sender: this.sender, hints, known, hedges, tuning }
     this.forwarder = new Forwarder({
       stamper,
       calls,

@@ -25,7 +25,7 @@ function violations(changes: object): string {
 
 describe('node options', () => {
   it('node options: shortcutsOff: removed shortcuts are accepted, and unknown names are not', () => {
-    const paxos = ['cell-differences', 'known-cells', 'peer-batches', 'spare-replicas']
+    const paxos = ['peer-batches', 'spare-replicas']
     const removed = [...paxos.map((name) => `paxos.${name}`), 'moves.sums', 'sql.by-key']
     expect(violations({ shortcutsOff: removed })).toBe('')
     expect(violations({ shortcutsOff: ['sql.by-name'] })).toMatch("no shortcut 'sql.by-name'")

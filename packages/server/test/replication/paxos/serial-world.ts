@@ -12,9 +12,11 @@ import type { Stamper } from '../../../src/base/clock/stamper'
 import { Counters } from '../../../src/base/common/counters'
 import { TurnClock } from '../../../src/base/transport/turn-clock'
 import { SerialReplica } from '../../../src/replication/paxos/acceptor/serial-replica'
+import { DEFAULT_TUNING } from '../../../src/replication/paxos/common/paxos-tuning'
 import type { KeyState } from '../../../src/replication/paxos/operations/advance'
 import { type KeyCommand, perform } from '../../../src/replication/paxos/operations/commands'
 import { SerialCoordinator } from '../../../src/replication/paxos/proposer/serial-coordinator'
+import { KnownCells } from '../../../src/replication/paxos/steps/known-cells'
 import type { Acceptor, Step, StepAnswer } from '../../../src/replication/paxos/steps/step'
 import {
   type LocalRepairParts,
@@ -82,7 +84,7 @@ class Replica implements RowNode {
       stamper: { isTooFarAhead: () => false, observe: () => {} } as unknown as Stamper,
       monotonicMs: () => ports.clock.monotonicMs(),
     }
-    this.peer = new SerialReplica({ ...parts, log })
+    this.peer = new SerialReplica({ ...parts, log, tuning: { largeCellBytes: 0 } })
     // The rest is not used where replicas change.
     const state = { isIncomplete: (_partition: number) => false }
     const unused = { partitionBits: BITS, counters: new Counters(), state } as LocalRepairParts
@@ -227,6 +229,7 @@ export class SerialWorld {
   private coordinator(index: number): SerialCoordinator {
     const { simulation, random } = this
     this.known[index] = 1
+    const cells = new KnownCells({ ...DEFAULT_TUNING, largeCellBytes: 0 })
     const tag = Buffer.alloc(8, index + 1)
     // Their clocks are as they like.
     const skewMs = this.row === undefined ? random.below(300) - 150 : random.below(4_000) - 1_000
@@ -244,7 +247,7 @@ export class SerialWorld {
         const { seats, quorum } = this.row?.acceptorsAt(version) ?? UNCHANGED
         const replicas = seats.map((seat) => this.over(seat, index))
         const onMissed = (at: number, cell: Buffer) => void this.hint(seats[at]!, partition, cell)
-        return { epoch: version, version, partition, replicas, quorum, onMissed }
+        return { epoch: version, version, partition, replicas, quorum, known: cells, onMissed }
       },
       stamper: {
         refusal: () => undefined,
@@ -297,7 +300,7 @@ export class SerialWorld {
         throw error
       }
     }
-    return acceptorOf(`r${seat}`, { prepare: call, accept: call, look: call })
+    return acceptorOf(`r${seat}`, { prepare: call, accept: call, change: call, look: call })
   }
 
   /** Where replicas change a coordinator and a replica do not reach each other now and then. */

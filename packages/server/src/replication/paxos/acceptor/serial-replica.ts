@@ -16,7 +16,18 @@ import type { Stamper } from '../../../base/clock/stamper'
 import type { LocalReplica } from '../../replica/local-replica'
 import type { PromiseLog } from '../../replica/promise-log'
 import { copyOfStamp, isLater, type OpenPromise } from '../../replica/promises'
-import { refusalAbove, type Step, StepAnswer, StepKind, type StepSink, TAKEN } from '../steps/step'
+import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
+import { isNamedBy } from '../steps/known-cells'
+import {
+  refusalAbove,
+  type Step,
+  StepAnswer,
+  StepKind,
+  type StepSink,
+  stepWith,
+  TAKEN,
+} from '../steps/step'
+import { BaseCells } from './base-cells'
 
 export interface SerialReplicaParts {
   readonly store: Pick<CellStore, 'read' | 'isPending' | 'settled'>
@@ -24,6 +35,9 @@ export interface SerialReplicaParts {
   readonly log: Pick<PromiseLog, 'keep'>
   readonly stamper: Pick<Stamper, 'isTooFarAhead' | 'observe'>
   readonly monotonicMs: () => number
+  readonly tuning?: Pick<PaxosTuning, 'largeCellBytes'>
+  /** Returns an error if the partition's replicas have changed since the step's epoch. */
+  readonly staleError?: (step: Step) => CassioError | undefined
 }
 
 /** A request that continues once its Paxos promise is durable. */
@@ -45,13 +59,17 @@ export class SerialReplica {
   /** The next write of the promise log, and the steps that wait for it. */
   private kept: Promise<void> | undefined
   private waiting: PromiseWaiter[] = []
+  private readonly bases: BaseCells
 
-  constructor(private readonly parts: SerialReplicaParts) {}
+  constructor(private readonly parts: SerialReplicaParts) {
+    this.bases = new BaseCells(parts.store, (parts.tuning ?? DEFAULT_TUNING).largeCellBytes)
+  }
 
   serve(step: Step, sink: StepSink, token: number): void {
     const { kind, key, partition } = step
     const hash = keyHash(key, 0, key.length)
-    if (kind === StepKind.accept) this.accept(step, hash, sink, token)
+    if (kind === StepKind.accept) this.accept(step, hash, this.bases.keeping(step, sink), token)
+    else if (kind === StepKind.change) this.change(step, hash, sink, token)
     // A closed partition is one that this node is joining and must empty first. It may still have
     // cells from an earlier time when this node held it, which may have been deleted elsewhere
     // since.
@@ -116,6 +134,24 @@ export class SerialReplica {
         new CassioError('CASSIO_OVERLOADED', 'the replica has too much to do'),
       )
     }
+  }
+
+  private change(step: Step, hash: number, sink: StepSink, token: number): void {
+    this.bases.rebuild(step, hash, (cell) => {
+      // The base may have come from the disk. A move that has advanced meanwhile relies on this
+      // replica to accept nothing more from coordinators with the earlier map.
+      const stale = this.parts.staleError?.(step)
+      if (stale !== undefined) sink.onFailed(token, stale)
+      else if (cell === undefined) {
+        const answer = new StepAnswer()
+        answer.isBaseMissing = true
+        sink.onAnswer(token, answer)
+      } else {
+        const accept = stepWith(StepKind.accept, step, cell, step.parent)
+        accept.ballot = step.ballot
+        this.serve(accept, sink, token)
+      }
+    })
   }
 
   /**
@@ -202,12 +238,13 @@ class Reading implements ReadSink, PromiseWaiter {
   }
 
   onRead(_: number, cell: Buffer | undefined, at: number): void {
-    const { ballot, partition } = this.step
+    const { ballot, known, partition } = this.step
     const answer = new StepAnswer()
     if (cell !== undefined) {
       if (ballot !== undefined && !isLater(ballot, 0, cell, at + CELL_STAMP_AT)) {
         answer.above = copyOfStamp(cell, at + CELL_STAMP_AT)
-      } else answer.cell = cell.subarray(at, at + cellSize(cell, at))
+      } else if (known !== undefined && isNamedBy(cell, at, known)) answer.isKnown = true
+      else answer.cell = cell.subarray(at, at + cellSize(cell, at))
     }
     // `forgottenMs` says up to what time the key's tombstones may have been purged. Call it after
     // the read, to cover a tombstone that was purged just before the read.

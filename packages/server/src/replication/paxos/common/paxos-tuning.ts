@@ -5,7 +5,7 @@ import { REMEMBERED_MAX } from '../operations/advance'
 
 const KIB = 1024
 const MIB = 1024 * KIB
-/** Limits for the cache of often changed keys' cells: in bytes, and as a share of all memory. */
+/** Limits for each of the two caches of cells: in bytes, and as a share of all memory. */
 const CACHE_BYTES_MAX = 16 * MIB
 const CACHE_SHARE_MAX = 1 / 128
 
@@ -17,6 +17,15 @@ export interface PaxosTuning {
   readonly busyChanges: number
   /** The size of `LastCells`, the cache of the latest cells of busy keys. */
   readonly lastCellsBytes: number
+
+  /** If set, replicas do not return a large cell that the coordinator has. */
+  readonly namesKnownCells: boolean
+  /** If set, a large cell is sent as its difference from the key's previous cell. */
+  readonly sendsDifferences: boolean
+  /** Smaller cells are not remembered: sending them costs no more than the message itself. */
+  readonly largeCellBytes: number
+  /** The size of `KnownCells`, the cache of large cells. */
+  readonly knownCellsBytes: number
 
   /**
    * The length of two delays. A prepare asks a majority first, and the other replicas after this
@@ -56,6 +65,10 @@ export function paxosTuning(ports: Pick<Ports, 'tuning'>, totalBytes = Infinity)
     promisesAhead: usesShortcut(ports, 'paxos.busy-keys'),
     busyChanges: tuning.threshold('paxos.busy-changes', 4, 1),
     lastCellsBytes: tuning.threshold('paxos.last-cells-bytes', cacheBytes, KIB),
+    namesKnownCells: usesShortcut(ports, 'paxos.known-cells'),
+    sendsDifferences: usesShortcut(ports, 'paxos.cell-differences'),
+    largeCellBytes: tuning.threshold('paxos.large-cell-bytes', 4 * KIB, 1),
+    knownCellsBytes: tuning.threshold('paxos.known-cells-bytes', cacheBytes, 4 * KIB),
     holdMs: tuning.threshold('paxos.hold-ms', 10, 1),
     heldCells: tuning.threshold('paxos.held-cells', 4_096, 1),
     batchBytes: tuning.threshold('paxos.batch-bytes', MIB, KIB),

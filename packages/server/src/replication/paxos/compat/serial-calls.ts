@@ -1,4 +1,10 @@
-import { cellKey, MALFORMED_COMMAND, STAMP_BYTES, type StampText } from '@cassiopeia/protocol'
+import {
+  cellKey,
+  invariant,
+  MALFORMED_COMMAND,
+  STAMP_BYTES,
+  type StampText,
+} from '@cassiopeia/protocol'
 import type { PeerCalls } from '../../../base/transport/peer-calls'
 import type { PeerLink } from '../../../base/transport/peer-link'
 import { PeerInterface } from '../../../cluster/topology/peer-interface'
@@ -11,7 +17,7 @@ import { isCell, isKey } from '../steps/step-format'
  * releases up to 0.4.0. The fields have the same meaning as in `Step` and `StepAnswer`.
  *
  * Those releases have two optimizations that save bytes. A replica may decline both, and this node
- * always does:
+ * does so in calls:
  *
  * - A prepare or a look (a read without a ballot) may name a cell that the caller has, so that the
  *   replica need not return it. This node returns its cell anyway.
@@ -40,7 +46,10 @@ const NAMES = Object.freeze({
   [StepKind.spread]: 'spread',
 } as const)
 
-type SerialPeer = Record<(typeof NAMES)[StepKind], (call: StepCall) => Promise<CallAnswer>> & {
+type SerialPeer = Record<
+  (typeof NAMES)[keyof typeof NAMES],
+  (call: StepCall) => Promise<CallAnswer>
+> & {
   acceptChange(call: StepCall): Promise<{ readonly isBaseMissing: true }>
 }
 
@@ -95,6 +104,7 @@ export async function callFor(
   step: Step,
 ): Promise<StepAnswer> {
   const { kind, epoch, partition, key, cell, ballot, parent } = step
+  invariant(kind !== StepKind.change, 'differences need a higher feature level than calls')
   const call: StepCall = withoutUndefined({
     epoch,
     partition,

@@ -2,6 +2,8 @@ import {
   CassioError,
   type ConsistencyCode,
   ConsistencyLevel,
+  FeatureLevel,
+  featureLevelOf,
   invariant,
   type ReplicaQuorum,
   type StampText,
@@ -10,6 +12,7 @@ import { keepsPromiseOfLock } from '../../../base/transport/compat/releases'
 import { type ClusterView, downCause } from '../../../cluster/topology/cluster-view'
 import type { Hints } from '../../hints/hints'
 import type { PaxosTuning } from '../common/paxos-tuning'
+import type { KnownCells } from '../steps/known-cells'
 import type { Acceptor } from '../steps/step'
 import type { StepSender } from '../steps/step-sender'
 import type { Hedges, Spares } from './hedges'
@@ -26,6 +29,8 @@ export interface AcceptorSet {
   readonly quorum: ReplicaQuorum
   /** Set if some replicas are asked only when they are needed: see `hedges.ts`. */
   readonly spares?: Spares | undefined
+  /** If undefined, large cells are always sent whole. */
+  readonly known?: KnownCells | undefined
   /** The usual time until a quorum has answered, if some replicas are in another datacenter. */
   readonly tripMs?: number | undefined
   /**
@@ -62,6 +67,7 @@ interface Home {
 export interface AcceptorSetParts {
   readonly sender: Pick<StepSender, 'acceptorAt'>
   readonly hints: Pick<Hints, 'keep'>
+  readonly known: KnownCells
   readonly hedges: Hedges
   readonly tuning: Pick<PaxosTuning, 'holdMs'>
 }
@@ -75,7 +81,7 @@ export interface AcceptorSetParts {
 export function acceptorSetOf(
   view: ClusterView,
   partition: number,
-  { sender, hints, hedges, tuning }: AcceptorSetParts,
+  { sender, hints, known, hedges, tuning }: AcceptorSetParts,
   home: Home | undefined,
   level: ConsistencyCode = ConsistencyLevel.QUORUM,
 ): AcceptorSet {
@@ -119,6 +125,7 @@ export function acceptorSetOf(
     replicas: seats.map((seat) => sender.acceptorAt(view, seat)),
     quorum: inHome?.quorum ?? roundQuorumOf(view, row, level).joint,
     spares: hedges.choose(seats, view.ownIndex, spareCount, holdMs, far?.tripMsOf),
+    known: featureLevelOf(view.map) >= FeatureLevel.cellDifferences ? known : undefined,
     tripMs: far?.tripMs,
     onMissed: (replica, cell) => {
       const seat = seats[replica]!

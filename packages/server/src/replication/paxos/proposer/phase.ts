@@ -1,12 +1,15 @@
 import {
-  type CassioError,
+  CassioError,
+  CELL_STAMP_AT,
   copyOf,
   invariant,
   type NodeCause,
   type ReplicaQuorum,
   reconcile,
+  STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
+import { copyOfStamp } from '../../replica/promises'
 import { type Acceptor, Step, type StepAnswer, StepKind, type StepSink } from '../steps/step'
 import type { AcceptorSet } from './acceptor-set'
 
@@ -30,6 +33,8 @@ abstract class Phase<Result> implements StepSink, Due {
   private unasked = 0
   /** The replicas that were asked first took too long, so the spare replicas were asked too. */
   private isLate = false
+  /** The cell that the step names as known. */
+  private knownCell: Buffer | undefined = undefined
   private lastCell: Buffer | undefined = undefined
   private resolve: ((result: Result) => void) | undefined = undefined
 
@@ -40,13 +45,15 @@ abstract class Phase<Result> implements StepSink, Due {
 
   /** Sends the step. Never rejects. */
   run(): Promise<Result> {
-    const { replicas, spares } = this.acceptors
+    const { replicas, spares, known } = this.acceptors
     const { step } = this
     invariant(replicas.length < 32, 'each replica has a bit')
     const result = new Promise<Result>((resolve) => {
       this.resolve = resolve
     })
     const isQuestion = step.cell === undefined
+    this.knownCell = isQuestion ? known?.toName(step.key) : undefined
+    step.known = this.knownCell?.subarray(CELL_STAMP_AT, CELL_STAMP_AT + STAMP_BYTES)
     this.unasked = ~(-1 << replicas.length)
     if (isQuestion && spares !== undefined) {
       this.dueMs = spares.hedges.time.nowMs + spares.holdMs
@@ -69,6 +76,10 @@ abstract class Phase<Result> implements StepSink, Due {
   /** Ends the phase if its result is certain. */
   protected abstract judge(): void
 
+  protected send(acceptor: Acceptor, replica: number): void {
+    acceptor.send(this.step, this, replica)
+  }
+
   /** Asks the spare replicas, which were left out at first: see `hedges.ts`. */
   protected hurry(): void {
     if (!this.isOver) this.ask(~0)
@@ -84,10 +95,22 @@ abstract class Phase<Result> implements StepSink, Due {
     this.resolve!(result)
   }
 
+  /** Counts an answer that does not fit the step as a failure. Returns whether it has done so. */
+  protected rejects(replica: number, { isKnown, isBaseMissing }: StepAnswer): boolean {
+    if (!isBaseMissing && (!isKnown || this.knownCell !== undefined)) return false
+    const message = 'the replica refers to a cell that this node has not named'
+    this.onFailed(replica, new CassioError('CASSIO_PROTOCOL', message))
+    return true
+  }
+
   /** Returns a copy of an answer's cell. Consecutive equal cells share one copy. */
-  protected cellOf({ cell }: StepAnswer): Buffer | undefined {
+  protected cellOf({ cell, isKnown }: StepAnswer): Buffer | undefined {
+    if (isKnown) return this.knownCell
     if (cell === undefined) return undefined
-    if (this.lastCell?.equals(cell) !== true) this.lastCell = copyOf(cell, 0, cell.length)
+    if (this.lastCell?.equals(cell) !== true) {
+      this.lastCell = copyOf(cell, 0, cell.length)
+      this.acceptors.known?.keep(this.lastCell)
+    }
     return this.lastCell
   }
 
@@ -97,7 +120,7 @@ abstract class Phase<Result> implements StepSink, Due {
     for (let replica = 0; replica < replicas.length; replica += 1) {
       if ((this.unasked & bits & (1 << replica)) === 0) continue
       this.unasked &= ~(1 << replica)
-      replicas[replica]!.send(this.step, this, replica)
+      this.send(replicas[replica]!, replica)
     }
   }
 }
@@ -115,6 +138,10 @@ export class Vote extends Phase<boolean> {
   readonly above: Buffer[] = []
   readonly causes: NodeCause[] = []
   readonly tally: Tally
+  /** The accept as a difference, for replicas on other nodes. */
+  private readonly change: Step | undefined
+  /** The replicas that were sent only `change`, as bits. */
+  private changing = 0
   /** The replicas that have failed, and may lack the cell, as bits. */
   private missed = 0
   private isDecided = false
@@ -126,10 +153,17 @@ export class Vote extends Phase<boolean> {
   ) {
     super(acceptors, step)
     this.tally = new Tally(acceptors.quorum)
+    this.change = step.cell && asChange(step, acceptors)
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
     const { tally, acceptors } = this
+    if (answer.isBaseMissing && (this.changing & (1 << replica)) !== 0) {
+      this.changing &= ~(1 << replica)
+      super.send(acceptors.replicas[replica]!, replica)
+      return
+    }
+    if (this.rejects(replica, answer)) return
     if (answer.above !== undefined) {
       this.above.push(answer.above)
       if (!this.isOver) void this.stragglerWait(acceptors.tripMs).then(() => this.end(false, 0))
@@ -161,6 +195,12 @@ export class Vote extends Phase<boolean> {
     } else if (!tally.isPossible) this.end(false, 0)
   }
 
+  protected override send(acceptor: Acceptor, replica: number): void {
+    const change = acceptor.isRemote ? this.change : undefined
+    if (change !== undefined) this.changing |= 1 << replica
+    acceptor.send(change ?? this.step, this, replica)
+  }
+
   private lose(replica: number): void {
     this.tally.lose(replica)
     this.judge()
@@ -182,6 +222,18 @@ export class Vote extends Phase<boolean> {
       if ((missed & (1 << replica)) !== 0) acceptors.onMissed?.(replica, cell)
     }
   }
+}
+
+/** Returns an accept as its difference from the key's last cell, if that is worth it. */
+function asChange(accept: Step, { known }: AcceptorSet): Step | undefined {
+  const change = known?.replace(accept.cell!)
+  if (change === undefined) return undefined
+  const step = new Step(StepKind.change, accept.epoch, accept.partition, accept.key)
+  step.known = copyOfStamp(change.before, CELL_STAMP_AT)
+  step.difference = change.difference
+  step.ballot = accept.ballot
+  step.parent = accept.parent
+  return step
 }
 
 export interface AgreedCell {
@@ -216,7 +268,7 @@ export class Look extends Phase<AgreedCell | undefined> {
   }
 
   onAnswer(replica: number, answer: StepAnswer): void {
-    if (this.isOver) return
+    if (this.isOver || this.rejects(replica, answer)) return
     const { answered, acceptors } = this
     const alike = this.alikeOf(this.cellOf(answer))
     alike.tally.agree(replica)

@@ -26,11 +26,11 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *    0  u32  id
  *    4  f64  deadline, by the receiver's monotonic clock
  *   12  u8   `StepKind`
- *   13  u8   flags for the stamps that follow: 1 `Step.ballot`, 2 `Step.parent`
+ *   13  u8   flags for the stamps that follow, in this order: 1 `ballot`, 4 `known`, 2 `parent`
  *   14  u32  epoch
  *   18  u32  partition
  *   22  u16  bytes of the key; 0 if a cell follows, which contains the key
- *   24       the stamps, and the key or the cell
+ *   24       the stamps, the key, and the cell or difference
  *
  * STEP_ACK:
  *
@@ -38,6 +38,8 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *    4  u8   `Outcome`
  *    5  f64  `StepAnswer.forgottenMs`
  *   13       `StepAnswer.cell` or `StepAnswer.above`, as the outcome says
+ *
+ * The stamp `known`, the kind `change` and their outcomes need `FeatureLevel.cellDifferences`.
  */
 const Request = Object.freeze({
   kind: 12,
@@ -47,23 +49,25 @@ const Request = Object.freeze({
   keyBytes: 22,
   rest: 24,
 })
-const Has = Object.freeze({ ballot: 1, parent: 2 })
+const Has = Object.freeze({ ballot: 1, parent: 2, known: 4 })
 const Answer = Object.freeze({ outcome: 4, forgotten: 5, rest: 13 })
-const Outcome = Object.freeze({ nothing: 0, cell: 1, above: 2 })
+const Outcome = Object.freeze({ nothing: 0, cell: 1, above: 2, known: 3, baseMissing: 4 })
 
 /** For each kind of step: the flags of the stamps that it must have, and that it may have. */
 const STAMPS: readonly (readonly [required: number, allowed: number] | undefined)[] = Object.assign(
   [],
   {
-    [StepKind.prepare]: [Has.ballot, Has.ballot],
+    [StepKind.prepare]: [Has.ballot, Has.ballot | Has.known],
     [StepKind.accept]: [0, Has.ballot | Has.parent],
-    [StepKind.look]: [0, 0],
+    [StepKind.look]: [0, Has.known],
+    [StepKind.change]: [Has.known, Has.ballot | Has.known | Has.parent],
     [StepKind.spread]: [0, Has.parent],
   },
 )
 
 export function stepBytes(step: Step): number {
-  return Request.rest + stampsBytes(stampsOf(step)) + (step.cell ?? step.key).length
+  const body = step.cell?.length ?? step.key.length + (step.difference?.length ?? 0)
+  return Request.rest + stampsBytes(stampsOf(step)) + body
 }
 
 /** Encodes a step. The target needs `stepBytes(step)` bytes of space at `from`. */
@@ -74,7 +78,7 @@ export function writeStep(
   deadlineMs: number,
   step: Step,
 ): void {
-  const { ballot, parent, key, cell } = step
+  const { ballot, known, parent, key, cell, difference } = step
   writeUint32(target, from + Call.id, id)
   target.writeDoubleBE(deadlineMs, from + Call.deadline)
   target[from + Request.kind] = step.kind
@@ -84,8 +88,10 @@ export function writeStep(
   writeUint16(target, from + Request.keyBytes, cell === undefined ? key.length : 0)
   let at = from + Request.rest
   if (ballot !== undefined) at = put(ballot, target, at)
+  if (known !== undefined) at = put(known, target, at)
   if (parent !== undefined) at += target.write(parent, at, STAMP_BYTES, 'hex')
-  put(cell ?? key, target, at)
+  at = put(cell ?? key, target, at)
+  if (difference !== undefined) put(difference, target, at)
 }
 
 /** @returns a step whose bytes are views of `source`; undefined if it is malformed. */
@@ -101,14 +107,19 @@ export function readStep(source: Buffer, from: number, to: number): Step | undef
   const hasCell = kind === StepKind.accept || kind === StepKind.spread
   const isValid = hasCell
     ? keyBytes === 0 && cellFault(source, keyAt, to) === undefined
-    : keyBytes > 0 && keyBytes <= KEY_BYTES_MAX && keyTo === to
+    : keyBytes > 0 &&
+      keyBytes <= KEY_BYTES_MAX &&
+      (kind === StepKind.change ? keyTo <= to : keyTo === to)
   if (!isValid) return undefined
   const key = hasCell ? cellKey(source, keyAt) : source.subarray(keyAt, keyTo)
   const epoch = readUint32(source, from + Request.epoch)
   const step = new Step(kind, epoch, readUint32(source, from + Request.partition), key)
   if (hasCell) step.cell = source.subarray(keyAt, to)
+  else if (kind === StepKind.change) step.difference = source.subarray(keyTo, to)
   const ballotAt = from + Request.rest
-  if ((has & Has.ballot) !== 0) step.ballot = source.subarray(ballotAt, ballotAt + STAMP_BYTES)
+  const knownAt = ballotAt + stampsBytes(has & Has.ballot)
+  if ((has & Has.ballot) !== 0) step.ballot = source.subarray(ballotAt, knownAt)
+  if ((has & Has.known) !== 0) step.known = source.subarray(knownAt, knownAt + STAMP_BYTES)
   if ((has & Has.parent) !== 0) step.parent = stampText(source, keyAt - STAMP_BYTES)
   return step
 }
@@ -132,7 +143,7 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   if (at > to) return undefined
   const outcome = source[from + Answer.outcome]!
   const forgottenMs = source.readDoubleBE(from + Answer.forgotten)
-  if (!Number.isSafeInteger(forgottenMs) || outcome > Outcome.above) return undefined
+  if (!Number.isSafeInteger(forgottenMs) || outcome > Outcome.baseMissing) return undefined
   if (outcome === Outcome.above) {
     return to - at === STAMP_BYTES ? refusalAbove(copyOfStamp(source, at)) : undefined
   }
@@ -141,6 +152,8 @@ export function readAnswer(source: Buffer, from: number, to: number): StepAnswer
   if (outcome === Outcome.nothing && forgottenMs === 0) return TAKEN
   const answer = new StepAnswer()
   answer.forgottenMs = forgottenMs
+  answer.isKnown = outcome === Outcome.known
+  answer.isBaseMissing = outcome === Outcome.baseMissing
   if (hasCell) answer.cell = source.subarray(at, to)
   return answer
 }
@@ -158,17 +171,19 @@ export function isCell(cell: unknown): boolean {
   )
 }
 
-function outcomeOf({ above, cell }: StepAnswer): number {
+function outcomeOf({ above, cell, isKnown, isBaseMissing }: StepAnswer): number {
   if (above !== undefined) return Outcome.above
-  return cell === undefined ? Outcome.nothing : Outcome.cell
+  if (cell !== undefined) return Outcome.cell
+  if (isKnown) return Outcome.known
+  return isBaseMissing ? Outcome.baseMissing : Outcome.nothing
 }
 
-function stampsOf({ ballot, parent }: Step): number {
-  return (ballot ? Has.ballot : 0) | (parent ? Has.parent : 0)
+function stampsOf({ ballot, known, parent }: Step): number {
+  return (ballot ? Has.ballot : 0) | (known ? Has.known : 0) | (parent ? Has.parent : 0)
 }
 
 function stampsBytes(has: number): number {
-  return STAMP_BYTES * ((has & 1) + (has >> 1))
+  return STAMP_BYTES * ((has & 1) + ((has >> 1) & 1) + (has >> 2))
 }
 
 /** @returns the offset after the bytes. */

@@ -146,7 +146,7 @@ export class StepSender {
 
   private send(view: ClusterView, seat: number, step: Step, sink: StepSink, token: number): void {
     const peer = view.peers[seat]
-    const refusal = this.refusalOf(peer, step.cell?.length ?? 0)
+    const refusal = this.refusalOf(peer, (step.cell ?? step.difference)?.length ?? 0)
     if (refusal !== undefined) {
       sink.onFailed(token, refusal)
       return

@@ -34,6 +34,8 @@ export const StepKind = Object.freeze({
    * other replicas there.
    */
   spread: 4,
+  /** Like `accept`, but the cell is sent as its `difference` from the cell that `known` names. */
+  change: 5,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
 
@@ -42,6 +44,7 @@ export const STEP_METHODS = Object.freeze({
   [StepKind.prepare]: 'serial-prepare',
   [StepKind.accept]: 'serial-accept',
   [StepKind.look]: 'serial-look',
+  [StepKind.change]: 'serial-accept-change',
   [StepKind.spread]: 'serial-spread',
 } as const)
 
@@ -49,6 +52,10 @@ export const STEP_METHODS = Object.freeze({
 export class Step {
   ballot: Buffer | undefined = undefined
   cell: Buffer | undefined = undefined
+  /** See `applyDifference`. */
+  difference: Buffer | undefined = undefined
+  /** The stamp of a cell that the caller has. A replica that has the same cell need not send it. */
+  known: Buffer | undefined = undefined
   /**
    * The version of the key (`versionOf`) to which the round has applied its operations. Watches
    * learn from this field which versions have taken effect. Earlier releases do not send it.
@@ -85,6 +92,10 @@ export class StepAnswer {
   above: Buffer | undefined = undefined
   /** May be a view of the store's memory, so it is valid only during `StepSink.onAnswer`. */
   cell: Buffer | undefined = undefined
+  /** The replica has the cell that `Step.known` names. */
+  isKnown = false
+  /** The replica lacks the cell that a difference was made from, and has taken nothing. */
+  isBaseMissing = false
   /** For a prepare: the replica may have purged tombstones of the key up to this time. */
   forgottenMs = 0
 }

@@ -30,11 +30,13 @@ function drawStep(random: SeededRandom): Step {
   const kind = random.pick(Object.values(StepKind))
   const step = new Step(kind, random.u32(), random.u32(), random.bytes(1 + random.below(30)))
   const stamp = (chance: number) => (random.chance(chance) ? random.bytes(STAMP_BYTES) : undefined)
-  const { prepare, look, spread } = StepKind
+  const { prepare, look, change, spread } = StepKind
   if (kind !== look && kind !== spread) step.ballot = stamp(kind === prepare ? 1 : 0.5)
-  if (kind !== prepare && kind !== look) {
+  if (kind === prepare || kind === look) step.known = stamp(0.5)
+  else {
     step.parent = stamp(0.5)?.toString('hex')
-    step.cell = cellOf(random, step.key)
+    if (kind !== change) step.cell = cellOf(random, step.key)
+    else Object.assign(step, { known: stamp(1), difference: random.bytes(random.below(40)) })
   }
   return step
 }
@@ -42,7 +44,7 @@ function drawStep(random: SeededRandom): Step {
 function drawAnswer(random: SeededRandom): StepAnswer {
   if (random.chance(0.2)) return refusalAbove(random.bytes(STAMP_BYTES))
   const cell = cellOf(random, Buffer.from('k'))
-  const fields = random.pick([{}, { cell }])
+  const fields = random.pick([{}, { cell }, { isKnown: true }, { isBaseMissing: true }])
   return Object.assign(new StepAnswer(), fields, { forgottenMs: random.pick([0, 2 ** 45]) })
 }
 
