@@ -3,12 +3,13 @@
  * Cassandra's.
  *
  *   npm run bench -- rows [--only keys,conditions] [--nodes 1,3] [--systems cassio,cassandra]
- *     [--rounds 3] [--seconds 2] [--warm-up-seconds 25] [--keys 10000] [--in-flight 256]
+ *     [--rounds 3] [--seconds 15] [--windows-max 40] [--keys 10000] [--in-flight 256]
  *     [--paxos v1|v2] [--out bench/results/rows] [--json]
  *
  * A row has a key of 18 bytes and one column of 100, like the SDK's keys and values. All requests
- * use QUORUM. Cassandra warms up for --warm-up-seconds for each of its nodes, and Cassiopeia for
- * half of that. Then all loads take turns of --seconds. --paxos is Cassandra's `paxos_variant`.
+ * use QUORUM. Cassandra warms up until its processor time for a call has stopped falling. If that
+ * takes more than --windows-max windows, there are no ratios against Cassandra. Then all loads take
+ * turns of --seconds. --paxos is Cassandra's `paxos_variant`.
  */
 const { tmpdir } = require('node:os')
 const { CassioClient } = require('../../packages/client')
@@ -20,7 +21,14 @@ const { spreadText, table } = require('../common/markdown')
 const { fail, machineLine, printReport, readFlags } = require('../common/report')
 const { spreadOf } = require('../common/spread')
 const { KEYSPACE, SERVER_FLAGS, withTableServers } = require('./tables/servers')
-const { callFor, ratioOf, takeTurns, warmUpSeconds } = require('./tables/turns')
+const {
+  callFor,
+  fairRatioOf,
+  ratioOf,
+  takeTurns,
+  warmUpServer,
+  warmthParagraph,
+} = require('./tables/turns')
 
 const flags = readFlags({
   ...SERVER_FLAGS,
@@ -66,12 +74,6 @@ async function fill(server, name) {
   await forEachNumber(0, KEYS, 64, (n) => server.execute(insert, [keys[n], values.at(n)]))
 }
 
-async function warmUp(server, loads) {
-  for (let round = 0; round < 2; round += 1) {
-    for (const { turn } of loads) await turn(warmUpSeconds(server, flags) / loads.length / 2)
-  }
-}
-
 async function measureKeys(server) {
   const client = new CassioClient({ contactPoints: server.addresses, timeoutMs: 60_000 })
   await client.connect()
@@ -84,7 +86,7 @@ async function measureKeys(server) {
       async (n) => checkValue((await server.execute(SELECT, [keys[order[n % KEYS]]])).rows[0]?.[0]),
       async (n) => checkValue(await client.get(keyTexts[order[n % KEYS]])),
     ].map((call) => loadOf(server, IN_FLIGHT, call))
-    await warmUp(server, loads)
+    await warmUpServer(server, loads, flags)
     const [insert, set, select, get] = await takeTurns(loads, flags)
     const nodes = server.hosts.length
     return [
@@ -112,9 +114,11 @@ function conditionLoad(server, [, inFlight, text, valuesOf]) {
 
 async function measureConditions(servers) {
   const loads = servers.map((server) => CONDITIONS.map((each) => conditionLoad(server, each)))
+  let warmth
   for (const [at, server] of servers.entries()) {
     await fill(server, 'claims')
-    await warmUp(server, loads[at])
+    const own = await warmUpServer(server, loads[at], flags)
+    if (server.name === 'cassandra') warmth = own
   }
   const results = []
   for (const [at, [name, inFlight]] of CONDITIONS.entries()) {
@@ -127,6 +131,7 @@ async function measureConditions(servers) {
     results.push({
       nodes: servers[0].hosts.length,
       work,
+      warmth,
       ours: of('cassio'),
       other: of('cassandra'),
     })
@@ -134,7 +139,7 @@ async function measureConditions(servers) {
   return results
 }
 
-function tableOf(results, ours, other) {
+function tableOf(results, ours, other, ratio) {
   const text = (side, figure, unit) => spreadText(side && spreadOf(side[figure]), unit)
   const rate = (side) => (side ? Math.round(spreadOf(side.rate).median).toLocaleString('en') : '–')
   return table(
@@ -144,13 +149,17 @@ function tableOf(results, ours, other) {
       String(each.nodes),
       text(each.ours, 'micros', 'µs'),
       text(each.other, 'micros', 'µs'),
-      spreadText(ratioOf(each.ours?.micros, each.other?.micros)),
+      spreadText(ratio(each.ours?.micros, each.other?.micros, each.warmth, flags)),
       `${rate(each.ours)}; ${rate(each.other)}`,
     ]),
   )
 }
 
 function markdownOf(machine, { rows, conditions }) {
+  const warmUps = [...new Map(conditions.map(({ nodes, warmth }) => [nodes, warmth]))].map(
+    ([nodes, warmth]) =>
+      warmth && `${nodes === 1 ? 'One node' : `${nodes} nodes`}: ${warmthParagraph(warmth, flags)}`,
+  )
   const sections = [
     `# What a row and a conditional write cost
 
@@ -163,14 +172,14 @@ ${machineLine(machine)}`,
 
 Prepared statements beside the SDK, on ${KEYS.toLocaleString('en')} values of ${VALUE_BYTES} bytes, with ${IN_FLIGHT} requests in flight.
 
-${tableOf(rows, 'a row', 'a key')}`,
+${tableOf(rows, 'a row', 'a key', ratioOf)}`,
     conditions.length > 0 &&
       `## Conditional writes
 
 New partitions get \`INSERT … IF NOT EXISTS\`, and the others \`UPDATE … IF EXISTS\`. Only applied writes count.
 Cassandra uses \`paxos_variant: ${flags.paxos}\`.
 
-${tableOf(conditions, 'Cassiopeia', 'Cassandra')}`,
+${warmUps.join('')}${tableOf(conditions, 'Cassiopeia', 'Cassandra', fairRatioOf)}`,
   ]
   return `${sections.filter(Boolean).join('\n\n')}\n`
 }

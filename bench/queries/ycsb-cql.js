@@ -1,16 +1,17 @@
 /**
  * YCSB's workloads A, B, C and E through CQL, beside Cassandra: rates, processor time and memory.
  *
- *   npm run bench -- ycsb-cql [--go-ycsb PATH] [--only a,b,c,e,e1,eu] [--nodes 1,3]
+ *   npm run bench -- ycsb-cql [--go-ycsb PATH] [--only a,b,c,a10,c10,e,e1,eu] [--nodes 1,3]
  *     [--systems cassio,cassandra] [--records 50000] [--threads 64] [--distribution uniform]
- *     [--rounds 3] [--seconds 2] [--warm-up-seconds 25] [--memory-mib 1024] [--store-mib 48]
+ *     [--rounds 3] [--seconds 15] [--windows-max 40] [--memory-mib 1024] [--store-mib 48]
  *     [--out bench/results/ycsb-cql] [--json]
  *
  * `sh test/deep/cql/install.sh ycsb` installs go-ycsb, and bench/peers/install.sh Cassandra.
  * go-ycsb cannot scan Cassandra, so this program sends the statements of workload E itself.
- * Cassandra warms up for --warm-up-seconds for each of its nodes, and Cassiopeia for half of
- * that. Then the systems take turns of --seconds. --memory-mib is our nodes' --total-memory-bytes,
- * and --store-mib their --memory-bytes-max.
+ * Cassandra warms up until its processor time for a call has stopped falling. If that takes more
+ * than --windows-max windows, the report has no ratios. Then the systems take turns of --seconds.
+ * --memory-mib is our nodes' --total-memory-bytes, and --store-mib their --memory-bytes-max.
+ * The workloads a10 and c10 use a table of ten times --store-mib.
  */
 const { existsSync, readFileSync } = require('node:fs')
 const { tmpdir } = require('node:os')
@@ -21,8 +22,8 @@ const { number, spreadText, table, whole } = require('../common/markdown')
 const { fail, machineLine, printReport, readFlags } = require('../common/report')
 const { spreadOf } = require('../common/spread')
 const { SERVER_FLAGS, withTableServers } = require('./tables/servers')
-const { ratioOf, takeTurns, warmUpSeconds } = require('./tables/turns')
-const { WORKLOADS, loadRecords } = require('./tables/workloads')
+const { fairRatioOf, takeTurns, warmUpServer, warmthParagraph } = require('./tables/turns')
+const { LARGE, WORKLOADS, loadRecords, recordsOf } = require('./tables/workloads')
 
 const flags = readFlags({
   ...SERVER_FLAGS,
@@ -56,49 +57,53 @@ async function measure(servers, options) {
       turn: open(server, options, ...more),
     })),
   )
+  let warmth
   for (const [at, server] of servers.entries()) {
-    await loadRecords(server, options)
-    const untilMs = performance.now() + warmUpSeconds(server, flags) * 1_000
-    do for (const { turn } of loads[at]) await turn(1)
-    while (performance.now() < untilMs)
+    console.error(`${server.name} loads its records`)
+    await loadRecords(server, options, workloads)
+    const own = await warmUpServer(server, loads[at], flags)
+    if (server.name === 'cassandra') warmth = own
   }
   const bySystem = (figures) =>
     Object.fromEntries(servers.map(({ name }, at) => [name, figures[at]]))
   const results = []
   for (const [at, [workload]] of workloads.entries()) {
+    console.error(`turns of ${workload}`)
     const own = loads.map((each) => each[at])
     results.push({ workload, ...bySystem(await takeTurns(own, flags)) })
   }
   const mib = bySystem(servers.map(peakMib))
-  return { nodes: servers[0].hosts.length, results, mib }
+  return { nodes: servers[0].hosts.length, warmth, results, mib }
 }
 
-function sectionOf({ nodes, results, mib }) {
+function sectionOf({ nodes, warmth, results, mib }) {
   const rate = (side) => spreadText(side && spreadOf(side.rate))
   const micros = (values) => (values ? number(spreadOf(values).median) : '–')
   const rows = results.map(({ workload, cassio, cassandra }) => [
     workload,
     rate(cassio),
     rate(cassandra),
-    spreadText(ratioOf(cassio?.rate, cassandra?.rate)),
+    spreadText(fairRatioOf(cassio?.rate, cassandra?.rate, warmth, flags)),
     `${micros(cassio?.micros)}; ${micros(cassandra?.micros)} µs`,
     `${micros(cassio?.clientMicros)}; ${micros(cassandra?.clientMicros)} µs`,
   ])
   const memory = (each) => (each ? `${whole(each)} MiB` : '–')
-  const share = mib.cassio && mib.cassandra ? number(mib.cassio / mib.cassandra) : '–'
+  const share = spreadText(fairRatioOf(mib.cassio && [mib.cassio], [mib.cassandra], warmth, flags))
   rows.push(["a node's peak memory", memory(mib.cassio), memory(mib.cassandra), share, '', ''])
   const times = ["servers' processor time", "client's"]
   return `## ${nodes === 1 ? 'One node' : `${nodes} nodes`}
 
-${table(['a second', 'Cassiopeia', 'Cassandra', 'ratio', ...times], rows)}
+${warmthParagraph(warmth, flags)}${table(['a second', 'Cassiopeia', 'Cassandra', 'ratio', ...times], rows)}
 `
 }
 
 function markdownOf(machine, runs) {
   return `# YCSB through CQL, beside Cassandra
 
-${whole(Number(flags.records))} records of 1,000 bytes, ${flags.distribution} keys, ${flags.threads} threads, QUORUM, \`--warm-up-seconds ${flags['warm-up-seconds']}\`. The median of ${flags.rounds} turns of ${flags.seconds} s, and their range.
-Our nodes have \`--total-memory-bytes ${flags['memory-mib']}MiB --memory-bytes-max ${flags['store-mib']}MiB\`. \`npm run bench -- ycsb-cql\` repeats it.
+${whole(Number(flags.records))} records of 1,000 bytes, ${flags.distribution} keys, ${flags.threads} threads, QUORUM. The median of ${flags.rounds} turns of at least ${flags.seconds} s, and their range.
+Our nodes have \`--total-memory-bytes ${flags['memory-mib']}MiB --memory-bytes-max ${flags['store-mib']}MiB\`. Ten times that store's memory is ${whole(recordsOf(LARGE, flags))} records.
+Neither system's page cache is limited, and the machine has ${machine.memoryGib} GiB: reads of files that fit there do not reach the disk.
+\`${['npm run bench -- ycsb-cql', ...process.argv.slice(2)].join(' ')}\` repeats it.
 The [method](../README.md#rows-and-ycsb-cql-tables-beside-cassandra) says what differs.
 
 ${machineLine(machine)}

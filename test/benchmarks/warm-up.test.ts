@@ -1,4 +1,5 @@
 const { allowsRatio, warmUp, warmUpText } = require('../../bench/common/warm-up')
+const { summarize } = require('../../bench/requests/compare/summary')
 
 test.each<[string, number[], number, boolean]>([
   ['is constant', [100], 6, true],
@@ -22,3 +23,21 @@ test('benchmarks: warm-up: the report shows each window', () => {
     '1,200 → 94.3 µs (not shown warm)',
   )
 })
+
+test.each([true, false])(
+  'benchmarks: compare: isWarm is %s: only a warm peer has a ratio',
+  (isWarm) => {
+    const sample = {
+      group: 'sdk-three',
+      workload: 'set',
+      round: 0,
+      seconds: 15,
+      figures: { rate: 1 },
+    }
+    const [{ workloads, warmUps }] = summarize([
+      { ...sample, system: 'cassio x3 group' },
+      { ...sample, system: 'cassandra x3', warmth: { micros: [1], isWarm } },
+    ])
+    expect(['cassandra x3' in workloads[0].ratios, warmUps.length]).toEqual([isWarm, 1])
+  },
+)

@@ -3,6 +3,7 @@ const { CqlLevel, loadClient } = require('../../../packages/cql')
 const { nodePorts } = require('../../../packages/env')
 const { nodeBelow } = require('../../common/node-process')
 const { listening } = require('../../common/processes')
+const { TURN_SECONDS_MIN } = require('../../common/warm-up')
 const cassandra = require('../../peers/cassandra')
 const cassio = require('../../peers/cassio')
 const { withServers } = require('../../peers/launch')
@@ -22,9 +23,8 @@ const SERVER_FLAGS = {
   nodes: { type: 'string', default: '1,3' },
   systems: { type: 'string', default: 'cassio,cassandra' },
   rounds: { type: 'string', default: '3' },
-  seconds: { type: 'string', default: '2' },
-  /** For each node of Cassandra, since each compiles by itself and all share the cores. */
-  'warm-up-seconds': { type: 'string', default: '25' },
+  seconds: { type: 'string', default: String(TURN_SECONDS_MIN) },
+  'windows-max': { type: 'string', default: '40' },
 }
 
 /** Returns loopback addresses on which `PORT` was free a moment ago. */

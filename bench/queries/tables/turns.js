@@ -1,12 +1,18 @@
 /** Measures loads that take turns, so that the machine's changing speed affects all alike. */
 const { setTimeout: sleep } = require('node:timers/promises')
 const { childrenCpuMicros, cpuMicros } = require('../../common/cpu-time')
+const { number } = require('../../common/markdown')
 const { spreadOf } = require('../../common/spread')
+const { TURN_SECONDS_MIN, allowsRatio, warmUp, warmUpText } = require('../../common/warm-up')
 
 /** Servers are at rest if they use less than this many cores for `REST_MS`. */
 const REST_CORES = 0.2
 const REST_MS = 250
 const REST_TRIES = 20
+/** In a window of the warm-up, each load runs for at least a turn divided by this number. */
+const WINDOW_PARTS_MAX = 4
+/** Our warm-up is short and needs no evidence, because a cold node can only lower our ratio. */
+const OUR_WINDOWS = 3
 
 const usedBy = (pids) => pids.reduce((sum, pid) => sum + cpuMicros(pid), 0)
 
@@ -63,10 +69,36 @@ function ratioOf(above, below) {
   return above && below && spreadOf(above.map((value, round) => value / below[round]))
 }
 
-/** Returns how long a server runs all its loads before they are measured. */
-function warmUpSeconds({ name, hosts }, flags) {
-  const seconds = Number(flags['warm-up-seconds']) * hosts.length
-  return name === 'cassandra' ? seconds : seconds / 2
+/** Like `ratioOf`, but undefined unless Cassandra was shown warm and the turns were long enough. */
+function fairRatioOf(ours, cassandra, warmth, flags) {
+  return allowsRatio(warmth, Number(flags.seconds)) ? ratioOf(ours, cassandra) : undefined
 }
 
-module.exports = { callFor, ratioOf, takeTurns, warmUpSeconds }
+/**
+ * Warms a server up in windows, each of which runs all its loads. A window's time for a call is the
+ * geometric mean of the loads, so that an expensive load cannot hide a cheap one that still falls.
+ * @returns the result of `warmUp`.
+ */
+function warmUpServer({ name, pids }, loads, flags) {
+  const seconds = Number(flags.seconds) / Math.min(loads.length, WINDOW_PARTS_MAX)
+  const window = async () => {
+    const figures = await takeTurns(loads, { rounds: 1, seconds })
+    // Under full load, a compiler's threads get little time.
+    await untilAtRest(pids)
+    const mean = figures.reduce((all, { micros }) => all * micros[0], 1) ** (1 / loads.length)
+    console.error(`${name} warms up: ${number(mean)} µs for a call`)
+    return mean
+  }
+  const windowsMax = Number(flags['windows-max'])
+  return warmUp(window, name === 'cassandra' ? windowsMax : Math.min(windowsMax, OUR_WINDOWS))
+}
+
+/** Returns the report's paragraph about Cassandra's warm-up. It is empty without Cassandra. */
+function warmthParagraph(warmth, flags) {
+  if (warmth === undefined) return ''
+  const refusal = ` There is no ratio, which needs a warm Cassandra and turns of ${TURN_SECONDS_MIN} s.`
+  const verdict = allowsRatio(warmth, Number(flags.seconds)) ? '' : refusal
+  return `Cassandra's processor time for a call, in successive windows of its warm-up: ${warmUpText(warmth)}.${verdict}\n\n`
+}
+
+module.exports = { callFor, fairRatioOf, ratioOf, takeTurns, warmUpServer, warmthParagraph }

@@ -13,16 +13,21 @@ const LETTERS = randomBytes(2 ** 20).map((byte) => ALPHABET[byte % ALPHABET.leng
 const COLUMNS = `(ycsb_key text PRIMARY KEY, ${FIELDS.map((name) => `${name} text`)})`
 /** Workload E begins with freshly loaded records, so it has a table that A and B do not update. */
 const [UPDATED, LOADED] = ['usertable', 'loaded']
+/** The values of the table `LARGE` take this many times our store's memory. */
+const LARGE_FACTOR = 10
+const LARGE = 'large'
 const INSERT_EVERY = 20
 /** go-ycsb runs a number of operations, and not for a time. The first turn assumes this rate. */
 const FIRST_RATE = 1_000
+/** A turn aims a little beyond its time, so that a second run of go-ycsb is never tiny. */
+const OVERSHOOT = 1.03
 const SECONDS_BY_UNIT = { h: 3_600, m: 60, s: 1, ms: 1e-3, µs: 1e-6 }
 
 /** Runs go-ycsb. @returns the number of operations, and their seconds. */
 async function goYcsb(server, options, command, own) {
   const properties = {
     workload: 'core',
-    recordcount: options.records,
+    recordcount: recordsOf(own.table, options),
     threadcount: options.threads,
     requestdistribution: options.distribution,
     'cassandra.cluster': server.hosts.join(','),
@@ -45,16 +50,31 @@ async function goYcsb(server, options, command, own) {
   return { count: Number(/^TOTAL .*?Count: (\d+)/m.exec(summary)[1]), seconds }
 }
 
-function readsAndUpdates(server, options, readShare) {
+/** Returns how many records a table gets. */
+function recordsOf(table, options) {
+  if (table !== LARGE) return Number(options.records)
+  const bytes = LARGE_FACTOR * Number(options['store-mib']) * 2 ** 20
+  return Math.ceil(bytes / (FIELDS.length * FIELD_BYTES))
+}
+
+/** A turn runs go-ycsb again if the operations that it has estimated end too early. */
+function readsAndUpdates(server, options, table, readShare) {
   let rate = FIRST_RATE
   return async (seconds) => {
-    const done = await goYcsb(server, options, 'run', {
-      operationcount: Math.max(Math.ceil(rate * seconds), options.threads),
-      readproportion: readShare,
-      updateproportion: 1 - readShare,
-    })
-    rate = done.count / done.seconds
-    return done
+    const all = { count: 0, seconds: 0 }
+    while (all.seconds < seconds) {
+      const operations = Math.ceil(rate * (OVERSHOOT * seconds - all.seconds))
+      const done = await goYcsb(server, options, 'run', {
+        table,
+        operationcount: Math.max(operations, options.threads),
+        readproportion: readShare,
+        updateproportion: 1 - readShare,
+      })
+      all.count += done.count
+      all.seconds += done.seconds
+      rate = all.count / all.seconds
+    }
+    return all
   }
 }
 
@@ -88,21 +108,23 @@ function scansAndInserts(server, options, name, rowsMax) {
   return (seconds) => callFor(seconds, options.threads, call)
 }
 
-/** Each has its title, a function that returns the `turn` of a load, and further arguments. */
+/** Each has its title, a function that returns the `turn` of a load, its table and an argument. */
 const WORKLOADS = {
-  a: ['A: 50 % updates', readsAndUpdates, 0.5],
-  b: ['B: 5 % updates', readsAndUpdates, 0.95],
-  c: ['C: reads', readsAndUpdates, 1],
+  a: ['A: 50 % updates', readsAndUpdates, UPDATED, 0.5],
+  b: ['B: 5 % updates', readsAndUpdates, UPDATED, 0.95],
+  c: ['C: reads', readsAndUpdates, UPDATED, 1],
+  a10: ["A, ten times our store's memory", readsAndUpdates, LARGE, 0.5],
+  c10: ["C, ten times our store's memory", readsAndUpdates, LARGE, 1],
   e: ['E: scans of 1 to 100 rows', scansAndInserts, LOADED, 100],
   e1: ['E: scans of one row', scansAndInserts, LOADED, 1],
   eu: ['E: 1 to 100 rows that A has updated', scansAndInserts, UPDATED, 100],
 }
 
-async function loadRecords(server, options) {
-  for (const table of [UPDATED, LOADED]) {
+async function loadRecords(server, options, workloads) {
+  for (const table of new Set(workloads.map(([, , name]) => name))) {
     await server.createTable(`${table} ${COLUMNS}`)
     await goYcsb(server, options, 'load', { table })
   }
 }
 
-module.exports = { WORKLOADS, loadRecords }
+module.exports = { LARGE, WORKLOADS, loadRecords, recordsOf }

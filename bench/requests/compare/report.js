@@ -1,4 +1,5 @@
 const { number, spreadText, table, whole } = require('../../common/markdown')
+const { warmUpText } = require('../../common/warm-up')
 
 /** Figures of a workload, in the order of the tables. */
 const FIGURES = [
@@ -23,6 +24,7 @@ function render({ machine, settings, systems, missing, groups, failures }) {
     parts.push(`## ${group.title}`)
     const ratios = ratioTable(group)
     if (ratios !== undefined) parts.push(ratios)
+    if (group.warmUps?.length > 0) parts.push(warmUpList(group))
     for (const figure of FIGURES) {
       if (figure.names[0] === 'memoryMb' && !group.showsMemory) continue
       const rows = figureTable(group, figure)
@@ -68,6 +70,17 @@ function heading(machine, settings, systems, missing) {
   for (const [name, reason] of Object.entries(missing))
     lines.push(`- ${name} was not here: ${reason}`)
   return lines.join('\n')
+}
+
+function warmUpList({ warmUps }) {
+  const lines = warmUps.map(
+    ({ system, workload, round, warmth }) =>
+      `- ${system}, ${workload}, round ${round + 1}: ${warmUpText(warmth)}`,
+  )
+  return `In this group, turns and windows last ${number(warmUps[0].seconds)} s. A ratio needs a warm peer.
+The processor time for a call, in successive windows of warm-up:
+
+${lines.join('\n')}`
 }
 
 function ratioTable({ systems, workloads }) {

@@ -1,6 +1,7 @@
 const { mkdirSync, mkdtempSync, rmSync } = require('node:fs')
 const { join } = require('node:path')
 const { performance } = require('node:perf_hooks')
+const { TURN_SECONDS_MIN } = require('../../common/warm-up')
 const { killAll } = require('../../peers/launch')
 const { GROUPS } = require('./groups')
 const { unavailable: withoutRedisBenchmark } = require('./redis-benchmark')
@@ -72,15 +73,18 @@ class Runner {
   }
 
   async perform(group, system, round) {
-    const { peer, nodes, options, client, warmUpMs = 0, once = false } = SYSTEMS[system]
+    const { peer, nodes, options, client, mustShowWarmth, once = false } = SYSTEMS[system]
     if (once && round > 0 && !group.everyRound) return
     const keys = Math.min(this.settings.keys, group.keysMax ?? Number.POSITIVE_INFINITY)
     const checkout = peer === 'checkout' ? this.settings.checkout : undefined
+    const { small, measureMs } = this.settings
+    const hasLongTurns = !small && group.systems.some((each) => SYSTEMS[each].mustShowWarmth)
     const settings = {
       ...this.settings,
       keys,
       checkout,
-      warmUpMs: this.settings.small ? 0 : warmUpMs,
+      measureMs: hasLongTurns ? Math.max(measureMs, TURN_SECONDS_MIN * 1_000) : measureMs,
+      mustShowWarmth,
     }
     const directory = join(this.directory, 'data')
     const startedMs = performance.now()
@@ -91,8 +95,9 @@ class Runner {
       const cpus = settings.serverCpus
       running = await PEERS[peer].start({ nodes, directory, cpus, checkout, ...options })
       this.systems[system] = { version: running.version, settings: running.settings }
-      const report = (workload, figures) => {
-        this.samples.push({ group: group.name, workload, system, round, figures })
+      const report = (workload, { warmth, ...figures }) => {
+        const seconds = settings.measureMs / 1_000
+        this.samples.push({ group: group.name, workload, system, round, figures, warmth, seconds })
       }
       session = new Session({ running, directory, client, settings, report })
       await group.run(session)

@@ -8,6 +8,7 @@ const { join } = require('node:path')
 const { redisBenchmark } = require('./redis-benchmark')
 const { cpuMicros, networkBytes, residentBytes } = require('./usage')
 const { untilSteady } = require('../../common/steady')
+const { warmUp } = require('../../common/warm-up')
 const { pinned, respRequest } = require('../../peers/launch')
 
 const DRIVER = join(__dirname, 'driver.js')
@@ -21,6 +22,7 @@ const WARMING_GETS = 3
 /** Shares of the time that a run should last, from which on it counts. */
 const LASTING_SHARE = 0.6
 const WARMING_TURN_MS = 1_500
+const WARMING_WINDOWS_MAX = 40
 const OPERATIONS_STEP_MAX = 8
 const TABLES_WATCHED_MS = 100
 /** Of smaller values, bytes a second say nothing that calls a second do not. */
@@ -111,7 +113,7 @@ class Session {
     })
     const { keyPrefix, clientName: name } = this
     const { addresses } = this.running
-    const { warmUpMs, checkout } = this.settings
+    const { checkout } = this.settings
     this.inFlight = inFlight
     await this.ask('connect', {
       name,
@@ -126,7 +128,6 @@ class Session {
     if (this.valueBytes === valueBytes) return
     await this.ask('fill', { inFlight })
     await this.ask('readAll', { inFlight, times: WARMING_GETS })
-    if (warmUpMs > 0) await this.ask('closed', { reads: 0.5, inFlight, ms: warmUpMs })
     this.valueBytes = valueBytes
   }
 
@@ -145,8 +146,17 @@ class Session {
     return this.measureWarm(title, `${call} ${ofKeys} ${inFlight}`, 'atomic', task)
   }
 
-  /** The first workload of each `kind` runs until its rate is steady, and reports how long that took. */
+  /**
+   * The first workload of each `kind` runs until its rate is steady, and reports how long that took.
+   * With `mustShowWarmth`, every workload runs until its processor time has stopped falling.
+   */
   async measureWarm(title, kind, type, task) {
+    if (this.settings.mustShowWarmth) {
+      const run = () => this.ask(type, task)
+      const window = async () => (await this.costed(run)).cpuMicros
+      const warmth = await warmUp(window, this.settings.small ? 1 : WARMING_WINDOWS_MAX)
+      return this.measure(title, async () => ({ ...(await run()), warmth }))
+    }
     const isCold = kind !== undefined && !this.warmKinds.has(kind) && !this.settings.small
     this.warmKinds.add(kind)
     const turn = () => this.ask(type, { ...task, ms: Math.min(task.ms, WARMING_TURN_MS) })

@@ -10,7 +10,7 @@ const PEER_NAMES = Object.keys(PEERS).filter((name) => name !== 'checkout')
 
 const HELP = `Cassiopeia beside Redis, etcd, Apache Cassandra, and what Node can do in memory.
 
-  npm run bench -- compare                   everything that is here; over an hour
+  npm run bench -- compare                   everything that is here; hours with Cassandra
   npm run bench -- compare --small           a minute or two: does it run? Its figures mean nothing
   npm run bench -- compare --only one-node --systems cassio,redis
 
@@ -21,7 +21,7 @@ const HELP = `Cassiopeia beside Redis, etcd, Apache Cassandra, and what Node can
   --checkout DIR           adds the nodes and the SDK of another version that was built there
   --rounds 3               rounds; figures are their medians. Systems take turns in each round, so
                            that a noisy minute hits them all
-  --seconds 1.5            how long each workload is measured
+  --seconds 1.5            how long each workload is measured; at least 15 beside Cassandra
   --soak-minutes 1         how long the soak lasts; less than 15 says little
   --keys 100000            keys that are set, got and set again
   --in-flight 256          calls under way, for the Node clients

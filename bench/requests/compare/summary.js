@@ -1,4 +1,5 @@
 const { spreadOf } = require('../../common/spread')
+const { allowsRatio } = require('../../common/warm-up')
 const { GROUPS } = require('./groups')
 const { SYSTEMS } = require('./systems')
 
@@ -16,7 +17,8 @@ function summarize(samples) {
       return { title: workload, figures: figuresOf(rows), ratios: ratiosOf(rows) }
     })
     const measured = systems.filter((system) => own.some((sample) => sample.system === system))
-    return [{ name, title, systems: measured, showsMemory, workloads }]
+    const warmUps = own.filter(({ warmth }) => warmth).map(({ figures: _, ...sample }) => sample)
+    return [{ name, title, systems: measured, showsMemory, workloads, warmUps }]
   })
 }
 
@@ -41,6 +43,7 @@ function ratiosOf(rows) {
   for (const peer of rows.filter((row) => !isOurs(row) && row.figures.rate !== undefined)) {
     const ours = rows.find((row) => isOurs(row) && row.round === peer.round)
     if (ours === undefined) continue
+    if (SYSTEMS[peer.system].mustShowWarmth && !allowsRatio(peer.warmth, peer.seconds)) continue
     ratios[peer.system] ??= []
     ratios[peer.system].push(ours.figures.rate / peer.figures.rate)
   }

@@ -30,12 +30,12 @@ const SYSTEMS = {
   'redis x3 WAIT gathered': { peer: 'redis', nodes: 3, client: 'redisWaitGathered' },
   'etcd x3': { peer: 'etcd', nodes: 3, client: 'etcd' },
   // Its virtual machine compiles what runs often: before that, reads are ten times as slow. As start
-  // and warm-up take a minute, it takes part in the first round alone, unless a group says `everyRound`.
+  // and warm-up take minutes, it takes part in the first round alone, unless a group says `everyRound`.
   'cassandra x3': {
     peer: 'cassandra',
     nodes: 3,
     client: 'cassandra',
-    warmUpMs: 20_000,
+    mustShowWarmth: true,
     once: true,
   },
   'ceiling x3': { peer: 'ceiling', nodes: 3 },
