@@ -10,10 +10,7 @@ import { type PlantedBug, replace } from './planted-bug'
 const ROUNDS = 'packages/server/test/replication/paxos/counters'
 const CHANGES = 'packages/server/test/replication/paxos/steps/small-changes'
 
-/**
- * Bugs of cells that travel as a stamp or as a difference. Few seeds of whole clusters have atomic
- * operations on large cells, so tests find these bugs.
- */
+/** Bugs of cells that travel as a stamp or as a difference. Most seeds have no such cells. */
 export const DIFFERENCE_BUGS: readonly PlantedBug[] = [
   {
     rig: 'tests',
