@@ -11,25 +11,22 @@ import {
   featureLevelOf,
   isSerial,
   isTombstone,
-  nodeTag,
   type Offset,
   type Partition,
   reconcile,
-  STAMP_BYTES,
   stampJustAfter,
   stampText,
   versionOf,
   withoutRecord,
 } from '@cassiopeia/protocol'
-import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
+import { quorumOf } from '../../cluster/topology/cluster-view'
 import { includesMajority, isWeak, quorumAbove } from '../../cluster/topology/row-levels'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Requester } from '../../replication/coordinator/operation'
-import { standsFor } from '../../replication/replica/heirs'
-import { hides } from '../../replication/replica/hides'
 import type { PlacedCell } from '../../replication/replica/local-replica'
-import { isWeakCell, markStrength } from '../../replication/replica/weak-writes'
-import { claimStamp, contentOf, stampBeside } from './stamp-claims'
+import { copyOfStamp } from '../../replication/replica/promises'
+import { markStrength } from '../../replication/replica/weak-writes'
+import { claimStamp, contentOf, mayLackClaim, sharesStamp, stampBeside } from './stamp-claims'
 
 /** How long a write waits for the replicas beyond a majority. */
 const LOOK_MS = 100
@@ -72,6 +69,7 @@ export function putWithStamp(
     // An expired value keeps its stamp too.
     readsRemovals: true,
     onFound(_token, found, at) {
+      adoptMovedStamp(write, found, at)
       const isTied = compareStamps(found, at + CELL_STAMP_AT, cell, CELL_STAMP_AT) === 0
       const isRepeat = isTied && isRepeatOf(write, found, at)
       if (isRepeat || (isTied && reconcile(cell, 0, found, at) < 0)) {
@@ -95,14 +93,21 @@ export function putWithStamp(
   reads.get(reader, token, level, deadlineMs, key, 0, key.length, partition, hash)
 }
 
+/** If `found` is an earlier attempt whose stamp was moved up, gives the write that stamp too. */
+function adoptMovedStamp(write: StampedWrite, found: Buffer, at: Offset): void {
+  if (!isRepeatOf(write, found, at)) return
+  const moved = Buffer.from(write.cell)
+  stampBeside(moved, contentOf(moved, write.hasTtl), 1n)
+  if (sharesStamp(moved, found, at))
+    copyOfStamp(found, at + CELL_STAMP_AT).copy(write.cell, CELL_STAMP_AT)
+}
+
 /** What the replicas of a key have reported about a given stamp. */
 interface StampUse {
   /** A version with the stamp and another content. */
   rival?: Buffer
   /** A replica has the write already. */
   isRepeat?: boolean
-  /** A Paxos round has stored an older version above the stamp. */
-  isHidden?: boolean
   hasMajority?: boolean
   hasAll?: boolean
 }
@@ -110,7 +115,7 @@ interface StampUse {
 /**
  * Changes the write's stamp if a replica or a claim (`stamp-claims.ts`) has it for another content.
  * The write that wins the tie-break ends up with the higher stamp. If a silent replica may have
- * acknowledged the stamp, the write gets one that only its content can have.
+ * the stamp without a claim, the write gets one that only its content can have.
  *
  * @returns the consistency level to write at. A write that keeps its stamp needs a quorum: the stamp
  * cannot mark it as weak, and must be found after the claim has expired. Never rejects.
@@ -123,18 +128,12 @@ async function makeStampUnique(
   const { cell, partition, level, deadlineMs, hasTtl } = write
   const content = contentOf(cell, hasTtl)
   const untilMs = (shared.ports.time.refresh() + deadlineMs) / 2
-  const { rival, isRepeat, isHidden, hasMajority, hasAll } = await findUse(
-    coordinator,
-    write,
-    untilMs,
-  )
+  const { rival, isRepeat, hasMajority, hasAll } = await findUse(coordinator, write, untilMs)
   const row = shared.view!.rowOf(partition)
   let order: number | undefined
   if (rival !== undefined) order = reconcile(cell, 0, rival, 0)
   else if (isRepeat) order = 0
-  else if (hasAll || (hasMajority && !isWeakNodeStamp(shared.view!, cell))) {
-    // The write will be reported as superseded, so a replica that is behind must not apply it late.
-    if (isHidden && includesMajority(row, level)) markStrength(cell, 0, false)
+  else if (hasAll || (hasMajority && !mayLackClaim(shared, cell))) {
     const first = await claimStamp(shared, cell, content, untilMs).catch(() => undefined)
     order = first && content.compare(first)
   }
@@ -143,17 +142,6 @@ async function makeStampUnique(
   else stampBeside(cell, content, order === undefined ? 1n : -1n)
   markGiven(coordinator, cell, 0, partition, level)
   return level
-}
-
-/** Whether a node of this cluster may have issued the cell's stamp for a weak write. */
-function isWeakNodeStamp({ map }: ClusterView, cell: Buffer): boolean {
-  if (!isWeakCell(cell, 0)) return false
-  const head = cell.subarray(0, CELL_STAMP_AT + STAMP_BYTES / 2)
-  return map.members.some(({ id }) => {
-    const issued = Buffer.concat([head, nodeTag(id)])
-    markStrength(issued, 0, true)
-    return standsFor(cell, CELL_STAMP_AT, issued, CELL_STAMP_AT)
-  })
 }
 
 async function findUse(
@@ -165,9 +153,7 @@ async function findUse(
   const stamp = stampText(cell, CELL_STAMP_AT)
   const use: StampUse = {}
   const note = (held?: Buffer) => {
-    if (held === undefined) return true
-    use.isHidden ||= hides(held, 0, cell, 0)
-    if (versionOf(held, 0) !== stamp) return true
+    if (held === undefined || versionOf(held, 0) !== stamp) return true
     const plain = isSerial(held, 0) ? withoutRecord(held, 0) : held
     if (isRepeatOf(write, plain, 0)) use.isRepeat = true
     else use.rival = plain
@@ -179,9 +165,10 @@ async function findUse(
     quorumOf(row, level).joint.isMet(view.liveAmong(row.targets)) &&
     shared.serial!.awaitCell(cellKey(cell, 0), level, note, endMs).catch(() => false)
   const { nowMs } = shared.ports.time
+  const lookMs = LOOK_MS + shared.serial!.longestTripMs
   const [hasMajority, hasAll] = await Promise.all([
     ask(ConsistencyLevel.QUORUM, untilMs),
-    ask(ConsistencyLevel.ALL, nowMs + Math.min(LOOK_MS, (untilMs - nowMs) / 2)),
+    ask(ConsistencyLevel.ALL, nowMs + Math.min(lookMs, (untilMs - nowMs) / 2)),
   ])
   return { ...use, hasMajority, hasAll }
 }

@@ -8,12 +8,17 @@ import {
   isTombstone,
   KEY_KINDS,
   keyspaceIdOfKey,
+  nodeTag,
+  type Offset,
   STAMP_BYTES,
   sha256Of,
+  stampMs,
+  tagByContent,
   ValueKind,
 } from '@cassiopeia/protocol'
 import type { Coordination } from '../../replication/coordinator/coordination'
 import type { Effect, KeyState } from '../../replication/paxos/operations/advance'
+import { standsFor } from '../../replication/replica/heirs'
 
 /**
  * Concurrent writes may give the same whole stamp, and then neither finds the other's cell. So each
@@ -28,6 +33,10 @@ const CLAIM_PREFIX = Buffer.from(KEY_KINDS.claim.prefix, 'latin1')
 const CLAIM_MS = 600_000
 /** Values that begin with this many equal bytes are ordered by their hashes. */
 const ORDERED_BYTES = 64
+const TAG_AT = CELL_STAMP_AT + STAMP_BYTES / 2
+const MARK_AT = CELL_STAMP_AT + STAMP_BYTES - 2
+/** The last two bytes of a stamp from `stampBeside`, before `markStrength` sets the last bit. */
+const MOVED_MARK = 0xb51c
 
 /**
  * Describes a write's content. A delete sorts last, and values sort by their bytes.
@@ -65,13 +74,39 @@ export async function claimStamp(
   return (await serial!.run(name, claim, deadlineMs, options)) as Buffer
 }
 
-/** Moves a cell's stamp up or down, by a distance that depends on `content` and is below 2^34. */
+/**
+ * Whether another content may have the cell's stamp although no claim says so. This cluster does not
+ * claim the stamps that it makes itself, and the claim of an old stamp may have expired.
+ */
+export function mayLackClaim({ view, ports }: Coordination, cell: Buffer): boolean {
+  if (stampMs(cell, CELL_STAMP_AT) < ports.time.wallMs - CLAIM_MS / 2) return true
+  if ((cell.readUInt16BE(MARK_AT) & ~1) === MOVED_MARK) return true
+  if (cell[TAG_AT] === 0) {
+    const own = Buffer.from(cell)
+    tagByContent(own, 0)
+    return !sharesStamp(own, cell, 0)
+  }
+  return view!.map.seats.some((id) => {
+    const issued = Buffer.concat([cell.subarray(CELL_STAMP_AT, TAG_AT), nodeTag(id)], STAMP_BYTES)
+    return standsFor(cell, CELL_STAMP_AT, issued, 0) || standsFor(issued, 0, cell, CELL_STAMP_AT)
+  })
+}
+
+/** Whether two cells have the same stamp, apart from the bit of `markStrength`. */
+export function sharesStamp(cell: Buffer, other: Buffer, at: Offset): boolean {
+  return (
+    cell.compare(other, at + CELL_STAMP_AT, at + MARK_AT, CELL_STAMP_AT, MARK_AT) === 0 &&
+    (cell.readUInt16BE(MARK_AT) ^ other.readUInt16BE(at + MARK_AT)) <= 1
+  )
+}
+
+/** Moves a cell's stamp up or down by up to about 2^48, depending on `content`. A delete moves most. */
 export function stampBeside(cell: Buffer, content: Buffer, direction: 1n | -1n): void {
-  const tagAt = CELL_STAMP_AT + STAMP_BYTES / 2
-  const given = (cell.readBigUInt64BE(CELL_STAMP_AT) << 64n) | cell.readBigUInt64BE(tagAt)
-  // The distance is even, because the last bit is set afterwards: see `markStrength`.
-  const distance = 2n * BigInt(1 + sha256Of(content).readUInt32BE(0))
+  const given = (cell.readBigUInt64BE(CELL_STAMP_AT) << 64n) | cell.readBigUInt64BE(TAG_AT)
+  const steps = isTombstone(cell, 0) ? 2 ** 32 : sha256Of(content).readUInt32BE(0)
+  const distance = BigInt(1 + steps) << 16n
   const stamp = given + (given > distance ? direction : 1n) * distance
   cell.writeBigUInt64BE(stamp >> 64n, CELL_STAMP_AT)
-  cell.writeBigUInt64BE(BigInt.asUintN(64, stamp), tagAt)
+  cell.writeBigUInt64BE(BigInt.asUintN(64, stamp), TAG_AT)
+  cell.writeUInt16BE(MOVED_MARK, MARK_AT)
 }

@@ -289,6 +289,32 @@ export async function settleStampedWrite(
   }
 }
 
+/**
+ * Like `settleStampedWrite`, for a weak write. A round's cell above it proves nothing: if the round
+ * has changed nothing, any copy of the write may still be applied (`weak-writes.ts`). So the write is
+ * applied now, and is superseded only by a decided version.
+ */
+export async function settleWeakWrite(
+  serial: SerialWrites,
+  cell: Buffer,
+  level: ConsistencyCode,
+  deadlineMs: number,
+): Promise<'written' | 'superseded' | undefined> {
+  const key = cellKey(cell, 0)
+  const stamp = stampText(cell, CELL_STAMP_AT)
+  try {
+    let state = await serial.read(key, deadlineMs)
+    if ((state.precedence ?? state.changed) < stamp) {
+      await serial.applyPlain(cell, deadlineMs)
+      state = await serial.read(key, deadlineMs)
+    }
+    if ((state.precedence ?? state.changed) !== stamp) return 'superseded'
+    return (await serial.reach(key, level, deadlineMs)) ? 'written' : undefined
+  } catch {
+    return undefined
+  }
+}
+
 /** Returns the cell that a plain read would have found. Undefined if there is none. */
 function plainCellOf(key: Buffer, { value, changed }: KeyState): Buffer | undefined {
   if (value === undefined) return undefined

@@ -16,6 +16,7 @@ import {
   isTombstone,
   type KeyHash,
   keyHash,
+  NO_STAMP,
   type NodeCause,
   newNodeName,
   type Offset,
@@ -35,17 +36,22 @@ import { type MemoryPage, MemoryPages } from '../../base/common/memory-pages'
 import { usesShortcut } from '../../base/common/shortcuts'
 import { Outcome, Verb } from '../../base/telemetry/request-times'
 import { quorumOf } from '../../cluster/topology/cluster-view'
-import { includesMajority, isLinearizable } from '../../cluster/topology/row-levels'
+import { avoidsHome, includesMajority, isLinearizable } from '../../cluster/topology/row-levels'
 import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
-import { markStrength } from '../replica/weak-writes'
+import { markStrength, weakWriteAbove } from '../replica/weak-writes'
 import { BusyReplicas } from './busy-replicas'
 import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './operation'
-import { type PlainWrite, settleStampedWrite, writeAsSerial } from './plain-operations'
+import {
+  type PlainWrite,
+  settleStampedWrite,
+  settleWeakWrite,
+  writeAsSerial,
+} from './plain-operations'
 import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { repeatsAtomically } from './retry-rule'
@@ -521,15 +527,44 @@ export class WriteCoordinator implements WriteSink {
     const { received, dominated } = core
     invariant(core.isReached, 'an acknowledged write has reached its level')
     invariant(!write.acknowledged, 'a write is acknowledged once')
+    const isSuperseded = dominated && hasGivenStamp(cell, write.cellAt)
+    const confirm = isSuperseded && core.metSerial ? this.confirmerOf(write, requester) : undefined
     write.acknowledged = true
     if (write.isStalled) this.shared.unstall(write)
     this.shared.judge(write, Outcome.ok)
     this.lingering += 1
     this.lingeringBytes += write.bytes
     if (core.pending === 0 || this.lingersTooMuch()) this.settle(write)
-    const isSuperseded = dominated && hasGivenStamp(cell, write.cellAt)
     this.shared.note(requester, Verb.write, level, Outcome.ok, startedMs, distanceMs)
-    requester.onWritten(token, received, required, isSuperseded, cell, stampAt)
+    if (confirm === undefined)
+      requester.onWritten(token, received, required, isSuperseded, cell, stampAt)
+    else this.shared.ports.timers.soon(confirm)
+  }
+
+  /**
+   * Returns a function that answers a write which a round's cell seems to supersede, and that may be
+   * called after the write has ended. Undefined if the write is never applied late.
+   */
+  private confirmerOf(write: WriteOperation, requester: Requester): (() => void) | undefined {
+    const { view, row, level, token, required, deadlineMs } = write
+    if (!view.marksWeakWrites || view.isSole(write.partition) || avoidsHome(row, level))
+      return undefined
+    const cell = weakWriteAbove(NO_STAMP, write.cell, write.cellAt)
+    if (cell === undefined) return undefined
+    const { serial, ports } = this.shared
+    // A weak write must succeed without a majority. It then reports what its replicas have.
+    const isWeak = !includesMajority(row, level)
+    return async () => {
+      const untilMs = isWeak ? (ports.time.refresh() + deadlineMs) / 2 : deadlineMs
+      const outcome = await settleWeakWrite(serial!, cell, level, untilMs)
+      if (outcome !== undefined || isWeak) {
+        requester.onWritten(token, required, required, outcome !== 'written', cell, CELL_STAMP_AT)
+        return
+      }
+      const details = { applied: 'unknown', stamp: formatStamp(cell, CELL_STAMP_AT) } as const
+      const message = 'the replicas have not decided in time whether the write is superseded'
+      requester.onFailed(token, new CassioError('CASSIO_TIMEOUT', message, details))
+    }
   }
 
   private lingersTooMuch(): boolean {
@@ -599,11 +634,13 @@ export class WriteCoordinator implements WriteSink {
     const ageMs = Math.max(0, time.wallMs - stampMs(ballot, 0))
     const expectedMs = time.nowMs + Math.max(CELL_WAIT_MS_MIN, PROMISED_ROUND_MS - ageMs)
     shared.counters.serialWrites += 1
+    const confirm = this.confirmerOf(write, requester)
     shared.end(write)
     const stamped = { key, stamp, level, deadlineMs, expectedMs }
     void settleStampedWrite(shared.serial!, stamped).then((outcome) => {
       if (outcome === undefined) return requester.onFailed(token, refusal)
       const isSuperseded = outcome === 'superseded'
+      if (isSuperseded && confirm !== undefined) return confirm()
       requester.onWritten(token, required, required, isSuperseded, Buffer.from(stamp, 'hex'), 0)
     })
   }

@@ -3,6 +3,7 @@ import {
   CELL_STAMP_AT,
   CellFlag,
   cellBytes,
+  formatStamp,
   keyHash,
   parseStamp,
   setCellExpiryMs,
@@ -14,7 +15,7 @@ import { deepTest } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
-import { partsOf } from '../transactions/internals'
+import { type Internal, partsOf } from '../transactions/internals'
 
 const LARGE = 'x'.repeat(20_000)
 /** Large enough for a value file. */
@@ -220,16 +221,38 @@ describe('whole stamp: node 2 is cut off', () => {
     await cluster.advance(6_000)
   }
 
-  test('it alone has acknowledged the stamp: another value gets another', async () => {
-    await withClient(3, async (client, _, cluster) => {
+  test.each<[string, (timeMs: number) => object]>([
+    ['at ONE', () => ({})],
+    ['with a time', (timestamp) => ({ timestamp })],
+    ['whose stamp was moved', (timeMs) => ({ timestamp: `${timeMs}-0-1234567812345678` })],
+  ])('it alone has a write %s: another value gets another stamp', async (_, optionsAt) => {
+    await withClient(3, async (client, time, cluster) => {
       cluster.partition([
         [0, 1],
         [2, 'client'],
       ])
       await cluster.advance(6_000)
-      const { stamp } = await cluster.run(client.set('k', 'b', { consistency: 'ONE' }))
+      const options = { ...optionsAt(time + 6_000), consistency: 'ONE' } as const
+      const { stamp } = await cluster.run(client.set('k', 'b', options))
       await cutOff(cluster)
       expect((await cluster.run(client.set('k', 'a', { timestamp: stamp }))).stamp).not.toBe(stamp)
+    })
+  })
+
+  test('it alone has a failed write: another value gets another stamp, also when repeated', async () => {
+    await withClient(3, async (client, _, cluster) => {
+      const redis = await RespClient.dial(cluster, 2)
+      cluster.partition([[0, 1], [2]])
+      await cluster.run(redis.ask('SET', 'k', 'b'))
+      const { changed } = partsOf(cluster, 2).serial.readAtHand(KEY, 0)
+      const timestamp = formatStamp(Buffer.from(changed, 'hex'), 0)
+      await cutOff(cluster)
+      const { stamp } = await cluster.run(client.set('k', 'a', { timestamp }))
+      expect(stamp).not.toBe(timestamp)
+      cluster.heal()
+      await cluster.advance(3_000)
+      const again = await cluster.run(client.set('k', 'a', { timestamp }))
+      expect(again).toMatchObject({ stamp, superseded: false })
     })
   })
 
@@ -247,18 +270,33 @@ describe('whole stamp: node 2 is cut off', () => {
     })
   })
 
-  test('a round has superseded the write at QUORUM: it never appears', async () => {
-    await withClient(3, async (client, time, cluster) => {
-      await cluster.run(client.set('k', 'old'))
-      await cutOff(cluster)
-      await cluster.run((await RespClient.dial(cluster)).ask('INCR', 'k'))
-      const timestamp = `${time + 5_000}-0-1234567812345678`
-      expect((await cluster.run(client.set('k', 'new', { timestamp }))).superseded).toBe(true)
-      cluster.heal()
-      await cluster.advance(10_000)
-      expect(await cluster.run(client.get('k', { consistency: 'ALL' }))).toBe('old')
-    })
-  })
+  test.each([
+    ['-0-1234567812345678', 'QUORUM', 'INCR k', 'new'],
+    ['-0-1234567812345679', 'QUORUM', 'INCR k', 'old'],
+    ['-0-1234567812345678', 'QUORUM', 'APPEND k er', 'older'],
+    ['', 'ONE', 'INCR k', 'new'],
+  ] as const)(
+    'a write with TIME%s at %s is overtaken by %s: its receipt stays true',
+    async (tag, consistency, command, value) => {
+      await withClient(3, async (client, time, cluster) => {
+        await cluster.run(client.set('k', 'old'))
+        await cutOff(cluster)
+        const redis = await RespClient.dial(cluster)
+        for (const node of [0, 1]) {
+          const { writes } = (cluster.node(node) as Internal).services.coordinator
+          const put = writes.put.bind(writes)
+          writes.put = (...args: unknown[]) =>
+            redis.ask(...command.split(' ')).then(() => put(...args))
+        }
+        const options = { timestamp: `${time + 5_000}${tag}`, consistency }
+        const { superseded } = await cluster.run(client.set('k', 'new', options))
+        cluster.heal()
+        await cluster.advance(10_000)
+        const found = await cluster.run(client.get('k', { consistency: 'ALL' }))
+        expect([found, superseded]).toEqual([value, value !== 'new'])
+      })
+    },
+  )
 })
 
 describe('same stamp, from an earlier version', () => {
