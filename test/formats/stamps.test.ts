@@ -40,9 +40,8 @@ async function make(): Promise<Fixture> {
   return { nodes: NODES.map((node) => filesOf(cluster.machine(node))), timestamp }
 }
 
-test('formats: a weak stamp, the record of an expired value and a claim keep their meaning', async () => {
-  const { nodes, timestamp } = await frozen('stamps-1', make)
-  await using cluster = await start()
+async function startFrom(nodes: readonly FrozenFiles[]): Promise<SimulatedCluster> {
+  const cluster = await start()
   for (const node of NODES) {
     cluster.kill(node)
     cluster.machine(node).disk.wipe()
@@ -51,10 +50,38 @@ test('formats: a weak stamp, the record of an expired value and a claim keep the
   await cluster.advance(30_000)
   await cluster.run(Promise.all(NODES.map((node) => cluster.restart(node))))
   await cluster.advance(3_000)
+  return cluster
+}
+
+test('formats: a weak stamp, the record of an expired value and a claim keep their meaning', async () => {
+  const { nodes, timestamp } = await frozen('stamps-1', make)
+  await using cluster = await startFrom(nodes)
   const client = await connectClient(cluster)
   expect(await cluster.run(client.get('weak', { consistency: 'ALL' }))).toBe('new')
   expect((await cluster.run(client.set('claimed', 'b', { timestamp }))).stamp).not.toBe(timestamp)
   await cluster.run(client.disconnect())
+})
+
+/** Only the file `replaced` of node 2 has the write at ONE. */
+async function makeReplaced(): Promise<readonly FrozenFiles[]> {
+  await using cluster = await start()
+  const [redis, isolated] = [await RespClient.dial(cluster), await RespClient.dial(cluster, 2)]
+  await cluster.run(redis.ask('SET', 'weak', 'old'))
+  await cluster.advance(1_000)
+  cluster.partition([[0, 1], [2]])
+  for (const level of ['ONE', 'QUORUM']) {
+    await cluster.run(isolated.ask('CASSIO.CONSISTENCY', level))
+    await cluster.run(isolated.ask('SET', 'weak', level))
+  }
+  await cluster.advance(6_000)
+  await cluster.run(redis.ask('INCR', 'weak'))
+  expect(partsOf(cluster, 2).local.replaced.kept.size).toBe(1)
+  return NODES.map((node) => filesOf(cluster.machine(node)))
+}
+
+test('formats: a replaced write at ONE is applied', async () => {
+  await using cluster = await startFrom(await frozen('replaced-1', makeReplaced))
+  expect(String(await cluster.run((await RespClient.dial(cluster)).ask('GET', 'weak')))).toBe('ONE')
 })
 
 test('formats: at the feature level of 0.5.0: a given stamp is not marked, and not claimed', async () => {
@@ -70,4 +97,5 @@ test('formats: at the feature level of 0.5.0: a given stamp is not marked, and n
     expect((await client.set('k', 'b', { timestamp })).stamp).toBe(timestamp)
     await client.disconnect()
   })
+  expect(cluster.machine(0).disk.paths()).not.toContain('/data/replaced')
 })

@@ -66,6 +66,7 @@ import { restoreLocks } from '../replication/replica/locked-keys'
 import { PromiseLog } from '../replication/replica/promise-log'
 import { PurgeRecord } from '../replication/replica/purge-record'
 import { RepairCutoffs } from '../replication/replica/repair-cutoffs'
+import { ReplacedRecord } from '../replication/replica/replaced-record'
 import { strongTag } from '../replication/replica/weak-writes'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
@@ -290,6 +291,8 @@ async function openParts(
     await identity.commit(check.record.losses.length > 0)
     await check.finish(repairState, identity.nodeId)
     await purges.save()
+    const replacedRecord = new ReplacedRecord(disk, `${dataDirectory}/replaced`)
+    if (check.hasReplaced) await replacedRecord.load()
     const { reserveAheadMs, clockAheadMaxMs } = settings
     const newest = store.newestStamp()
     const stamperOptions = {
@@ -340,6 +343,7 @@ async function openParts(
       store,
       local,
       log,
+      replacedRecord,
       stamper,
       calls,
       sendAsCall: (peer, step) => callFor(calls, peer, step),

@@ -60,6 +60,7 @@ const RECORDS: readonly string[] = [
   'mark',
   'promises',
   'purged',
+  'replaced',
   'raft',
   'repair',
   'repair-keyspaces',

@@ -18,7 +18,15 @@ import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import type { DigestPage, DigestPageRequest } from '../digest/digest-page'
 import type { VerifyResult } from '../jobs/job'
 import { PREFETCH_MAX } from '../memtable/memtable'
-import type { CellObserver, CellStore, ReadSink, StoreHold, StoreStats, WriteSink } from '../store'
+import type {
+  BatchScreen,
+  CellObserver,
+  CellStore,
+  ReadSink,
+  StoreHold,
+  StoreStats,
+  WriteSink,
+} from '../store'
 import { TableKind } from '../table/table-info'
 import { segmentFile } from '../values/value-file-id'
 import { storageEntry } from '../worker-entry'
@@ -69,6 +77,9 @@ export class StoreEngine implements CellStore {
   readonly lend = ({ buffer }: Buffer): boolean =>
     this.parts.pool.lend(buffer) || this.parts.tables.values.lendable.has(buffer)
   readonly isPending = (hash: KeyHash): boolean => this.committer.isPending(hash)
+  readonly screenBatch = (screen: BatchScreen): void => {
+    this.committer.screen = screen
+  }
   readonly settled = (): Promise<void> => this.committer.settled()
   readonly takeBack = (memory: ArrayBufferLike): void => this.parts.pool.takeBack(memory)
   private readonly reader: Reader

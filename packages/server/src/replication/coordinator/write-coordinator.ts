@@ -41,7 +41,7 @@ import { writeHeir } from '../replica/heirs'
 import { UNDISPUTED, writeRefusal, writtenOutcome } from '../replica/outcomes'
 import { isLater } from '../replica/promises'
 import { sendWriteOperation } from '../replica/replica-channel'
-import { markStrength, weakWriteAbove } from '../replica/weak-writes'
+import { isWeakStamp, markStrength, weakWriteAbove } from '../replica/weak-writes'
 import { BusyReplicas } from './busy-replicas'
 import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
@@ -489,6 +489,9 @@ export class WriteCoordinator implements WriteSink {
   private perform(write: WriteOperation, step: WriteStep): void {
     if (write.acknowledged) {
       if (write.core.pending === 0) this.settle(write)
+    } else if (step === WriteStep.written && write.core.dominated && mayVanish(write)) {
+      if (write.rounds + 1 < ROUNDS_MAX) this.restamp(write)
+      else this.resolveConflict(write)
     } else if (step === WriteStep.written) this.acknowledge(write)
     else if (step === WriteStep.restamp) this.restamp(write)
     else if (step === WriteStep.serial) this.resolveConflict(write)
@@ -725,6 +728,13 @@ export class WriteCoordinator implements WriteSink {
 
 function markByLevel({ cell, cellAt, row, level }: WriteOperation): void {
   markStrength(cell, cellAt, !includesMajority(row, level))
+}
+
+/** Whether no replica has accepted a weak write, and the version above it may never take effect. */
+function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): boolean {
+  if (core.accepted !== 0 || !view.marksWeakWrites || hasGivenStamp(cell, cellAt)) return false
+  if (includesMajority(row, level) || avoidsHome(row, level)) return false
+  return !isWeakStamp(stampText(core.newest, 0))
 }
 
 /** Whether the write's present cell can never take effect. The core knows only the last send. */

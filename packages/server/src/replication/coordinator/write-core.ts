@@ -65,7 +65,7 @@ export class WriteCore {
   /** The replicas that hold the write durably, as bits. */
   holding = 0
   /** Those of `holding` that had nothing newer, and those that had, without a dispute. */
-  private accepted = 0
+  accepted = 0
   private hidden = 0
   /** Whether the consistency level needs exactly a quorum, so that rules 1 to 3 apply. */
   isLinearizable = false

@@ -33,6 +33,8 @@ import type { Hints } from '../hints/hints'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
+import type { ReplacedRecord } from '../replica/replaced-record'
+import { ReplacedWrites } from './acceptor/replaced-writes'
 import { SerialReplica } from './acceptor/serial-replica'
 import { StepService } from './acceptor/step-service'
 import { WeakGuard } from './acceptor/weak-guard'
@@ -56,6 +58,7 @@ export interface SerialServiceParts {
   readonly store: CellStore
   readonly local: LocalReplica
   readonly log: PromiseLog
+  readonly replacedRecord: ReplacedRecord
   readonly stamper: Stamper
   readonly calls: PeerCalls
   readonly sendAsCall: StepSenderParts['sendAsCall']
@@ -145,6 +148,7 @@ export class SerialService {
   private readonly sole: SoleReplica
   /** By the key's hash: 1 if the last operation on the key found nothing to change. */
   private readonly idle = new Uint8Array(IDLE_SLOTS)
+  private replaced: ReplacedWrites | undefined
   private timer: Timer | undefined
   private finishing = 0
   private awaiting = 0
@@ -251,6 +255,7 @@ export class SerialService {
     if (view.hasDatacenters) this.home ??= this.openHome()
     if (view.marksWeakWrites && !view.isSoleEverywhere)
       this.parts.local.weakGuard ??= this.openWeakGuard()
+    this.replaced?.dropForeign()
     if (before === undefined) return
     // Drops the Paxos promises that no longer bind. Promises that this node made while it was still
     // copying a partition did not count for any majority, and coordinators will ask this node
@@ -267,7 +272,11 @@ export class SerialService {
   }
 
   private openWeakGuard(): WeakGuard {
-    const { store, local, time, ports } = this.parts
+    const { store, local, time, ports, replacedRecord: record } = this.parts
+    const parts = { store, local, record, time, timers: ports.timers }
+    const replaced = new ReplacedWrites({ ...parts, serial: this, view: () => this.view! })
+    this.replaced = replaced
+    local.replaced = replaced
     return new WeakGuard({
       store,
       timers: ports.timers,
@@ -276,7 +285,9 @@ export class SerialService {
         !local.isStranded(partition) &&
         !local.guard?.covers(partition),
       rowVersion: (partition) => this.view!.rowOf(partition).version,
-      apply: (plain) => this.applyPlain(plain, time.refresh() + FINISH_MS),
+      missedBy: (cell, at) => replaced.missedBy(cell, at),
+      apply: (plain) =>
+        this.applyPlain(plain, time.refresh() + FINISH_MS).then(() => replaced.onSafe(plain)),
     })
   }
 
@@ -697,7 +708,7 @@ export class SerialService {
     this.home?.close()
     this.sender.close()
     this.headers.close()
-    this.closing ??= this.parts.log.close()
+    this.closing ??= Promise.all([this.parts.log.close(), this.replaced?.close()]).then(() => {})
     return this.closing
   }
 

@@ -65,6 +65,19 @@ export interface HintGuard extends CellGuard {
   guardingHint(hint: Buffer, at: Offset, partition: Partition, sink: WriteSink): WriteSink
 }
 
+/** Keeps the weak writes that other cells replace: see `ReplacedWrites`. */
+export interface WeakKeeper {
+  /** Called right before a cell is passed to the store. */
+  onCell(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): void
+  isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean
+  /** Whether a round is applying a kept write, which the key's cell does not show. */
+  isApplying(key: Buffer): boolean
+  /** Settles the kept writes up to the cutoff. @throws if one is left. */
+  beforeProof(partitions: readonly Partition[], cutoffMs: number): Promise<void>
+  /** Settles the kept writes of the partitions that this node leaves. @throws if one is left. */
+  beforeMove(partitions: readonly Partition[]): Promise<void>
+}
+
 /** Guards the partitions of keyspaces other than 0. */
 export interface KeyspaceCells {
   /** @returns why a cell is refused: its partition belongs to another keyspace, or is not ready. */
@@ -119,6 +132,7 @@ export class LocalReplica {
   guard: CellGuard | undefined
   /** Covers the other replicas. */
   weakGuard: HintGuard | undefined
+  replaced: WeakKeeper | undefined
   /** The cell that a guard need not judge again. */
   private cleared: Buffer | undefined
   /** True while `restore` stores a cell that no promise may keep out. */
@@ -284,6 +298,7 @@ export class LocalReplica {
     if (!this.isCopying && this.buggify?.('replica.refuse')) return ReplicaOutcome.overloaded
     const atomicBytes = AtomicShare.bytesOf(mode, cell, at)
     if (!this.atomicShare.fits(atomicBytes)) return ReplicaOutcome.overloaded
+    if (this.replaced?.isFullFor(cell, at, partition, hash)) return ReplicaOutcome.overloaded
     const guarded =
       mode === WriteMode.hint && this.weakGuard?.guardingHint(cell, at, partition, sink)
     const counted = this.atomicShare.counting(atomicBytes, guarded || sink)
@@ -334,6 +349,7 @@ export class LocalReplica {
     if (isLocked(cell, at)) receiver = this.locking(promise, cell, at, partition, hash, receiver)
     else if (promise !== undefined) receiver = this.lifting(promise, receiver)
     if (this.journal.isWatched) receiver = this.journal.noting(mode, cell, at, receiver, parent)
+    this.replaced?.onCell(cell, at, partition, hash)
     this.store.write(cell, at, partition, hash, receiver, storeToken)
   }
 

@@ -16,7 +16,7 @@ import {
 /**
  * A *weak* write is a plain write whose consistency level needs no majority, such as ONE. A Paxos
  * round can miss it, and stores the value that it has found under a new stamp even if it changes
- * nothing. Four rules keep such a round from undoing the write:
+ * nothing. Five rules keep such a round from undoing the write:
  *
  * 1. A replica that has the write refuses the round's cell, however it arrives, and begins a round
  *    that applies the write under its own stamp (`WeakGuard`). An acceptor may always refuse.
@@ -24,8 +24,9 @@ import {
  *    Otherwise a majority that needs this replica could never unlock the key.
  * 3. A request that needs more than a majority, and becomes atomic, first applies the weak writes
  *    of its replicas (`collectWeakWrite`).
- * 4. A replica that has the round's cell refuses the write's hint until a round has applied it. The
- *    hint may be the last copy: a write that never takes effect may have replaced the others.
+ * 4. A replica that has the round's cell refuses the write's hint until a round has applied it.
+ * 5. A replica keeps the write aside if another cell replaces it before a majority has it, since
+ *    that cell may never take effect (`ReplacedWrites`).
  *
  * The write is applied only over an older version, so it takes effect once and undoes no change.
  * Other plain cells are never applied late: their coordinator may have found that no quorum has

@@ -1,16 +1,21 @@
 import type { CassioClient } from '@cassiopeia/client'
 import {
+  CELL_STAMP_AT,
+  cellBytes,
   isSerial,
   isTombstone,
   keyHash,
   NEVER,
   NO_STAMP,
   STAMP_BYTES,
+  ValueKind,
   WriteMode,
+  writeCell,
 } from '@cassiopeia/protocol'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { advance } from '../../../src/replication/paxos/operations/advance'
+import { isWeakCell, markStrength } from '../../../src/replication/replica/weak-writes'
 import { connectClient, withCluster } from '../../node/support'
 import { RespClient } from '../../protocols/redis/resp-client'
 import { type Internal, partsOf } from '../transactions/internals'
@@ -18,11 +23,13 @@ import { type Internal, partsOf } from '../transactions/internals'
 type Step = (client: CassioClient, cluster: SimulatedCluster) => Promise<unknown>
 
 const KEY = Buffer.from('k')
+const NO_HINTS = { hintBytesMax: 0 }
 
 interface Stages {
   readonly old?: { readonly value: string; readonly ttlMs?: number }
   readonly write?: Step
   readonly read?: Step
+  readonly node?: { readonly hintBytesMax: number }
 }
 
 const readAtAll: Step = (client, cluster) => cluster.run(client.get('k', { consistency: 'ALL' }))
@@ -36,11 +43,11 @@ const setAtOne: Step = (client, cluster) =>
 /** Returns what is left of a write that only node 2 had while the others served `meanwhile`. */
 async function valueAfter(
   meanwhile: Step,
-  { old = { value: 'old' }, write = setAtOne, read = readLater }: Stages = {},
+  { old = { value: 'old' }, write = setAtOne, read = readLater, node }: Stages = {},
 ): Promise<unknown> {
   let value: unknown
   await withCluster(
-    { nodes: 3, seed: 7, node: { partitionBits: byTier(10, 12) } },
+    { nodes: 3, seed: 7, node: { partitionBits: byTier(10, 12), ...node } },
     async (cluster) => {
       const client = await connectClient(cluster)
       await cluster.run(client.set('k', old.value, { consistency: 'ALL', ttlMs: old.ttlMs }))
@@ -179,7 +186,7 @@ describe('write at ONE: a round has missed it', () => {
         local.write(WriteMode.write, cell, 0, partition, hash, { onWritten() {} }, 0),
       ).toBeUndefined()
     }
-    expect(await valueAfter(round(), { write })).toBe('new')
+    expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
   })
 
   test('a read at ALL comes first: it returns the write', async () => {
@@ -217,6 +224,94 @@ describe('write at ONE: a round has missed it', () => {
       return cluster.run(client.get('k'))
     }
     expect(await valueAfter(round({ lock }), { read })).toBe('new')
+  })
+})
+
+describe('write at ONE: a failed write has replaced its only copy, and there are no hints', () => {
+  /** Stores a plain write on node 2 alone. */
+  async function storeAlone(
+    cluster: SimulatedCluster,
+    text: string,
+    isWeak: boolean,
+  ): Promise<unknown> {
+    const { serial, stamper, local } = partsOf(cluster, 2)
+    const cell = Buffer.alloc(cellBytes(KEY.length, text.length))
+    writeCell(cell, 0, KEY, Buffer.from(text), 0, ValueKind.text)
+    while (!stamper.stamp(cell, CELL_STAMP_AT))
+      await new Promise((resolve) => stamper.whenReady(resolve))
+    markStrength(cell, 0, isWeak)
+    const place = [serial.partitionOf(KEY), keyHash(KEY, 0, KEY.length)]
+    return new Promise((onWritten) =>
+      local.write(WriteMode.write, cell, 0, ...place, { onWritten }, 0),
+    )
+  }
+  const fail: Step = (_, cluster) => cluster.run(storeAlone(cluster, 'failed', false))
+  const inOneBatch: Step = (_, cluster) =>
+    cluster.run(
+      Promise.all([storeAlone(cluster, 'new', true), storeAlone(cluster, 'failed', false)]),
+    )
+  const overtakenTwice: Step = (client, cluster) => {
+    const { local } = partsOf(cluster, 2)
+    const write = local.write.bind(local)
+    let overtakes = 2
+    local.write = (mode: WriteMode, cell: Buffer, at: number, ...rest: unknown[]) => {
+      if (isWeakCell(cell, at) && overtakes-- > 0) void storeAlone(cluster, 'failed', false)
+      return write(mode, cell, at, ...rest)
+    }
+    return setAtOne(client, cluster)
+  }
+  const crash: Step = (_, cluster) => {
+    cluster.kill(2)
+    return cluster.run(cluster.restart(2))
+  }
+  const inTurn =
+    (...steps: Step[]): Step =>
+    async (client, cluster) => {
+      let last: unknown
+      for (const step of steps) last = await step(client, cluster)
+      return last
+    }
+
+  test.each<[string, Step]>([
+    ['in the same batch', inOneBatch],
+    ['before it was stored', overtakenTwice],
+    ['between two crashes', inTurn(setAtOne, crash, fail, crash)],
+  ])('%s: a round does not undo it', async (_, write) => {
+    expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
+  })
+
+  test('the majority deletes the key: it does not return', async () => {
+    const stages = { write: inTurn(setAtOne, fail), node: NO_HINTS }
+    expect(await valueAfter(round({ next: null }), stages)).toBeUndefined()
+  })
+
+  const repair: Step = (client, cluster) => cluster.run(client.repair(), 600_000)
+  test.each<[string, Step]>([
+    ['a read at ALL', readAtAll],
+    ...deepOnly<[string, Step]>(['a repair', inTurn(repair, readLater)]),
+  ])('%s comes before the replica settles it: it stays', async (_, read) => {
+    const stopTimer: Step = async (_, cluster) =>
+      partsOf(cluster, 2).local.replaced?.timer?.cancel()
+    const reconnect: Step = (_, cluster) => cluster.advance(5_000)
+    const stages = { write: inTurn(setAtOne, fail, stopTimer), read: inTurn(reconnect, read) }
+    expect(await valueAfter(round(), { ...stages, node: NO_HINTS })).toBe('new')
+  })
+})
+
+test('write at ONE: only a write at QUORUM of its key reads, and saves nothing', async () => {
+  await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {
+    const client = await connectClient(cluster)
+    const { store, local } = partsOf(cluster, 2)
+    const screenKey = jest.spyOn(local.replaced, 'screenKey')
+    const { reads } = store.stats()
+    for (const value of 'ab') {
+      await setAtOne(client, cluster)
+      await cluster.run(client.set('other', value, { consistency: 'ALL' }))
+    }
+    expect(store.stats().reads).toBe(reads)
+    await cluster.run(client.set('k', 'c', { consistency: 'ALL' }))
+    expect([screenKey.mock.calls.length, local.replaced.kept.size]).toEqual([1, 0])
+    await cluster.run(client.disconnect())
   })
 })
 

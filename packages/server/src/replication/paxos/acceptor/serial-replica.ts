@@ -76,7 +76,9 @@ export class SerialReplica {
     else if (this.parts.local.closed.has(partition)) sink.onFailed(token, beingEmptied())
     else if (this.parts.local.distrusted.has(partition)) sink.onFailed(token, beingEmptied())
     else if (kind === StepKind.prepare) this.prepare(step, hash, sink, token)
-    else new Reading(this.parts, step, hash, sink, token).begin()
+    else if (this.parts.local.replaced?.isApplying(key)) {
+      sink.onFailed(token, new CassioError('CASSIO_OVERLOADED', 'a write is being applied'))
+    } else new Reading(this.parts, step, hash, sink, token).begin()
   }
 
   private prepare(step: Step, hash: number, sink: StepSink, token: number): void {

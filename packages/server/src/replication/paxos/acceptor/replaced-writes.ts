@@ -1,0 +1,313 @@
+import { type Timer, type Timers, within } from '@cassiopeia/env'
+import { partitionOfKey } from '@cassiopeia/placement'
+import {
+  CassioError,
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  cellKey,
+  cellKeyLength,
+  isColocatedKey,
+  isSerial,
+  type KeyHash,
+  KeyMap,
+  NO_STAMP,
+  type Offset,
+  type Partition,
+  type StampText,
+  stampMs,
+  totalLength,
+  versionOf,
+} from '@cassiopeia/protocol'
+import type { CellStore } from '@cassiopeia/storage'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import type { LocalReplica, PlacedCell, WeakKeeper } from '../../replica/local-replica'
+import { covers, readCell } from '../../replica/read-cell'
+import type { ReplacedRecord } from '../../replica/replaced-record'
+import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
+
+/**
+ * Rule 5 of `weak-writes.ts`. A cell that is not weak may replace the only copy of a weak write, and
+ * then never be chosen. So the replica keeps the write until it is *safe*: a majority has agreed on
+ * its version, or on a later one.
+ *
+ * 1. `onCell` notes the times of weak writes by their keys' hashes. Other cells cost nothing unless
+ *    such a time lies above their partition's proof.
+ * 2. Otherwise `screen` reads the key before the cell's batch enters the commit log. If a weak write
+ *    is being replaced, it asks the other replicas, and usually finds the write safe.
+ * 3. If not, the write is saved in the `ReplacedRecord` first.
+ * 4. `settle` applies it by a round if the majority's version is older. Until then repair proves
+ *    nothing beyond it, so no tombstone that covers it is purged.
+ *
+ * Rejected: refusing the cell until the write is safe. The round that makes it safe may need this
+ * replica to accept just such a cell.
+ */
+
+/** The size of the hash table of times. A power of two. */
+const SLOTS = 65_536
+/** How far `weakUntilMs` is set ahead, so that weak writes seldom wait for the record. */
+const AHEAD_MS = 3_600_000
+/** How long a batch waits for the other replicas: about as long as saving the record takes. */
+const LOOK_MS = 10
+/** The pause between attempts to settle, and the time limit of each. */
+const SETTLE_MS = 1_000
+const SETTLING_MAX = 64
+/** Beyond this size of the kept writes, plain cells that may add to them are refused. */
+const BYTES_MAX = 16 * 1024 * 1024
+
+export interface ReplacedWritesParts {
+  readonly store: Pick<CellStore, 'read' | 'settled' | 'screenBatch' | 'newestStamp'>
+  readonly local: LocalReplica
+  readonly record: ReplacedRecord
+  readonly view: () => ClusterView
+  readonly timers: Timers
+  readonly time: { refresh(): number }
+  readonly serial: {
+    lookUpCell(key: Buffer, deadlineMs: number): Promise<{ cell?: Buffer | undefined } | undefined>
+    read(key: Buffer, deadlineMs: number): Promise<{ readonly changed: StampText }>
+    applyPlain(plain: Buffer, deadlineMs: number): Promise<unknown>
+    isPurged(key: Buffer): boolean
+  }
+}
+
+interface KeptWrite {
+  readonly cell: Buffer
+  readonly partition: Partition
+  /** When a round's cell with an older version first arrived. */
+  missedMs?: number
+}
+
+export class ReplacedWrites implements WeakKeeper {
+  private readonly kept = new KeyMap<KeptWrite>()
+  private bytes = 0
+  /** By the key's hash: the highest time of a cell with a weak write. */
+  private times: Float64Array | undefined
+  private highestMs: number
+  /** Up to this time, any key may have a weak write from before the node's start. */
+  private readonly unknownMs: number
+  private timer: Timer | undefined
+  private closed = false
+
+  constructor(private readonly parts: ReplacedWritesParts) {
+    const { store, record, view } = parts
+    const newest = store.newestStamp()
+    this.unknownMs = Math.min(record.weakUntilMs, newest ? stampMs(newest, 0) : 0)
+    this.highestMs = this.unknownMs
+    for (const cell of record.cells) {
+      const partition = partitionOfKey(cellKey(cell, 0), view().table.partitionBits)
+      if (!this.isProven(cell, partition)) this.keep({ cell, partition })
+    }
+  }
+
+  onCell(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): void {
+    if (isWeakCell(cell, at)) {
+      if (isColocated(cell, at)) return
+      this.note(hash, stampMs(cell, at + CELL_STAMP_AT))
+      if (this.highestMs <= this.parts.record.weakUntilMs) return
+    } else if (!this.mayReplace(cell, at, partition, hash)) return
+    this.parts.store.screenBatch!(this.screen)
+  }
+
+  isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean {
+    return (
+      this.bytes > BYTES_MAX && !isSerial(cell, at) && this.mayReplace(cell, at, partition, hash)
+    )
+  }
+
+  /**
+   * Returns the kept write that a round's cell has missed, which is a reason to refuse the cell. The
+   * refusals end after `SETTLE_MS`, because the write may be waiting for that cell to unlock its key.
+   */
+  missedBy(cell: Buffer, at: Offset): Buffer | undefined {
+    const kept = this.kept.size > 0 ? this.kept.get(nameOf(cell, at)) : undefined
+    if (kept === undefined || versionOf(cell, at) >= versionOf(kept.cell, 0)) return undefined
+    kept.missedMs ??= this.parts.time.refresh()
+    return this.isApplying(cellKey(cell, at)) ? kept.cell : undefined
+  }
+
+  isApplying(key: Buffer): boolean {
+    const kept = this.kept.size > 0 ? this.kept.get(key.toString('latin1')) : undefined
+    return kept?.missedMs !== undefined && this.parts.time.refresh() < kept.missedMs + SETTLE_MS
+  }
+
+  /** Called when a majority has the version of this weak write, or a later one. */
+  onSafe(cell: Buffer): void {
+    const name = nameOf(cell, 0)
+    const kept = this.kept.get(name)
+    if (kept !== undefined && covers(cell, kept.cell)) this.kept.delete(name)
+  }
+
+  /** Drops the writes of partitions whose proofs no longer wait for this replica. */
+  dropForeign(): void {
+    for (const [name, kept] of [...this.kept]) if (!this.isOwn(kept)) this.kept.delete(name)
+  }
+
+  async beforeProof(partitions: readonly Partition[], cutoffMs: number): Promise<void> {
+    const isDue = ({ cell, partition }: KeptWrite) =>
+      partitions.includes(partition) && stampMs(cell, CELL_STAMP_AT) <= cutoffMs
+    await this.settleAll(isDue)
+    await this.save()
+  }
+
+  beforeMove(partitions: readonly Partition[]): Promise<void> {
+    const view = this.parts.view()
+    return this.settleAll(
+      ({ partition }) =>
+        partitions.includes(partition) && view.rowOf(partition).move?.leaver === view.ownIndex,
+    )
+  }
+
+  /** Batches are still screened afterwards, until the store has closed. */
+  async close(): Promise<void> {
+    this.closed = true
+    this.timer?.cancel()
+    await this.save().catch(() => {})
+  }
+
+  private note(hash: KeyHash, ms: number): void {
+    this.times ??= new Float64Array(SLOTS)
+    if (ms > this.times[hash & (SLOTS - 1)]!) this.times[hash & (SLOTS - 1)] = ms
+    if (ms > this.highestMs) this.highestMs = ms
+  }
+
+  private mayReplace(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean {
+    if (this.highestMs === 0 || isWeakCell(cell, at)) return false
+    const { cutoffs, weakGuard } = this.parts.local
+    const weakMs = Math.max(this.unknownMs, this.times?.[hash & (SLOTS - 1)] ?? 0)
+    return (
+      weakMs > cutoffs.provenOf(partition) && !isColocated(cell, at) && weakGuard!.covers(partition)
+    )
+  }
+
+  private isProven(cell: Buffer, partition: Partition): boolean {
+    return stampMs(cell, CELL_STAMP_AT) <= this.parts.local.cutoffs.provenOf(partition)
+  }
+
+  private isOwn({ cell, partition }: KeptWrite): boolean {
+    const { view, local, serial } = this.parts
+    return (
+      !serial.isPurged(cellKey(cell, 0)) &&
+      view().rowOf(partition).holders.includes(view().ownIndex) &&
+      !local.distrusted.has(partition) &&
+      local.weakGuard!.covers(partition)
+    )
+  }
+
+  private readonly screen = async (batch: readonly PlacedCell[]): Promise<void> => {
+    const suspects = batch.filter((each) =>
+      this.mayReplace(each.cell, 0, each.partition, each.hash),
+    )
+    const byKey = new KeyMap<PlacedCell[]>(suspects.map(({ cell }) => [nameOf(cell, 0), []]))
+    for (const each of batch) byKey.get(nameOf(each.cell, 0))?.push(each)
+    const found = await Promise.all([...byKey.values()].map((cells) => this.screenKey(cells)))
+    if (!found.includes(true) && this.highestMs <= this.parts.record.weakUntilMs) return
+    // If even the disk's reserve is gone, deletes must still pass. The writes stay in memory.
+    await this.save().catch(() => this.settleLater())
+  }
+
+  /** @returns whether these new cells of one key replace a weak write, which is now kept. */
+  private async screenKey(cells: readonly PlacedCell[]): Promise<boolean> {
+    const { store, serial, time, timers } = this.parts
+    const { partition, hash } = cells[0]!
+    const key = Buffer.from(cellKey(cells[0]!.cell, 0))
+    // Repair must be able to replace a damaged cell.
+    let newest = await readCell(store, partition, key).catch(() => undefined)
+    let weak: Buffer | undefined
+    if (newest && !this.isProven(newest, partition)) weak = weakWriteAbove(NO_STAMP, newest, 0)
+    for (const { cell } of cells) {
+      if (covers(newest, cell)) continue
+      newest = cell
+      if (isWeakCell(cell, 0)) weak = weakWriteAbove(NO_STAMP, cell, 0)
+    }
+    if (weak === undefined) return false
+    const version = versionOf(weak, 0)
+    if (versionOf(newest!, 0) === version) {
+      this.note(hash, stampMs(newest!, CELL_STAMP_AT))
+      return false
+    }
+    if (!this.closed) {
+      const look = serial.lookUpCell(key, time.refresh() + LOOK_MS).catch(() => undefined)
+      const agreed = await within(timers, LOOK_MS, look)
+      if (agreed?.cell !== undefined && versionOf(agreed.cell, 0) >= version) return false
+    }
+    this.keepIfStored({ cell: weak, partition }).catch(() => {})
+    return true
+  }
+
+  /** The write may be part of the batch. If the log refuses that, it must never be applied. */
+  private async keepIfStored(write: KeptWrite): Promise<void> {
+    const { store } = this.parts
+    const name = nameOf(write.cell, 0)
+    const before = this.kept.get(name)
+    this.keep(write)
+    await store.settled()
+    const held = await readCell(store, write.partition, cellKey(write.cell, 0))
+    if (covers(held, write.cell) || !this.isKept(write)) return
+    this.kept.delete(name)
+    if (before !== undefined) this.keep(before)
+  }
+
+  private keep(write: KeptWrite): void {
+    const name = nameOf(write.cell, 0)
+    if (!covers(this.kept.get(name)?.cell, write.cell)) this.kept.set(name, write)
+    this.settleLater()
+  }
+
+  private save(): Promise<void> {
+    const { record } = this.parts
+    const cells = [...this.kept.values()].map(({ cell }) => cell)
+    this.bytes = totalLength(cells)
+    const isCovered = this.highestMs <= record.weakUntilMs
+    record.change(isCovered ? record.weakUntilMs : this.highestMs + AHEAD_MS, cells)
+    return record.save()
+  }
+
+  private settleLater(): void {
+    if (this.closed) return
+    this.timer ??= this.parts.timers.after(SETTLE_MS, async () => {
+      await this.settleAll(() => true).catch(() => {})
+      if (this.closed) return
+      this.timer = undefined
+      if (this.kept.size > 0) this.settleLater()
+      await this.save().catch(() => this.settleLater())
+    })
+  }
+
+  /** @throws CassioError CASSIO_OVERLOADED if one of these writes is not safe yet. */
+  private async settleAll(isDue: (write: KeptWrite) => boolean): Promise<void> {
+    this.dropForeign()
+    const due = [...this.kept.values()].filter(isDue)
+    for (let at = 0; at < due.length && !this.closed; at += SETTLING_MAX) {
+      await Promise.allSettled(due.slice(at, at + SETTLING_MAX).map((each) => this.settle(each)))
+    }
+    if (!due.some((each) => this.isKept(each))) return
+    throw new CassioError(
+      'CASSIO_OVERLOADED',
+      'a write below QUORUM has not reached a majority yet',
+    )
+  }
+
+  private async settle(write: KeptWrite): Promise<void> {
+    const { store, serial, time } = this.parts
+    const { cell } = write
+    await store.settled()
+    const { changed } = await serial.read(cellKey(cell, 0), time.refresh() + SETTLE_MS)
+    // The read may have brought a map in which this node is no replica any more.
+    if (!this.isKept(write)) return
+    if (changed < versionOf(cell, 0)) await serial.applyPlain(cell, time.refresh() + SETTLE_MS)
+    this.onSafe(cell)
+  }
+
+  private isKept(write: KeptWrite): boolean {
+    return this.kept.get(nameOf(write.cell, 0)) === write
+  }
+}
+
+function nameOf(cell: Buffer, at: Offset): string {
+  return cellKey(cell, at).toString('latin1')
+}
+
+/** The last bit of the stamps of rows and elements has no meaning. */
+function isColocated(cell: Buffer, at: Offset): boolean {
+  const keyAt = at + CELL_HEADER_BYTES
+  return isColocatedKey(cell, keyAt, keyAt + cellKeyLength(cell, at))
+}
