@@ -103,6 +103,7 @@ export type ControlMethod =
   | 'knows-ca'
   | 'bucket-probe'
   | 'resp'
+  | 'stamp-rival'
   | 'serial-prepare'
   | 'serial-accept'
   | 'serial-accept-change'

@@ -49,6 +49,7 @@ import { readDecided } from '../replication/paxos/read-decided'
 import type { SerialService } from '../replication/paxos/serial-service'
 import { PAST_PEERS } from '../replication/paxos/steps/past-call'
 import type { RepairService } from '../replication/repair/repair-service'
+import { FAILED_PEERS } from '../replication/replica/failed-writes'
 import { answerPage, readInTurn, TABLE_PAGES_MAX } from '../replication/replica/page-reader'
 import { answerCutoffs } from '../replication/streaming/row-opener'
 import type { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
@@ -425,6 +426,7 @@ export class NodeCalls {
       return this.loadCuts().answerPeer(method, params) ?? unknownMethod(method)
     }
     if (isLeaderMethod(method)) return members.answer(method, params, from, deadlineMs)
+    if (FAILED_PEERS.has(method)) return FAILED_PEERS.answer(serial.failedWrites, method, params)
     if (LEVEL_PEERS.has(method)) return LEVEL_PEERS.answer(members.level, method, params)
     if (SURVEY_PEERS.has(method)) return SURVEY_PEERS.answer(members.survey, method, params)
     if (method === 'serial-many') {

@@ -60,6 +60,7 @@ import { SerialService } from '../replication/paxos/serial-service'
 import { RepairState } from '../replication/repair/repair-state'
 import { AtomicShare } from '../replication/replica/atomic-share'
 import { ReservedKeys } from '../replication/replica/compat/reserved-keys'
+import { FailedWrites } from '../replication/replica/failed-writes'
 import { HeldTombstones } from '../replication/replica/held-tombstones'
 import { LocalReplica } from '../replication/replica/local-replica'
 import { restoreLocks } from '../replication/replica/locked-keys'
@@ -344,6 +345,7 @@ async function openParts(
       local,
       log,
       replacedRecord,
+      failedWrites: new FailedWrites(calls, hints, stamper.hybridMs + clockAheadMaxMs),
       stamper,
       calls,
       sendAsCall: (peer, step) => callFor(calls, peer, step),

@@ -1,3 +1,4 @@
+import { within } from '@cassiopeia/env'
 import {
   CELL_STAMP_AT,
   type ConsistencyCode,
@@ -109,13 +110,14 @@ interface StampUse {
   /** A replica has the write already. */
   isRepeat?: boolean
   hasMajority?: boolean
-  hasAll?: boolean
+  /** No write that the replicas have not reported can have the stamp without a claim. */
+  isClaimable?: boolean
 }
 
 /**
  * Changes the write's stamp if a replica or a claim (`stamp-claims.ts`) has it for another content.
- * The write that wins the tie-break ends up with the higher stamp. If a silent replica may have
- * the stamp without a claim, the write gets one that only its content can have.
+ * The write that wins the tie-break ends up with the higher stamp. If a silent node or a failed
+ * write may have the stamp without a claim, the write gets one that only its content can have.
  *
  * @returns the consistency level to write at. A write that keeps its stamp needs a quorum: the stamp
  * cannot mark it as weak, and must be found after the claim has expired. Never rejects.
@@ -128,12 +130,12 @@ async function makeStampUnique(
   const { cell, partition, level, deadlineMs, hasTtl } = write
   const content = contentOf(cell, hasTtl)
   const untilMs = (shared.ports.time.refresh() + deadlineMs) / 2
-  const { rival, isRepeat, hasMajority, hasAll } = await findUse(coordinator, write, untilMs)
+  const { rival, isRepeat, hasMajority, isClaimable } = await findUse(coordinator, write, untilMs)
   const row = shared.view!.rowOf(partition)
   let order: number | undefined
   if (rival !== undefined) order = reconcile(cell, 0, rival, 0)
   else if (isRepeat) order = 0
-  else if (hasAll || (hasMajority && !mayLackClaim(shared, cell))) {
+  else if (isClaimable) {
     const first = await claimStamp(shared, cell, content, untilMs).catch(() => undefined)
     order = first && content.compare(first)
   }
@@ -165,12 +167,16 @@ async function findUse(
     quorumOf(row, level).joint.isMet(view.liveAmong(row.targets)) &&
     shared.serial!.awaitCell(cellKey(cell, 0), level, note, endMs).catch(() => false)
   const { nowMs } = shared.ports.time
-  const lookMs = LOOK_MS + shared.serial!.longestTripMs
-  const [hasMajority, hasAll] = await Promise.all([
+  const { longestTripMs, failedWrites } = shared.serial!
+  const lookMs = Math.max(0, Math.min(LOOK_MS + longestTripMs, (untilMs - nowMs) / 2))
+  const needsAll = mayLackClaim(shared, cell)
+  const [hasMajority, hasAll, isUnrivalled] = await Promise.all([
     ask(ConsistencyLevel.QUORUM, untilMs),
-    ask(ConsistencyLevel.ALL, nowMs + Math.min(lookMs, (untilMs - nowMs) / 2)),
+    ask(ConsistencyLevel.ALL, nowMs + lookMs),
+    needsAll && within(shared.ports.timers, lookMs, failedWrites.isUnrivalled(view, cell)),
   ])
-  return { ...use, hasMajority, hasAll }
+  const isClaimable = needsAll ? hasAll && isUnrivalled === true : hasMajority
+  return { ...use, hasMajority, isClaimable }
 }
 
 /** Marks whether a write is weak, in a tag that this node has made from the write's content. */

@@ -49,6 +49,8 @@ export type SerialWrites = Pick<
   | 'isReachable'
   | 'awaitCell'
   | 'applyPlain'
+  | 'failedWrites'
+  | 'longestTripMs'
   | 'seesWeakWrites'
   | 'hasEarlierMember'
   | 'isContended'

@@ -712,6 +712,7 @@ export class WriteCoordinator implements WriteSink {
       isUnknown || (core.holding | core.pending) === 0,
       'no replica may hold a write that is reported as not applied',
     )
+    if (isUnknown) this.shared.serial?.failedWrites.note(cell, write.cellAt)
     const details: ErrorDetails = isUnknown
       ? { applied: 'unknown', causes, stamp: formatStamp(cell, stampAt) }
       : { applied: 'none', causes }

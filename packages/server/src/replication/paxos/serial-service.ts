@@ -30,6 +30,7 @@ import { type ClusterView, quorumOf } from '../../cluster/topology/cluster-view'
 import { staleMapError } from '../../cluster/topology/peer-interface'
 import { Headers } from '../headers/headers'
 import type { Hints } from '../hints/hints'
+import type { FailedWrites } from '../replica/failed-writes'
 import type { LocalReplica } from '../replica/local-replica'
 import type { PromiseLog } from '../replica/promise-log'
 import type { OpenPromise } from '../replica/promises'
@@ -58,6 +59,7 @@ export interface SerialServiceParts {
   readonly store: CellStore
   readonly local: LocalReplica
   readonly log: PromiseLog
+  readonly failedWrites: FailedWrites
   readonly replacedRecord: ReplacedRecord
   readonly stamper: Stamper
   readonly calls: PeerCalls
@@ -137,6 +139,7 @@ export class SerialService {
   readonly sender: StepSender
   readonly steps: StepService
   readonly past: PastPeer
+  readonly failedWrites: FailedWrites
   readonly forwarder: Forwarder
   /** Undefined as long as the cluster has no datacenters. */
   home: Home | undefined
@@ -162,6 +165,7 @@ export class SerialService {
     this.contended = new ContendedKeys(tuningOf(ports))
     const tuning = paxosTuning(ports, parts.totalMemoryBytes)
     this.tuning = tuning
+    this.failedWrites = parts.failedWrites
     const monotonicMs = () => ports.clock.monotonicMs()
     const replica = new SerialReplica({
       store,

@@ -214,6 +214,23 @@ test.each([0, 1, 2])(
   },
 )
 
+test.each([
+  ['a', true],
+  ['b', false],
+])('whole stamp: no replica shows the failed write of a: %s keeps it: %s', async (value, keeps) => {
+  await withClient(3, async (client, timestamp, cluster) => {
+    const stalls = [0, 1, 2].map((node) =>
+      jest.spyOn(partsOf(cluster, node).local, 'write').mockReturnValue(undefined),
+    )
+    const set = client.set('k', 'a', { timestamp, timeoutMs: 500 })
+    const { stamp } = await cluster.run(set.catch((error) => error))
+    expect(stamp).toBeDefined()
+    for (const stall of stalls) stall.mockRestore()
+    const receipt = await cluster.run(client.set('k', value, { timestamp: stamp }))
+    expect(receipt.stamp === stamp).toBe(keeps)
+  })
+})
+
 describe('whole stamp: node 2 is cut off', () => {
   async function cutOff(cluster: SimulatedCluster): Promise<void> {
     cluster.heal()

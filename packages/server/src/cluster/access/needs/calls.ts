@@ -103,6 +103,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'serial-accept-change': 'peer',
   'serial-look': 'peer',
   'serial-past': 'peer',
+  'stamp-rival': 'peer',
   'serial-many': 'peer',
   'serial-spread': 'peer',
   'serial-turn': 'peer',
