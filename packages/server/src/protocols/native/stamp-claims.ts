@@ -4,6 +4,7 @@ import {
   cellKey,
   cellKind,
   cellValue,
+  compareRanges,
   inKeyspace,
   isTombstone,
   KEY_KINDS,
@@ -95,7 +96,7 @@ export function mayLackClaim({ view, ports }: Coordination, cell: Buffer): boole
 /** Whether two cells have the same stamp, apart from the bit of `markStrength`. */
 export function sharesStamp(cell: Buffer, other: Buffer, at: Offset): boolean {
   return (
-    cell.compare(other, at + CELL_STAMP_AT, at + MARK_AT, CELL_STAMP_AT, MARK_AT) === 0 &&
+    compareRanges(cell, CELL_STAMP_AT, MARK_AT, other, at + CELL_STAMP_AT, at + MARK_AT) === 0 &&
     (cell.readUInt16BE(MARK_AT) ^ other.readUInt16BE(at + MARK_AT)) <= 1
   )
 }
