@@ -72,6 +72,9 @@ export interface CellStore {
    */
   group(bytes: number, give: () => void, isRemoval?: boolean): CassioError | undefined
 
+  /** Begins an atomic write to one partition that is too large for a `group`. */
+  ingest(partition: Partition): StoreIngestion
+
   /**
    * Looks up the newest cell of the key `key[from..to)`, which may be a tombstone or expired. Calls
    * `sink.onRead` or `sink.onReadFailed` once: synchronously if the answer is in memory, later if a
@@ -331,6 +334,26 @@ export interface CellStore {
   close(): Promise<void>
 }
 
+/**
+ * Stages cells on disk, and then adds all of them to the store or none, also after a crash. Await
+ * each call before the next. After an error, only `close` may be called.
+ */
+export interface StoreIngestion {
+  /**
+   * @param cells Valid cells with rising keys, also from call to call. No tombstones.
+   * @throws CassioError CASSIO_DISK_FULL, CASSIO_STORAGE, CASSIO_CLOSED.
+   */
+  add(cells: readonly Buffer[]): Promise<void>
+  /**
+   * Makes the cells durable and visible. Throws like `add`.
+   * @param check Called last, and may refuse by throwing. It must not call the store. After it,
+   * the cells count as pending writes.
+   */
+  commit(check: () => void): Promise<void>
+  /** Removes the cells that were not committed. It must be called, and never throws. */
+  close(): Promise<void>
+}
+
 /** A pinned snapshot of a store's cells. Later writes, merges and drops do not change it. */
 export interface StorePin {
   /**
@@ -380,6 +403,8 @@ export interface CellObserver {
    * The cell is valid during the call only. An exception makes the store fail.
    */
   onVisible(cell: Buffer, at: Offset, partition: Partition): void
+  /** Called instead of `onVisible` when reads can find the cells of a `StoreIngestion`. */
+  onIngested(partition: Partition): void
 }
 
 export interface WriteSink {

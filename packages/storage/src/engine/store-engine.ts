@@ -24,10 +24,11 @@ import type {
   CellStore,
   ReadSink,
   StoreHold,
+  StoreIngestion,
   StoreStats,
   WriteSink,
 } from '../store'
-import { TableKind } from '../table/table-info'
+import { type TableInfo, TableKind } from '../table/table-info'
 import { segmentFile } from '../values/value-file-id'
 import { storageEntry } from '../worker-entry'
 import { cellCacheBytes, MemoryBudget, stagedBytesMax } from './budgets/memory-budget'
@@ -93,6 +94,7 @@ export class StoreEngine implements CellStore {
   private readonly memory: MemoryBudget
   /** Created by the first call of `hold`. */
   private pins: Pins | undefined
+  private readonly ingestions = new Set<StoreIngestion>()
   private hasDistrusted = false
   private failure: CassioError | undefined
   private closing: Promise<void> | undefined
@@ -269,6 +271,24 @@ export class StoreEngine implements CellStore {
 
   group(bytes: number, writeCells: () => void, isRemoval = false): CassioError | undefined {
     return this.committer.group(bytes, writeCells, isRemoval)
+  }
+
+  ingest(partition: Partition): StoreIngestion {
+    this.checkOpen()
+    if (this.failure !== undefined) throw this.failure
+    const { committer, compactor, ingestions } = this
+    const loaded = require('./ingestion') as typeof import('./ingestion')
+    const onVisible = (infos: readonly TableInfo[]) => {
+      this.cells.drop([partition])
+      committer.applying.observer?.onIngested(partition)
+      compactor.noteFlushed(smallestStamp(infos.map(({ minStamp }) => minStamp)))
+      compactor.wake()
+    }
+    const onEnded = (): void => void ingestions.delete(ingestion)
+    const parts = { ...this.parts, committer, onVisible, onEnded }
+    const ingestion = new loaded.Ingestion(parts, partition)
+    ingestions.add(ingestion)
+    return ingestion
   }
 
   read(
@@ -594,6 +614,7 @@ export class StoreEngine implements CellStore {
     this.pins?.close()
     space.close()
     await this.committer.finish()
+    for (const ingestion of this.ingestions) await ingestion.close()
     await this.flusher.close()
     await this.compactor.close()
     await this.digester.close()

@@ -252,6 +252,10 @@ export class FakeCellStore implements CellStore {
 
   async prepareHold(): Promise<void> {}
 
+  ingest(): never {
+    throw new Error('the key-value store ingests nothing')
+  }
+
   async hold(): Promise<never> {
     throw new Error('the key-value store holds nothing')
   }

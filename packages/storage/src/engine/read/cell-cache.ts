@@ -26,7 +26,8 @@ const GROWTH = 4
  * Invariant: a cached cell is the newest version of its key in any table. Tables get new versions
  * only from memtables. So `forget` is called when a key is first written to a memtable, and `add`
  * is never called for a key that is in a memtable. Reads search the memtables first. Tombstones and
- * cells with an expiry are not cached, because merges may remove them.
+ * cells with an expiry are not cached, because merges may remove them. An ingestion bypasses the
+ * memtables, so it calls `drop`.
  *
  * The cells lie in a ring buffer, in which new cells overwrite the oldest. Pure.
  */

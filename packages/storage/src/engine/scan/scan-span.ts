@@ -1,3 +1,5 @@
+import type { StoreView } from '../store-view'
+
 /**
  * The cells that a scan wants: in each of some partitions, the keys from `lower` to below `upper`.
  */
@@ -24,6 +26,8 @@ export interface ScanRange {
   readonly skipsDamage?: boolean | undefined
   /** Whether the scan ignores all cells that are written after its start. Default false. */
   readonly isSnapshot?: boolean | undefined
+  /** With `isSnapshot`: an earlier snapshot to read. It must stay open until the scan ends. */
+  readonly view?: StoreView | undefined
 }
 
 const NO_KEY = Buffer.alloc(0)

@@ -88,7 +88,8 @@ export class Scanner {
 
   /** See `CellStore`. */
   scanRange(range: ScanRange, visit: OnCell): Promise<void> {
-    const source = { ...this.current, aboveMs: range.aboveMs ?? -1 }
+    const { version, memtables } = range.view ?? this.current
+    const source = { version, memtables, aboveMs: range.aboveMs ?? -1 }
     return this.scanSpan(source, ScanSpan.of(range), range, visit)
   }
 
@@ -111,7 +112,7 @@ export class Scanner {
   private async scanSpan(
     source: ScanSource,
     span: ScanSpan,
-    { afterKey, withoutValues, except, skipsDamage, isSnapshot }: ScanOptions,
+    { afterKey, withoutValues, except, skipsDamage, isSnapshot, view: given }: ScanOptions,
     visit: OnCell,
     keeps = false,
   ): Promise<void> {
@@ -126,7 +127,7 @@ export class Scanner {
       ({ memtable }) => aboveMs < 0 || memtable.maxStampMs > aboveMs,
     )
     // A view of no partitions only retains the memtables and tables.
-    const view = new StoreView(memtables, version, span.first, isSnapshot ? span.last : -1)
+    const view = given ?? new StoreView(memtables, version, span.first, isSnapshot ? span.last : -1)
     this.running += 1
     const slice = new TimeSlice(this.parts.ports.timers, this.check)
     const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
@@ -146,7 +147,7 @@ export class Scanner {
       try {
         await merged?.close()
       } finally {
-        view.release()
+        if (given === undefined) view.release()
         this.running -= 1
         if (this.running === 0) for (const resolve of this.whenIdle.splice(0)) resolve()
       }

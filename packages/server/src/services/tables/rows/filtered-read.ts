@@ -78,6 +78,11 @@ export class FilteredRead {
     if (!this.hasOverflowed) this.written.push(cell)
   }
 
+  /** Makes `answer` return undefined, as if too many cells had been written meanwhile. */
+  giveUp(): void {
+    this.writtenBytes = Number.POSITIVE_INFINITY
+  }
+
   /** @returns the encoded answer; undefined if the read lacks memory, and must be repeated. */
   async answer(bytesMax: number): Promise<Buffer | undefined> {
     const pages: SlicePage[] = []

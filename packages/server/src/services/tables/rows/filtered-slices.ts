@@ -41,7 +41,7 @@ export interface FilteredSlicesParts {
 interface Followed {
   readonly prefix: string
   readonly partition: number
-  readonly zones: ZoneMap
+  zones: ZoneMap
   readonly reads: Set<FilteredRead>
   /** Its share of `FilteredSlices.bytes`. */
   bytes: number
@@ -126,6 +126,15 @@ export class FilteredSlices {
       const copy = copyOf(cell, 0, cell.length)
       for (const read of followed.reads) read.onWritten(copy)
     } else if (bytesOf(followed) > followed.bytes) this.release(followed)
+  }
+
+  /** Any cell of the partition may have changed, so its zones and running reads are outdated. */
+  onIngested(partition: number): void {
+    for (const followed of [...(this.byPartition.get(partition)?.values() ?? [])]) {
+      followed.zones = new ZoneMap(this.zonesBytesMax)
+      for (const read of followed.reads) read.giveUp()
+      if (followed.reads.size === 0) this.forget(followed)
+    }
   }
 
   private follow(partition: number, prefix: string): Followed {
