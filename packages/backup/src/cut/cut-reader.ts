@@ -50,24 +50,37 @@ export class CutReader {
 
   async *read(selection: CutSelection, range: CutRange): AsyncGenerator<CellPage> {
     const { nodes, pause } = this.parts
-    for (let rest = range; ; ) {
+    let kept: readonly number[] | undefined
+    for (let rest = range, stalls = 0; ; stalls += 1) {
+      const { from, to } = rest
+      const chosen = Array.from({ length: to - from }, (_, i) =>
+        i === 0 && kept !== undefined ? nodes.keep(kept, stalls) : nodes.choose(from + i),
+      )
+      const held = new HeldPages(rest.afterKey, kept !== undefined)
       try {
-        for await (const { page, lastKey } of this.mergeWhole(selection, rest)) {
+        for await (const { page, lastKey } of this.holdBack(
+          this.merge(selection, rest, chosen),
+          held,
+        )) {
           rest = { from: page.lastPartition, afterKey: lastKey, to: range.to }
+          stalls = 0
           yield page
         }
         return
       } catch (error) {
         if (!(error instanceof NodeFailure)) throw error
+        kept = held.isSplit ? chosen[rest.from - from] : undefined
         await pause(nodes.onFailure(error.node, error.reason))
       }
     }
   }
 
-  private async *mergeWhole(selection: CutSelection, range: CutRange): AsyncGenerator<MergedPage> {
-    const held = new HeldPages(range.afterKey)
+  private async *holdBack(
+    pages: AsyncIterable<CollectedPage>,
+    held: HeldPages,
+  ): AsyncGenerator<MergedPage> {
     try {
-      for await (const page of this.merge(selection, range)) yield* held.add(page)
+      for await (const page of pages) yield* held.add(page)
     } catch (error) {
       if (error instanceof NodeFailure) yield* held.finishedPart()
       throw error
@@ -75,9 +88,12 @@ export class CutReader {
     yield* held.takeAll()
   }
 
-  private async *merge(selection: CutSelection, range: CutRange): AsyncGenerator<CollectedPage> {
+  private async *merge(
+    selection: CutSelection,
+    range: CutRange,
+    chosen: readonly (readonly number[])[],
+  ): AsyncGenerator<CollectedPage> {
     const { from, to } = range
-    const chosen = Array.from({ length: to - from }, (_, i) => this.parts.nodes.choose(from + i))
     const cursors = this.openCursors(selection, range, chosen)
     const pages = new PageCollector()
     for (let partition = from; partition < to; partition += 1) {

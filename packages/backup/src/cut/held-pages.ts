@@ -17,8 +17,15 @@ export class HeldPages {
   /** All end in one CQL partition, which begins in the first. */
   private readonly held: CollectedPage[] = []
 
-  /** @param passedKey The last key that the reader's caller has got. */
-  constructor(private passedKey: Buffer | undefined) {}
+  /**
+   * @param passedKey The last key that the reader's caller has got.
+   * @param isSplit Whether the caller may have got only a part of that key's CQL partition, which
+   * was too large to hold back. The rest must then come from the same nodes.
+   */
+  constructor(
+    private passedKey: Buffer | undefined,
+    public isSplit: boolean,
+  ) {}
 
   /** @returns the pages that may be passed on now. */
   add(next: CollectedPage): MergedPage[] {
@@ -29,6 +36,7 @@ export class HeldPages {
       cqlPrefixBytes(lastKey) > 0 &&
       !shareCqlPartition(lastKey, this.passedKey) &&
       totalLength(this.held.slice(1).map(({ page }) => page.cells)) <= WHOLE_BYTES_MAX
+    this.isSplit = !isHeld && cqlPrefixBytes(lastKey) > 0
     return isHeld ? free : [...free, ...this.takeAll()]
   }
 

@@ -43,6 +43,17 @@ export class PinnedNodes {
     return chosen
   }
 
+  /**
+   * Repeats an earlier choice.
+   * @param stalls How many reads in a row have failed with this choice before their first page.
+   * @throws LostCut if these are too many, or if one of the nodes was given up.
+   */
+  keep(chosen: readonly number[], stalls: number): readonly number[] {
+    const failures = Math.max(stalls, ...chosen.map((node) => this.failures[node]!))
+    if (failures >= FAILURES_MAX) throw this.tooFew()
+    return chosen
+  }
+
   onAnswer(node: number): void {
     if (this.failures[node]! >= FAILURES_MAX) return
     this.failures[node] = 0

@@ -1,9 +1,15 @@
-import { CassioError, type CutSelection, cellKey, unpackCells } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type CutNode,
+  type CutSelection,
+  cellKey,
+  unpackCells,
+} from '@cassiopeia/protocol'
 import { KeyPart, keyWithin, partitionPrefix } from '../../../cql/src/rows/row-key'
 import { encodeEnds } from '../../../server/src/replication/replica/page-reader'
 import { unstampedCell } from '../../../server/test/replication/coordinator/partition-cells'
 import { CutReader } from '../../src/cut/cut-reader'
-import type { PinnedNodes } from '../../src/cut/pinned-nodes'
+import { LostCut, PinnedNodes } from '../../src/cut/pinned-nodes'
 
 /** Three cells fill a page. The last byte of a key names its cell. */
 function rowsOf(partition: number, table: number, names: string) {
@@ -43,3 +49,33 @@ test.each([0, 1])(
     }
   },
 )
+
+test.each([
+  ['for a moment: the rest comes from it too', 1],
+  ['for good: the cut is lost', Number.POSITIVE_INFINITY],
+])('cut reader: a node fails late in a huge CQL partition, %s', async (_, failures) => {
+  const rows = rowsOf(0, 1, 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdef')
+  const all = [{ address: 'holder' }, { address: 'other' }] as CutNode[]
+  let failed = 0
+  const reader = new CutReader({
+    nodes: new PinnedNodes(all, () => [{ nodes: [0, 1], needed: 1 }]),
+    pause: async () => {},
+    fetch: async (address, { afterKey }) => {
+      if (address === 'other') return { cells: Buffer.alloc(0), ends: encodeEnds([]) }
+      const [next, more] = rows.filter(({ key }) => !afterKey || key.compare(afterKey) > 0)
+      if (!more && failed++ < failures) throw new CassioError('CASSIO_TIMEOUT', 'the node is gone')
+      const { partition, key, cell } = next!
+      const ends = encodeEnds([partition, cell.length])
+      return { cells: cell, ends, ...(more && { until: { partition, afterKey: key } }) }
+    },
+  })
+  const count = async () => {
+    let cells = 0
+    for await (const page of reader.read({} as CutSelection, { from: 0, to: 1 })) {
+      cells += unpackCells(page.cells).length
+    }
+    return cells
+  }
+  if (failures === 1) expect(await count()).toBe(rows.length)
+  else await expect(count()).rejects.toThrow(LostCut)
+})
