@@ -75,7 +75,7 @@ const SERVER_LAYERS = {
     'health',
   ],
   replication: [
-    ...['replica', 'hints', 'repair', 'headers'],
+    ...['replica', 'hints', 'tails', 'repair', 'headers'],
     ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
     ...['transactions', 'coordinator', 'streaming', 'watch'],
   ],

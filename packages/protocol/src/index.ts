@@ -224,12 +224,16 @@ export type {
   RepairPromise,
   RepairPromised,
   RepairPromises,
+  RepairPull,
+  RepairPulled,
   RepairRelay,
   RepairRestore,
   RepairSend,
   RepairSent,
   RepairSummed,
   RepairSums,
+  RepairTail,
+  RepairTailPage,
 } from './calls/repair-calls'
 export * from './calls/serial-calls'
 export type * from './calls/sql-calls'

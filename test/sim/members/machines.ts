@@ -16,9 +16,11 @@ import type { Plan } from '../plan'
  * a home whose datacenters are 130 ms apart. Each window of locks takes two round trips, and the
  * bank has up to 120 accounts. A read that locks first takes up to 3 s, and runs twice if the
  * leader declines its answer as too large. A replica that takes a promise for abandoned within one
- * round trip overtakes every round from outside the home.
+ * round trip overtakes every round from outside the home. A read may wait for a stream, of which
+ * each page takes a round trip.
  */
 const LONG_LINK_MINIMUMS = {
+  'repair.stream-bytes': 4_096,
   'transactions.lock-window': 64,
   'transactions.hasty-attempts': 1,
   'paxos.promise-age-ms': 600,

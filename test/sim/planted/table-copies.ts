@@ -2,9 +2,13 @@ import { HeldPages } from '../../../packages/backup/src/cut/held-pages'
 import { PeerCalls } from '../../../packages/server/src/base/transport/peer-calls'
 import { HintCursor } from '../../../packages/server/src/replication/hints/hint-cursor'
 import { HintWriter } from '../../../packages/server/src/replication/hints/hint-writer'
-import { TailReader } from '../../../packages/server/src/replication/repair/tail-reader'
+import { StagedTail } from '../../../packages/server/src/replication/repair/staged-tail'
+import { TailStreams } from '../../../packages/server/src/replication/repair/tail-streams'
 import { LocalReplica } from '../../../packages/server/src/replication/replica/local-replica'
+import { TailReader } from '../../../packages/server/src/replication/tails/tail-reader'
 import { CellWriter } from '../../../packages/server/src/services/tables/rows/cell-writer'
+import { FilteredSlices } from '../../../packages/server/src/services/tables/rows/filtered-slices'
+import { Scanner } from '../../../packages/storage/src/engine/scan/scanner'
 import { type PlantedBug, replace } from './planted-bug'
 
 const STAGED = { rig: 'tests', suites: ['packages/server/test/tables/whole-copies'] } as const
@@ -86,6 +90,38 @@ export const TABLE_COPY_BUGS: readonly PlantedBug[] = [
             return call.call(this, peer, method, sent, ...rest)
           },
       ),
+  },
+  {
+    name: 'table copies: a large tail is not streamed',
+    ...STAGED,
+    tests: 'node 1 reads a row',
+    plant: () => replace(TailStreams, 'copy', () => async () => 0),
+  },
+  {
+    name: 'table copies: a broken stream is committed',
+    ...STAGED,
+    tests: 'lost at page 1',
+    plant: () => replace(StagedTail, 'close', () => StagedTail.prototype.commit),
+  },
+  {
+    name: 'table copies: each page of a stream has its own snapshot',
+    ...STAGED,
+    tests: 'between pages',
+    plant: () =>
+      replace(
+        Scanner,
+        'scanRange',
+        (scanRange) =>
+          function (this: Scanner, range, visit) {
+            return scanRange.call(this, { ...range, view: undefined }, visit)
+          },
+      ),
+  },
+  {
+    name: 'table copies: zones outlive an ingestion',
+    ...STAGED,
+    tests: 'skipped these rows',
+    plant: () => replace(FilteredSlices, 'onIngested', () => () => {}),
   },
   {
     name: 'table copies: a backup changes its nodes within a CQL partition',

@@ -523,7 +523,12 @@ export interface PackedPage {
    * partitions are in rising order. In a scan in key order, all cells count as partition 0's.
    */
   readonly ends: Buffer
-  readonly until?: { readonly partition: number; readonly afterKey: Buffer }
+  readonly until?: {
+    readonly partition: number
+    readonly afterKey: Buffer
+    /** Set if the page ends within a CQL partition, in spite of `wholeBytesMax`. */
+    readonly isCut?: boolean
+  }
 }
 
 export interface VoteParams {

@@ -1,3 +1,5 @@
+import type { ErrorCode } from '../common/errors'
+
 /**
  * Control calls between replicas that compare their data (`docs/internals/repair.md`). They compare
  * a digest of each partition: a hash tree with 256 leaves, to which keys are assigned by hash.
@@ -25,10 +27,13 @@
  * | repair-send     | `RepairSend`         | `RepairSent`         |
  * | repair-relay    | `RepairRelay`        | null                 |
  * | repair-copy     | `RepairCopy`         | `PackedPage`         |
+ * | repair-pull     | `RepairPull`         | `RepairPulled`       |
+ * | repair-tail     | `RepairTail`         | `RepairTailPage`     |
  *
  * A node knows the two calls about Paxos promises only if its WELCOME message has `movesPromises`,
  * and `repair-sums` only if that has `sumsUp`. A node knows `repair-page` and `repair-restore` if
- * it supports `FeatureLevel.partialRepair`, and the last three with `FeatureLevel.datacenters`.
+ * it supports `FeatureLevel.partialRepair`, the next three with `FeatureLevel.datacenters`, and the
+ * last two with `FeatureLevel.wholeRepairs`.
  */
 export type RepairMethod =
   | 'repair-begin'
@@ -48,6 +53,8 @@ export type RepairMethod =
   | 'repair-send'
   | 'repair-relay'
   | 'repair-copy'
+  | 'repair-pull'
+  | 'repair-tail'
 
 interface RepairCall {
   /** The epoch of the sender's map. A node at another epoch refuses with CASSIO_STALE_MAP. */
@@ -166,6 +173,8 @@ export interface RepairFetch extends RepairCall {
    * Releases up to 0.5.0 ignore it.
    */
   readonly wholeBytesMax?: number
+  /** With `wholeBytesMax`: asks for all later cells of the CQL partitions, proven or not. */
+  readonly aboveMs?: number
   /** Asks for what can still be read despite damage. Releases up to 0.5.0 ignore it. */
   readonly isSalvage?: boolean
 }
@@ -177,7 +186,7 @@ export interface RepairCells {
   readonly cells: readonly Buffer[]
   /** How many of the keys were looked up. */
   readonly looked: number
-  /** Set if a statement may be incomplete, and a higher `wholeBytesMax` may complete it. */
+  /** Set if the cells lack their tail, which is too large. They are of one CQL partition. */
   readonly isCut?: boolean
 }
 
@@ -198,9 +207,13 @@ export interface RepairRestore extends RepairApply {
 export interface RepairSend extends RepairFetch {
   /** The seats (member numbers) of the target replicas, in any datacenters. */
   readonly to: readonly number[]
+  /** Whether the caller streams large tails: see `RepairSent.cut`. */
+  readonly hasStreams?: boolean
 }
 
 export interface RepairSent {
+  /** The entries of the cells that were not sent, because their tail needs a stream. */
+  readonly cut?: readonly Buffer[]
   /** How many of the keys were dealt with. */
   readonly looked: number
   /** How many cells were sent, and their size. A cell counts once for each replica. */
@@ -298,4 +311,47 @@ export interface RepairSummed {
   readonly roots: Buffer
   /** How many cells were included. */
   readonly cells: number
+}
+
+/** Asks a replica to get cells of one CQL partition, together with their tail, by a stream. */
+export interface RepairPull
+  extends Pick<RepairFetch, 'epoch' | 'partition' | 'aboveMs' | 'isSalvage'> {
+  /** The seat of the source. */
+  readonly from: number
+  /** The cells that the replica may lack, each as in `RepairListed`. */
+  readonly entries: readonly Buffer[]
+  /** Set together with `aboveMs` if lost cells are restored: see `RepairRestore`. */
+  readonly provenMs?: number
+  /** The `id` of the previous answer. */
+  readonly id?: string
+}
+
+export interface RepairPulled {
+  /** If false, the caller repeats its call with `id`, unless the source has failed. */
+  readonly isDone: boolean
+  readonly id?: string
+  readonly bytes?: number
+  readonly sourceError?: { readonly code: ErrorCode; readonly message: string }
+}
+
+/** Asks for a page of a stream: the plain cells of a CQL partition, from one snapshot. */
+export interface RepairTail extends Pick<RepairFetch, 'epoch' | 'partition' | 'isSalvage'> {
+  /** Any key of the CQL partition. */
+  readonly key: Buffer
+  /** The first millisecond of the tail. Stamps up to `aboveMs` are left out too. */
+  readonly fromMs: number
+  readonly aboveMs: number
+  /** A name that the caller has not used for any other stream. */
+  readonly stream: string
+  /** Counts from 0, which takes the snapshot. */
+  readonly page: number
+  /** The page ends once it has this size. 0 cancels the stream. */
+  readonly bytesMax: number
+}
+
+export interface RepairTailPage {
+  /** Back to back, in key order. */
+  readonly cells: Buffer
+  /** 'busy': the source has too many snapshots, so the caller asks for this page again. */
+  readonly state: 'more' | 'last' | 'busy'
 }

@@ -86,7 +86,7 @@ export const FeatureLevel = Object.freeze({
   ttlLeases: 8,
   /** A write to one row may be several cells, of which older nodes could read only some. */
   splitWrites: 8,
-  /** MUTATE has the mode `check`, and read repair copies whole CQL statements. */
+  /** MUTATE has the mode `check`, and repairs copy whole CQL statements, also by streams. */
   wholeRepairs: 8,
   /** A Paxos step may name a cell by its stamp, or bring a difference from that cell. */
   cellDifferences: 8,

@@ -184,6 +184,7 @@ function connectReplication({ parts, transport, all }: Wiring): Replication {
     repair.hurry(partition)
   }
   coordinator.shared.sourceAt = (view, member) => repair.sourceAt(view, member)
+  coordinator.shared.streams = () => repair.streams
   repair.onRemoteCopy = (cells) => parts.journal.noteCopies(cells)
   carrier.onHintsLost = () => repair.markAllDirty()
   return { coordinator, replica, relay: new WriteRelay(replica, time), repair, mover }

@@ -2,14 +2,19 @@
 
 import { CqlLevel } from '@cassiopeia/cql'
 import { cellKey, ReplicaOutcome } from '@cassiopeia/protocol'
-import { byTier, deepTest } from '../../../../test/tiers'
+import { byTier, deepOnly, deepTest } from '../../../../test/tiers'
+import { Ingestion } from '../../../storage/src/engine/ingestion'
 import { StoreEngine } from '../../../storage/src/engine/store-engine'
 import type { SimulatedCluster } from '../../src'
+import type { NodeServices } from '../../src/node/node-services'
 import { SliceCore } from '../../src/replication/coordinator/slice-core'
 import { LocalRepairPeer } from '../../src/replication/repair/local-repair-peer'
-import { TailReader } from '../../src/replication/repair/tail-reader'
+import { StagedTail } from '../../src/replication/repair/staged-tail'
 import { LocalReplica } from '../../src/replication/replica/local-replica'
 import { isStatementCell, SMALL_TAIL_BYTES } from '../../src/replication/replica/whole-rule'
+import { Refill } from '../../src/replication/streaming/refill'
+import { TailReader } from '../../src/replication/tails/tail-reader'
+import { TailSource } from '../../src/replication/tails/tail-source'
 import { KEYSPACE, type TableOptions, type TableWorld, withTables } from './cluster'
 
 const schema = ['CREATE TABLE t (p int, c int, n int, pad blob, PRIMARY KEY (p, c))']
@@ -95,7 +100,32 @@ function watchRowCounts(): Set<number> {
     if (keys.has(this)) counts.add(keys.get(this)!.size)
     return refusal
   })
+  const { ingest } = StoreEngine.prototype
+  jest.spyOn(StoreEngine.prototype, 'ingest').mockImplementation(function (
+    this: StoreEngine,
+    partition,
+  ) {
+    const ingestion = ingest.call(this, partition)
+    const staged: string[] = []
+    return {
+      add: (cells) => {
+        staged.push(...cells.map((cell) => cellKey(cell, 0).toString('hex')))
+        return ingestion.add(cells)
+      },
+      commit: async (check) => {
+        await ingestion.commit(check)
+        keys.set(this, new Set([...(keys.get(this) ?? []), ...staged]))
+        counts.add(keys.get(this)!.size)
+      },
+      close: () => ingestion.close(),
+    }
+  })
   return counts
+}
+
+async function until(cluster: SimulatedCluster, isMet: () => boolean): Promise<void> {
+  for (let i = 0; i < 300 && !isMet(); i += 1) await cluster.advance(100)
+  expect(isMet()).toBe(true)
 }
 
 async function untilRowsAt(world: TableWorld, index: number, rows: number): Promise<void> {
@@ -222,14 +252,11 @@ describe('read repair', () => {
     })
   })
 
-  deepTest('the tail is too large: rows are repaired singly, after one search', async () => {
-    await withTables(options, async (world, cluster) => {
+  deepTest('the tail exceeds 5 MiB: all of it is copied', async () => {
+    await withTables(options, async (world) => {
       await writeAlone(world, padded(30, 100_000), padded(30, 100_000, 30))
       await readRow(world, 1, 0)
-      const scans = jest.spyOn(sharedOf(cluster, 0).store, 'scanRange')
-      await readRow(world, 1, 1)
-      expect(scans.mock.calls.filter(([range]) => range.aboveMs !== undefined)).toEqual([])
-      expect(await numbersAt(world, 1)).toHaveLength(2)
+      expect(await numbersAt(world, 1)).toHaveLength(60)
     })
   })
 
@@ -273,4 +300,199 @@ describe('read repair', () => {
       })
     },
   )
+})
+
+describe('streams', () => {
+  const tuning = {
+    'repair.whole-bytes': 2_000,
+    'repair.stream-bytes': 8_000,
+    'repair.message-bytes': 2_000,
+    'moves.page-cells': 4,
+  }
+  const options = { ...TWO_NODES, node: ONLY_READS, tuning }
+  const COUNT = 40
+  const batch = padded(COUNT, 500)
+  const readRow = (world: TableWorld, index = 1) =>
+    runAt(world, index, 'SELECT n FROM t WHERE p = 1 AND c = 7', CqlLevel.ALL)
+  const tableFiles = ({ cluster }: TableWorld) => {
+    const { ports, settings } = (sharedOf(cluster, 1).store as StoreEngine).parts
+    return cluster.run(ports.disk.list(`${settings.directory}/tables`))
+  }
+
+  /** Runs `action` before the source reads this page of the first stream. */
+  function beforePage(number: number, action: () => unknown): void {
+    const { page } = TailSource.prototype
+    const spy = jest.spyOn(TailSource.prototype, 'page')
+    spy.mockImplementation(async function (this: TailSource, call) {
+      if (call.page === number) {
+        spy.mockRestore()
+        await action()
+      }
+      return page.call(this, call)
+    })
+  }
+
+  test.each([1, ...deepOnly(0)])(
+    'node %d reads a row: the batch arrives in one step',
+    async (index) => {
+      await withTables(options, async (world) => {
+        const counts = watchRowCounts()
+        await writeAlone(world, batch)
+        await readRow(world, index)
+        expect(await numbersAt(world, 1)).toHaveLength(COUNT)
+        expect([...counts]).toEqual([COUNT])
+      })
+    },
+  )
+
+  test.each(LAYOUTS)('a comparison in %s: each target gets each cell once', async (_, layout) => {
+    await withTables({ ...layout, node: { hintBytesMax: 0 }, tuning }, async (world) => {
+      const counts = watchRowCounts()
+      const added = jest.spyOn(StagedTail.prototype, 'add')
+      const served = jest.spyOn(TailSource.prototype, 'page')
+      const targets = layout === TWO_NODES ? 1 : 2
+      await writeAlone(world, padded(ROWS, 100))
+      for (let i = 1; i <= targets; i += 1) await untilRowsAt(world, i, ROWS)
+      expect([...counts]).toEqual([ROWS])
+      expect(added.mock.calls.flat(2)).toHaveLength(targets * ROWS)
+      expect(new Set(served.mock.contexts).size).toBe(targets)
+    })
+  })
+
+  test('a new replica: the batch arrives in one step', async () => {
+    await withTables({ ...options, replication: replicas(1) }, async (world, cluster) => {
+      const counts = watchRowCounts()
+      await runAt(world, 0, batchOf(batch))
+      await world.run(`ALTER KEYSPACE ${KEYSPACE} WITH replication = ${replicas(2)}`)
+      await until(cluster, () => [0, 1].every((i) => cluster.node(i).counters.cellsTaken >= COUNT))
+      await cluster.advance(100)
+      expect([...counts]).toEqual([COUNT])
+    })
+  })
+
+  test.each([2_000, ...deepOnly(100_000)])(
+    'a disk has lost proven cells, limit %d: they return in one step',
+    async (limit) => {
+      const lossy = { ...TWO_NODES, tuning: { ...tuning, 'repair.whole-bytes': limit } }
+      const node = { repairIntervalMs: 2_000, repairFullIntervalMs: 4_000 }
+      await withTables({ ...lossy, node }, async (world, cluster) => {
+        const { local, store } = sharedOf(cluster, 1)
+        const written = jest.spyOn(local, 'writeTogether')
+        await runAt(world, 0, batchOf(batch), CqlLevel.ALL)
+        const { partition } = written.mock.calls[0]![1][0]!
+        const writtenMs = cluster.node(0).context.wallMs()
+        await until(cluster, () => local.cutoffs.provenOf(partition) > writtenMs)
+        const counts = watchRowCounts()
+        await cluster.run(store.drop([partition]))
+        await untilRowsAt(world, 1, COUNT)
+        expect([...counts]).toEqual([COUNT])
+        expect(cluster.node(1).counters.cellsRestored).toBe(COUNT)
+      })
+    },
+  )
+
+  test.each([2_000, 100_000])('a refill despite a bad block, limit %d: one step', async (limit) => {
+    const limited = { ...options, tuning: { ...tuning, 'repair.whole-bytes': limit } }
+    await withTables(limited, async (world, cluster) => {
+      const { store, local } = sharedOf(cluster, 0)
+      const written = jest.spyOn(local, 'writeTogether')
+      await runAt(world, 0, set(0, 0), CqlLevel.ALL)
+      const { partition } = written.mock.calls[0]![1][0]!
+      written.mockRestore()
+      await cluster.run(store.flush())
+      const counts = watchRowCounts()
+      await writeAlone(world, batch)
+      const { disk } = cluster.machine(0)
+      disk.flipBit(disk.paths().find((path) => path.includes('/tables/'))!, 800)
+      const { repair } = Reflect.get(cluster.node(1), 'services') as NodeServices
+      const view = sharedOf(cluster, 1).view!
+      const ports = {
+        own: repair.ownSide,
+        limits: repair.limits,
+        participant: repair.participant.bind(repair),
+      }
+      const survey = new Map([
+        [view.ownIndex, { partitions: [], incomplete: [partition] }],
+        [1 - view.ownIndex, { partitions: [partition] }],
+      ])
+      await cluster.run(new Refill(view, partition, ports, () => {}).run(survey, [view.ownIndex]))
+      expect(await cluster.run(store.damagedPartitions())).toContain(partition)
+      expect(await numbersAt(world, 1)).toHaveLength(COUNT)
+      expect([...counts]).toEqual([COUNT])
+    })
+  })
+
+  test('the source takes a batch and compacts between pages: none of it is sent', async () => {
+    await withTables(options, async (world, cluster) => {
+      await writeAlone(world, batch)
+      jest
+        .spyOn(sharedOf(cluster, 1).local, 'writeTogether')
+        .mockReturnValue(ReplicaOutcome.diskFull)
+      const session = world.newSession([0])
+      beforePage(1, async () => {
+        await session.run(batchOf([set(0, 1), set(COUNT - 1, 1)]), [], { level: CqlLevel.ONE })
+        await sharedOf(cluster, 0).store.compact()
+      })
+      await readRow(world)
+      expect(await numbersAt(world, 1)).toEqual(Array(COUNT).fill(0))
+    })
+  })
+
+  test.each([0, 1, 2])('the source is lost at page %d: nothing stays', async (page) => {
+    await withTables(options, async (world, cluster) => {
+      await writeAlone(world, batch)
+      beforePage(page, () => cluster.powerCut(0))
+      await expect(readRow(world)).rejects.toThrow()
+      await cluster.advance(16_000)
+      expect(await numbersAt(world, 1)).toEqual([])
+      expect(await tableFiles(world)).toEqual([])
+    })
+  })
+
+  test.each([
+    ['add', 0],
+    ['finishTable', 0],
+    ['commit', COUNT],
+  ] as const)('the target loses power after %s: it has %d rows', async (step, rows) => {
+    await withTables(options, async (world, cluster) => {
+      await writeAlone(world, batch)
+      const methods = Ingestion.prototype as unknown as Record<typeof step, () => Promise<void>>
+      const original = methods[step]
+      jest.spyOn(methods, step).mockImplementationOnce(async function (this: unknown, ...args) {
+        await original.apply(this, args)
+        cluster.powerCut(1)
+      })
+      await expect(readRow(world, 0)).rejects.toThrow()
+      await cluster.run(cluster.restart(1))
+      expect(await numbersAt(world, 1)).toHaveLength(rows)
+      expect(await tableFiles(world)).toHaveLength(Math.sign(rows))
+      await readRow(world)
+      expect(await numbersAt(world, 1)).toHaveLength(COUNT)
+    })
+  })
+
+  test('the proof passes the staged cells: they are discarded', async () => {
+    await withTables(options, async (world, cluster) => {
+      await writeAlone(world, batch)
+      const { cutoffs } = sharedOf(cluster, 1).local
+      const nowMs = cluster.node(0).context.wallMs()
+      beforePage(1, () => jest.spyOn(cutoffs, 'provenOf').mockReturnValue(nowMs))
+      const commit = jest.spyOn(Ingestion.prototype, 'commit')
+      await readRow(world).catch(() => {})
+      await expect(commit.mock.results[0]!.value).rejects.toThrow('has proven more')
+      expect(await tableFiles(world)).toEqual([])
+    })
+  })
+
+  test('the target has skipped these rows as deleted: it reads the new ones', async () => {
+    await withTables(options, async (world) => {
+      await runAt(world, 0, batchOf(padded(1_000, 1)), CqlLevel.ALL)
+      await runAt(world, 0, 'DELETE FROM t WHERE p = 1', CqlLevel.ALL)
+      const first = () => runAt(world, 1, 'SELECT c FROM t WHERE p = 1 LIMIT 1')
+      expect(await first()).toEqual([])
+      await writeAlone(world, [...padded(COUNT, 500, 700), set(5_000, 0)])
+      await runAt(world, 1, 'SELECT n FROM t WHERE p = 1 AND c = 5000', CqlLevel.ALL)
+      expect(await first()).toEqual([{ c: 700 }])
+    })
+  })
 })

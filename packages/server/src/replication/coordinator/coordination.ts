@@ -38,6 +38,7 @@ import { describeLack, remoteReplicasOf, seatsAmong } from '../../cluster/topolo
 import type { Hints } from '../hints/hints'
 import { keepHints } from '../hints/missed-writes'
 import type { LocalReplica } from '../replica/local-replica'
+import type { Streams } from '../replica/streams'
 import { confirmNext } from './confirm-next'
 import { DeadlineWheel } from './deadline-wheel'
 import { KeyspaceRules } from './keyspace-rules'
@@ -101,6 +102,7 @@ export class Coordination {
   sourceAt:
     | ((view: ClusterView, member: number) => { fetch(call: RepairFetch): Promise<RepairCells> })
     | undefined
+  streams: (() => Streams) | undefined
   /** Finishes plain reads and writes that have run into an atomic operation on their key. */
   serial: SerialWrites | undefined
   /** The number of stalled requests (see `stall`), and their bytes. */

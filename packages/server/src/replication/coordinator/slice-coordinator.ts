@@ -17,7 +17,8 @@ import type { Slice, SliceAnswer } from '../replica/slice'
 import { firstPartOf, sliceBytes } from '../replica/slice-format'
 import { readSlice, type SliceSink, sliceLimitsOf } from '../replica/slice-reader'
 import { placeCells, storeMutation } from '../replica/store-mutation'
-import { isStatementCell } from '../replica/whole-rule'
+import { SourceFailure } from '../replica/streams'
+import { isStatementCell, statementEntries } from '../replica/whole-rule'
 import { needsNext, unconfirmed } from './confirm-next'
 import { type Coordination, replicaCause, shortfall } from './coordination'
 import type { SliceOperation } from './operation'
@@ -328,6 +329,19 @@ export class SliceCoordinator {
           read.waiters ??= new Map()
           read.waiters.set(replica, resolve)
         }),
+      stream: async (source, cells) => {
+        if (!isOpen()) return false
+        const { view, members, partition } = read
+        const route = { from: members[source], to: members[replica] }
+        const cut = { epoch: view.map.epoch, partition, entries: statementEntries(cells) }
+        try {
+          await this.shared.streams!().copy(route, cut, isOpen)
+          return true
+        } catch (error) {
+          if (isOpen()) this.onStreamFailed(read, source, error as CassioError)
+          return false
+        }
+      },
       fetch: async (source, call) => {
         if (!isOpen()) return undefined
         const { view, members, partition } = read
@@ -339,6 +353,13 @@ export class SliceCoordinator {
       },
     })
     if (isOpen()) this.onOutcome(read, replica, outcome)
+  }
+
+  private onStreamFailed(read: SliceOperation, source: number, error: CassioError): void {
+    if (error instanceof SourceFailure) this.onSourceFailed(read, source, error)
+    else if (error.code === 'CASSIO_STALE_MAP') read.core.isOutdated = true
+    else if (error.code === 'CASSIO_OVERLOADED') read.core.isOverloaded = true
+    else read.core.isRepairRefused = true
   }
 
   /** Only the source can complete its statements, so the slice does without its vote if it can. */

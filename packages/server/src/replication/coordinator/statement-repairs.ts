@@ -5,6 +5,7 @@ import {
   type RepairCells,
   type RepairFetch,
   ReplicaOutcome,
+  shareCqlPartition,
   WHOLE_BYTES_MAX,
   WriteMode,
 } from '@cassiopeia/protocol'
@@ -14,12 +15,20 @@ import { SMALL_TAIL_BYTES } from '../replica/whole-rule'
 /** A write in flight gets this much time to arrive before a long search, which may cost more. */
 const ARRIVAL_MS = 5
 
+/** Cells of one CQL partition whose tail needs a stream. */
+interface Cut {
+  readonly source: number
+  readonly cells: readonly Buffer[]
+}
+
 /** The repair of one replica by one slice. */
 export interface StatementRepair {
   /** The cells that the replica may lack, by a replica that has them. */
   readonly sources: ReadonlyMap<number, readonly Buffer[]>
   /** Sends cells to the replica. Returns its answer, or `lost` once the slice has ended. */
   send(mode: WriteMode, cells: readonly Buffer[]): Promise<ReplicaOutcome>
+  /** Streams the cells' tail to the replica. Returns whether the replica has stored it. */
+  stream(source: number, cells: readonly Buffer[]): Promise<boolean>
   /** Returns undefined if the source fails, or the slice has ended. */
   fetch(
     source: number,
@@ -36,6 +45,7 @@ export interface StatementRepair {
  * 2. Fetch the cells and their tails from a replica that has them, and write those back.
  * 3. If a tail is large or needs a long search, repeat both steps with the full limits. A node does
  *    that for one read at a time, which bounds its memory. Reads that wait often end at step 1.
+ * 4. If a tail exceeds those limits too, wait until the replica has got it by a stream.
  */
 export class StatementRepairs {
   /** Resolves when the latest copy of a large tail has ended. */
@@ -48,15 +58,24 @@ export class StatementRepairs {
     const outcome = await this.attempt(repair, SMALL_TAIL_BYTES)
     if (outcome !== ReplicaOutcome.none) return outcome
     await sleep(this.timers, ARRIVAL_MS)
-    const large = this.lastLarge.then(() => this.attempt(repair, WHOLE_BYTES_MAX))
+    const cuts: Cut[] = []
+    const large = this.lastLarge.then(() => this.attempt(repair, WHOLE_BYTES_MAX, cuts))
     this.lastLarge = large
-    return large
+    let result = await large
+    for (const { source, cells } of cuts) {
+      if (result !== ReplicaOutcome.applied) break
+      if (!(await repair.stream(source, cells))) return ReplicaOutcome.lost
+      // The stream lacks the cells that the source has purged since its vote.
+      result = await repair.send(WriteMode.repair, cells)
+    }
+    return result
   }
 
-  /** @returns `none` if a tail needs a higher limit. */
+  /** @param cuts Collects the cells whose tails are too large. Without it, they cause `none`. */
   private async attempt(
     { sources, send, fetch }: StatementRepair,
     wholeBytesMax: number,
+    cuts?: Cut[],
   ): Promise<ReplicaOutcome> {
     const checked = await send(WriteMode.check, [...sources.values()].flat())
     if (checked !== ReplicaOutcome.none) return checked
@@ -65,7 +84,13 @@ export class StatementRepairs {
         const keys = left.map((cell) => cellKey(cell, 0))
         const found = await fetch(source, { keys, wholeBytesMax })
         if (found === undefined) return ReplicaOutcome.lost
-        if (found.isCut === true) return ReplicaOutcome.none
+        if (found.isCut === true) {
+          if (cuts === undefined) return ReplicaOutcome.none
+          const isCut = (cell: Buffer) => shareCqlPartition(keys[0]!, cellKey(cell, 0))
+          cuts.push({ source, cells: left.filter(isCut) })
+          left = left.slice(1).filter((cell) => !isCut(cell))
+          continue
+        }
         const plain = found.cells.filter((cell) => !isSerial(cell, 0))
         // The source may have purged a cell since its vote, or an atomic cell may have replaced it.
         const gone = uncovered(left.slice(0, found.looked), plain)

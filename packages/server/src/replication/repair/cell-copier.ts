@@ -5,6 +5,7 @@ import {
   expiredTombstone,
   invariant,
   isTombstone,
+  type RepairCells,
   reconcile,
   shareCqlPartition,
   stampMs,
@@ -13,7 +14,9 @@ import {
 } from '@cassiopeia/protocol'
 import { isDeadIn } from '@cassiopeia/storage'
 import { cellsByKey } from '../replica/read-cell'
-import { isStatementCell } from '../replica/whole-rule'
+import { SourceFailure } from '../replica/streams'
+import { isStatementCell, statementEntries } from '../replica/whole-rule'
+import { restoreStatements } from './lost-statements'
 import type { Participant } from './repair-calls'
 import type { RepairContext, Work } from './repair-context'
 
@@ -47,18 +50,25 @@ export class CellCopier {
     keys: readonly Buffer[],
   ): Promise<void> {
     invariant(!to.includes(from), 'no replica copies to itself')
-    const { plan, watch } = this.context
+    const { plan, watch, own } = this.context
+    const hasStreams = own.streams?.() !== undefined
     if (plan.relays !== undefined) {
       for (let at = 0; at < keys.length; ) {
         const call = { epoch: plan.epoch, partition: work.partition, keys: keys.slice(at) }
-        const { looked, cells, bytes } = await blaming(from, plan.relays.send(from, to, call))
+        const sent = plan.relays.send(from, to, { ...call, hasStreams })
+        const { looked, cells, bytes, cut } = await blaming(from, sent)
+        if (cut !== undefined) await this.stream(work, from, to, cut)
         watch.onCopied(cells, bytes)
         at += looked
       }
       return
     }
     for (let left = keys; left.length > 0; ) {
-      const { cells, looked } = await this.fetch(work, from, left, 0, WHOLE_BYTES_MAX)
+      let { cells, looked, isCut } = await this.fetch(work, from, left, 0, WHOLE_BYTES_MAX)
+      if (isCut === true && hasStreams) {
+        await this.stream(work, from, to, statementEntries(cells))
+        cells = cells.filter((cell) => !isStatementCell(cell, 0))
+      }
       const sent = cellsByKey(cells.filter((cell) => isStatementCell(cell, 0)))
       left = left.slice(looked)
       if (sent.size > 0) left = left.filter((key) => !sent.has(key.toString('latin1')))
@@ -70,6 +80,25 @@ export class CellCopier {
         [from, ...to],
         ended.map((cell) => expiredTombstone(cell, 0)),
       )
+    }
+  }
+
+  /** Streams a large tail to each target. It crosses the link to another datacenter only once. */
+  private async stream(
+    { partition }: Work,
+    from: Participant,
+    to: readonly Participant[],
+    entries: readonly Buffer[],
+  ): Promise<void> {
+    const { plan, watch, own } = this.context
+    const cut = { epoch: plan.epoch, partition, entries }
+    const holders = [from]
+    for (const target of to) {
+      const site = plan.relays?.siteOf(target)
+      const source = holders.find((each) => plan.relays?.siteOf(each) === site) ?? from
+      const copied = own.streams!()!.copy({ from: source.seat, to: target.seat }, cut)
+      watch.onCopied(entries.length, await blaming(target, copied, source))
+      holders.push(target)
     }
   }
 
@@ -99,7 +128,9 @@ export class CellCopier {
       }
       at += looked
       for (const [i, replica] of replicas.entries()) {
-        for (const cells of inBatches(lacking[i]!, sizes.messageBytes)) {
+        const others = await this.restoreRows(work, replica, lacking[i]!, answers)
+        isChanged ||= others.length < lacking[i]!.length
+        for (const cells of inBatches(others, sizes.messageBytes)) {
           const call = { epoch: plan.epoch, partition, provenMs, cells }
           const { applied } = await blaming(replica, replica.peer.restore(call))
           watch.onCopied(cells.length, totalLength(cells))
@@ -108,6 +139,34 @@ export class CellCopier {
       }
     }
     return isChanged
+  }
+
+  /**
+   * Restores the lost cells of CQL statements, each from the replica whose answer has it.
+   * @returns the other lost cells.
+   */
+  private async restoreRows(
+    work: Work,
+    to: Participant,
+    lost: readonly Buffer[],
+    answers: readonly RepairCells[],
+  ): Promise<readonly Buffer[]> {
+    const { plan, watch, own } = this.context
+    const rows = new Set(lost.filter((cell) => isStatementCell(cell, 0)))
+    const streams = own.streams?.()
+    if (streams === undefined || rows.size === 0) return lost
+    const call = {
+      epoch: plan.epoch,
+      partition: work.partition,
+      provenMs: work.provenMs,
+      aboveMs: 0,
+    }
+    for (const [i, from] of this.context.replicasOf(work).entries()) {
+      const cells = answers[i]!.cells.filter((cell) => rows.has(cell))
+      const restored = restoreStatements(streams, { from, to }, cells, call)
+      watch.onCopied(cells.length, await blaming(to, restored, from))
+    }
+    return lost.filter((cell) => !rows.has(cell))
   }
 
   /** The cell that all replicas should have; undefined if the key was written again meanwhile. */
@@ -133,12 +192,12 @@ export class CellCopier {
     all: readonly Buffer[],
     at: number,
     wholeBytesMax = 0,
-  ): Promise<{ cells: readonly Buffer[]; looked: number }> {
+  ): Promise<RepairCells> {
     const { plan, sizes } = this.context
     const keys = all.slice(at, at + sizes.messageKeys)
     const call = { epoch: plan.epoch, partition, keys, wholeBytesMax }
-    const { cells, looked } = await blaming(from, from.peer.fetch(call))
-    return { cells, looked: Math.min(looked, keys.length) }
+    const found = await blaming(from, from.peer.fetch(call))
+    return { ...found, looked: Math.min(found.looked, keys.length) }
   }
 
   private async apply(
@@ -172,10 +231,15 @@ function isProven(cell: Buffer, { provenMs }: Work): boolean {
   return provenMs > 0 && stampMs(cell, CELL_STAMP_AT) <= provenMs
 }
 
-async function blaming<Answer>(participant: Participant, call: Promise<Answer>): Promise<Answer> {
+async function blaming<Answer>(
+  participant: Participant,
+  call: Promise<Answer>,
+  source: Participant = participant,
+): Promise<Answer> {
   try {
     return await call
   } catch (error) {
+    if (error instanceof SourceFailure) throw new CopyFailure(source, error)
     throw error instanceof CassioError ? new CopyFailure(participant, error) : error
   }
 }

@@ -21,7 +21,7 @@ import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { hides } from '../replica/hides'
 import type { LocalReplica } from '../replica/local-replica'
 import { encodeEnds, PAGE_BYTES_MAX, parsePageParams, readPage } from '../replica/page-reader'
-import { isStatementCell } from '../replica/whole-rule'
+import { isStatementCell, statementEntries } from '../replica/whole-rule'
 import {
   type Decide,
   decidedCells,
@@ -130,12 +130,14 @@ export class CellRelay implements RelayPeer {
     return RELAYS.serve(this, holds, method, params)
   }
 
-  async send({ epoch, partition, keys, to }: RepairSend): Promise<RepairSent> {
+  async send({ epoch, partition, keys, to, hasStreams }: RepairSend): Promise<RepairSent> {
     const { store, local, decider } = this.parts
     const view = this.parts.view()
     const row = view.rowOf(partition)
     checkTargets(view, partition, to)
-    const { cells, looked } = await this.read({ epoch, partition, keys })
+    const { cells: found, looked, isCut } = await this.read({ epoch, partition, keys })
+    const cut = isCut === true && hasStreams === true ? statementEntries(found) : undefined
+    const cells = cut === undefined ? found : found.filter((cell) => !isStatementCell(cell, 0))
     const deliver = (seats: readonly number[], given: readonly Buffer[]) =>
       this.deliver(view, { epoch, partition, cells: given, to: seats, isRemote: false })
     const outside = to.filter((seat) => !isInHome(row, seat))
@@ -163,7 +165,7 @@ export class CellRelay implements RelayPeer {
       throw new CassioError('CASSIO_OVERLOADED', 'an atomic operation has not ended yet')
     }
     const bytes = to.length * totalLength(cells)
-    return { looked, cells: to.length * cells.length, bytes }
+    return { looked, cells: to.length * cells.length, bytes, ...(cut && { cut }) }
   }
 
   async relay(call: RepairRelay): Promise<void> {

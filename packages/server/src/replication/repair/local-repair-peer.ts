@@ -63,6 +63,7 @@ import type { LocalReplica } from '../replica/local-replica'
 import { isLater, type OpenPromise } from '../replica/promises'
 import { cellsByKey, covers, readCell } from '../replica/read-cell'
 import { isStatementCell } from '../replica/whole-rule'
+import { TailReader } from '../tails/tail-reader'
 import { belongsTo } from './belongs-to'
 import { BulkWrites } from './bulk-writes'
 import { presentRoots } from './compat/present-roots'
@@ -72,7 +73,6 @@ import type { ProofNotifier } from './proof-notifier'
 import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { RepairState } from './repair-state'
-import { TailReader } from './tail-reader'
 
 export interface LocalRepairParts {
   readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync' | 'digestPage' | 'group'>
@@ -87,6 +87,8 @@ export interface LocalRepairParts {
   readonly wallMs: () => number
   readonly monotonicMs: () => number
   readonly limits?: RepairLimits
+  /** Throws if the partition's replicas have changed since the epoch. */
+  readonly checkReplicas?: (epoch: number, partition: number) => void
   /** Lets a damaged replica take part in a comparison: see `salvage.ts`. Default: never. */
   readonly salvage?: {
     isAllowed(partition: number): boolean
@@ -206,28 +208,31 @@ export class LocalRepairPeer implements RepairPeer {
   }
 
   async fetch(call: RepairFetch): Promise<RepairCells> {
-    const { partition, keys, wholeBytesMax = 0 } = call
+    const { partition, keys } = call
+    const wholeBytesMax = Math.min(this.limits.wholeBytes, call.wholeBytesMax ?? 0)
     const bytesMax = Math.min(this.limits.messageBytes, call.bytesMax ?? Number.POSITIVE_INFINITY)
-    const isWhole = wholeBytesMax > 0 && !this.maySalvage(partition)
+    const isWhole = wholeBytesMax > 0
+    const isSalvaged = isWhole && call.aboveMs === undefined && this.maySalvage(partition)
+    const wanted = isSalvaged ? { ...call, isSalvage: true } : call
     const cells: Buffer[] = []
     let bytes = 0
     let looked = 0
-    let isCut = false
     while (looked < keys.length && (looked === 0 || bytes < bytesMax)) {
       const { run, end } = await this.readRun(call, looked, isWhole ? bytesMax - bytes : 0)
-      const whole = isWhole ? await this.tails.complete(partition, run, wholeBytesMax) : run
-      bytes += totalLength(whole ?? run)
+      const whole = isWhole ? await this.tails.complete(wanted, run, wholeBytesMax) : run
+      if (whole === undefined && looked > 0) break
+      if (whole === undefined) return { cells: run, looked: end, isCut: true }
+      bytes += totalLength(whole)
       // The first cell or tail is always returned, whatever its size.
       if (cells.length > 0 && bytes > bytesMax) break
-      isCut ||= whole === undefined
-      for (const cell of whole ?? run) cells.push(cell)
+      for (const cell of whole) cells.push(cell)
       looked = end
-      if (whole === undefined || whole.length === run.length) continue
+      if (whole.length === run.length) continue
       const sent = cellsByKey(whole)
       while (looked < keys.length && sent.has(keys[looked]!.toString('latin1'))) looked += 1
     }
     invariant(looked > 0 || keys.length === 0, 'a fetch goes forward')
-    return { cells, looked, ...(isCut && { isCut }) }
+    return { cells, looked }
   }
 
   /** Reads the key at `from`, and the next keys of its CQL partition until it has `bytesMin`. */
@@ -272,9 +277,7 @@ export class LocalRepairPeer implements RepairPeer {
   async restore(call: RepairRestore): Promise<RepairApplied> {
     const { partition, provenMs, cells, passesPromises } = call
     const { local, counters, wallMs } = this.parts
-    if (local.cutoffs.provenOf(partition) > provenMs) {
-      throw new CassioError('CASSIO_OVERLOADED', 'another comparison has proven more meanwhile')
-    }
+    this.checkProof(partition, provenMs)
     const restore = async (cell: Buffer): Promise<boolean> => {
       const hash = this.admit(partition, cell)
       // During a long comparison the value may expire and be purged. An expired value is needed
@@ -289,7 +292,49 @@ export class LocalRepairPeer implements RepairPeer {
         counters.cellsRestored += 1
       return outcome === ReplicaOutcome.applied
     }
-    return { applied: (await Promise.all(cells.map(restore))).filter((each) => each).length }
+    for (const cell of cells) this.admit(partition, cell)
+    const together = cells.filter((cell) => isStatementCell(cell, 0))
+    const others = cells.filter((cell) => !isStatementCell(cell, 0))
+    const applied = (await Promise.all(others.map(restore))).filter((each) => each).length
+    if (together.length === 0) return { applied }
+    const lost = await this.lacking(partition, together)
+    this.parts.checkReplicas?.(call.epoch, partition)
+    await this.restoreTogether(partition, lost, provenMs)
+    return { applied: applied + lost.length }
+  }
+
+  /** Like `restore`, for admitted cells of CQL statements. Stores them as one group. */
+  async restoreTogether(
+    partition: number,
+    cells: readonly Buffer[],
+    provenMs: number,
+  ): Promise<void> {
+    const { local, store, counters } = this.parts
+    this.checkProof(partition, provenMs)
+    if (cells.length === 0) return
+    const writes: Promise<unknown>[] = []
+    const refusal = local.copyTogether(store, totalLength(cells), () => {
+      for (const cell of cells) {
+        writes.push(outcomeOf((sink) => local.restore(cell, partition, hashOf(cell), sink)))
+      }
+    })
+    if (refusal !== undefined) throw refusal
+    await Promise.all(writes)
+    counters.cellsRestored += cells.length
+  }
+
+  /** Returns the cells of which this replica has an older version, or none. */
+  async lacking(partition: number, cells: readonly Buffer[]): Promise<Buffer[]> {
+    const lacking: Buffer[] = []
+    for (const cell of cells) {
+      if (!covers(await this.read(partition, cellKey(cell, 0)), cell)) lacking.push(cell)
+    }
+    return lacking
+  }
+
+  private checkProof(partition: number, provenMs: number): void {
+    if (this.parts.local.cutoffs.provenOf(partition) <= provenMs) return
+    throw new CassioError('CASSIO_OVERLOADED', 'another comparison has proven more meanwhile')
   }
 
   /** Like `apply`, for well-formed cells packed in one buffer. Does not count applied cells. */
@@ -467,7 +512,7 @@ export class LocalRepairPeer implements RepairPeer {
    * Checks another replica's cell, and observes its stamp.
    * @returns the hash of its key. @throws CassioError CASSIO_INVALID, CASSIO_STAMP_AHEAD.
    */
-  private admit(partition: number, cell: Buffer): number {
+  admit(partition: number, cell: Buffer): number {
     const { stamper, partitionBits } = this.parts
     const fault = cellFault(cell, 0, cell.length)
     const hash = fault === undefined ? hashOf(cell) : 0

@@ -27,8 +27,8 @@ export const RELAYS = new PeerInterface<RelayPeer>(
       timeoutMs: 60_000,
       isCall: (call) => isListOf(call.keys, isFilled) && hasTargets(call),
       isAnswer: (answer) => {
-        const { looked, cells, bytes } = fieldsOf<RepairSent>(answer)
-        return [looked, cells, bytes].every(isCount) && looked! > 0
+        const { looked, cells, bytes, cut = [] } = fieldsOf<RepairSent>(answer)
+        return [looked, cells, bytes].every(isCount) && looked! > 0 && isListOf(cut, isFilled)
       },
     },
     relay: {

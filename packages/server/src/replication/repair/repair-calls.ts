@@ -31,6 +31,7 @@ import {
 import { DIGEST_BYTES, DIGEST_LEAVES, PAGE_LEAF_BYTES } from '@cassiopeia/storage'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { type Fields, fieldsOf, PeerInterface } from '../../cluster/topology/peer-interface'
+import type { Streams } from '../replica/streams'
 
 /** The timeout of calls that are answered from memory, or after one write. */
 const QUICK_MS = 10_000
@@ -102,7 +103,7 @@ export const REPAIR = new PeerInterface<RepairPeer>(
       isCall: (call) =>
         hasValidTimeLimits(call) &&
         isListOf(call.keys, isFilled) &&
-        isNumbers([call.bytesMax ?? 0, call.wholeBytesMax ?? 0]),
+        isNumbers([call.bytesMax ?? 0, call.wholeBytesMax ?? 0, call.aboveMs ?? 0]),
       isAnswer: (answer) => {
         const { cells, looked } = fieldsOf<RepairCells>(answer)
         return isListOf(cells, isBytes) && Number.isSafeInteger(looked) && looked! > 0
@@ -266,6 +267,8 @@ export interface Participant {
   readonly peer: RepairPeer
   /** The member's index in the cluster map. Absent for this node. */
   readonly seat?: number
+  /** Only this node has it. It returns undefined below `FeatureLevel.wholeRepairs`. */
+  readonly streams?: () => Streams | undefined
   /** Set for an earlier release, which checks expiry at the time `cutoffMs`, not at `judgedMs`. */
   readonly judgesByCutoff?: boolean
 }

@@ -1,4 +1,5 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
+import { WHOLE_BYTES_MAX } from '@cassiopeia/protocol'
 
 /** The sizes of repair's messages and batches. Results never depend on them. */
 export interface RepairLimits {
@@ -14,6 +15,10 @@ export interface RepairLimits {
   readonly pageCells: number
   /** Partitions whose leaf hashes (2 KiB per partition) are cached: one or two sessions' worth. */
   readonly cachedLeaves: number
+  /** The largest tail of a CQL partition that is kept in memory. Larger ones are streamed. */
+  readonly wholeBytes: number
+  /** Bytes in one page of such a stream. */
+  readonly streamBytes: number
 }
 
 export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
@@ -25,6 +30,8 @@ export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
     examinedCells: tuning.threshold('repair.examined-cells', 20_000, 1),
     pageCells: tuning.threshold('repair.page-cells', 250_000, 1),
     cachedLeaves: tuning.threshold('repair.cached-leaves', 512, 1),
+    wholeBytes: tuning.threshold('repair.whole-bytes', WHOLE_BYTES_MAX, 1),
+    streamBytes: tuning.threshold('repair.stream-bytes', 1024 * 1024, 256),
   }
 }
 

@@ -1,5 +1,12 @@
 import { type Ports, sleep } from '@cassiopeia/env'
-import type { RepairPaged, RepairProgress, RepairStatus, VerifiedState } from '@cassiopeia/protocol'
+import {
+  FeatureLevel,
+  featureLevelOf,
+  type RepairPaged,
+  type RepairProgress,
+  type RepairStatus,
+  type VerifiedState,
+} from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { Stamper } from '../../base/clock/stamper'
 import type { Counters } from '../../base/common/counters'
@@ -9,7 +16,9 @@ import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { RemoteRate } from '../../base/transport/remote-rate'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { NodeIdentity } from '../../cluster/topology/node-identity'
+import { checkReplicas } from '../../cluster/topology/peer-interface'
 import type { LocalReplica } from '../replica/local-replica'
+import { TAILS } from '../tails/tail-calls'
 import { AntiEntropy } from './anti-entropy'
 import type { CellRelay } from './cell-relay'
 import { LocalRepairPeer } from './local-repair-peer'
@@ -22,6 +31,7 @@ import { RepairSession } from './repair-session'
 import type { RepairState } from './repair-state'
 import { maySalvage } from './salvage'
 import { isStranded } from './stranded'
+import type { TailStreams } from './tail-streams'
 
 /**
  * The least time between two searches of the store for tombstones to purge. If `repairIntervalMs`
@@ -64,6 +74,7 @@ export interface RepairServiceParts {
  * - `local-repair-peer.ts` answers a comparison's calls from this node's store.
  * - `repair-state.ts` keeps repair cutoffs and proofs on disk.
  * - `cell-relay.ts` copies cells between datacenters.
+ * - `tail-streams.ts` copies large CQL partitions atomically.
  */
 export class RepairService {
   /**
@@ -80,6 +91,7 @@ export class RepairService {
   private readonly antiEntropy: AntiEntropy
   private readonly notifier: ProofNotifier
   private loadedRelay: CellRelay | undefined
+  private loadedStreams: TailStreams | undefined
 
   constructor(readonly parts: RepairServiceParts) {
     const { settings, identity, store, local, state, stamper, counters, ports } = parts
@@ -110,13 +122,16 @@ export class RepairService {
       generation: identity.generation,
       wallMs: () => clock.wallMs(),
       monotonicMs: () => clock.monotonicMs(),
+      checkReplicas: (epoch, partition) => checkReplicas(this.view!, epoch, [partition]),
       salvage: {
         isAllowed: (partition) => this.view !== undefined && maySalvage(this.view, partition),
         damaged: () => store.damagedPartitions(),
       },
     })
     const own = REPAIR.current(this.own, () => this.view)
-    this.ownSide = { name: settings.advertise, peer: own }
+    const streams = () =>
+      featureLevelOf(this.view!.map) >= FeatureLevel.wholeRepairs ? this.streams : undefined
+    this.ownSide = { name: settings.advertise, peer: own, streams }
     this.antiEntropy = new AntiEntropy({
       options: settings,
       limits,
@@ -190,6 +205,17 @@ export class RepairService {
     return this.loadedRelay
   }
 
+  /** Copies large tails of CQL partitions. Its code loads when it is first used. */
+  get streams(): TailStreams {
+    if (this.loadedStreams !== undefined) return this.loadedStreams
+    const { parts, own, limits } = this
+    const { generation } = parts.identity
+    const loaded = require('./tail-streams') as typeof import('./tail-streams')
+    const view = () => this.view!
+    this.loadedStreams = new loaded.TailStreams({ ...parts, own, limits, generation, view })
+    return this.loadedStreams
+  }
+
   /** The repair cutoff, and the time at which expiry is judged, for a comparison begun now. */
   cutoffs(): ReturnType<AntiEntropy['limits']> {
     return this.antiEntropy.limits()
@@ -242,6 +268,7 @@ export class RepairService {
     params: unknown,
     from: string,
   ): Promise<unknown> | undefined {
+    if (TAILS.has(method)) return this.streams.serve(view, view.seatOf(from), method, params)
     const { partitionCount, ownIndex } = view
     const holds = (partition: number) =>
       partition >= 0 &&
@@ -297,6 +324,7 @@ export class RepairService {
 
   close(): Promise<void> {
     this.notifier.close()
+    this.loadedStreams?.close()
     return this.antiEntropy.close()
   }
 }

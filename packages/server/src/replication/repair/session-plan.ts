@@ -1,4 +1,4 @@
-import type { RepairFetch, RepairSent } from '@cassiopeia/protocol'
+import type { RepairSend, RepairSent } from '@cassiopeia/protocol'
 import type { Participant } from './repair-calls'
 
 /** A node that kept repair from comparing a partition, and the reason. */
@@ -48,7 +48,11 @@ export interface Relays {
   isInHome(partition: number, participant: Participant): boolean
   /** Whether the replica gets cells that are salvaged from a damaged one: see `salvage.ts`. */
   isHeir(partition: number, participant: Participant): boolean
-  send(from: Participant, to: readonly Participant[], call: RepairFetch): Promise<RepairSent>
+  send(
+    from: Participant,
+    to: readonly Participant[],
+    call: Omit<RepairSend, 'to'>,
+  ): Promise<RepairSent>
 }
 
 export interface PartitionOutcome {

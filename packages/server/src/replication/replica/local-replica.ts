@@ -416,6 +416,19 @@ export class LocalReplica {
     }
   }
 
+  /**
+   * Checks and counts the cells of one CQL partition that the store is about to ingest.
+   * @throws CassioError if the partition accepts no cells now.
+   */
+  admitIngested(partition: Partition, newest: Buffer, count: number): void {
+    if (this.closed.has(partition) || this.partitionRefusal(newest, 0, partition) !== undefined) {
+      throw new LateRefusal(ReplicaOutcome.overloaded)
+    }
+    this.cutoffs.arrivals[partition]! += count
+    if (partition >= this.cutoffs.blockSize) this.keyspaces.onCell(newest, 0, partition)
+    this.counters.cellsTaken += count
+  }
+
   /** Up to this time, the key's cells may have been purged, and so its operations forgotten. */
   forgottenMs(partition: Partition, hash: KeyHash): number {
     return this.purges?.forgottenMs(partition, hash) ?? this.cutoffs.cutoffOf(partition)

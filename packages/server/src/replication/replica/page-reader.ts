@@ -77,6 +77,8 @@ export async function readPage(
     const isFull = cells.count >= limit || (cells.count > 0 && isTooLarge)
     if (isFull && !mayGrowBy(cell, at)) {
       until = { partition: last, afterKey: lastKeyOf(cells) }
+      const isCut = wholeBytesMax > 0 && shareCqlPartition(until.afterKey, cellKey(cell, at))
+      if (isCut) until = { ...until, isCut }
       return Visit.stop
     }
     invariant(partition >= last, 'a scan visits partitions in order')

@@ -36,6 +36,7 @@ export interface MoverPorts {
   readonly applyAll: (partition: number, cells: Buffer) => Promise<void>
   readonly participant: (view: ClusterView, seat: number) => Participant
   readonly relay: () => CellRelay
+  readonly streams: () => RepairService['streams']
   readonly prove: RepairService['prove']
   readonly cutoffs: RepairService['cutoffs']
   readonly clock: Clock

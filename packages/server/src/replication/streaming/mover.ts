@@ -161,6 +161,7 @@ export function openMover(
     applyAll: (partition, cells) => repair.applyAll(partition, cells),
     participant: (view, seat) => repair.participant(view, seat),
     relay: () => repair.relay,
+    streams: () => repair.streams,
     prove: (view, partitions) => repair.prove(view, partitions),
     cutoffs: () => repair.cutoffs(),
     bytesPerSecondMax,

@@ -2,8 +2,10 @@ import { CELL_STAMP_AT, cellKey, STAMP_MS_MAX, stampMs, totalLength } from '@cas
 import { DIGEST_LEAVES, entryKey, splitEntries } from '@cassiopeia/storage'
 import { leaverForDamage } from '../../cluster/members/rebalance/damaged-replicas'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { type LostStatements, restoreStatements } from '../repair/lost-statements'
 import type { RepairPeer } from '../repair/repair-calls'
 import { cellsByKey, covers } from '../replica/read-cell'
+import { isStatementCell } from '../replica/whole-rule'
 import type { DamageSurvey } from './damage-survey'
 import type { MoverPorts } from './mover-ports'
 
@@ -30,7 +32,7 @@ export class Refill {
   constructor(
     private readonly view: ClusterView,
     partition: number,
-    private readonly ports: Pick<MoverPorts, 'participant' | 'limits'>,
+    private readonly ports: Pick<MoverPorts, 'own' | 'participant' | 'limits'>,
     private readonly onCopied: (bytes: number) => void,
   ) {
     this.call = { epoch: view.map.epoch, partition }
@@ -63,9 +65,12 @@ export class Refill {
         const wantsProven = provenMs > 0 && !(isSalvage && hasIntact)
         if (!wantsLater && !wantsProven) continue
         const isProven = (cell: Buffer) => stampMs(cell, CELL_STAMP_AT) <= provenMs && provenMs > 0
-        for await (const cells of this.lacking(from, to, isSalvage)) {
-          const later = wantsLater ? cells.filter((cell) => !isProven(cell)) : []
-          await this.restore(to, wantsProven ? cells.filter(isProven) : [], provenMs)
+        const call = { ...this.call, isSalvage, provenMs, aboveMs: wantsProven ? 0 : provenMs }
+        for await (const lacking of this.lacking(from, to, isSalvage)) {
+          const wanted = lacking.filter((cell) => (isProven(cell) ? wantsProven : wantsLater))
+          const cells = await this.restoreRows(from, to, wanted, call)
+          const later = cells.filter((cell) => !isProven(cell))
+          await this.restore(to, cells.filter(isProven), provenMs)
           await this.apply(to, later).catch((error) => {
             // No round may be able to read the key, and so lift a promise that refuses its cell.
             if (!isSalvage) throw error
@@ -74,6 +79,22 @@ export class Refill {
         }
       }
     }
+  }
+
+  /** Restores the cells of CQL statements. @returns the other cells. */
+  private async restoreRows(
+    from: number,
+    to: number,
+    cells: Buffer[],
+    call: LostStatements,
+  ): Promise<Buffer[]> {
+    const { own, participant } = this.ports
+    const streams = own.streams?.()
+    if (streams === undefined) return cells
+    const route = { from: participant(this.view, from), to: participant(this.view, to) }
+    const rows = cells.filter((cell) => isStatementCell(cell, 0))
+    this.onCopied(await restoreStatements(streams, route, rows, call))
+    return cells.filter((cell) => !isStatementCell(cell, 0))
   }
 
   private async highestProof(seats: readonly number[]): Promise<number> {

@@ -1,9 +1,18 @@
 import { tuningOf } from '@cassiopeia/env'
-import { invariant, type PageParams, WHOLE_BYTES_MAX } from '@cassiopeia/protocol'
+import {
+  cellKey,
+  cellSize,
+  invariant,
+  isSerial,
+  type PackedPage,
+  type PageParams,
+  shareCqlPartition,
+} from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { parsePageAnswer } from '../coordinator/scan-messages'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
+import { cqlPartitionEnd } from '../replica/whole-rule'
 import type { MoverPorts } from './mover-ports'
 import { isUrgent, type MovingRows, type RowTask } from './moving-rows'
 import type { Pace } from './pace'
@@ -95,7 +104,7 @@ export class RowCopier {
         keysOnly: false,
         packed: true,
         withHidden: true,
-        wholeBytesMax: WHOLE_BYTES_MAX,
+        wholeBytesMax: this.ports.limits.wholeBytes,
       }
       const startedMs = clock.monotonicMs()
       const isRemote = view.isRemote(source)
@@ -103,8 +112,9 @@ export class RowCopier {
         ? await relay().fetchPage(view, source, request)
         : await calls.call(peer, 'page', request, PAGE_MS_MAX)
       const page = parsePageAnswer(answer, request)
-      await this.write(left, page.cells, page.ends, refused)
       const { until } = page
+      const cut = until?.isCut === true && this.ports.own.streams?.() ? until : undefined
+      await this.write(left, page, cut?.afterKey, refused)
       const done = left.filter(
         ({ partition }) => until === undefined || partition < until.partition,
       )
@@ -112,24 +122,31 @@ export class RowCopier {
       this.finish(done.filter((task) => !refused.has(task)))
       left = left.slice(done.length)
       afterKey = until?.afterKey
-      await this.pace.spend(
-        page.cells.length,
-        clock.monotonicMs() - startedMs,
-        isUrgent(view, batch),
-        isRemote,
-      )
+      const rest = (bytes: number, tookMs: number) =>
+        this.pace.spend(bytes, tookMs, isUrgent(view, batch), isRemote)
+      await rest(page.cells.length, clock.monotonicMs() - startedMs)
+      if (cut === undefined || left.length === 0 || !this.rows.isCurrent(left[0]!)) continue
+      const { partition, afterKey: key } = cut
+      const onPage = (bytes: number, tookMs: number) => {
+        this.ports.counters.bytesMoved += bytes
+        return rest(bytes, tookMs)
+      }
+      const all = { epoch: request.epoch, partition, key, fromMs: 0, aboveMs: 0 }
+      await this.ports.streams().receive(source, all, { onPage })
+      afterKey = cqlPartitionEnd(key)
     }
     for (const error of refused.values()) throw error
   }
 
   /**
    * Writes a page's cells to the store.
+   * @param cutKey A key of the page's last CQL partition, if a stream will bring its plain cells.
    * @param refused Collects each task for which a cell could not be written. Other tasks continue.
    */
   private async write(
     tasks: readonly RowTask[],
-    cells: Buffer,
-    ends: Buffer,
+    { cells, ends }: PackedPage,
+    cutKey: Buffer | undefined,
     refused: Map<RowTask, Error>,
   ): Promise<void> {
     const { applyAll, counters, local } = this.ports
@@ -142,6 +159,7 @@ export class RowCopier {
     local.promises.forget(new Set(copying.map(({ partition }) => partition)))
     const writes: Promise<unknown>[] = []
     const written: RowTask[] = []
+    const end = cutKey === undefined ? cells.length : startOfPlain(cells, cutKey)
     let from = 0
     for (let at = 0; at < ends.length; at += 8) {
       const partition = ends.readUInt32BE(at)
@@ -149,7 +167,7 @@ export class RowCopier {
       const task = byPartition.get(partition)
       if (task !== undefined && this.rows.isCurrent(task)) {
         invariant(!local.closed.has(partition), 'cells are copied only to an opened partition')
-        writes.push(applyAll(partition, cells.subarray(from, to)))
+        writes.push(applyAll(partition, cells.subarray(from, Math.min(to, end))))
         written.push(task)
       }
       from = to
@@ -170,6 +188,18 @@ export class RowCopier {
     }
     if (tasks.length > 0) this.onCopied()
   }
+}
+
+/** Returns the offset of the key's CQL partition in a page, behind its atomic header if any. */
+function startOfPlain(cells: Buffer, key: Buffer): number {
+  let at = 0
+  while (
+    at < cells.length &&
+    (isSerial(cells, at) || !shareCqlPartition(key, cellKey(cells, at)))
+  ) {
+    at += cellSize(cells, at)
+  }
+  return at
 }
 
 /**

@@ -128,6 +128,8 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'repair-leaves': 'peer',
   'repair-list': 'peer',
   'repair-fetch': 'peer',
+  'repair-pull': 'peer',
+  'repair-tail': 'peer',
   'repair-apply': 'peer',
   'repair-prepare': 'peer',
   'repair-commit': 'peer',

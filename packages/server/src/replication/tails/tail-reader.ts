@@ -3,26 +3,25 @@ import {
   CELL_STAMP_AT,
   cellKey,
   cellSize,
-  cqlPrefixBytes,
+  type RepairFetch,
   stampMs,
   WHOLE_BYTES_MAX,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import type { LocalReplica } from '../replica/local-replica'
 import { uncovered } from '../replica/read-cell'
-import { isStatementCell, momentOf, SMALL_TAIL_BYTES } from '../replica/whole-rule'
+import { isStatementCell, momentOf, SMALL_TAIL_BYTES, tailRange } from '../replica/whole-rule'
 
 /** A search ends after this many cells, older ones included, because a read may wait for it. */
 const SEARCHED_CELLS_MAX = 250_000
 /** The same limit for a small tail. */
 const SMALL_SEARCH_CELLS = 1_024
 /**
- * A CQL partition whose tail was too large is not searched again for this long. Otherwise each page
+ * A CQL partition whose tail was too large gets no long search for this time. Otherwise each page
  * of its repair would cost a search.
  */
 const OVERSIZED_MS = 10_000
 const OVERSIZED_PARTITIONS_MAX = 256
-const BEHIND_ALL = Buffer.of(0xff)
 
 export interface TailReaderParts {
   readonly store: Pick<CellStore, 'scanRange'>
@@ -39,37 +38,35 @@ export class TailReader {
 
   /**
    * Replaces cells of one CQL partition by the tail that begins with the oldest of them. Cells that
-   * need no tail stay, and so do all if the tail exceeds the fixed limits.
+   * need no tail stay.
    *
-   * @returns undefined if a higher `bytesMax` may help.
+   * @returns undefined if the tail exceeds `bytesMax`, or its search is too long.
    */
   async complete(
-    partition: number,
+    { partition, aboveMs, isSalvage }: RepairFetch,
     cells: readonly Buffer[],
     bytesMax: number,
   ): Promise<readonly Buffer[] | undefined> {
     const { store, local, monotonicMs } = this.parts
-    const provenMs = local.cutoffs.provenOf(partition)
+    const provenMs = aboveMs ?? local.cutoffs.provenOf(partition)
     const isOpen = (cell: Buffer, at: number) =>
       stampMs(cell, at + CELL_STAMP_AT) > provenMs && isStatementCell(cell, at)
     let moment = Number.POSITIVE_INFINITY
     for (const cell of cells) if (isOpen(cell, 0)) moment = Math.min(moment, momentOf(cell, 0))
     if (moment === Number.POSITIVE_INFINITY) return cells
-    const key = cellKey(cells[0]!, 0)
-    const lower = key.subarray(0, cqlPrefixBytes(key))
-    const name = lower.toString('latin1')
-    if (monotonicMs() < (this.oversized.get(name) ?? Number.NEGATIVE_INFINITY)) return cells
+    if (aboveMs !== undefined) moment = 0
+    const range = tailRange(partition, cellKey(cells[0]!, 0), moment, provenMs)
+    const name = range.lower!.toString('latin1')
+    const skippedUntilMs = this.oversized.get(name) ?? Number.NEGATIVE_INFINITY
+    if (bytesMax > SMALL_TAIL_BYTES && monotonicMs() < skippedUntilMs) return undefined
 
-    const upper = Buffer.concat([lower, BEHIND_ALL])
-    // A moment begins in the middle of the previous millisecond.
-    const range = { partitions: [partition], lower, upper, aboveMs: moment - 2, isSnapshot: true }
     const tail: Buffer[] = []
     let bytes = 0
     let searched = 0
     const isCut = () =>
       bytes > bytesMax || (bytesMax <= SMALL_TAIL_BYTES && searched > SMALL_SEARCH_CELLS)
     const isOversized = () => bytes > WHOLE_BYTES_MAX || searched > SEARCHED_CELLS_MAX
-    await store.scanRange(range, (cell, at) => {
+    await store.scanRange({ ...range, skipsDamage: isSalvage }, (cell, at) => {
       const isInTail = momentOf(cell, at) >= moment && isOpen(cell, at)
       searched += 1
       if (isInTail) bytes += cellSize(cell, at)
@@ -79,7 +76,7 @@ export class TailReader {
     })
     if (isOversized()) {
       this.oversized.set(name, monotonicMs() + OVERSIZED_MS)
-      return cells
+      return undefined
     }
     return isCut() ? undefined : [...uncovered(cells, tail), ...tail]
   }
