@@ -57,6 +57,19 @@ export function newerThan(timestamp: bigint): Rank {
   return invertedTimestamp(bytes, 0)
 }
 
+/**
+ * Returns a limit that all live cells pass, and that lets replicas trim a row (`row-trimmer.ts`).
+ * @param prefixBytes The length of the row's keys up to the end of their place.
+ */
+export function trimming(prefixBytes: number): Rank {
+  return `${ABOVE_TIMESTAMPS}${prefixBytes}`
+}
+
+/** Returns the argument of `trimming`; 0 for any other limit. */
+export function trimmedPrefixBytes(limit: Rank | undefined): number {
+  return limit?.startsWith(ABOVE_TIMESTAMPS) ? Number(limit.slice(ABOVE_TIMESTAMPS.length)) : 0
+}
+
 /** Returns the limit for the deletes of ranges that begin before this bound. */
 export function startingBefore(bound: Buffer): Rank {
   return bound.toString('latin1')

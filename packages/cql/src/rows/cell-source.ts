@@ -1,4 +1,5 @@
 import { cellKey, compareKeyOf, reconcile } from '@cassiopeia/protocol'
+import type { BloatedRows } from './bloated-rows'
 import { passesFilter, type Rank } from './cell-rank'
 
 /** The keys from `lower` to below `upper`. */
@@ -30,6 +31,8 @@ export interface CellAnswer {
 export interface CellSource {
   /** Whether ranges may have a `rankBelow`. */
   readonly takesFilters?: boolean | undefined
+  /** Set if the source trims rows on request. */
+  readonly bloatedRows?: BloatedRows | undefined
   /** Whether the deadline of this source has passed. */
   readonly isLate?: boolean
   /** All pages show the same moment. @param bytesMax Limits the answer, beyond its first cell. */
@@ -105,6 +108,7 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
   const extra = new CellList(cells)
   return {
     takesFilters: source.takesFilters,
+    bloatedRows: source.bloatedRows,
     pace: async (answer) => source.pace?.(answer) ?? answer,
     read: async (ranges, bytesMax) => {
       const { pages } = await source.read(ranges, bytesMax)
@@ -117,6 +121,7 @@ export function withCells(source: CellSource, cells: readonly Buffer[]): CellSou
 export function mergedSource(one: CellSource, other: CellSource): CellSource {
   return {
     takesFilters: one.takesFilters && other.takesFilters,
+    bloatedRows: one.bloatedRows && other.bloatedRows,
     pace: async (answer) => one.pace?.(answer) ?? answer,
     read: async (ranges, bytesMax) => {
       const [a, b] = await Promise.all([one.read(ranges, bytesMax), other.read(ranges, bytesMax)])
@@ -135,6 +140,10 @@ export class RecordingSource implements CellSource {
   replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
     const isOther = (cell: Buffer) => !prefix.equals(cellKey(cell, 0).subarray(0, prefix.length))
     this.cells = this.cells.filter(isOther).concat(cells)
+  }
+
+  get bloatedRows(): BloatedRows | undefined {
+    return this.source.bloatedRows
   }
 
   get takesFilters(): boolean | undefined {

@@ -1,4 +1,10 @@
-import { copyBytes, readUint32, writeUint32 } from '@cassiopeia/protocol'
+import {
+  copyBytes,
+  readUint32,
+  setCellSize,
+  TRIMMED_VERSION,
+  writeUint32,
+} from '@cassiopeia/protocol'
 import { BufferView, readLong, writeLong } from '../common/bytes'
 import { CqlError, CqlErrorCode } from '../common/errors'
 import type { Entry } from './row'
@@ -8,7 +14,7 @@ import { ENTRY_CODES } from './shape'
 /**
  * The value of a row's cell. A *count* has 7 bits in each byte, the lowest first.
  *
- *    0  u8   the format's version, 1
+ *    0  u8   the format's version, 1; or `TRIMMED_VERSION`, which is never stored
  *    1  u8   flags: 1 a sweep has written the cell, 2 clustering values follow
  *    2  i64  the timestamp
  *   10       with flag 2: the count of clustering values, and each one's length and bytes
@@ -77,6 +83,16 @@ export function contentOfCell(cell: Buffer): CellContent {
   while (reader.next()) entries.push(reader.entry())
   const isSwept = (cell[keyEndOf(cell) + 1]! & SWEPT) !== 0
   return { timestamp: reader.timestamp, entries, clustering: reader.clustering, isSwept }
+}
+
+/** Returns a cell with the same key and stamp, and a part of the content: see `row-trimmer.ts`. */
+export function trimmedCell(cell: Buffer, content: CellContent): Buffer {
+  const valueAt = keyEndOf(cell)
+  const trimmed = Buffer.allocUnsafe(valueAt + contentBytes(content))
+  copyBytes(cell, 0, valueAt, trimmed, 0)
+  setCellSize(trimmed, 0, writeContent(trimmed, valueAt, content))
+  trimmed[valueAt] = TRIMMED_VERSION
+  return trimmed
 }
 
 export function contentBytes({ entries, clustering }: CellContent): number {
@@ -264,7 +280,7 @@ function valueAtOf(cell: Buffer): number {
 }
 
 function isKnownFormat(cell: Buffer, valueAt: number): boolean {
-  return cell[valueAt] === VERSION && cell.length >= valueAt + FIXED_BYTES
+  return cell[valueAt]! <= VERSION && cell.length >= valueAt + FIXED_BYTES
 }
 
 function unreadable(): CqlError {

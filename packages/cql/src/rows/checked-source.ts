@@ -1,7 +1,9 @@
 import { cellKey, crc32 } from '@cassiopeia/protocol'
+import type { BloatedRows } from './bloated-rows'
 import { passesFilter } from './cell-rank'
 import type { CellAnswer, CellPage, CellRange, CellSource } from './cell-source'
-import { ALL_CELLS, isCut, SnapshotChanged } from './partition-snapshot'
+import { ALL_CELLS } from './held-cells'
+import { isCut, SnapshotChanged } from './partition-snapshot'
 import { keyWithin } from './row-key'
 
 /** The keys that a page has covered, and the checksum of their cells. */
@@ -29,6 +31,10 @@ export class CheckedSource implements CellSource {
 
   /** @param source May be replaced between two requests. */
   constructor(public source: CellSource) {}
+
+  get bloatedRows(): BloatedRows | undefined {
+    return this.source.bloatedRows
+  }
 
   get takesFilters(): boolean | undefined {
     return this.source.takesFilters

@@ -1,7 +1,10 @@
 import { cellKey, compareKeyOf } from '@cassiopeia/protocol'
-import type { Rank } from './cell-rank'
+import { type Rank, trimmedPrefixBytes } from './cell-rank'
 import { type CellPage, type CellRange, firstIndexWhere, pageWithin } from './cell-source'
 import { keyWithin } from './row-key'
+
+/** More cells than fit into any answer. */
+export const ALL_CELLS: number = 2 ** 24
 
 /** All cells whose keys lie from `lower` to below `upper` and that pass the filter, in order. */
 export interface Interval {
@@ -72,6 +75,24 @@ export class HeldCells {
     return isComplete || cells.length > 0 ? { cells, isComplete } : undefined
   }
 
+  /** Returns the same intervals and cells, apart from the keys of a range. */
+  without({ lower, upper }: CellRange): HeldCells {
+    const ranges: CellRange[] = []
+    const pages: CellPage[] = []
+    for (const interval of this.intervals) {
+      const whole = rangeOf(interval)
+      for (const part of [
+        lower.compare(whole.upper) < 0 ? { ...whole, upper: lower } : whole,
+        upper.compare(whole.lower) > 0 ? { ...whole, lower: upper } : whole,
+      ]) {
+        const [from, to] = [indexOf(interval, part.lower), indexOf(interval, part.upper)]
+        ranges.push(part)
+        pages.push({ cells: interval.cells.slice(from, to), isComplete: true })
+      }
+    }
+    return new HeldCells(ranges, pages, this.acceptsAnyFilter)
+  }
+
   /** Returns the first interval whose cells differ in the pages that were read for `intervals`. */
   firstChanged(pages: readonly CellPage[]): Interval | undefined {
     return this.intervals.find(({ cells }, i) => {
@@ -80,14 +101,14 @@ export class HeldCells {
     })
   }
 
-  /** Of the intervals in which or at whose end the range begins, returns the one that ends last. */
+  /** Returns the interval that contains or touches the range's start, and reaches furthest. */
   private intervalAt(range: CellRange): Interval | undefined {
     const { isReverse, rankBelow } = range
     const start = isReverse ? range.upper : range.lower
     let best: Interval | undefined
     for (const [limit, intervals] of this.byFilter) {
       const isStricter = limit !== undefined && (rankBelow === undefined || limit < rankBelow)
-      if (isStricter && !this.acceptsAnyFilter(range)) continue
+      if (isStricter && trimmedPrefixBytes(limit) === 0 && !this.acceptsAnyFilter(range)) continue
       const found = intervals[firstIndexWhere(intervals, ({ upper }) => upper.compare(start) >= 0)]
       if (found === undefined || found.lower.compare(start) > 0) continue
       best ??= found
@@ -96,6 +117,11 @@ export class HeldCells {
     }
     return best
   }
+}
+
+/** Returns the range that fetches an interval again. */
+export function rangeOf({ lower, upper, rankBelow }: Omit<Interval, 'cells'>): CellRange {
+  return { lower, upper, isReverse: false, cellsMax: ALL_CELLS, rankBelow }
 }
 
 /** Returns what is left of a range beyond the interval in which it begins, if anything. */

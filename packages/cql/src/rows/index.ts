@@ -10,6 +10,7 @@
  * - `renumber`: translates the cells of a backup for a restored table.
  * - `merge-row`: merges the cells of one row, and leaves the values in them (`cell-version`).
  * - `row-condenser`: drops the hidden entries of a row whose cells are too large to hold.
+ * - `row-trimmer`: does so on a replica, for the rows that readers have noted in `bloated-rows`.
  * - `range-deletes`: finds the deletes that cover a row.
  * - `cell-rank`: the filters by which replicas leave out deleted rows and unrelated deletes.
  *   `filtered-spans` chooses those for rows.
@@ -19,6 +20,7 @@
  * @see docs/internals/tables.md
  */
 export * from './batch-record'
+export * from './bloated-rows'
 export * from './cell-rank'
 export * from './cell-source'
 export * from './cell-value'
@@ -41,6 +43,8 @@ export { renumberedCells } from './renumber'
 export * from './row'
 export * from './row-key'
 export * from './row-page'
+export { RowTrimmer } from './row-trimmer'
+export { keyBehindPile } from './stored-row'
 export * from './sweep'
 export * from './token-reader'
 export * from './write-cells'

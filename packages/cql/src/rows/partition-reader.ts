@@ -5,7 +5,7 @@ import { BEFORE, BEHIND, boundOf, type ReadSpan, readClustering, spansOf } from 
 import { invalidCursor, parseCursor } from './cursor'
 import { endsDeleted, filteredSpans } from './filtered-spans'
 import { NEVER } from './hides'
-import { mergeRow } from './merge-row'
+import { type MergedRow, mergeRow } from './merge-row'
 import { type PageLimits, type PageOptions, PageTally } from './page-tally'
 import { PartitionSnapshot, SnapshotChanged, SnapshotFull } from './partition-snapshot'
 import { applyDeletes, DeleteFinder } from './range-deletes'
@@ -349,7 +349,7 @@ export class PartitionReader {
 
   /** @returns a finder if the page does not have all deletes of ranges. */
   private async readHead(
-    source: CellSource,
+    source: PartitionSnapshot,
     prefix: Buffer,
     { cells, isComplete }: CellPage,
   ): Promise<DeleteFinder | undefined> {
@@ -374,8 +374,14 @@ export class PartitionReader {
     const merged = mergeRow(this.table, stored.cells, NEVER, this.tally.nowSeconds)
     this.statics = merged.content
     this.deleted = merged.deleted
-    this.tally.bytes += stored.bytes
-    this.tally.hiddenCells += stored.count - merged.usedCells
+    this.count(stored, merged)
+  }
+
+  private count({ bytes, count, cells }: StoredRow, merged: MergedRow): void {
+    const { tally } = this
+    tally.bytes += bytes
+    tally.hiddenCells += count - merged.usedCells
+    if (count > tally.limits.cellsMin) this.snapshot?.bloatedRows?.judge(cells, bytes, merged)
   }
 
   private keepDeletes(cells: readonly Buffer[]): void {
@@ -394,8 +400,7 @@ export class PartitionReader {
     for (let i = 0; i < stored.length; i += 1) {
       const row = stored[i]!
       const merged = mergeRow(table, row.cells, row.deleted, tally.nowSeconds)
-      tally.bytes += row.bytes
-      tally.hiddenCells += row.count - merged.usedCells
+      this.count(row, merged)
       if (merged.content === undefined) continue
       const clustering =
         merged.clustering ?? readClustering(table, { bytes: row.last, at: row.placeAt })

@@ -1,8 +1,9 @@
 import { CELL_HEADER_BYTES } from '@cassiopeia/protocol'
-import { startingBefore } from './cell-rank'
+import type { BloatedRows } from './bloated-rows'
+import { startingBefore, trimming } from './cell-rank'
 import type { CellAnswer, CellPage, CellRange, CellSource } from './cell-source'
-import { BEHIND, boundOf } from './clustering'
-import { HeldCells } from './held-cells'
+import { BEFORE, BEHIND, boundOf } from './clustering'
+import { ALL_CELLS, HeldCells, rangeOf } from './held-cells'
 import type { PageLimits } from './page-tally'
 import { haveSameBytes, KeyPart, keyWithin, placeEndOf } from './row-key'
 
@@ -12,8 +13,6 @@ export class SnapshotChanged extends Error {}
 /** The next row does not fit into the snapshot, so it needs a new one. */
 export class SnapshotFull extends Error {}
 
-/** More cells than fit into any answer. */
-export const ALL_CELLS: number = 2 ** 24
 /** After each change, the snapshot fetches this many times more than before. */
 const CHANGE_GROWTH = 4
 /** The same for a statement that begins again, which costs more. */
@@ -78,6 +77,10 @@ export class PartitionSnapshot implements CellSource {
     this.growth = RESTART_GROWTH ** restarts
   }
 
+  get bloatedRows(): BloatedRows | undefined {
+    return this.source?.bloatedRows
+  }
+
   get takesFilters(): boolean {
     return this.source!.takesFilters === true
   }
@@ -125,6 +128,26 @@ export class PartitionSnapshot implements CellSource {
     return answer
   }
 
+  /**
+   * Like step 3, but the trimmed row takes the place of the row's held cells. A full snapshot stays
+   * full, because otherwise writers could starve the reader.
+   * @returns all cells that matter to the row; undefined if they do not fit into one answer.
+   * @throws SnapshotChanged, SnapshotFull
+   */
+  async readTrimmed(prefix: Buffer): Promise<readonly Buffer[] | undefined> {
+    const [lower, upper] = [keyWithin(prefix, BEFORE), keyWithin(prefix, BEHIND)]
+    const range = rangeOf({ lower, upper, rankBelow: trimming(prefix.length) })
+    const known = this.held.page(range, ALL_CELLS)
+    if (known?.isComplete) return known.cells
+    if (this.isFull && this.mayEnd && this.partOf(range) === KeyPart.rows) throw new SnapshotFull()
+    const others = this.held.without(range)
+    const ranges = [...others.intervals.map(rangeOf), range]
+    const { pages } = await this.source!.read(ranges, this.limits.rowBytesMax)
+    if (!ranges.every((_, i) => pages[i]?.isComplete)) return undefined
+    this.renew(others, ranges, pages)
+    return pages.at(-1)!.cells
+  }
+
   replaceRow(prefix: Buffer, cells: readonly Buffer[]): void {
     this.source!.replaceRow?.(prefix, cells)
   }
@@ -161,9 +184,7 @@ export class PartitionSnapshot implements CellSource {
   /** Step 3. */
   private async extend(wanted: readonly CellRange[]): Promise<void> {
     const { held, growth, limits } = this
-    const ranges: CellRange[] = held.intervals.map(({ lower, upper, rankBelow }) => {
-      return { lower, upper, isReverse: false, cellsMax: ALL_CELLS, rankBelow }
-    })
+    const ranges = held.intervals.map(rangeOf)
     const share = this.extensions < MANY_EXTENSIONS ? HELD_SHARE : LATE_HELD_SHARE
     const least = Math.ceil(held.count * share)
     for (const range of wanted) {
@@ -183,7 +204,11 @@ export class PartitionSnapshot implements CellSource {
     const pages = this.useful(ranges, await this.source!.read(ranges, limits.snapshotBytesMax))
     this.extensions += 1
     this.filtersWithinRow ||= this.filtersRows(wanted[0]!) && !isOfRows(wanted[0]!)
-    if (pages.length <= held.intervals.length) return
+    if (pages.length > held.intervals.length) this.renew(held, ranges, pages)
+  }
+
+  /** Holds an answer that begins with the intervals of `held`. @throws SnapshotChanged */
+  private renew(held: HeldCells, ranges: readonly CellRange[], pages: readonly CellPage[]): void {
     this.hold(ranges, pages)
     const changed = held.firstChanged(pages)
     if (changed === undefined) return

@@ -6,6 +6,7 @@ import { timestampOfCell } from './cell-value'
 import { BEFORE, BEHIND } from './clustering'
 import { NEVER } from './hides'
 import type { PageTally } from './page-tally'
+import type { PartitionSnapshot } from './partition-snapshot'
 import { RowCondenser } from './row-condenser'
 import {
   DATED_BYTES,
@@ -107,16 +108,19 @@ export interface RowSurroundings {
 
 /**
  * Reads the remaining cells of a row in which a page has ended. If they exceed the limit of a row,
- * only the entries that are not hidden are kept.
+ * only the entries that are not hidden are kept: by the replicas if they can, or else here.
  * @param isReverse Whether `begun` has the row's last cells. Then all are read again.
  * @throws CqlError `invalid` if the live entries are too large.
  */
 export async function completeRow(
-  source: CellSource,
+  source: PartitionSnapshot,
   begun: StoredRow,
   isReverse: boolean,
   around: RowSurroundings,
 ): Promise<StoredRow> {
+  const isBloated = source.bloatedRows?.has(begun.last) === true
+  const trimmed = isBloated ? await readTrimmed(source, begun) : undefined
+  if (trimmed !== undefined) return trimmed
   const row = isReverse ? new StoredRow(begun.last, begun.placeAt, begun.placeEnd) : begun
   const rest = new RestOfRow(source, row, around.tally)
   let valueBytes = row.cells.reduce((sum, cell) => sum + cell.length - keyEndOf(cell), 0)
@@ -131,8 +135,31 @@ export async function completeRow(
     const isLong = row.count >= LONG_ROW_FACTOR * around.tally.limits.cellsMin
     for (const cell of await rest.read(isLong && cover !== undefined))
       valueBytes += cell.length - keyEndOf(cell)
-    if (valueBytes > around.tally.limits.rowBytesMax) return condense(source, rest, around)
+    if (valueBytes <= around.tally.limits.rowBytesMax) continue
+    return (
+      (isBloated ? undefined : await readTrimmed(source, row)) ?? condense(source, rest, around)
+    )
   }
+  return row
+}
+
+/** Reads a row again in trimmed form. @returns undefined if the source cannot provide that. */
+async function readTrimmed(
+  source: PartitionSnapshot,
+  { last, placeAt, placeEnd }: StoredRow,
+): Promise<StoredRow | undefined> {
+  const { bloatedRows } = source
+  if (bloatedRows === undefined) return undefined
+  bloatedRows.add(last)
+  const prefix = last.subarray(CELL_HEADER_BYTES, placeEnd)
+  const cells = await source.readTrimmed(prefix)
+  if (cells === undefined) {
+    bloatedRows.delete(last)
+    return undefined
+  }
+  source.replaceRow(prefix, cells)
+  const row = new StoredRow(last, placeAt, placeEnd)
+  for (const cell of cells) row.add(cell)
   return row
 }
 
@@ -223,9 +250,9 @@ class RestOfRow {
 
   private advance(): void {
     const { row, tally } = this
-    if (endsInPile(row)) {
-      const shape = row.last.subarray(CELL_HEADER_BYTES, row.placeEnd + SHAPE_BYTES)
-      this.lower = keyWithin(shape, BEHIND, BEHIND_DATED)
+    const behind = keyBehindPile(row.cells, row.last)
+    if (behind !== undefined) {
+      this.lower = behind
       // Hundreds of short piles are cheaper to read than to skip, so the requests grow slowly.
       const { cellsMin, cellsMax } = tally.limits
       this.cellsMax = Math.min(cellsMax, cellsMin + this.pilesSkipped ** 2)
@@ -244,13 +271,18 @@ function deletesOf(prefix: Buffer): CellRange {
   return { lower, upper: keyWithin(lower, BEHIND, BEHIND_DATED), isReverse: false, cellsMax: 2 }
 }
 
-/** Whether the last cell is dated, and a live cell of its shape has a higher timestamp. */
-function endsInPile({ cells, last, placeEnd }: StoredRow): boolean {
-  if (!isDatedCell(last)) return false
+/**
+ * Returns the key behind the shape of `last`, if `last` is dated and a live cell of that shape has
+ * a higher timestamp. @param cells The row's cells up to `last`, or only the latest of them.
+ */
+export function keyBehindPile(cells: readonly Buffer[], last: Buffer): Buffer | undefined {
+  if (!isDatedCell(last)) return undefined
   const timestamp = timestampOfDatedKey(last)
+  const shapeEnd = placeEndOf(last) + SHAPE_BYTES
   for (let i = cells.length - 1; i >= 0; i -= 1) {
-    if (!haveSameBytes(cells[i]!, last, placeEnd, placeEnd + SHAPE_BYTES)) break
-    if (timestampOfCell(cells[i]!) > timestamp) return true
+    if (!haveSameBytes(cells[i]!, last, shapeEnd - SHAPE_BYTES, shapeEnd)) break
+    if (isTombstone(cells[i]!, 0) || timestampOfCell(cells[i]!) <= timestamp) continue
+    return keyWithin(last.subarray(CELL_HEADER_BYTES, shapeEnd), BEHIND, BEHIND_DATED)
   }
-  return false
+  return undefined
 }

@@ -1,6 +1,7 @@
 import { readUint16, readUint32 } from '../common/bytes'
 import { compareRanges } from '../common/compare-ranges'
 import { CassioError } from '../common/errors'
+import { CELL_HEADER_BYTES, cellKeyLength } from './cell'
 import { KEY_KINDS, RESERVED_BYTE } from './key-kinds'
 import { KEYSPACE_ID_AT, keyspaceIdOfKey } from './keyspace-keys'
 
@@ -51,6 +52,17 @@ export function cqlPrefixBytes(bytes: Buffer, from = 0, to: number = bytes.lengt
   const table = readUint32(bytes, from + COLOCATED_TABLE_AT)
   const length = PARTITION_KEY_AT + readUint16(bytes, from + PARTITION_KEY_AT - 2)
   return table === 0 || table === BATCH_RECORDS || length >= to - from ? 0 : length
+}
+
+/**
+ * The format version of a row's cell from which a replica has left out entries for a reader. It is
+ * below all others, so that such a cell loses against the stored one. It must never be stored.
+ */
+export const TRIMMED_VERSION = 0
+
+/** @param cell A cell of a CQL row. */
+export function isTrimmedCell(cell: Buffer): boolean {
+  return cell[CELL_HEADER_BYTES + cellKeyLength(cell, 0)] === TRIMMED_VERSION
 }
 
 export function shareCqlPartition(a: Buffer, b: Buffer | undefined): boolean {

@@ -1,3 +1,4 @@
+import { CqlLevel, WriteSplitter } from '@cassiopeia/cql'
 import { FeatureLevel } from '@cassiopeia/protocol'
 import { RowStore } from '../../src/services/tables/rows/row-store'
 import { type TableWorld, withTables } from './cluster'
@@ -47,6 +48,44 @@ describe('a document with a history', () => {
       expect(await world.run('SELECT id FROM docs')).toEqual([{ id: 1 }])
       await world.run('DELETE FROM docs WHERE id = 1')
       expect(await world.run('SELECT id FROM docs')).toEqual([])
+    })
+  })
+})
+
+describe('a bloated row, while a replica is down', () => {
+  const READ = 'SELECT body, history FROM docs WHERE id = 1'
+  const bodyOf = (i: number) => Buffer.alloc(2_000, i)
+  const history = Array.from({ length: 200 }, (_, i) => i)
+  const node = { antiEntropy: false, hintBytesMax: 0 }
+
+  test.each([
+    ['regular', schema[0]!],
+    [
+      'static',
+      'CREATE TABLE docs (id int, c int, body blob STATIC, history list<int> STATIC, PRIMARY KEY (id, c))',
+    ],
+  ])('each %s cell has a body: later reads pass few, and repair whole cells', async (_, table) => {
+    jest.spyOn(WriteSplitter.prototype, 'split').mockImplementation((writes) => writes)
+    await withTables({ schema: [table], node }, async (world, cluster) => {
+      cluster.kill(2)
+      for (const i of history) await world.run(SAVE, [bodyOf(i), [i]])
+      for (let i = 0; i < 6; i += 1) await world.run(READ)
+      await world.run(`${SAVE} IF body = ?`, [bodyOf(200), [200], bodyOf(199)])
+      const rows = [{ body: bodyOf(200), history: [...history, 200] }]
+      for (const level of [CqlLevel.ONE, CqlLevel.QUORUM, CqlLevel.SERIAL]) {
+        expect(await world.cellsReadBy(READ, { level })).toBeLessThan(40)
+        expect(await world.run(READ, [], { level })).toEqual(rows)
+      }
+      await cluster.run(cluster.restart(2))
+      await cluster.advance(3_000)
+      expect(
+        await cluster.run(world.newSession([0]).run(READ, [], { level: CqlLevel.ALL })),
+      ).toEqual(rows)
+      const reads = jest.spyOn(RowStore.prototype, 'readTokens')
+      await cluster.run(
+        world.newSession([2]).run('SELECT id FROM docs', [], { level: CqlLevel.ONE }),
+      )
+      expect((await reads.mock.results[0]!.value).bytes).toBeGreaterThan(201 * 2_000)
     })
   })
 })

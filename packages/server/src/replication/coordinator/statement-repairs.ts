@@ -2,6 +2,7 @@ import { sleep, type Timers } from '@cassiopeia/env'
 import {
   cellKey,
   isSerial,
+  isTrimmedCell,
   type RepairCells,
   type RepairFetch,
   ReplicaOutcome,
@@ -10,7 +11,7 @@ import {
   WriteMode,
 } from '@cassiopeia/protocol'
 import { uncovered } from '../replica/read-cell'
-import { SMALL_TAIL_BYTES } from '../replica/whole-rule'
+import { isStatementCell, SMALL_TAIL_BYTES } from '../replica/whole-rule'
 
 /** A write in flight gets this much time to arrive before a long search, which may cost more. */
 const ARRIVAL_MS = 5
@@ -94,11 +95,17 @@ export class StatementRepairs {
         const plain = found.cells.filter((cell) => !isSerial(cell, 0))
         // The source may have purged a cell since its vote, or an atomic cell may have replaced it.
         const gone = uncovered(left.slice(0, found.looked), plain)
-        const outcome = await send(WriteMode.repair, [...gone, ...plain])
+        const copies = [...gone.filter(mayBeStored), ...plain]
+        const outcome =
+          copies.length > 0 ? await send(WriteMode.repair, copies) : ReplicaOutcome.applied
         if (outcome !== ReplicaOutcome.applied) return outcome
         left = uncovered(left.slice(found.looked), plain)
       }
     }
     return ReplicaOutcome.applied
   }
+}
+
+function mayBeStored(cell: Buffer): boolean {
+  return !(isStatementCell(cell, 0) && isTrimmedCell(cell))
 }

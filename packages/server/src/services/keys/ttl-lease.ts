@@ -9,8 +9,9 @@
  * 3. A change is acknowledged when all members have it. Or else `TTL_LEASE_MS` after the reachable
  *    ones have it; the answer then names the others.
  *
- * So the lease of a write that follows the acknowledgement includes a replica that had the change,
- * unless the named members are a quorum by themselves.
+ * A write that arrives after the acknowledgement therefore uses the new defaults: any quorum has a
+ * replica that knows the change, and that replica no longer confirms the old ones. This fails only
+ * if the members that step 3 has named form a quorum by themselves.
  *
  * Rejected:
  * - Replicas refuse writes that were made with an older map. The coordinator's own replica would

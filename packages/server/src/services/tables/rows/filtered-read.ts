@@ -5,12 +5,14 @@ import {
   mergePages,
   type Rank,
   rankOfCell,
+  trimmedPrefixBytes,
 } from '@cassiopeia/cql'
 import { CELL_HEADER_BYTES, cellSize, compareKeyOf, copyOf } from '@cassiopeia/protocol'
 import type { CellStore, RangePage, RangeSink } from '@cassiopeia/storage'
 import { BEHIND } from '../../../replication/replica/read-or-shed'
 import type { Slice, SlicePage, SliceRange } from '../../../replication/replica/slice'
 import { AnswerWriter } from '../../../replication/replica/slice-format'
+import type { TrimmedRows } from './trimmed-rows'
 import type { KeySpan, ZoneMap } from './zone-map'
 
 /** A step reads at most this many bytes, so that it takes about a millisecond. */
@@ -22,6 +24,7 @@ const NO_LIMIT: Rank = `${HIGHEST_RANK}\0`
 
 export interface FilteredReadParts {
   readonly store: Pick<CellStore, 'readRange' | 'readRangeNow' | 'isBehindWithReads'>
+  readonly trimmed: TrimmedRows
   /** A step of a filtered range reads at least this many cells. Fewer are not worth a zone. */
   readonly zoneCellsMin: number
   /** A read keeps at most this many bytes of the cells that are written meanwhile. */
@@ -88,7 +91,10 @@ export class FilteredRead {
     const pages: SlicePage[] = []
     let bytesLeft = bytesMax
     for (const range of this.slice.ranges) {
-      const page = await this.readPage(range, bytesLeft)
+      const isTrimmed = trimmedPrefixBytes(range.rankBelow) > this.prefix.length
+      const page = await (isTrimmed
+        ? this.readTrimmed(range, bytesLeft)
+        : this.readPage(range, bytesLeft))
       if (page === undefined || this.hasOverflowed) return undefined
       pages.push(page)
       for (const { length } of page.cells) bytesLeft -= length
@@ -99,6 +105,16 @@ export class FilteredRead {
 
   private get hasOverflowed(): boolean {
     return this.writtenBytes > this.parts.writtenBytesMax || this.keptBytes > this.keptBytesMax
+  }
+
+  private async readTrimmed(range: SliceRange, bytesMax: number): Promise<SlicePage | undefined> {
+    const { parts, slice, pace, keptBytesMax } = this
+    const limit = Math.min(bytesMax, keptBytesMax)
+    const page = await parts.trimmed.page(slice.partition, range, limit, pace)
+    if (page === undefined) return this.readPage(range, bytesMax)
+    for (const { length } of page.cells) this.keptBytes += length
+    await pace(page.cells.length)
+    return page
   }
 
   private async readPage(range: SliceRange, bytesMax: number): Promise<SlicePage | undefined> {

@@ -13,7 +13,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import { BATCH_BYTES_MAX, type Slice } from '../../../replication/replica/slice'
 import { FilteredRead, type FilteredReadParts, noteInZones } from './filtered-read'
-import type { SourceContext } from './replica-source'
+import { TrimmedRows, type TrimmedRowsParts } from './trimmed-rows'
 import { ZoneMap } from './zone-map'
 
 /** The memory for the zones of all CQL partitions that are not being read. */
@@ -25,14 +25,11 @@ const ZONE_CELLS_MIN = 64
 const SMALL_READ_BYTES = 32 * 1024
 const LARGE_READS_MAX = 4
 
-export interface FilteredSlicesParts {
+export interface FilteredSlicesParts extends TrimmedRowsParts {
   readonly store: FilteredReadParts['store'] & Pick<CellStore, 'observe'>
   readonly tuning: Tuning
-  readonly nowMs: () => number
   /** A read ends after this time. Its zones stay, so the next read gets further. */
   readonly timeoutMs: number
-  /** Shares the turns of the event loop with the node's other readers. */
-  readonly turns: Pick<SourceContext, 'count' | 'pause'>
   /** Called with the number of cells that a read has passed in vain. */
   readonly onOmitted: (partition: number, cells: number) => void
 }
@@ -71,7 +68,7 @@ export class FilteredSlices {
     this.zonesBytesMax = tuning.threshold('tables.zones-bytes', ZONES_BYTES_MAX, 1_024)
     const zoneCellsMin = tuning.threshold('tables.zone-cells', ZONE_CELLS_MIN, 1)
     const writtenBytesMax = tuning.threshold('tables.written-bytes', BATCH_BYTES_MAX, 1_024)
-    this.readParts = { store, zoneCellsMin, writtenBytesMax }
+    this.readParts = { store, zoneCellsMin, writtenBytesMax, trimmed: new TrimmedRows(parts) }
   }
 
   /** @returns the encoded answer. @throws CassioError, also those of `CellStore.readRange`. */
@@ -112,14 +109,16 @@ export class FilteredSlices {
     return answer
   }
 
-  /** The store calls this for every write while any CQL partition is followed. */
+  /** The store calls this for every write while any CQL partition or trimmed row is followed. */
   onVisible(source: Buffer, at: number, partition: number): void {
     const keyAt = at + CELL_HEADER_BYTES
     if (!isColocatedKey(source, keyAt, keyAt + cellKeyLength(source, at))) return
     const byPrefix = this.byPartition.get(partition)
-    if (byPrefix === undefined) return
+    const { trimmed } = this.readParts
+    if (byPrefix === undefined && !trimmed.hasRowsIn(partition)) return
     const cell = source.subarray(at, at + cellSize(source, at))
-    const followed = byPrefix.get(cell.toString('latin1', CELL_HEADER_BYTES, partAtOf(cell)))
+    if (trimmed.hasRowsIn(partition)) trimmed.onWritten(cell)
+    const followed = byPrefix?.get(cell.toString('latin1', CELL_HEADER_BYTES, partAtOf(cell)))
     if (followed === undefined) return
     noteInZones(followed.zones, followed.prefix, cell)
     if (followed.reads.size > 0) {
@@ -170,7 +169,8 @@ export class FilteredSlices {
     this.idle.delete(followed)
     byPrefix.delete(followed.prefix)
     if (byPrefix.size === 0) byPartition.delete(followed.partition)
-    if (byPartition.size === 0) this.parts.store.observe(undefined)
+    if (byPartition.size === 0 && this.readParts.trimmed.isEmpty)
+      this.parts.store.observe(undefined)
   }
 }
 

@@ -1,4 +1,5 @@
 import {
+  type BloatedRows,
   type CellAnswer,
   type CellPage,
   type CellRange,
@@ -77,6 +78,7 @@ export class SourceContext {
     readonly membership: Pick<Membership, 'reach'>,
     private readonly timers: Timers,
     readonly usesFilters: boolean,
+    readonly bloatedRows: BloatedRows,
   ) {}
 
   isRetired(tableNumber: number): boolean {
@@ -127,6 +129,10 @@ export class ReplicaSource implements TableSource {
   charge(bytes: number): void {
     this.chargedBytes += bytes
     this.memory?.charge(bytes)
+  }
+
+  get bloatedRows(): BloatedRows | undefined {
+    return this.takesFilters ? this.context.bloatedRows : undefined
   }
 
   get takesFilters(): boolean {

@@ -1,5 +1,7 @@
 import {
   ALL_ROWS,
+  BLOATED_BYTES_MIN,
+  BloatedRows,
   type CellPage,
   datedCell,
   type Execution,
@@ -73,7 +75,8 @@ export interface RowStoreParts {
  *   tells the sweep which deletes they need.
  * - `ReplicaSource` provides the readers with cells, by slices and by the pages of scans.
  * - `ReadBudget` limits the memory of reads.
- * - `FilteredSlices` answers the slices that leave out deleted rows, on a replica.
+ * - `FilteredSlices` answers the slices that leave out deleted rows, on a replica. It has
+ *   `TrimmedRows` for rows with many dead entries.
  *
  * Mutations check neither quotas nor drops of keyspaces. Callers do.
  * @see docs/internals/tables.md
@@ -104,14 +107,26 @@ export class RowStore implements TableStore {
     const readBytes = node.settings.memory.totalBytes * READS_SHARE
     this.budget = new ReadBudget(readBytes, ports, node.transport.time)
     const usesFilters = usesShortcut(ports, 'tables.filters')
-    this.sources = new SourceContext(node, scanner, parts.membership, ports.timers, usesFilters)
-    this.readsRowsByKey = usesShortcut(ports, 'tables.row-by-key')
     const tuning = tuningOf(ports)
+    const bloated = new BloatedRows(tuning.threshold('tables.bloated-bytes', BLOATED_BYTES_MIN, 1))
+    this.sources = new SourceContext(
+      node,
+      scanner,
+      parts.membership,
+      ports.timers,
+      usesFilters,
+      bloated,
+    )
+    this.readsRowsByKey = usesShortcut(ports, 'tables.row-by-key')
     this.filtered = new FilteredSlices({
       store,
       tuning,
       nowMs: () => node.transport.time.refresh(),
       timeoutMs: node.settings.respTimeoutMs,
+      usage: ports.usage,
+      passedMs: () => parts.stamper.passedMs,
+      versionOf: (partition) => node.view.rowOf(partition).version,
+      trimmedBytesMax: readBytes,
       turns: this.sources,
       onOmitted: (partition, cells) => {
         if (cells >= MANY_HIDDEN_CELLS) this.onHiddenCells(partition, cells)

@@ -2,15 +2,31 @@ import {
   BEFORE,
   BEHIND,
   CellList,
+  cellsOfWrites,
+  columnValue,
+  datedCell,
+  type Entry,
   KeyPart,
   keyWithin,
+  mergeRow,
+  NEVER,
   newerThan,
   partitionPrefix,
+  placeEndOf,
   spanOfRange,
+  stampAsRecent,
   startingBefore,
+  tombstoneOfKey,
+  trimming,
 } from '@cassiopeia/cql'
 import { KeyedRandom, type Tuning, tuningOf } from '@cassiopeia/env'
-import { cellKey } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  CELL_STAMP_AT,
+  cellKey,
+  STAMP_TAG_BYTES,
+  writeStamp,
+} from '@cassiopeia/protocol'
 import type { CellObserver, RangeSink, ShortRange } from '@cassiopeia/storage'
 import { testSeeds } from '../../../../../test/seed'
 import { byTier } from '../../../../../test/tiers'
@@ -35,6 +51,9 @@ class Replica {
   readonly slices: FilteredSlices
   observer: CellObserver | undefined
   cellsRead = 0
+  passedMs = 0
+  version = 1
+  pageCellsMax = Number.POSITIVE_INFINITY
   isBehindWithReads = false
   /** Called between the moment that a page shows and its delivery. */
   onRead = () => {}
@@ -43,7 +62,17 @@ class Replica {
     const turns = { count: () => {}, pause: undefined }
     const nowMs = () => this.cellsRead
     const onOmitted = () => {}
-    this.slices = new FilteredSlices({ store: this, tuning, nowMs, timeoutMs, turns, onOmitted })
+    this.slices = new FilteredSlices({
+      store: this,
+      tuning,
+      nowMs,
+      timeoutMs,
+      turns,
+      onOmitted,
+      passedMs: () => this.passedMs,
+      versionOf: () => this.version,
+      trimmedBytesMax: 2 ** 20,
+    })
   }
 
   observe(observer: CellObserver | undefined): void {
@@ -55,7 +84,8 @@ class Replica {
     this.observer?.onVisible(cell, 0, 0)
   }
 
-  readRange({ lower, upper, reverse, cellsMax }: ShortRange, sink: RangeSink): void {
+  readRange({ lower, upper, reverse, ...limits }: ShortRange, sink: RangeSink): void {
+    const cellsMax = Math.min(limits.cellsMax, this.pageCellsMax)
     const found = this.list.page({ lower: lower!, upper: upper!, isReverse: reverse!, cellsMax })
     const [cells, count] = [Buffer.concat(found.cells), found.cells.length]
     const lastKey = () => cellKey(found.cells.at(-1)!, 0)
@@ -172,5 +202,133 @@ describe('filtered slices', () => {
     replica.isBehindWithReads = true
     await expect(replica.read([own])).rejects.toMatchObject({ code: 'CASSIO_OVERLOADED' })
     expect(replica.observer).toBeUndefined()
+  })
+})
+
+describe('trimmed rows', () => {
+  const [A, M] = ['a', 'm'].map((name) => WIDE.columnsByName.get(name)!.number) as [number, number]
+  const BODY = Buffer.alloc(2_000, 1)
+  const CLEAR: Entry = { kind: 'clear', column: M, isReplaced: true }
+  const set = (value: Buffer | null): Entry => ({ kind: 'value', column: A, value, expiry: 0 })
+
+  function put(key: number, value: Buffer | null, expiry = 0): Entry {
+    return { kind: 'element', column: M, path: int(key), value, expiry: value ? expiry : 0 }
+  }
+
+  function cellAt(time: number, entries: Entry[], c = 0): Buffer {
+    const [cell] = cellsOfWrites([{ ...update(c, time), entries }]) as [Buffer]
+    stampAsRecent(cell, time)
+    return cell
+  }
+
+  function rowRange(c = 0): SliceRange {
+    const cell = cellAt(1, [CLEAR], c)
+    const prefix = cell.subarray(CELL_HEADER_BYTES, placeEndOf(cell))
+    const [lower, upper] = [keyWithin(prefix, BEFORE), keyWithin(prefix, BEHIND)]
+    return { lower, upper, isReverse: false, cellsMax: 1e6, rankBelow: trimming(prefix.length) }
+  }
+
+  function valuesOf(cells: readonly Buffer[], wallMs: number): (string | undefined)[] {
+    const { content } = mergeRow(WIDE, new CellList(cells).cells, NEVER, wallMs / 1_000)
+    return [A, M].map((n) => columnValue(WIDE.columnsByNumber.get(n)!, content)?.toString('hex'))
+  }
+
+  /** Reads the trimmed rows, and compares their merge with that of the stored rows. */
+  async function check(...replicas: Replica[]): Promise<Buffer[]> {
+    const found: Buffer[] = []
+    for (const each of replicas) found.push(...(await each.read([rowRange()], 2 ** 24))[0]!.cells)
+    const stored = replicas.flatMap(({ list }) => list.page(rowRange()).cells)
+    const { passedMs } = replicas[0]!
+    expect(valuesOf(found, passedMs)).toEqual(valuesOf(stored, passedMs))
+    return found
+  }
+
+  testSeeds(
+    'replicas differ and are written: the row is the same',
+    byTier(20, 500),
+    async (seed) => {
+      const random = new KeyedRandom(seed, 'trimmed')
+      const replicas = [new Replica(), new Replica()]
+      const value = () => (random.below(5) === 0 ? null : int(random.below(100)))
+      let writes = 0
+      const drawCell = () => {
+        writes += 1
+        const element = put(random.below(20), value(), random.below(2) * random.below(30))
+        const entries = [set(value()), CLEAR].filter((_, i) => random.below(2 + 15 * i) === 0)
+        const time = 1_000 * (writes + random.below(50)) + writes
+        const cell = cellAt(
+          time,
+          random.below(60) === 0 ? [{ kind: 'delete' }] : [...entries, element],
+        )
+        return random.below(3) === 0 ? datedCell(cell) : cell
+      }
+      for (const replica of replicas) {
+        replica.pageCellsMax = 3 + random.below(10)
+        replica.onRead = () => replica.write(drawCell())
+      }
+      for (let second = 0; second < 20; second += 1) {
+        for (let left = random.below(second === 0 ? 100 : 10); left > 0; left -= 1) {
+          const cell = drawCell()
+          for (const replica of replicas) if (random.below(4) > 0) replica.write(cell)
+        }
+        for (const replica of replicas) replica.passedMs = 1_000 * second
+        await check(...replicas)
+      }
+    },
+  )
+
+  test.each<[string, (time: number) => Entry[], number]>([
+    ['overwritten', (time) => [set(BODY), put(time, int(time))], 120_000],
+    ['replaced', (time) => (time === 999 ? [CLEAR] : [put(time, BODY)]), 3_000],
+    ['removed', (time) => [put(time - 1, null), put(time, BODY)], 120_000],
+    ['expired', (time) => [put(time, BODY, 1)], 120_000],
+  ])('%s values exceed the memory: the load outlasts its reader', async (_, entries, bytesMax) => {
+    const replica = Object.assign(new Replica(undefined, 600), {
+      passedMs: 1_000,
+      pageCellsMax: 50,
+    })
+    for (let time = 1; time <= 1_000; time += 1) replica.write(cellAt(time, entries(time)))
+    await expect(check(replica)).rejects.toMatchObject({ code: 'CASSIO_TIMEOUT' })
+    await new Promise(setImmediate)
+    replica.write(cellAt(2_000, [set(int(1))]))
+    expect(await replica.costOf(rowRange())).toBe(0)
+    expect(Buffer.concat(await check(replica)).length).toBeLessThan(bytesMax)
+  })
+
+  test('the live values exceed the memory: the stored cells are read, without another load', async () => {
+    const replica = new Replica()
+    for (let time = 1; time <= 300; time += 1) replica.write(cellAt(time, [put(time, BODY)]))
+    await check(replica)
+    expect(await replica.costOf(rowRange())).toBeLessThan(2 * 300)
+  })
+
+  test('other rows need the memory, or the partition has moved: the row is loaded again', async () => {
+    const replica = new Replica()
+    for (let c = 0; c < 4; c += 1) {
+      replica.write(cellAt(1, [set(Buffer.alloc(300_000))], c))
+      await replica.read([rowRange(c)])
+    }
+    expect([await replica.costOf(rowRange(3)), await replica.costOf(rowRange(0))]).toEqual([0, 1])
+    replica.version += 1
+    expect(await replica.costOf(rowRange(0))).toBe(1)
+  })
+
+  test('ties, tombstones and late copies: the row follows the store', async () => {
+    const replica = new Replica()
+    const tied = (n: number) => cellAt(1, [set(int(n)), put(1, int(9 - n))])
+    const deletion = cellAt(5, [{ kind: 'delete' }])
+    const swept = (cell: Buffer) => {
+      const tombstone = tombstoneOfKey(cellKey(cell, 0))
+      writeStamp(tombstone, CELL_STAMP_AT, 10, 0, Buffer.alloc(STAMP_TAG_BYTES))
+      return tombstone
+    }
+    const later = cellAt(2, [set(BODY)])
+    const old = datedCell(later)
+    writeStamp(old, CELL_STAMP_AT, 20, 0, Buffer.alloc(STAMP_TAG_BYTES))
+    const writes = [tied(2), later, tied(1), tied(3), deletion]
+    for (const cell of [...writes, ...writes.map(swept), old, tied(3)]) {
+      replica.write(cell)
+      await check(replica)
+    }
   })
 })
