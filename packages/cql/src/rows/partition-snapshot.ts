@@ -26,6 +26,8 @@ const HELD_SHARE = 1 / 4
 /** The share after `MANY_EXTENSIONS`. By then, skipping cells costs more than fetching them. */
 const LATE_HELD_SHARE = 3
 const MANY_EXTENSIONS = 12
+/** With the rest of the head, an answer may have this many times `snapshotBytesMax`. */
+const HEAD_FACTOR = 2
 
 /**
  * Shows a reader one moment of a CQL partition, however many requests the reader makes.
@@ -40,7 +42,8 @@ const MANY_EXTENSIONS = 12
  *    ranges. Its answer replaces the held one. If the intervals are unchanged, everything that the
  *    reader has seen is part of the new answer too. Otherwise the reader begins again on it.
  * 4. Once an answer has reached `snapshotBytesMax`, the snapshot is full, and isolation ends. The
- *    reader goes on with a new snapshot, from the start of a row.
+ *    reader goes on with a new snapshot, from the start of a row. Only the head may still grow,
+ *    because the held rows need its deletes from the same moment.
  *
  * The requests grow geometrically, so all together cost a small multiple of the last one. They grow
  * faster after each change, so writers cannot starve a reader.
@@ -61,6 +64,7 @@ export class PartitionSnapshot implements CellSource {
   /** How many times more is fetched than the reader expects to need. */
   growth: number
   private isFull = false
+  private isHeadFull = false
   private extensions = 0
   private filtersWithinRow = false
   private mayLackDeletes = false
@@ -118,6 +122,10 @@ export class PartitionSnapshot implements CellSource {
       this.filtersRows(wanted[0]!)
     ) {
       await this.replaceRows(wanted)
+      pages = this.serve(wanted, true)
+    }
+    while (pages.length === 0 && !this.isHeadFull && this.partOf(wanted[0]!) !== KeyPart.rows) {
+      await this.extendHead(wanted)
       pages = this.serve(wanted, true)
     }
     if (pages.length > 0) return source.pace?.({ pages }) ?? { pages }
@@ -182,7 +190,10 @@ export class PartitionSnapshot implements CellSource {
   }
 
   /** Step 3. */
-  private async extend(wanted: readonly CellRange[]): Promise<void> {
+  private async extend(
+    wanted: readonly CellRange[],
+    bytesMax = this.limits.snapshotBytesMax,
+  ): Promise<void> {
     const { held, growth, limits } = this
     const ranges = held.intervals.map(rangeOf)
     const share = this.extensions < MANY_EXTENSIONS ? HELD_SHARE : LATE_HELD_SHARE
@@ -201,10 +212,22 @@ export class PartitionSnapshot implements CellSource {
       )
       for (const range of wanted) ranges.push(...this.marginsOf(range, Math.ceil(cellsMax)))
     }
-    const pages = this.useful(ranges, await this.source!.read(ranges, limits.snapshotBytesMax))
+    const pages = this.useful(ranges, await this.source!.read(ranges, bytesMax))
     this.extensions += 1
     this.filtersWithinRow ||= this.filtersRows(wanted[0]!) && !isOfRows(wanted[0]!)
     if (pages.length > held.intervals.length) this.renew(held, ranges, pages)
+  }
+
+  /** Step 4 for the head. The snapshot stays full for rows. */
+  private async extendHead(wanted: readonly CellRange[]): Promise<void> {
+    const { snapshotBytesMax, rowBytesMax } = this.limits
+    try {
+      const bytesMax = HEAD_FACTOR * snapshotBytesMax
+      if (bytesMax <= rowBytesMax) await this.extend(wanted, bytesMax)
+    } finally {
+      this.isHeadFull = this.isFull
+      this.isFull = true
+    }
   }
 
   /** Holds an answer that begins with the intervals of `held`. @throws SnapshotChanged */

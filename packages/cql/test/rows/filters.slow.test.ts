@@ -130,6 +130,14 @@ describe('filters: the cells change between two requests', () => {
     await check([before, [...before, deletion(4, rowsFrom(0, 500)), update(0, 5)]], ALL)
   })
 
+  test('large rows behind the page fill the answer: the deletes are of the same moment', async () => {
+    const others = times(20, (c) => deletion(2, rowsFrom(-99, c - 50)))
+    const large = times(3, (c) => update(10 + c, 1, 'a', Buffer.alloc(1_500_000)))
+    const before = [...others, update(0, 2), ...large]
+    const after = [...before, deletion(4, rowsFrom(0, 5)), update(0, 5)]
+    await check([before, after], { ...ALL, rowsAhead: 5 })
+  })
+
   test('a delete is swept while a full snapshot holds its rows: they stay deleted', async () => {
     const live = [...times(3, (c) => deletion(1, rowsFrom(-9, c - 5))), update(0, 1)]
     const swept = [...times(50, (c) => update(1 + c, 1)), deletion(2, rowsFrom(1, 50))]
@@ -233,5 +241,7 @@ describe('filters: what a read costs', () => {
     })
     const page = await readPartitionPage(source, { ...ALL, isReverse: true }, { wallMs: 0 })
     expect(page.partitions[0]!.rows[0]!.clustering[0]!.readInt32BE()).toBe(requests - 100)
+    // The margins alone would need a further request to reach all deletes.
+    expect(requests).toBeLessThanOrEqual(5)
   })
 })
