@@ -21,6 +21,7 @@ export interface PartitionHeader {
   /**
    * The `lowestTimestamp` of the header that this one replaces. A replica cannot tell whether its
    * header was decided. If it was not, the replaced header may become the present one again.
+   * If one of this header's own cells has a lower timestamp, it is that timestamp.
    */
   readonly replacedLowest?: bigint | undefined
   /**

@@ -188,6 +188,31 @@ test.each(['forgets', ...deepOnly('remembers')])(
   },
 )
 
+test('conditions: a plain write is ahead: it lifts only the changes of its own columns', async () => {
+  const wide = ['CREATE TABLE t (k int, c int, v int, w int, PRIMARY KEY (k, c))']
+  await withTables({ schema: wide, nodes: 1 }, async (world, cluster) => {
+    const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() + 3_000)) * 1000n
+    await world.run('UPDATE t SET v = 1 WHERE k = 1 AND c IN (1, 3)', [], { timestamp })
+    for (const text of [
+      'UPDATE t SET v = 3 WHERE k = 1 AND c = 1 IF v = 1',
+      'UPDATE t SET v = 2 WHERE k = 1 AND c = 1 IF v = 3',
+      'UPDATE t SET w = 1 WHERE k = 1 AND c = 1 IF v = 2',
+      'UPDATE t SET w = 2 WHERE k = 1 AND c = 1',
+      'INSERT INTO t (k, c, v) VALUES (1, 2, 1) IF NOT EXISTS',
+      'DELETE FROM t WHERE k = 1 AND c = 2',
+      'DELETE FROM t WHERE k = 1 AND c = 3 IF EXISTS',
+      'INSERT INTO t (k, c, w) VALUES (1, 3, 3) IF NOT EXISTS',
+    ]) {
+      await cluster.advance(5)
+      await world.run(text)
+    }
+    expect(await world.run('SELECT c, v, w FROM t')).toEqual([
+      { c: 1, v: 2, w: 2 },
+      { c: 3, v: null, w: 3 },
+    ])
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

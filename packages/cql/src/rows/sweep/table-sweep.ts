@@ -160,7 +160,7 @@ class PartitionSweep implements Court {
       return
     }
     const header = decodeHeader(cellValue(cell, 0))
-    // The timestamps of headers rise, so the replaced header has the lower ones.
+    // No listed cell has a timestamp below `replacedLowest`.
     this.heldFrom = header.replacedLowest ?? lowestTimestamp(header)
     const newestMs = Math.max(writtenMs, newestListedMs(header))
     const timestampMs = Number(header.timestamp / 1_000n)

@@ -1,9 +1,14 @@
 import {
+  contentOfCell,
   datedCell,
+  type Entry,
   isDatedCell,
+  KeyPart,
   lowestTimestamp,
   type PartitionChange,
   type PartitionHeader,
+  partAtOf,
+  placeEndOf,
   timestampOfCell,
 } from '@cassiopeia/cql'
 import {
@@ -12,6 +17,7 @@ import {
   ConsistencyLevel,
   compareStamps,
   isTombstone,
+  KeyMap,
   type StampText,
 } from '@cassiopeia/protocol'
 import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
@@ -115,19 +121,45 @@ export class ConditionRules {
    * delete of a range or CQL partition covers rows that were not read, so it is never earlier.
    * @param above The timestamp of the previous change, or `highestRead` if that is higher.
    */
-  timestampAbove(
-    above: bigint,
-    driver: bigint,
-    wallMs: number,
-    { effects }: PartitionChange,
-  ): bigint {
-    const isWide = effects.some(
-      ({ target }) => target.kind === 'range' || target.kind === 'partition',
-    )
+  timestampAbove(above: bigint, driver: bigint, wallMs: number, change: PartitionChange): bigint {
     const aheadMs = Number(driver) / 1000 - wallMs
-    const agrees = aheadMs < DRIVER_AHEAD_MS && aheadMs > (isWide ? 0 : -DRIVER_BEHIND_MS)
+    const agrees = aheadMs < DRIVER_AHEAD_MS && aheadMs > (isWide(change) ? 0 : -DRIVER_BEHIND_MS)
     const wanted = agrees ? driver : microsOf(wallMs)
     return wanted > above ? wanted : above + 1n
+  }
+
+  /**
+   * Whether a change with this result of `timestampAbove` should get `highestRival` as its bound.
+   * Otherwise one client whose clock is ahead would lift all later changes of the CQL partition,
+   * and these would hide the plain writes of other clients.
+   */
+  isLifted(timestamp: bigint, wallMs: number, change: PartitionChange): boolean {
+    const isAhead = Number(timestamp) / 1000 > wallMs + DRIVER_BEHIND_MS
+    return isAhead && !change.table.hasCounters && !isWide(change)
+  }
+
+  /**
+   * Returns the highest timestamp below `limit` among the cells that may hide an entry of `written`,
+   * or that such an entry must hide. The order of all other entries makes no difference to readers.
+   * @param cells The head and the written rows, with all earlier changes.
+   */
+  highestRival(cells: Iterable<Buffer>, written: readonly Buffer[], limit: bigint): bigint {
+    const subjectsByRow = new KeyMap<Set<Subject>>()
+    for (const cell of written) {
+      const subjects = subjectsByRow.get(rowOf(cell)) ?? new Set()
+      for (const subject of subjectsOf(cell)) subjects.add(subject)
+      subjectsByRow.set(rowOf(cell), subjects)
+    }
+    let highest = 0n
+    for (const cell of cells) {
+      const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
+      if (timestamp <= highest || timestamp >= limit) continue
+      const own = subjectsByRow.get(rowOf(cell))
+      if (own === undefined && cell[partAtOf(cell)] === KeyPart.rows) continue
+      const isRival = (subject: Subject) => subject === 'delete' || own?.has(subject)
+      if (own?.has('delete') || subjectsOf(cell).some(isRival)) highest = timestamp
+    }
+    return highest
   }
 
   /**
@@ -145,6 +177,21 @@ export class ConditionRules {
     const { QUORUM } = ConsistencyLevel
     return level !== QUORUM && !quorumOf(row, QUORUM).present.implies(quorumOf(row, level).joint)
   }
+}
+
+function isWide({ effects }: PartitionChange): boolean {
+  return effects.some(({ target }) => target.kind === 'range' || target.kind === 'partition')
+}
+
+/** A column's number, or the kind of an entry that has no column. */
+type Subject = number | Entry['kind']
+
+function subjectsOf(cell: Buffer): Subject[] {
+  return contentOfCell(cell).entries.map((entry) => ('column' in entry ? entry.column : entry.kind))
+}
+
+function rowOf(cell: Buffer): string {
+  return cell.toString('latin1', partAtOf(cell), placeEndOf(cell))
 }
 
 function microsOf(ms: number): bigint {

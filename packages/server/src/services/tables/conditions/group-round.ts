@@ -2,6 +2,7 @@ import {
   CellList,
   type CellSource,
   CqlError,
+  cellsOfWrites,
   decideChange,
   type PartitionChange,
   placeEndOf,
@@ -52,7 +53,7 @@ const COST_MAX = 100_000
  * 1. Read the header atomically.
  * 2. Make sure that a quorum has the cells that it lists. So step 3 sees all earlier changes.
  * 3. Read the rows at QUORUM, and decide. SERIAL reads come first. Each change sees the cells of
- *    the changes before it, and gets a higher timestamp.
+ *    the changes before it, and gets a timestamp that wins against them.
  * 4. Replace the header by one that lists the new cells, if it is unchanged. Without new cells,
  *    only check that it is unchanged. If it has changed, nothing has happened, and the requests
  *    stay for the next round.
@@ -77,8 +78,10 @@ export class GroupRound {
   private readonly listed = new KeyMap<Buffer>()
   /** The cells must fit into one mutation, also as dated ones. */
   private listedBytes = 0
-  /** The timestamp of the last change that was decided. */
+  /** It rises with each change that is decided, and no change has a higher one. */
   private timestamp = 0n
+  /** The lowest timestamp of the changes that have risen only above their rivals. */
+  private lowest: bigint | undefined
 
   constructor(
     private readonly parts: GroupRoundParts,
@@ -124,7 +127,10 @@ export class GroupRound {
     invariant(timestamp > read.timestamp, 'the timestamps of a header rise')
     const cells = [...this.listed.values()]
     const isLasting = featureLevelOf(parts.node.view.map) >= FeatureLevel.lastingBatches
-    const { replacedLowest } = read.inherited
+    let { replacedLowest } = read.inherited
+    // The sweep keeps the deletes from `replacedLowest` on, and the new cells need that too.
+    if (replacedLowest !== undefined && (this.lowest ?? replacedLowest) < replacedLowest)
+      replacedLowest = this.lowest
     const holdUntilMs = isLasting ? read.inherited.holdUntilMs : undefined
     const next = { timestamp, cells, replacedLowest, holdUntilMs, isLasting }
     const mark = (mayBeApplied: boolean) => {
@@ -212,8 +218,16 @@ export class GroupRound {
           overlay ??= new CellList([...recording.cells, ...this.listed.values()])
           found = await new NamedRows(table, partitionKey, wallMs).read(overlay, [change])
         }
-        const writes = this.writesOf(job, change, found, timestamp, work)
+        let writes = this.writesOf(job, change, found, timestamp, work)
         if (writes === undefined) continue
+        if (!stored.lacksWritten && rules.isLifted(timestamp, wallMs, change)) {
+          const known = overlay?.cells ?? recording.cells
+          cost += known.length
+          const rival = rules.highestRival(known, cellsOfWrites(writes), timestamp)
+          const lowered = rules.timestampAbove(rival, driver, wallMs, change)
+          writes = writes.map((write) => ({ ...write, timestamp: lowered }))
+          if (this.lowest === undefined || lowered < this.lowest) this.lowest = lowered
+        }
         const cells = await this.list(writes, work)
         // The header is full. The remaining changes wait for the next round.
         if (cells === undefined) return

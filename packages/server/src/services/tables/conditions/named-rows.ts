@@ -24,6 +24,8 @@ const ALL_ROWS: ClusteringRange = { start: [], includesStart: true, end: [], inc
 export class NamedRows implements FoundRows {
   statics: RowContent | undefined
   first: Row | null | undefined
+  /** Set if `readWithWritten` has left out the rows that are only written. */
+  lacksWritten = false
   private readonly rows = new KeyMap<Row>()
 
   constructor(
@@ -48,6 +50,7 @@ export class NamedRows implements FoundRows {
       return await this.read(source, changes, written)
     } catch (error) {
       if (!(error instanceof CqlError) || changes.length > 1) throw error
+      this.lacksWritten = true
       return this.read(source, changes)
     }
   }
