@@ -1,5 +1,6 @@
 /** A driver's page at SERIAL shows one state, however many pages of the store it takes. */
 import { CqlLevel } from '@cassiopeia/cql'
+import { Link } from '../../src/base/transport/link'
 import { Coordination } from '../../src/replication/coordinator/coordination'
 import { RemoteWrites } from '../../src/replication/coordinator/remote-writes'
 import { LongRead } from '../../src/services/tables/conditions/long-read'
@@ -101,4 +102,24 @@ test('SERIAL reads: outside the home, beyond the local page: see local writes', 
     const first = west!.run('SELECT v FROM t WHERE k = 1 LIMIT 1', [], SERIAL)
     expect(await cluster.run(first)).toEqual([{ v: LAST }])
   })
+})
+
+test('SERIAL reads: the rows exceed the output of a link: no link is closed', async () => {
+  const replication = "{'class': 'SimpleStrategy', 'replication_factor': 1}"
+  await withTables(
+    { schema, nodes: 2, replication, node: { outputBytesMax: 2 * 2 ** 20 } },
+    async (world, cluster) => {
+      for (let c = 0; c < 8; c += 1) {
+        await world.run('INSERT INTO t (k, c, v, b) VALUES (1, ?, 1, ?)', [
+          c,
+          Buffer.alloc(500_000),
+        ])
+      }
+      const abandon = jest.spyOn(Link.prototype as unknown as { abandon(): Error }, 'abandon')
+      for (const node of [0, 1]) {
+        expect(await cluster.run(world.newSession([node]).run(SUM, [], SERIAL))).toEqual([{ v: 8 }])
+      }
+      expect(abandon.mock.calls).toEqual([])
+    },
+  )
 })

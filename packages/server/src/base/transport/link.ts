@@ -152,6 +152,11 @@ export class Link implements InputHolder, OutputHolder, Progress {
     return waiting === 0 || waiting + bytes <= this.limits.outputBytesMax * VALUES_SHARE
   }
 
+  /** A larger message to a peer may exceed `outputBytesMax` by itself, and so close the link. */
+  get messageBytesMax(): number {
+    return Math.floor(this.limits.outputBytesMax * VALUES_SHARE)
+  }
+
   /** Takes bytes of frames, which follow the protocol's preamble. */
   receive(chunk: Buffer): void {
     this.time.refresh()

@@ -186,7 +186,9 @@ export class ReplicaService implements WriteSink, ReadSink {
       },
       onSliceFailed: (error) => this.onReadFailed(token, error),
     }
-    readSlice(this.store, slice, this.sliceLimits.bytesMax, sink, this.local.readFiltered)
+    const fits = slice.bytesMax === undefined || slice.bytesMax <= link.messageBytesMax
+    const sized = fits ? slice : { ...slice, bytesMax: link.messageBytesMax }
+    readSlice(this.store, sized, this.sliceLimits.bytesMax, sink, this.local.readFiltered)
   }
 
   private answerSlice(token: CallToken, cells: Buffer): void {
