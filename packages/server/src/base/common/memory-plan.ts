@@ -133,6 +133,21 @@ function budgetsFor(options: MemoryOptions, storeBytes: number) {
 export type BudgetName = keyof ReturnType<typeof budgetsFor>
 type Sizes = Record<BudgetName, number>
 
+/**
+ * The budgets for reads of CQL tables. They divide the program's allowance for garbage. Shares of
+ * their own would shrink the other budgets on every node, also on those without tables.
+ */
+export interface RowBudgets {
+  /** The cells and results of the `SELECT`s that the node coordinates. */
+  readonly selects: number
+  /** The cells that conditions and SERIAL reads fetch at their leader. */
+  readonly rounds: number
+  /** The values of long `IN` lists, between pages. */
+  readonly lists: number
+  /** The trimmed rows of a replica. */
+  readonly trimmed: number
+}
+
 export interface MemoryPlan {
   readonly totalBytes: number
   readonly source: 'option' | MemoryLimit['source']
@@ -140,6 +155,7 @@ export interface MemoryPlan {
   readonly limits: Readonly<Omit<Sizes, 'bucket'> & Partial<Sizes>>
   /** The bytes that each budget takes of the total, with its `copies`, and the program's. */
   readonly shares: Readonly<Sizes & { program: number }>
+  readonly rows: RowBudgets
   /** The budgets that are below their full size. Only a higher total would raise them. */
   readonly reduced: readonly BudgetName[]
   /** Set if the shares exceed the memory: says by how much, and what to change. */
@@ -196,6 +212,7 @@ export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPl
     source,
     limits,
     shares: { program, ...shares },
+    rows: rowBudgets(totalBytes),
     reduced: budgets.filter(({ name, full }) => limits[name] < full).map(({ name }) => name),
     problem:
       neededBytes > mayTake
@@ -250,6 +267,11 @@ function grow(budgets: readonly Entry[], sizes: Sizes, spareBytes: number): numb
     weights -= weight
   }
   return left
+}
+
+function rowBudgets(totalBytes: number): RowBudgets {
+  const eighth = Math.floor((programBytes(totalBytes) - PROGRAM_BYTES) / 8)
+  return { selects: 4 * eighth, rounds: eighth, lists: eighth, trimmed: 2 * eighth }
 }
 
 function programBytes(totalBytes: number): number {

@@ -40,7 +40,7 @@ export class CqlGateway implements SessionContext, TablePart {
     const addresses = new MemberAddresses(node.transport)
     this.node = node
     this.prepared = new PreparedStatements(node.settings.memory.totalBytes)
-    this.paged = new PagedLists(node.settings.memory.totalBytes)
+    this.paged = new PagedLists(node.settings.memory.rows.lists)
     const { time, random } = node.transport
     this.clock = new StatementClock(time, random, node.coordinator.shared.stamper)
     this.system = new SystemRows(node, addresses, tables.sizes)

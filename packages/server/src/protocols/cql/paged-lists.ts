@@ -4,7 +4,6 @@ import { BYTES_PER_CHARACTER, type ClientStatement } from './prepared-statements
 
 /** A search passes all entries. */
 const ENTRIES_MAX = 64
-const MEMORY_SHARE = 1 / 32
 /** A driver may fetch the last page from another node, or never. */
 const UNUSED_MS_MAX = 30_000
 
@@ -22,10 +21,10 @@ type Entry = Paged & { readonly bytes: number; readonly usedMs: number }
 export class PagedLists {
   private readonly entries: BoundedMap<Entry, BoundLists>
 
-  constructor(totalBytes: number) {
+  constructor(bytesMax: number) {
     this.entries = new BoundedMap({
       entriesMax: ENTRIES_MAX,
-      weightMax: totalBytes * MEMORY_SHARE,
+      weightMax: bytesMax,
       weigh: ({ bytes }) => bytes,
       keepsOne: true,
     })

@@ -31,6 +31,10 @@ test('memory plan: any total: the shares fit, and none shrinks as the total grow
     for (let total = 400 * MIB; total < 1024 * GIB; total = Math.ceil(total * 1.07)) {
       const settings = settingsOf({ ...given, totalMemoryBytes: total })
       expect(sumOf(settings)).toBeLessThanOrEqual(total)
+      const { rows, shares } = settings.memory
+      expect(Object.values(rows).reduce((a, b) => a + b)).toBeLessThanOrEqual(
+        shares.program - 160 * MIB,
+      )
       const limits = Object.entries(settings.memory.limits)
       const isWrong = ([name, bytes]: [string, number]) =>
         !Number.isInteger(bytes) || bytes < (before[name] ?? 1)

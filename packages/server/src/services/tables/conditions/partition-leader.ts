@@ -17,8 +17,6 @@ const GROUP_JOBS_MAX = 128
 const GROUP_WEIGHT_MAX = 1024 * 1024
 /** A SERIAL read counts as this much in a group, because the size of its page is not known yet. */
 const READ_WEIGHT = 64 * 1024
-/** The share of the node's memory for the rows that rounds read. */
-const READS_SHARE = 1 / 32
 const NO_ROWS: LeaderAnswer = Object.freeze({
   kind: 'page',
   page: { partitions: [], next: undefined, openPartitionKey: undefined, hiddenCells: 0, bytes: 0 },
@@ -42,7 +40,7 @@ export class PartitionLeader {
   constructor(private readonly parts: GroupRoundParts) {
     this.pauses = new Pauses(parts.ports.timers)
     this.deadlines = new Deadlines(parts.ports.timers, parts.time)
-    const readBytes = parts.node.settings.memory.totalBytes * READS_SHARE
+    const readBytes = parts.node.settings.memory.rows.rounds
     this.budget = new ReadBudget(readBytes, parts.ports, parts.time)
   }
 

@@ -50,8 +50,6 @@ import { tableGoneError } from './table-gone'
 const MANY_HIDDEN_CELLS = 256
 /** A smaller page makes more garbage in objects than in buffers, so V8 collects it in time. */
 const LARGE_PAGE_BYTES = 8 * 1024
-/** The share of the node's memory for `budget`. */
-const READS_SHARE = 1 / 16
 /** The read of a CQL partition in a table without clustering columns. */
 const ONLY_ROW = Object.freeze({ ranges: ALL_ROWS, isReverse: false, after: undefined, rowsMax: 1 })
 
@@ -104,8 +102,8 @@ export class RowStore implements TableStore {
     this.batches = new BatchLog(parts, this.writer)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
     const scanner = new Scanner(store, calls, node, decided, ports)
-    const readBytes = node.settings.memory.totalBytes * READS_SHARE
-    this.budget = new ReadBudget(readBytes, ports, node.transport.time)
+    const budgets = node.settings.memory.rows
+    this.budget = new ReadBudget(budgets.selects, ports, node.transport.time)
     const usesFilters = usesShortcut(ports, 'tables.filters')
     const tuning = tuningOf(ports)
     const bloated = new BloatedRows(tuning.threshold('tables.bloated-bytes', BLOATED_BYTES_MIN, 1))
@@ -126,7 +124,7 @@ export class RowStore implements TableStore {
       usage: ports.usage,
       passedMs: () => parts.stamper.passedMs,
       versionOf: (partition) => node.view.rowOf(partition).version,
-      trimmedBytesMax: readBytes,
+      trimmedBytesMax: budgets.trimmed,
       turns: this.sources,
       onOmitted: (partition, cells) => {
         if (cells >= MANY_HIDDEN_CELLS) this.onHiddenCells(partition, cells)
