@@ -3,15 +3,18 @@ import { cellKey } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { byTier } from '../../../../test/tiers'
 import {
+  BloatedRows,
   CellList,
   type CellRange,
   type CellSource,
   PAGE_LIMITS,
   type PartitionRead,
   type PartitionSnapshot,
+  RowTrimmer,
   type RowWrite,
   readPartitionPage,
   tombstoneOfKey,
+  trimmedPrefixBytes,
 } from '../../src/rows'
 import { CassandraModel, isInRange } from '../cassandra-model'
 import { TINY_PAGES } from '../memory-tables'
@@ -58,6 +61,24 @@ function sourceOf(pick: (ranges: readonly CellRange[]) => CellList): CellSource 
   return { takesFilters: true, read: (ranges, bytesMax) => pick(ranges).read(ranges, bytesMax) }
 }
 
+/** Makes a reader take every long row for bloated, and trims the rows that it asks for. */
+function trimmingSource(source: CellSource): CellSource {
+  const read: CellSource['read'] = async (ranges, bytesMax) => {
+    const { pages } = await source.read(ranges, bytesMax)
+    const trimmed = pages.map((page, i) => {
+      const prefixBytes = trimmedPrefixBytes(ranges[i]!.rankBelow)
+      if (prefixBytes === 0 || !page.isComplete) return page
+      const trimmer = new RowTrimmer(0)
+      for (const cell of page.cells) trimmer.add(cell)
+      trimmer.compact(0)
+      return trimmer.page(ranges[i]!, prefixBytes, Number.POSITIVE_INFINITY)
+    })
+    return { pages: trimmed }
+  }
+  const bloatedRows = Object.assign(new BloatedRows(0), { has: () => true })
+  return { takesFilters: true, bloatedRows, read }
+}
+
 describe('filters: against the model of Cassandra', () => {
   const ROWS = 60
 
@@ -78,7 +99,7 @@ describe('filters: against the model of Cassandra', () => {
 
   testSeeds('pages of any size have the same rows', byTier(20, 1_000), async (seed) => {
     const { draw, writes, drawRead } = sceneOf(seed)
-    const source = listOf(writes)
+    const source = draw(2) === 0 ? listOf(writes) : trimmingSource(listOf(writes))
     for (const read of times(5, drawRead)) {
       const snapshotBytesMax = 300 * 4 ** draw(6)
       const limits = { ...(draw(2) === 0 ? TINY_PAGES : PAGE_LIMITS), snapshotBytesMax }
@@ -99,10 +120,11 @@ describe('filters: against the model of Cassandra', () => {
     const replicas = versions.map(listOf)
     for (const read of times(5, drawRead)) {
       let last = 0
-      const source = sourceOf(() => {
+      const plain = sourceOf(() => {
         last = draw(replicas.length)
         return replicas[last]!
       })
+      const source = draw(2) === 0 ? plain : trimmingSource(plain)
       const limits = { ...PAGE_LIMITS, cellsMin: 2 + draw(draw(2) === 0 ? 60 : 3) }
       const page = await readPartitionPage(source, read, { wallMs: 0, limits })
       expect(linesOf(page.partitions)).toEqual(expected(versions[last]!, read, read.rowsMax))
