@@ -67,7 +67,7 @@ export class StatementRepairs {
       if (result !== ReplicaOutcome.applied) break
       if (!(await repair.stream(source, cells))) return ReplicaOutcome.lost
       // The stream lacks the cells that the source has purged since its vote.
-      result = await repair.send(WriteMode.repair, cells)
+      result = await writeBack(repair.send, cells)
     }
     return result
   }
@@ -95,9 +95,7 @@ export class StatementRepairs {
         const plain = found.cells.filter((cell) => !isSerial(cell, 0))
         // The source may have purged a cell since its vote, or an atomic cell may have replaced it.
         const gone = uncovered(left.slice(0, found.looked), plain)
-        const copies = [...gone.filter(mayBeStored), ...plain]
-        const outcome =
-          copies.length > 0 ? await send(WriteMode.repair, copies) : ReplicaOutcome.applied
+        const outcome = await writeBack(send, gone, plain)
         if (outcome !== ReplicaOutcome.applied) return outcome
         left = uncovered(left.slice(found.looked), plain)
       }
@@ -106,6 +104,13 @@ export class StatementRepairs {
   }
 }
 
-function mayBeStored(cell: Buffer): boolean {
-  return !(isStatementCell(cell, 0) && isTrimmedCell(cell))
+/** Writes cells of the slice's answer, apart from trimmed ones, and cells that were fetched. */
+function writeBack(
+  send: StatementRepair['send'],
+  answered: readonly Buffer[],
+  fetched: readonly Buffer[] = [],
+): Promise<ReplicaOutcome> {
+  const whole = answered.filter((cell) => !(isStatementCell(cell, 0) && isTrimmedCell(cell)))
+  const cells = [...whole, ...fetched]
+  return cells.length > 0 ? send(WriteMode.repair, cells) : Promise.resolve(ReplicaOutcome.applied)
 }

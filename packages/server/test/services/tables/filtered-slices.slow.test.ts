@@ -313,6 +313,15 @@ describe('trimmed rows', () => {
     expect(await replica.costOf(rowRange(0))).toBe(1)
   })
 
+  test('a stream brings a cell: the row has it', async () => {
+    const replica = new Replica()
+    replica.write(cellAt(1, [set(BODY)]))
+    await check(replica)
+    replica.list.add(cellAt(2, [set(int(2))]))
+    replica.observer!.onIngested(0)
+    await check(replica)
+  })
+
   test('ties, tombstones and late copies: the row follows the store', async () => {
     const replica = new Replica()
     const tied = (n: number) => cellAt(1, [set(int(n)), put(1, int(9 - n))])

@@ -129,6 +129,7 @@ export class FilteredSlices {
 
   /** Any cell of the partition may have changed, so its zones and running reads are outdated. */
   onIngested(partition: number): void {
+    this.readParts.trimmed.outdate(partition)
     for (const followed of [...(this.byPartition.get(partition)?.values() ?? [])]) {
       followed.zones = new ZoneMap(this.zonesBytesMax)
       for (const read of followed.reads) read.giveUp()

@@ -44,7 +44,7 @@ interface Row {
   readonly prefix: string
   readonly partition: number
   /** Under another version, the store may have dropped the partition and missed its writes. */
-  readonly version: number
+  version: number | undefined
   isPending: boolean
   /** Set by a load that has succeeded. */
   trimmer?: RowTrimmer | undefined
@@ -128,6 +128,13 @@ export class TrimmedRows {
       row.trimmer = undefined
       this.forget(row)
     } else this.resize(row, trimmer.bytes)
+  }
+
+  /** Has the partition's rows loaded again, because cells have arrived without `onWritten`. */
+  outdate(partition: number): void {
+    for (const row of this.byPrefix.values()) {
+      if (row.partition === partition) row.version = undefined
+    }
   }
 
   private get passedSeconds(): number {
