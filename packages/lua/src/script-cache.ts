@@ -19,6 +19,10 @@ export class ScriptCache {
     })
   }
 
+  get bytes(): number {
+    return this.sources.weight
+  }
+
   get size(): number {
     return this.sources.size
   }

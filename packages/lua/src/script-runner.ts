@@ -35,6 +35,11 @@ export class ScriptRunner {
     this.limits = { ...LIMITS, ...limits }
   }
 
+  /** The interpreter's memory, which is kept between scripts. */
+  get memoryBytes(): number {
+    return this.state?.memoryBytes ?? 0
+  }
+
   /** Compiles a script. Returns the compile error, or undefined if the script can run. */
   check(source: Buffer): ReplyError | undefined {
     return this.useState((state) => state.compile({ source, sha1: sha1Of(source) }))

@@ -98,6 +98,10 @@ export class ScriptState {
     for (const name of REPLY_NAMES) lua.pushText(name)
   }
 
+  get memoryBytes(): number {
+    return this.lua.memoryBytes
+  }
+
   get isReusable(): boolean {
     const { lua } = this
     if (this.isRunning || lua.memoryBytes > KEPT_BYTES_MAX) return false

@@ -62,6 +62,11 @@ export class SqlEngine {
     this.writer = new Writer(this.manager)
   }
 
+  /** The memory that counts towards `bytesMax`. */
+  get tableBytes(): number {
+    return this.manager.view.bytes
+  }
+
   /** Why the engine has ended. All requests fail with this; make a new engine to try again. */
   get error(): Error | undefined {
     return this.manager.view.error

@@ -18,7 +18,8 @@ export interface Bounds<Value, Key> {
  * To evict the least recently used entry, call `setNewest` at each use.
  */
 export class BoundedMap<Value extends {}, Key = string> extends KeyMap<Value, Key> {
-  private weight = 0
+  /** The sum of the entries' weights. Only the map changes it. */
+  weight = 0
 
   constructor(private readonly bounds: Bounds<Value, Key>) {
     super()

@@ -1,7 +1,7 @@
 import { formOf } from '@cassiopeia/collections'
 import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
-import { ValueKind, valueBytesMax } from '@cassiopeia/protocol'
+import { sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
 import { SharedTimer } from '../base/common/shared-timer'
 import { usesShortcut } from '../base/common/shortcuts'
 import { Acceptor, type AcceptorOwner } from '../base/transport/acceptor'
@@ -131,6 +131,7 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
   const keys = connectKeyServices(wiring, { ...replication, ...cluster })
   const protocols = connectProtocols(wiring, { ...replication, ...cluster, ...keys })
   const services: NodeServices = { transport, ...replication, ...cluster, ...keys, ...protocols }
+  connectMeters(parts, services)
   if (parts.tls !== undefined) {
     parts.tls.peers = cluster.peerCertificates
     // `access` comes first, so that it records the end of a login before the connection closes.
@@ -141,6 +142,29 @@ export function connectServices(parts: NodeParts, owner: ServicesOwner): NodeSer
     }
   }
   return services
+}
+
+/** Adds the memory meters of the services that every node has. The others add their own. */
+function connectMeters(
+  { store, hints, journal }: NodeParts,
+  { context: { budgets }, coordinator, membership, redis, transport, watches }: NodeServices,
+): void {
+  budgets.meters.add({
+    store: () => store.stats().memoryBytes,
+    operations: () => coordinator.shared.bytes + coordinator.gate.waitingBytes,
+    input: () => budgets.input.bytes,
+    calls: () => budgets.calls.bytes,
+    answers: () => transport.outputBudget.bytes,
+    output: () => sumOf(membership.view?.peers ?? [], (peer) => peer?.link?.outputBytes ?? 0),
+    hints: () => hints.memoryBytes,
+    redisState: () => budgets.redis.bytes,
+    messages: () => redis.unreadMessages.bytes,
+    scripts: () => redis.scripts.bytes + redis.scriptRunner.memoryBytes,
+    watchers: () => watches.budget.bytes,
+    watchBacklogs: () => watches.backlogs.bytes,
+    watchJournal: () => journal.memoryBytes,
+    watchExpiries: () => journal.expiries?.memoryBytes ?? 0,
+  })
 }
 
 function connectReplication({ parts, transport, all }: Wiring): Replication {
@@ -224,6 +248,7 @@ function connectCluster(
     tables: (nowMs) => all().tables.service?.findings(nowMs) ?? [],
     keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
     keyspaces: () => all().keyspaces.service?.status(),
+    memoryUse: () => all().context.budgets.meters.read(),
     quotas: () => all().access.quotas.usage(),
     plain: () => all().acceptor.plain,
     clients: () => {
@@ -293,12 +318,15 @@ function connectKeyServices(
   const assemblyBytes = settings.memory.limits.answers * ASSEMBLY_SHARE
   const nowMs = () => parts.time.refresh()
   const keepsValues = usesShortcut(ports, 'collections.kept-values')
+  const assembling = new RequestBudget(assemblyBytes, ports.timers, nowMs)
+  const kept = keepsValues ? new AssembledValues(assemblyBytes) : undefined
+  budgets.meters.add({ answers: () => assembling.bytes + (kept?.bytes ?? 0) })
   const collections = new CollectionReader({
     keys: keyService,
     bytesMax: valueBytesMax(ValueKind.dataType, settings.valueBytesMax),
-    budget: new RequestBudget(assemblyBytes, ports.timers, nowMs),
+    budget: assembling,
     assemblyQueue: new AssemblyQueue(ports.timers, nowMs),
-    kept: keepsValues ? new AssembledValues(assemblyBytes) : undefined,
+    kept,
   })
   const watches = openWatches(parts, coordinator.reads, collections, membership)
   const access = new AccessControl({

@@ -47,6 +47,25 @@ test('small node: a transaction or script beyond its share: refused, and the nod
   })
 })
 
+test('small node: the metrics show what each budget holds, until it is given back', async () => {
+  await withCluster({ nodes: 1, seed: 2, node: SMALLEST }, async (cluster) => {
+    const redis = await RespClient.dial(cluster)
+    const usedBy = (budget: string) => {
+      const line = new RegExp(`^cassiopeia_memory_used_bytes{budget="${budget}"} (.*)`, 'm')
+      return Number(line.exec(cluster.node(0).reports.metrics())![1])
+    }
+    expect(['redisState', 'scripts', 'sqlTables'].map(usedBy)).toEqual([0, 0, 0])
+    await cluster.run(redis.ask('MULTI'))
+    await cluster.run(redis.ask('SET', 'a', Buffer.alloc(MIB)))
+    expect(usedBy('redisState')).toBeGreaterThan(MIB / 2)
+    await cluster.run(redis.ask('EXEC'))
+    await cluster.run(redis.ask('EVAL', 'return 1', 0))
+    expect(usedBy('redisState')).toBe(0)
+    expect(usedBy('store')).toBeGreaterThan(MIB)
+    expect(usedBy('scripts')).toBeGreaterThan(0)
+  })
+})
+
 test('small node: one long answer: arrives, or is refused with its cause', async () => {
   await withCluster({ nodes: 1, seed: 3, node: SMALLEST }, async (cluster) => {
     const redis = await RespClient.dial(cluster)

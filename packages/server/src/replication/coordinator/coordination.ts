@@ -112,7 +112,7 @@ export class Coordination {
   private timer: Timer | undefined
   /** The tick at which `timer` fires. */
   private wakeMs = Number.POSITIVE_INFINITY
-  private bytes = 0
+  bytes = 0
   private closed = false
   private refusal: CassioError | undefined
   private judgedMs = Number.NEGATIVE_INFINITY

@@ -65,7 +65,7 @@ export interface GatePorts extends Pick<Ports, 'timers' | 'tuning'> {
 
 export class RequestGate {
   waiting = 0
-  private waitingBytes = 0
+  waitingBytes = 0
   private readonly limit: ConcurrencyLimit
   /** The lines that have waiters, in the order of their turns. */
   private readonly lines = new Set<WaitQueue>()

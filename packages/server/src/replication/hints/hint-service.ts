@@ -77,6 +77,10 @@ class HintService implements Hints {
     this.ledger = new HintLedger(hintBytesMax, owner, counters, clock, logger, pendingBytesMax)
   }
 
+  get memoryBytes(): number {
+    return this.ledger.pendingBytes
+  }
+
   get bytes(): number {
     return this.ledger.bytes
   }

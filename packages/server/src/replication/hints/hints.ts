@@ -17,6 +17,8 @@ import type { HintStatus, ReplicaOutcome } from '@cassiopeia/protocol'
 export interface Hints {
   /** Bytes of hints for all members, in memory and in files. */
   readonly bytes: number
+  /** The part of `bytes` that is not yet in files. */
+  readonly memoryBytes: number
 
   /**
    * Stores a copy of a well-formed cell for a member. If a limit is reached or the disk fails, the

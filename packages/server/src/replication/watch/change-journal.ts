@@ -107,6 +107,10 @@ export class ChangeJournal {
     private readonly bytesMax = BYTES_MAX,
   ) {}
 
+  get memoryBytes(): number {
+    return this.bytes + this.namesBytes
+  }
+
   /**
    * Wraps `sink` in a sink that also records the write once it is durable. A cell that locks its
    * key is recorded too: the Paxos round that wrote the lock may also have changed the key's value,

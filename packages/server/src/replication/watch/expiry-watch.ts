@@ -66,6 +66,10 @@ export class ExpiryWatch {
     this.upcoming = new UpcomingExpiries(upcomingBytesMax)
   }
 
+  get memoryBytes(): number {
+    return this.upcoming.bytes
+  }
+
   get isActive(): boolean {
     return this.report !== undefined
   }

@@ -19,7 +19,7 @@ export class UpcomingExpiries {
   /** Some entries may be outdated: `times` has the current expiry of each key. */
   private readonly heap = new MinHeap<UpcomingExpiry>((a, b) => a.expiryMs < b.expiryMs)
   private readonly times = new KeyMap<number>()
-  private bytes = 0
+  bytes = 0
 
   constructor(private readonly bytesMax = BYTES_MAX) {}
 

@@ -23,6 +23,10 @@ export class WatchBudget<Watcher> {
     private readonly option = 'memoryBytesMax',
   ) {}
 
+  get bytes(): number {
+    return this.ownBytes + this.answerBytes
+  }
+
   /** @throws CassioError CASSIO_OVERLOADED if there is no memory for one more such watcher. */
   check(filterName: string): void {
     const bytesMax = Math.floor(this.bytesMax / 2)

@@ -101,8 +101,8 @@ export class Watches {
   private readonly expiryFeeds = new Set<ExpiryFeed>()
   private readonly feedOf = new Map<Watcher, Feed>()
   private readonly sessions = new Map<string, Session>()
-  private readonly backlogs: Backlogs
-  private readonly budget: WatchBudget<Watcher>
+  readonly backlogs: Backlogs
+  readonly budget: WatchBudget<Watcher>
   private readonly answerBytesMax: number
   private timer: Timer | undefined
   private gathering: Timer | undefined

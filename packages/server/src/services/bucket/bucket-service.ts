@@ -100,6 +100,7 @@ export class BucketService {
       (memory.limits.bucket ?? 0) - BUCKET_MOVER_BYTES,
     )
     const budget = new RequestBudget(readBytes, ports.timers, nowMs)
+    node.budgets.meters.add({ bucket: () => budget.bytes })
     const store = new ReplicaFileStore(node)
     const onFetched = (bytes: number, error?: CassioError) => this.onFetched(bytes, error)
     const clusterId = () => node.view.map.clusterId

@@ -17,6 +17,10 @@ export class AssembledValues {
     this.values = new BoundedMap({ weightMax: bytesMax, weigh: sizeOf })
   }
 
+  get bytes(): number {
+    return this.values.weight
+  }
+
   /** @returns a copy. */
   get(key: Buffer, stamp: Buffer): FoundValue | undefined {
     const name = key.toString('latin1')

@@ -1,4 +1,5 @@
 import type { Timers } from '@cassiopeia/env'
+import { BudgetMeters } from '../../base/common/budget-meters'
 import { type MemoryPlan, optionToRaise } from '../../base/common/memory-plan'
 import { ClientBudget } from '../../base/transport/client-budget'
 import { InputBudget } from '../../base/transport/input-budget'
@@ -16,11 +17,14 @@ export interface ClientBudgets {
   readonly calls: ClientBudget
   /** The state of Redis connections. */
   readonly redis: ClientBudget
+  /** Reports the use of these budgets, and of all others of the node. */
+  readonly meters: BudgetMeters
 }
 
 export function clientBudgets(plan: MemoryPlan, timers: Timers): ClientBudgets {
   const { input, calls, redisState } = plan.limits
   return {
+    meters: new BudgetMeters(plan),
     input: new InputBudget(input, timers, optionToRaise(plan, 'input', 'operationBytesMax')),
     calls: new ClientBudget(
       calls,

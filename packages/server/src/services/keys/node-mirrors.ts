@@ -24,7 +24,9 @@ export class NodeMirrors {
   constructor(
     private readonly node: NodeContext,
     private readonly bytesMax = node.settings.memory.limits.watchValues,
-  ) {}
+  ) {
+    node.budgets.meters.add({ watchValues: () => this.bytes })
+  }
 
   /**
    * Returns a mirror, for use until `signal` fires. If the mirror's first scan fails, the mirror

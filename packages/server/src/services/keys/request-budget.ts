@@ -17,7 +17,7 @@ const RECHECK_MS = 5
  * either unread in their clients' sockets, or in `enter` until they time out.
  */
 export class RequestBudget {
-  private bytes = 0
+  bytes = 0
   private waiting: BudgetWaiter[] = []
   private recheck: Timer | undefined
 

@@ -12,6 +12,8 @@ export interface MetricSources {
   readonly status: NodeStatus
   readonly store: StoreStats
   readonly memory: MemoryPlan
+  /** The bytes in use, by the name of the budget. */
+  readonly memoryUse: Readonly<Record<string, number>>
   readonly requests: readonly RequestSeries[]
   /** Estimates how many requests the keyspace with this id has had so far. */
   readonly requestsIn: (keyspaceId: number) => number

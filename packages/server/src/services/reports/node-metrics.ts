@@ -152,4 +152,9 @@ export const NODE_METRICS: readonly Metric[] = [
   gauge('cassiopeia_memory_share_bytes', 'The most that each budget takes of it.', ({ memory }) =>
     by('budget', memory.shares),
   ),
+  gauge(
+    'cassiopeia_memory_used_bytes',
+    'What each budget holds now. For bucket, only reads count.',
+    ({ memoryUse }) => by('budget', memoryUse),
+  ),
 ]

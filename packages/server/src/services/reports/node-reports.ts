@@ -40,7 +40,7 @@ import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Hints } from '../../replication/hints/hints'
 import type { RepairService } from '../../replication/repair/repair-service'
 import type { Mover } from '../../replication/streaming/mover'
-import type { BucketCounts, LeaseCounts } from './metric'
+import type { BucketCounts, LeaseCounts, MetricSources } from './metric'
 import { metricsText } from './metrics'
 import { nodeLoad, nodeStatus } from './status'
 
@@ -74,6 +74,7 @@ export interface ReportParts {
   readonly tables: (nowMs: number) => readonly Finding[]
   readonly keyspaceBytes: () => KeyspaceBytes
   readonly keyspaces: () => readonly KeyspaceInfo[] | undefined
+  readonly memoryUse: () => MetricSources['memoryUse']
   readonly quotas: () => readonly QuotaUsage[]
   readonly tls: NodeTls | undefined
   readonly plain: () => PlainCount
@@ -303,6 +304,7 @@ export class NodeReports {
       store: store.stats(),
       replicasToRebuild: this.parts.selfRepair.replicasLeft,
       memory: settings.memory,
+      memoryUse: this.parts.memoryUse(),
       requests: coordinator.shared.times.series(),
       requestsIn: (id) => coordinator.shared.hotKeys.requestsIn(id),
       stalledRequests: coordinator.shared.stalled,

@@ -87,12 +87,14 @@ export class NodeView {
   /** Why the view takes no more requests. */
   error: CassioError | undefined
   usedAtMs = 0
+  pendingBytes = 0
+  /** The memory of the tables, as the thread reported it after the last ping. */
+  tableBytes = 0
   private readonly worker: WorkerHandle
   private readonly store: StoreCalls
   private readonly outbox: Outbox<ToView>
   private readonly pending = new Map<number, Pending>()
   private readonly followed = new Map<number, Followed>()
-  private pendingBytes = 0
   private lastId = 0
   /** The deadline for the thread's answer to the last ping. Undefined once it has answered. */
   private pongByMs: number | undefined
@@ -242,8 +244,10 @@ export class NodeView {
     if (this.error !== undefined) return
     // The view opens with the first delivery, which also sets the thread's clock.
     if (message.type === 'started') this.deliver([])
-    else if (message.type === 'pong') this.pongByMs = undefined
-    else if (message.type === 'call') void this.serve(message.id, message.call)
+    else if (message.type === 'pong') {
+      this.pongByMs = undefined
+      this.tableBytes = message.tableBytes
+    } else if (message.type === 'call') void this.serve(message.id, message.call)
     else if (message.type === 'answer') this.settle(message.id)?.resolve(message)
     else if (message.type === 'following') this.settle(message.id)?.resolve(message.name)
     else if (message.type === 'event')

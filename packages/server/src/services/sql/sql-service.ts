@@ -4,6 +4,7 @@ import {
   ConsistencyLevel,
   type SqlChangesAnswer,
   type SqlMethod,
+  sumOf,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import { countsOutside } from '../../replication/paxos/home/home-replicas'
@@ -65,6 +66,11 @@ export class SqlService {
     this.total = { bytes: 0, bytesMax: node.settings.memory.limits.sqlResults }
     this.feeds = new SqlFeeds(node.transport.timers, this.total)
     this.awaited = new AwaitedWrites(node, () => this.open(ConsistencyLevel.LOCAL_QUORUM))
+    node.budgets.meters.add({
+      sqlTables: () => sumOf([...this.views.values()], (view) => view.tableBytes),
+      sqlRequests: () => sumOf([...this.views.values()], (view) => view.pendingBytes),
+      sqlResults: () => this.total.bytes,
+    })
   }
 
   /** Opens the view now, and never closes it for lack of use. */

@@ -47,6 +47,7 @@ export class HttpServices {
     // timeout covers the waits for both budgets.
     const { httpBodies } = node.settings.memory.limits
     this.bodies = new RequestBudget(httpBodies, timers, () => time.refresh())
+    node.budgets.meters.add({ httpBodies: () => this.bodies.bytes })
     this.slices = new TimeSlices(timers, time, turnClock, node.transport)
   }
 

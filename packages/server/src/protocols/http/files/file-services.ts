@@ -16,6 +16,10 @@ export class FileServices {
 
   constructor(readonly services: HttpServices) {
     this.files = new Files(new NodeFileStore(services.node))
+    services.node.budgets.meters.add({
+      uploads: () => this.busy.uploads * TRANSFER_BYTES.uploads,
+      downloads: () => this.busy.downloads * TRANSFER_BYTES.downloads,
+    })
   }
 
   /**

@@ -85,7 +85,7 @@ export interface Answered {
 
 export type FromView =
   | { readonly type: 'started' }
-  | { readonly type: 'pong' }
+  | { readonly type: 'pong'; readonly tableBytes: number }
   | ({ readonly type: 'answer'; readonly id: number } & Answered)
   /** `name` is the view's id of the subscription. Null: there is none to resume. */
   | { readonly type: 'following'; readonly id: number; readonly name: string | null }

@@ -86,7 +86,7 @@ class ViewThread {
       engine.close()
       this.end()
     } else if (message.type === 'ping') {
-      this.send({ type: 'pong' })
+      this.send({ type: 'pong', tableBytes: engine.tableBytes })
       this.outbox.flush()
     } else if (message.type === 'request') void this.serve(message, engine)
     else if (message.type === 'recheck') this.subscriptions.get(message.id)?.recheck(message.access)
