@@ -110,9 +110,13 @@ class NodeProcess {
     }
   }
 
+  async metricsText() {
+    return (await fetch(`http://${this.address}/metrics`)).text()
+  }
+
   /** The values of metrics without labels. The names lack `cassiopeia_`. */
   async metrics(...names) {
-    const text = await (await fetch(`http://${this.address}/metrics`)).text()
+    const text = await this.metricsText()
     return names.map((name) => Number(new RegExp(`^cassiopeia_${name} (.*)`, 'm').exec(text)[1]))
   }
 

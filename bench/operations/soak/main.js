@@ -1,10 +1,12 @@
 /**
  * Three nodes serve BullMQ, expiring keys and CQL rows, a mirror, SQL and backups at steady rates.
  * In the middle of each period the first or the second node restarts, after SIGTERM or SIGKILL.
- * The third runs throughout, so that a slow leak shows.
+ * The third runs throughout, so that a slow leak shows (memory.js).
  *
  *   npm run bench -- soak [--small] [--minutes 60] [--periods 6] [--only bullmq,sql]
  *     [--repository DIRECTORY] [--out bench/results/soak] [--json]
+ *
+ * --repository: runs the nodes and backups of another built checkout, under this one's load.
  *
  * Latency counts from when a call was due. The slowest hundredth of a period's calls lasts about as
  * long as its restart, so the calls before the restart have figures of their own.
@@ -20,8 +22,9 @@ const { describeMachine } = require('../../common/machine')
 const { number, table } = require('../../common/markdown')
 const { NodeProcess } = require('../../common/node-process')
 const { fail, machineLine, printReport, readFlags } = require('../../common/report')
+const { measureMemory, PROBE_ENV } = require('./memory')
 const { PROGRAMS } = require('./programs')
-const { LIMITS, trendOf } = require('./trends')
+const { LIMITS, rowsOf } = require('./trends')
 
 const MIB = 2 ** 20
 /** Cassandra's driver uses only one node of each IP address. */
@@ -50,6 +53,9 @@ const values = readFlags({
 })
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount
+const COMMAND = ['minutes', 'periods', 'only', 'repository']
+  .filter((flag) => values[flag] !== undefined)
+  .reduce((command, flag) => `${command} --${flag} ${values[flag]}`, 'npm run bench -- soak')
 
 const sum = (numbers) => numbers.reduce((total, each) => total + each, 0)
 const quantile = (numbers, share) =>
@@ -93,7 +99,7 @@ async function sampleUsage(nodes, samples) {
 
 async function soak(nodes, directory) {
   const machine = describeMachine(directory)
-  await Promise.all(nodes.map((node) => node.start()))
+  await Promise.all(nodes.map((node, i) => node.start(i === 2 ? { env: PROBE_ENV } : {})))
   const client = new CassioClient({ contactPoints: nodes.map(({ address }) => address) })
   await client.connect()
   const names = values.only?.split(',') ?? Object.keys(PROGRAMS)
@@ -127,6 +133,7 @@ async function soak(nodes, directory) {
     await nodes[index].start()
     excusedUntilMs = performance.now() + RECOVERY_MS
     await sampleUsage(nodes, period.samples)
+    period.memory = await measureMemory(nodes[2], nodes.slice(0, 2))
     if (i === periodCount - 1) {
       ended.abort()
       await Promise.all(driven)
@@ -150,7 +157,7 @@ async function soak(nodes, directory) {
 }
 
 /** Returns `[name, value, limit]` for each figure of a period. The limit is optional. */
-function figuresOf({ samples, calm, restarted }) {
+function figuresOf({ samples, memory, calm, restarted }) {
   const medianOf = (name) =>
     quantile(
       samples.map((sample) => sample[name]),
@@ -164,8 +171,9 @@ function figuresOf({ samples, calm, restarted }) {
   const names = Object.keys(calm)
   const outcomes = [calm, restarted].flatMap(Object.values).flat()
   return [
-    ['memory of the node that never restarts, MiB', medianOf('lastingMiB'), LIMITS.memory],
-    ['memory of the larger other node, MiB', medianOf('restartedMiB'), LIMITS.memory],
+    ['memory of the node that never restarts, MiB', medianOf('lastingMiB')],
+    ['memory of the larger other node, MiB', medianOf('restartedMiB')],
+    ...memory,
     ['memory of the programs, MiB', medianOf('clientMiB'), LIMITS.memory],
     ['open files of a node, at most', medianOf('openFiles'), LIMITS.files],
     ['disk of all nodes, MiB', medianOf('diskMiB'), LIMITS.disk],
@@ -181,13 +189,6 @@ function figuresOf({ samples, calm, restarted }) {
     ]),
     ['failed calls', outcomes.filter(({ error }) => error !== undefined).length],
   ]
-}
-
-function rowsOf(columns) {
-  return columns[0].map(([name, , limit], row) => {
-    const figures = columns.map((column) => column[row][1])
-    return { name, figures, ...(limit && trendOf(figures, limit)) }
-  })
 }
 
 /** Counts the failed calls of a period by their program and error. */
@@ -211,7 +212,7 @@ function faultsOf({ rows, failures, wrong }) {
   return [
     ...wrong.map((text) => `Wrong data of ${text}.`),
     ...(failures.some(({ isCalm }) => isCalm) ? ['Calls have failed while all nodes ran.'] : []),
-    ...rows.filter(({ isFlat }) => isFlat === false).map(({ name }) => `Not flat: ${name}.`),
+    ...rows.filter(({ fault }) => fault).map(({ fault, name }) => `${fault}: ${name}.`),
   ]
 }
 
@@ -230,15 +231,18 @@ function markdownOf(results) {
     ({ period, isCalm, text, count }) =>
       `- Period ${period}, ${isCalm ? 'while all nodes ran' : 'at the restart'}: ${count} times ${text}`,
   )
+  const filling = rows.filter(({ isFilling }) => isFilling)
   const isJudged = rows.some(({ isFlat }) => isFlat !== undefined)
   const verdict = isJudged ? 'every figure is within its limit' : 'a trend needs three periods'
   const parts = [
     '# Soak',
-    `\`npm run bench -- soak\`. ${machineLine(machine)}. Calls a minute: ${rates.join('; ')}.`,
+    `\`${COMMAND}\`. ${machineLine(machine)}. Calls a minute: ${rates.join('; ')}.`,
     'Memory, files, disk and processor time are medians within a period. Growth leaves out the\n' +
       'first period, and compares the later half of the others with the earlier half.',
+    'Heap, buffers and budgets are those of the node that never restarts, at the end of a period.',
     table(['up to minute', ...minutes, 'growth'], rows.map(row)),
     failed.join('\n'),
+    filling.map(({ name }) => `A cache is still filling, within its limit: ${name}.`).join('\n'),
     faultsOf(results).join('\n') || `The data of all programs was right, and ${verdict}.`,
   ]
   return `${parts.filter((part) => part !== '').join('\n\n')}\n`

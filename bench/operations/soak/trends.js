@@ -9,6 +9,8 @@
 /** A figure is flat if it has grown by at most this share, or by at most this amount. */
 const LIMITS = {
   memory: { share: 0.15, amount: 0 },
+  heap: { share: 0.15, amount: 4 },
+  budget: { share: 0.15, amount: 1 },
   files: { share: 0.1, amount: 5 },
   disk: { share: 0.25, amount: 0 },
   processor: { share: 0.25, amount: 0 },
@@ -30,7 +32,22 @@ function trendOf(values, { share, amount }) {
     .map(meanOf)
   if (Number.isNaN(earlier) || Number.isNaN(later)) return undefined
   const isFlat = later - earlier <= Math.max(share * earlier, amount)
-  return { growth: later / earlier - 1, isFlat }
+  return { growth: earlier > 0 ? later / earlier - 1 : undefined, isFlat }
 }
 
-module.exports = { LIMITS, trendOf }
+/**
+ * Judges each figure. A row gets a `fault`, or `isFilling` if it is a cache that is still growing.
+ * @param columns For each period, `[name, value, limit]` of each figure. A limit may also have
+ * `max`, which no value may exceed, and `isCache`, which allows any growth up to `max`.
+ */
+function rowsOf(columns) {
+  return columns[0].map(([name, , limit], index) => {
+    const figures = columns.map((column) => column[index][1])
+    const row = { name, figures, ...(limit && trendOf(figures, limit)) }
+    if (figures.some((value) => value > limit?.max)) return { ...row, fault: 'Above its limit' }
+    if (row.isFlat !== false) return row
+    return limit.isCache ? { ...row, isFilling: true } : { ...row, fault: 'Not flat' }
+  })
+}
+
+module.exports = { LIMITS, rowsOf, trendOf }

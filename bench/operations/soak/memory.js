@@ -1,0 +1,84 @@
+/**
+ * Tells a filling cache from a leak. Both raise a node's resident memory, but a cache is counted in
+ * one of the node's budgets. So these count as leaks:
+ *
+ * - growth of the heap and buffers that survive a collection, beyond what the budgets hold;
+ * - growth of resident memory beyond the budgets, which covers other threads and native code;
+ * - growth of a budget that holds only work in progress;
+ * - a budget above its share of the node's memory.
+ */
+const { on } = require('node:events')
+const { createInterface } = require('node:readline')
+const { LIMITS } = require('./trends')
+
+const MIB = 2 ** 20
+/** The budgets that keep data until they are full. */
+const CACHES = ['store', 'scripts', 'watchJournal']
+/** The budgets that lie mostly in WebAssembly's memory, which is neither heap nor buffer. */
+const IN_WEBASSEMBLY = ['scripts', 'sqlTables']
+const PROBE_MS_MAX = 30_000
+
+/** The environment of a node for `collectedMemoryOf`. */
+const PROBE_ENV = {
+  NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ''} --require "${require.resolve('./heap-probe')}"`,
+}
+
+const sum = (numbers) => numbers.reduce((total, each) => total + each, 0)
+const usedBy = (budgets) => sum(budgets.map(({ bytes }) => bytes))
+
+/** Makes a process collect its garbage, and returns its `process.memoryUsage()`. */
+async function collectedMemoryOf(child) {
+  const lines = createInterface({ input: child.stdout })
+  child.kill('SIGUSR2')
+  try {
+    for await (const [line] of on(lines, 'line', { signal: AbortSignal.timeout(PROBE_MS_MAX) })) {
+      if (line.startsWith('{"rss"')) return JSON.parse(line)
+    }
+  } finally {
+    lines.close()
+    child.stdout.resume()
+  }
+}
+
+/** Returns `{ name, bytes, bytesMax }` for each budget in the text of a node's metrics. */
+function budgetsIn(metrics) {
+  const byLabel = (name) => {
+    const lines = metrics.matchAll(new RegExp(`^cassiopeia_${name}{\\w+="(\\w+)"} (.*)`, 'gm'))
+    return Object.fromEntries([...lines].map(([, label, value]) => [label, Number(value)]))
+  }
+  const shares = byLabel('memory_share_bytes')
+  // Releases up to 0.5.0 report only the store's use.
+  const store = sum(Object.values(byLabel('memory_bytes')))
+  const used = Object.entries({ store, ...byLabel('memory_used_bytes') })
+  return used.map(([name, bytes]) => ({ name, bytes, bytesMax: shares[name] }))
+}
+
+/** Returns `[name, MiB, limit]` for each figure of one process. The limit is optional. */
+function figuresOfMemory({ rss, heapUsed, arrayBuffers }, budgets) {
+  const counted = usedBy(budgets.filter(({ name }) => !IN_WEBASSEMBLY.includes(name)))
+  return [
+    ['heap after a collection', heapUsed],
+    ['buffers after a collection', arrayBuffers],
+    ['heap and buffers outside the budgets', heapUsed + arrayBuffers - counted, LIMITS.heap],
+    ['memory outside the budgets', rss - usedBy(budgets), LIMITS.memory],
+    ...budgets.map(({ name, bytes, bytesMax }) => [
+      `budget ${name}`,
+      bytes,
+      { ...LIMITS.budget, isCache: CACHES.includes(name), max: bytesMax / MIB },
+    ]),
+  ].map(([name, bytes, limit]) => [`${name}, MiB`, bytes / MIB, limit])
+}
+
+/** Measures the node that never restarts in detail, and the resident memory of the others. */
+async function measureMemory(lasting, others) {
+  const budgetsOf = async (node) => budgetsIn(await node.metricsText())
+  const outside = await Promise.all(
+    others.map(async (node) => node.usage().residentBytes - usedBy(await budgetsOf(node))),
+  )
+  return [
+    ...figuresOfMemory(await collectedMemoryOf(lasting.child), await budgetsOf(lasting)),
+    ['larger other node outside its budgets, MiB', Math.max(...outside) / MIB, LIMITS.memory],
+  ]
+}
+
+module.exports = { budgetsIn, collectedMemoryOf, figuresOfMemory, measureMemory, PROBE_ENV }
