@@ -53,7 +53,7 @@ const values = readFlags({
 })
 const periodCount = Number(values.periods ?? (values.small ? 1 : 6))
 const periodMs = (Number(values.minutes ?? (values.small ? 0.03 : 60)) * 60_000) / periodCount
-const COMMAND = ['minutes', 'periods', 'only', 'repository']
+const COMMAND = ['minutes', 'periods', 'only']
   .filter((flag) => values[flag] !== undefined)
   .reduce((command, flag) => `${command} --${flag} ${values[flag]}`, 'npm run bench -- soak')
 
