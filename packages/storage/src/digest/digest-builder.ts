@@ -12,6 +12,7 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { DIGEST_BYTES, DIGEST_LEAVES, EXPIRY_MARGIN_MS, type PartitionDigest } from './digest'
+import { PAGE_LEAF_BYTES } from './digest-page'
 
 /**
  * Hashes the cells of a partition into a digest (see `digest.ts`). Pure. All replicas must compute
@@ -30,6 +31,8 @@ const SEED_A = 0x243f6a88
 const SEED_B = 0x85a308d3
 const LEAF_SHIFT = 24
 const NO_LEAVES = new Uint32Array(DIGEST_LEAVES * 2)
+const PAGE_LEAVES = new Uint8Array(DIGEST_LEAVES * PAGE_LEAF_BYTES)
+const PAGE_VIEW = new DataView(PAGE_LEAVES.buffer)
 
 /** A cell's hash includes one of these states. Tombstones and expired cells are dead. */
 const LIVE = 0
@@ -96,6 +99,8 @@ export function rootOf(leaves: Uint8Array): Uint8Array {
 export class DigestBuilder {
   /** The sums of all leaves. The two lanes of leaf `i` are at `2 * i` and `2 * i + 1`. */
   private readonly sums = new Uint32Array(DIGEST_LEAVES * 2)
+  /** One bit for each leaf that has a cell. A partial comparison fills few leaves. */
+  private readonly used = new Int32Array(DIGEST_LEAVES / 32)
   private provenMs = 0
   private cells = 0
   private dead = 0
@@ -111,7 +116,10 @@ export class DigestBuilder {
 
   /** Begins a partition. Dead cells with stamps up to `provenMs` are left out. */
   begin(provenMs: number): void {
-    if (this.cells > 0) this.sums.set(NO_LEAVES)
+    if (this.cells > 0) {
+      this.sums.set(NO_LEAVES)
+      this.used.fill(0)
+    }
     this.provenMs = provenMs
     this.cells = 0
     this.dead = 0
@@ -133,7 +141,9 @@ export class DigestBuilder {
       this.expiryMs = Math.min(this.expiryMs, cellExpiryMs(cell, at) - EXPIRY_MARGIN_MS)
     }
     this.digestOf(cell, at, hash, isDead)
-    const lane = digestLeafOf(hash) * 2
+    const leaf = digestLeafOf(hash)
+    this.used[leaf >>> 5]! |= 1 << (leaf & 31)
+    const lane = leaf * 2
     sums[lane] = sums[lane]! + this.laneA
     sums[lane + 1] = sums[lane + 1]! + this.laneB
   }
@@ -143,6 +153,24 @@ export class DigestBuilder {
     const { cells, dead, above, expiryMs } = this
     const leaves = cells === 0 || damaged ? undefined : this.encode()
     return { partition, leaves, cells, dead, above, expiryMs, damaged }
+  }
+
+  /** The leaves since `begin`, in the format of `DigestPart.leaves`; undefined without cells. */
+  takeNonzero(): Uint8Array | undefined {
+    if (this.cells === 0) return undefined
+    const { sums, used } = this
+    let at = 0
+    for (let word = 0; word < used.length; word += 1) {
+      for (let bits = used[word]!; bits !== 0; bits &= bits - 1) {
+        const leaf = 32 * word + 31 - Math.clz32(bits & -bits)
+        if (sums[2 * leaf] === 0 && sums[2 * leaf + 1] === 0) continue
+        PAGE_LEAVES[at] = leaf
+        PAGE_VIEW.setUint32(at + 1, sums[2 * leaf]!)
+        PAGE_VIEW.setUint32(at + 5, sums[2 * leaf + 1]!)
+        at += PAGE_LEAF_BYTES
+      }
+    }
+    return PAGE_LEAVES.slice(0, at)
   }
 
   /** Encodes the leaves as big-endian numbers, the form in which they are sent to other nodes. */

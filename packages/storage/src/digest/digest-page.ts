@@ -12,7 +12,7 @@ import type { DigestRequest } from './digest'
  *   up the leaves of the pages gives the leaves of the partition, wherever the pages end.
  *
  * `page-builder` decides what happens to each cell. `jobs/digest-page-job` runs the builder on a
- * thread.
+ * thread, unless all cells are in memory.
  */
 export interface DigestPageRequest extends DigestRequest {
   readonly scope: DigestScope

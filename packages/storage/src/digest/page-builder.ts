@@ -1,18 +1,11 @@
 import { CELL_STAMP_AT, stampMs } from '@cassiopeia/protocol'
 import { cellKeyHash } from '../memtable/key-bytes'
-import { DIGEST_BYTES, DIGEST_LEAVES } from './digest'
 import { DigestBuilder, digestLeafOf } from './digest-builder'
-import {
-  type DigestPage,
-  type DigestPageRequest,
-  type DigestPart,
-  floorMsOf,
-  PAGE_LEAF_BYTES,
-} from './digest-page'
+import { type DigestPage, type DigestPageRequest, type DigestPart, floorMsOf } from './digest-page'
 import { entryOf, isListed } from './entries'
 
 const NO_BYTES = new Uint8Array(0)
-export const NO_PART: DigestPart = Object.freeze({ leaves: NO_BYTES, entries: NO_BYTES })
+const NO_PART: DigestPart = Object.freeze({ leaves: NO_BYTES, entries: NO_BYTES })
 
 /**
  * Builds a page of a digest. The caller adds the newest cell of each key, in order. A cell's stamp
@@ -65,12 +58,13 @@ export class PageBuilder {
   /** Ends the partition, or the part of it that the page covers. */
   end(isDamaged: boolean): void {
     const partition = this.request.partitions[this.parts.length]!
-    const leaves = withoutZeros(this.hashes.take(partition, isDamaged).leaves)
+    const leaves = (isDamaged ? undefined : this.hashes.takeNonzero()) ?? NO_BYTES
     // A small Buffer is a view into Node's pool, and posting it would copy the whole pool.
-    const entries = new Uint8Array(Buffer.concat(this.entries))
+    const entries =
+      this.entries.length === 0 ? NO_BYTES : new Uint8Array(Buffer.concat(this.entries))
     this.entries = []
     this.bytes += leaves.length
-    this.parts.push({ leaves, entries })
+    this.parts.push(leaves.length + entries.length === 0 ? NO_PART : { leaves, entries })
     if (isDamaged) this.damaged.push(partition)
   }
 
@@ -91,19 +85,4 @@ export class PageBuilder {
 /** Whether the bit for `leaf` is set in `bits`. */
 export function hasLeaf(bits: Uint8Array, leaf: number): boolean {
   return (bits[leaf >>> 3]! & (1 << (leaf & 7))) !== 0
-}
-
-/** Encodes a digest's leaves in the format of `DigestPart.leaves`, which omits zero leaves. */
-function withoutZeros(leaves: Uint8Array | undefined): Uint8Array {
-  if (leaves === undefined) return NO_BYTES
-  const words = new Uint32Array(leaves.buffer, leaves.byteOffset, DIGEST_LEAVES * 2)
-  const encoded = new Uint8Array(DIGEST_LEAVES * PAGE_LEAF_BYTES)
-  let at = 0
-  for (let leaf = 0; leaf < DIGEST_LEAVES; leaf += 1) {
-    if (words[2 * leaf] === 0 && words[2 * leaf + 1] === 0) continue
-    encoded[at] = leaf
-    encoded.set(leaves.subarray(leaf * DIGEST_BYTES, (leaf + 1) * DIGEST_BYTES), at + 1)
-    at += PAGE_LEAF_BYTES
-  }
-  return encoded.slice(0, at)
 }

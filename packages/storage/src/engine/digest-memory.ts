@@ -1,5 +1,11 @@
 import { CELL_STAMP_AT, cellKey, cellSize, stampMs } from '@cassiopeia/protocol'
-import { type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
+import {
+  type DigestPage,
+  type DigestPageRequest,
+  floorMsOf,
+  lowestFloorMsOf,
+} from '../digest/digest-page'
+import { PageBuilder } from '../digest/page-builder'
 import type { PackedCells } from '../merge/packed-cells'
 import { Visit } from '../store'
 import { isSeparable, REFERENCE_BYTES, valueBytesOf, writeReference } from '../values/reference'
@@ -11,11 +17,13 @@ const FIRST_BYTES = 4 * 1024
 /** Stands in for a reference into a value file. A digest never follows references. */
 const NOWHERE = Object.freeze({ file: 0, at: 0, bytes: 0, crc: 0 })
 
+type OnCell = (cell: Buffer, at: number, partition: number) => Visit
+
 /** See `Scanner.scanMemory`. */
 export type ScanMemory = (
   range: ScanRange,
-  aboveMs: number,
-  visit: (cell: Buffer, at: number, partition: number) => Visit,
+  floorsMs: readonly number[],
+  visit: OnCell,
 ) => Promise<void>
 
 export interface GatheredMemory {
@@ -35,14 +43,11 @@ export async function gatherMemory(
   asked: DigestPageRequest,
   scanMemory: ScanMemory,
 ): Promise<GatheredMemory> {
-  const floorMs = lowestFloorMsOf(asked)
   const partitions: number[] = []
   let bytes = Buffer.alloc(FIRST_BYTES)
   let used = 0
   let lastKey: Uint8Array | undefined
-  const afterKey = asked.afterKey && Buffer.from(asked.afterKey)
-  await scanMemory({ partitions: asked.partitions, afterKey }, floorMs, (cell, at, partition) => {
-    if (stampMs(cell, at + CELL_STAMP_AT) <= floorMs) return Visit.next
+  await scanCovered(asked, scanMemory, (cell, at, partition) => {
     const isReplaced = isSeparable(cell, at, REFERENCE_BYTES)
     const size = isReplaced ? referenceSize(cell, at) : cellSize(cell, at)
     if (used + size > bytes.length) bytes = Buffer.concat([bytes], 2 * bytes.length + size)
@@ -58,6 +63,50 @@ export async function gatherMemory(
   if (lastKey === undefined) return { request: asked, memory, lastKey }
   const reached = asked.partitions.slice(0, asked.partitions.indexOf(partitions.at(-1)!) + 1)
   return { request: { ...asked, partitions: reached }, memory, lastKey }
+}
+
+/**
+ * Computes a page for which no table has cells. Hashing a cell here costs about as much as copying
+ * it for the digest thread, which would also have to be started.
+ */
+export async function pageOfMemory(
+  request: DigestPageRequest,
+  scanMemory: ScanMemory,
+): Promise<DigestPage> {
+  const { partitions } = request
+  const builder = new PageBuilder(request)
+  let index = 0
+  let bytes = 0
+  let until: Uint8Array | undefined
+  const reach = (partition: number) => {
+    for (; partitions[index]! < partition; index += 1) {
+      builder.end(false)
+      builder.begin()
+    }
+  }
+  builder.begin()
+  await scanCovered(request, scanMemory, (cell, at, partition) => {
+    reach(partition)
+    builder.add(cell, at)
+    bytes += isSeparable(cell, at, REFERENCE_BYTES) ? referenceSize(cell, at) : cellSize(cell, at)
+    if (!builder.isFull && bytes < MEMORY_BYTES_MAX) return Visit.next
+    until = new Uint8Array(cellKey(cell, at))
+    return Visit.stop
+  })
+  if (until === undefined) reach(partitions.at(-1)!)
+  builder.end(false)
+  return builder.take(until)
+}
+
+/** Visits the memtable cells that a page may cover. */
+function scanCovered(request: DigestPageRequest, scan: ScanMemory, visit: OnCell): Promise<void> {
+  const { partitions } = request
+  const afterKey = request.afterKey && Buffer.from(request.afterKey)
+  const floorsMs = partitions.map((_, i) => floorMsOf(request, i))
+  const lowestMs = lowestFloorMsOf(request)
+  return scan({ partitions, afterKey }, floorsMs, (cell, at, partition) =>
+    stampMs(cell, at + CELL_STAMP_AT) > lowestMs ? visit(cell, at, partition) : Visit.next,
+  )
 }
 
 function referenceSize(cell: Buffer, at: number): number {

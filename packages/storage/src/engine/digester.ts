@@ -1,12 +1,12 @@
-import type { Timer, Timers, WorkerHandle } from '@cassiopeia/env'
+import { nextTurn, type Timer, type Timers, type WorkerHandle } from '@cassiopeia/env'
 import { cellKey, stampMs } from '@cassiopeia/protocol'
 import type { DigestRequest, PartitionDigest } from '../digest/digest'
 import { type DigestPage, type DigestPageRequest, lowestFloorMsOf } from '../digest/digest-page'
-import { NO_PART, PageBuilder } from '../digest/page-builder'
+import { PageBuilder } from '../digest/page-builder'
 import type { DigestJob, DigestPageJob, DigestPageResult, DigestResult } from '../jobs/job'
 import type { StoreSettings } from '../options'
 import { type CellStore, Visit } from '../store'
-import { gatherMemory, type ScanMemory } from './digest-memory'
+import { gatherMemory, pageOfMemory, type ScanMemory } from './digest-memory'
 import type { TableSet } from './versions/table-set'
 import type { LiveTable } from './versions/version'
 
@@ -29,7 +29,7 @@ export interface DigesterParts {
 
 type JobInputs = Pick<DigestJob, 'directory' | 'tables' | 'bytesPerSecondMax'>
 
-/** Computes digests and digest pages on a separate thread, one call at a time. */
+/** Computes digests and digest pages, one call at a time. A separate thread reads the tables. */
 export class Digester {
   private running: Promise<void> = Promise.resolve()
   /** Calls that are queued or running. */
@@ -97,32 +97,36 @@ export class Digester {
     )
   }
 
-  /**
-   * Reads the memtables before it chooses the tables. Cells never move from tables to memory, so a
-   * flush in between may show a cell twice, but cannot hide it.
-   */
   private async digestPage(asked: DigestPageRequest): Promise<DigestPage> {
     const { settings, tables, settled, scanMemory } = this.parts
     checkRequest(asked, settings.partitionsMax)
     if (asked.partitions.length === 0) throw new RangeError('a page needs a partition')
     await settled()
+    // A page from memory waits for nothing else, so a series of pages would hold the event loop.
+    await nextTurn(this.parts.timers)
     if (asked.skipsDamage === true) return salvagedPage(asked, this.parts.scanRange)
-    const { request, memory, lastKey } = await gatherMemory(asked, scanMemory)
-    const floorMs = lowestFloorMsOf(request)
-    let page: DigestPage = { parts: request.partitions.map(() => NO_PART), damaged: [], cells: 0 }
-    if (memory.partitions.length > 0 || this.tablesAbove(floorMs).length > 0) {
-      const result = await this.run<DigestPageResult>(floorMs, (inputs) => ({
-        type: 'digest-page',
-        ...request,
-        ...inputs,
-        memory,
-        lastKey,
-      }))
-      page = result.page
-    }
+    // `pageOfMemory` retains the memtables in this same turn, so a flush hides nothing from it.
+    const hasTables = this.tablesAbove(lowestFloorMsOf(asked)).length > 0
+    const page = await (hasTables ? this.pageOnThread(asked) : pageOfMemory(asked, scanMemory))
     const damaged = new Set([...page.damaged, ...(await tables.damage.partitions())])
-    const covered = request.partitions.slice(0, page.parts.length)
+    const covered = asked.partitions.slice(0, page.parts.length)
     return { ...page, damaged: covered.filter((partition) => damaged.has(partition)) }
+  }
+
+  /**
+   * Reads the memtables before it chooses the tables. Cells never move from tables to memory, so a
+   * flush in between may show a cell twice, but cannot hide it.
+   */
+  private async pageOnThread(asked: DigestPageRequest): Promise<DigestPage> {
+    const { request, memory, lastKey } = await gatherMemory(asked, this.parts.scanMemory)
+    const { page } = await this.run<DigestPageResult>(lowestFloorMsOf(request), (inputs) => ({
+      type: 'digest-page',
+      ...request,
+      ...inputs,
+      memory,
+      lastKey,
+    }))
+    return page
   }
 
   /** Runs a job on the tables that have a stamp above `floorMs`. */

@@ -46,6 +46,8 @@ const BUCKETS_MAX = 2 ** 31
 const BUCKETS_PER_KEY = 2
 const KEY_INDEX_BYTES = (SLOT_WORDS + BUCKETS_PER_KEY) * 4
 const PARTITIONS_MAX = 2 ** 24
+/** Partitions that are equal in these bits share their entry of `latestMs`, which has 32 KiB. */
+const LATEST_MASK = 4_095
 const CACHE_LINE_BYTES = 64
 /** The most keys to prefetch together: more would evict each other from the CPU cache. */
 export const PREFETCH_MAX = 64
@@ -83,6 +85,7 @@ export class Memtable {
    */
   private bucketMask = BUCKETS_MIN * 2 - 1
   private partitionHeads = new Uint32Array(64)
+  private readonly latestMs = new Float64Array(LATEST_MASK + 1)
   /** Never read. Storing the result keeps the compiler from removing the reads of `prefetch`. */
   prefetched = 0
   private readonly views: MemtableView[] = []
@@ -213,7 +216,7 @@ export class Memtable {
   apply(hash: KeyHash, partition: Partition, chunk: number, offset: Offset): number {
     const cell = this.arena.buffers[chunk]
     invariant(cell !== undefined, 'a cell enters the arena before the index')
-    this.noteStamp(cell, chunk, offset)
+    this.noteStamp(partition, cell, chunk, offset)
     const keyAt = offset + CELL_HEADER_BYTES
     const slot = this.find(hash, cell, keyAt, keyAt + cellKeyLength(cell, offset))
     if (slot === NO_SLOT) {
@@ -281,6 +284,11 @@ export class Memtable {
     return this.partitionHeads[partition] ?? 0
   }
 
+  /** False if the partition has no cell with a stamp after this time. */
+  mayHaveAbove(partition: Partition, ms: number): boolean {
+    return this.latestMs[partition & LATEST_MASK]! > ms && this.firstLink(partition) !== 0
+  }
+
   /** A link to the next older slot of the same partition; 0 at the end. */
   linkAfter(slot: number): number {
     return this.slotPages[slot >>> PAGE_BITS]![(slot & PAGE_MASK) * SLOT_WORDS + SLOT_NEXT]!
@@ -312,9 +320,10 @@ export class Memtable {
     return this.arena.buffers[chunk]!.subarray(at, at + STAMP_BYTES)
   }
 
-  private noteStamp(cell: Buffer, chunk: number, offset: Offset): void {
+  private noteStamp(partition: Partition, cell: Buffer, chunk: number, offset: Offset): void {
     const at = offset + CELL_STAMP_AT
     const ms = stampMs(cell, at)
+    if (ms > this.latestMs[partition & LATEST_MASK]!) this.latestMs[partition & LATEST_MASK] = ms
     const { buffers } = this.arena
     if (
       ms > this.maxStampMs ||

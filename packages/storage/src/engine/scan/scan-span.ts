@@ -28,6 +28,8 @@ export interface ScanRange {
   readonly isSnapshot?: boolean | undefined
   /** With `isSnapshot`: an earlier snapshot to read. It must stay open until the scan ends. */
   readonly view?: StoreView | undefined
+  /** Whether no client waits for the scan, which then yields more often. Default false. */
+  readonly isBackground?: boolean | undefined
 }
 
 const NO_KEY = Buffer.alloc(0)

@@ -93,10 +93,20 @@ export class Scanner {
     return this.scanSpan(source, ScanSpan.of(range), range, visit)
   }
 
-  /** Like `scanRange`, but reads only the memtables that have a stamp above `aboveMs`. */
-  scanMemory(range: ScanRange, aboveMs: number, visit: OnCell): Promise<void> {
+  /**
+   * Like `scanRange`, but reads only the memtables, in short turns.
+   * @param floorsMs For each partition of the range: cells up to this time may be left out.
+   */
+  scanMemory(range: ScanRange, floorsMs: readonly number[], visit: OnCell): Promise<void> {
+    const { memtables } = this.parts
+    const partitions = range.partitions.filter((partition, i) =>
+      memtables.some(({ memtable }) => memtable.mayHaveAbove(partition, floorsMs[i]!)),
+    )
+    const afterKey = partitions[0] === range.partitions[0] ? range.afterKey : undefined
+    const changed = { ...range, partitions, afterKey, isBackground: true }
+    const aboveMs = floorsMs.reduce((a, b) => Math.min(a, b))
     const source = { ...this.current, aboveMs, withoutTables: true }
-    return this.scanSpan(source, ScanSpan.of(range), range, visit)
+    return this.scanSpan(source, ScanSpan.of(changed), changed, visit)
   }
 
   /** See `StorePin`. */
@@ -112,7 +122,15 @@ export class Scanner {
   private async scanSpan(
     source: ScanSource,
     span: ScanSpan,
-    { afterKey, withoutValues, except, skipsDamage, isSnapshot, view: given }: ScanOptions,
+    {
+      afterKey,
+      withoutValues,
+      except,
+      skipsDamage,
+      isSnapshot,
+      isBackground,
+      view: given,
+    }: ScanOptions,
     visit: OnCell,
     keeps = false,
   ): Promise<void> {
@@ -129,7 +147,7 @@ export class Scanner {
     // A view of no partitions only retains the memtables and tables.
     const view = given ?? new StoreView(memtables, version, span.first, isSnapshot ? span.last : -1)
     this.running += 1
-    const slice = new TimeSlice(this.parts.ports.timers, this.check)
+    const slice = new TimeSlice(this.parts.ports.timers, this.check, isBackground)
     const isSkipped = skipsDamage ? (error: unknown) => tables.quarantineThrown(error) : undefined
     let merged: SkippingMerge | undefined
     try {
