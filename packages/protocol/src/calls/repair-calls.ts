@@ -264,6 +264,11 @@ export interface RepairCommit extends RepairCall {
   readonly cutoffMs: number
   /** The partitions that were compared only above their proof. Default: none. */
   readonly partial?: readonly number[]
+  /**
+   * Nothing waits for this proof, so a replica may save it later, together with the next one. A
+   * crash before that is like a lost commit. Releases up to 0.5.0 ignore this field.
+   */
+  readonly isRoutine?: boolean
 }
 
 /** Tells the repair leader of these partitions that one of their replicas lacks data. */

@@ -79,9 +79,18 @@ const REST_MS_MAX = 60_000
 const EXPIRY_SLACK_MS = 60_000
 /**
  * Intervals are shortened by a random share of up to this much, so that nodes do not all work at
- * the same time.
+ * the same time. All partitions of a session get the same share, so they are due together again.
  */
 const JITTER = 0.2
+/**
+ * A session costs each replica the same messages and syncs, however few partitions it has. So it is
+ * filled up with partitions that would be due within this share of the interval.
+ */
+const EARLY_SHARE = 0.2
+/** While the node serves clients, a routine session pauses this long between its steps. */
+const PAUSE_MS = 1
+/** A partition that has waited for this many intervals is no routine: repair has to catch up. */
+const OVERDUE_INTERVALS = 2
 
 export interface AntiEntropyOptions {
   readonly antiEntropy: boolean
@@ -156,6 +165,8 @@ export class AntiEntropy {
   private manualBeyond: readonly number[] = []
   /** Cache of `dueOf`: nothing in `led` is due before `untilMs`, unless partitions get dirty. */
   private rest: { led: readonly LedPartition[]; timesDirtied: number; untilMs: number } | undefined
+  /** Cache of `oldestMs`: the range of `RepairState.verifiedMs` among `led`. */
+  private verified: { led: unknown; times: number; minMs: number; maxMs: number } | undefined
   private active = false
   private batchSize: number
   private closed = false
@@ -229,12 +240,14 @@ export class AntiEntropy {
     const { state, options, counters } = this.parts
     const led = this.led()
     const { cutoffMs } = this.limits()
+    const wallMs = this.parts.clock.wallMs()
     const partial = counters.partitionsVerifiedPartially
     return {
       enabled: options.antiEntropy,
       leads: led.length,
       unverifiedMs: this.oldestMs(),
-      neverVerified: led.filter(({ partition }) => this.verifiedMsOf(partition) === 0).length,
+      neverVerified: led.filter(({ partition }) => this.verifiedMsOf(partition, wallMs) === 0)
+        .length,
       marked: led.filter(({ partition }) => state.isDirty(partition)).length,
       blocked: led.filter(({ partition }) => this.blockersOf(partition).length > 0).length,
       active: this.active,
@@ -245,22 +258,26 @@ export class AntiEntropy {
 
   /**
    * Returns the longest time since any partition that this node leads was verified: -1 if one never
-   * was, and 0 if this node leads none. Every heartbeat calls this for thousands of partitions, so
-   * the loop allocates nothing, not even before V8 has compiled it.
+   * was, and 0 if this node leads none. Every heartbeat calls this for thousands of partitions.
    */
   oldestMs(): number {
     if (this.led().length === 0) return 0
     const { led } = this.leadership!
-    const { verifiedMs } = this.parts.state
-    const nowMs = this.parts.clock.wallMs()
-    let oldestMs = Math.min(nowMs, this.keyspaces.oldestMs)
-    for (let i = 0; i < led.length; i += 1) {
-      const atMs = verifiedMs[led[i]!.partition]!
-      // A time in the future counts as never: see `verifiedMsOf`.
-      if (atMs === 0 || atMs > nowMs) return -1
-      if (atMs < oldestMs) oldestMs = atMs
+    const { verifiedMs, timesVerified: times } = this.parts.state
+    if (this.verified?.led !== led || this.verified.times !== times) {
+      let [minMs, maxMs] = [Number.POSITIVE_INFINITY, 0]
+      for (let i = 0; i < led.length; i += 1) {
+        const atMs = verifiedMs[led[i]!.partition]!
+        if (atMs < minMs) minMs = atMs
+        if (atMs > maxMs) maxMs = atMs
+      }
+      this.verified = { led, times, minMs, maxMs }
     }
-    return Math.round(nowMs - oldestMs)
+    const { minMs, maxMs } = this.verified
+    const nowMs = this.parts.clock.wallMs()
+    // A time in the future counts as never: see `verifiedMsOf`.
+    if (minMs === 0 || maxMs > nowMs) return -1
+    return Math.round(nowMs - Math.min(nowMs, minMs, this.keyspaces.oldestMs))
   }
 
   /** The time since a partition was verified, and its blockers. Only its leader returns them. */
@@ -306,9 +323,9 @@ export class AntiEntropy {
   }
 
   /** Returns the time since the partition was verified; -1 if it never was. */
-  private unverifiedMs(partition: number): number {
-    const verifiedMs = this.verifiedMsOf(partition)
-    return verifiedMs === 0 ? -1 : Math.round(this.parts.clock.wallMs() - verifiedMs)
+  private unverifiedMs(partition: number, wallMs = this.parts.clock.wallMs()): number {
+    const verifiedMs = this.verifiedMsOf(partition, wallMs)
+    return verifiedMs === 0 ? -1 : Math.round(wallMs - verifiedMs)
   }
 
   /**
@@ -316,11 +333,11 @@ export class AntiEntropy {
    * future also gives 0: it comes from a clock that was ahead and has been corrected, and would
    * keep the partition from being due until that date.
    */
-  private verifiedMsOf(partition: number): number {
-    const { state, clock } = this.parts
-    if (partition >= state.cutoffs.blockSize) return this.keyspaces.sinceMsOf(partition)
+  private verifiedMsOf(partition: number, wallMs: number): number {
+    const { state } = this.parts
+    if (partition >= state.cutoffs.blockSize) return this.keyspaces.sinceMsOf(partition, wallMs)
     const verifiedMs = state.verifiedMs[partition]!
-    return verifiedMs > clock.wallMs() ? 0 : verifiedMs
+    return verifiedMs > wallMs ? 0 : verifiedMs
   }
 
   private blockersOf(partition: number): readonly Blocker[] {
@@ -340,6 +357,7 @@ export class AntiEntropy {
         await this.sleep(Math.min(IDLE_MS_MAX, options.repairIntervalMs / 4))
         continue
       }
+      const served = this.parts.served()
       await this.waitWhileBusy(due)
       if (this.closed) return
       // A user may have started a repair of other partitions meanwhile.
@@ -348,7 +366,7 @@ export class AntiEntropy {
       for (const { partition } of batch) this.hurried.delete(partition)
       const startedMs = this.parts.clock.monotonicMs()
       try {
-        await this.session(batch)
+        await this.session(batch, this.parts.served() > served)
       } catch (error) {
         logger.error('repair failed', { error: (error as Error).message })
         this.postpone(batch, error as Error)
@@ -390,15 +408,66 @@ export class AntiEntropy {
       this.manual.keepOnly(new Set(all.map(({ partition }) => partition)), own.name)
       due = all.filter(({ partition }) => this.manual.wants(partition))
     } else if (options.antiEntropy) due = this.dueOf(led)
-    due = [...due].sort((a, b) => this.verifiedMsOf(a.partition) - this.verifiedMsOf(b.partition))
-    const complete = due[0]?.absent.length === 0
-    const alike = due.filter(({ absent }) => (absent.length === 0) === complete)
-    return this.fewFull(this.batchOf(alike)).sort((a, b) => a.partition - b.partition)
+    if (due.length === 0) return []
+    due = this.oldestFirst(due)
+    const complete = due[0]!.absent.length === 0
+    const batch = this.batchOf(due.filter(({ absent }) => (absent.length === 0) === complete))
+    const free = this.batchSize - batch.length
+    if (free > 0 && this.isRoutine(batch)) batch.push(...this.soonDue(led, batch).slice(0, free))
+    return this.fewFull(batch).sort((a, b) => a.partition - b.partition)
+  }
+
+  /** Sorts by the last verification. Partitions share few such times, so only those are sorted. */
+  private oldestFirst(partitions: readonly LedPartition[]): LedPartition[] {
+    const wallMs = this.parts.clock.wallMs()
+    const groups = new Map<number, LedPartition[]>()
+    for (const each of partitions) {
+      const verifiedMs = this.verifiedMsOf(each.partition, wallMs)
+      const group = groups.get(verifiedMs)
+      if (group === undefined) groups.set(verifiedMs, [each])
+      else group.push(each)
+    }
+    return [...groups.keys()].sort((a, b) => a - b).flatMap((ms) => groups.get(ms)!)
+  }
+
+  /** Whether the partitions are compared only because their interval is over. */
+  private isRoutine(batch: readonly LedPartition[]): boolean {
+    const { clock, options } = this.parts
+    const [wallMs, overdueMs] = [clock.wallMs(), options.repairIntervalMs * OVERDUE_INTERVALS]
+    return (
+      !this.manual.running &&
+      batch.every(
+        (each) => this.isHealthy(each) && this.unverifiedMs(each.partition, wallMs) < overdueMs,
+      )
+    )
+  }
+
+  /** Whether all replicas are live, have taken part last time, and are not known to lack data. */
+  private isHealthy({ partition, absent }: LedPartition): boolean {
+    return (
+      absent.length + this.blockersOf(partition).length === 0 &&
+      !this.parts.state.isDirty(partition)
+    )
+  }
+
+  /** The partitions that may fill up a batch: see `EARLY_SHARE`. */
+  private soonDue(led: readonly LedPartition[], batch: readonly LedPartition[]): LedPartition[] {
+    const { clock, options } = this.parts
+    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()]
+    const untilMs = nowMs + options.repairIntervalMs * EARLY_SHARE
+    const chosen = new Set(batch)
+    return this.oldestFirst(
+      led.filter(
+        (each) =>
+          this.dueMsOf(each, nowMs, wallMs) <= untilMs && !chosen.has(each) && this.isHealthy(each),
+      ),
+    )
   }
 
   /** Hurried partitions take half of a batch at most, so they cannot keep the others waiting. */
   private batchOf(due: readonly LedPartition[]): LedPartition[] {
     const { batchSize, hurried } = this
+    if (hurried.size === 0) return due.slice(0, batchSize)
     const added = due
       .filter(({ partition }, i) => i >= batchSize && hurried.has(partition))
       .slice(0, batchSize >>> 1)
@@ -407,9 +476,9 @@ export class AntiEntropy {
 
   /** Leaves out the full comparisons that exceed `FULL_SESSION_BYTES`. */
   private fewFull(batch: LedPartition[]): LedPartition[] {
-    if (batch.length === 0) return batch
     const held = Math.max(1, this.led().length) * (1 + batch[0]!.others.length)
     let left = Math.max(1, (FULL_SESSION_BYTES * held) / this.parts.storedBytes())
+    if (left >= batch.length) return batch
     const { cutoffMs } = this.limits()
     const areFull = this.manual.running && this.manual.isFull
     return batch.filter(({ partition }) => {
@@ -438,9 +507,10 @@ export class AntiEntropy {
     const nowMs = this.parts.clock.monotonicMs()
     const { rest } = this
     if (rest?.led === led && rest.timesDirtied === timesDirtied && nowMs < rest.untilMs) return []
+    const wallMs = this.parts.clock.wallMs()
     let untilMs = nowMs + REST_MS_MAX
     const due = led.filter((each) => {
-      const dueMs = this.dueMsOf(each, nowMs)
+      const dueMs = this.dueMsOf(each, nowMs, wallMs)
       untilMs = Math.min(untilMs, dueMs)
       return dueMs <= nowMs
     })
@@ -448,7 +518,11 @@ export class AntiEntropy {
     return due
   }
 
-  private dueMsOf({ partition, absent, others }: LedPartition, nowMs: number): number {
+  private dueMsOf(
+    { partition, absent, others }: LedPartition,
+    nowMs: number,
+    wallMs: number,
+  ): number {
     const { state, options } = this.parts
     const tried = this.tried.get(partition)
     const complete = absent.length === 0
@@ -460,7 +534,7 @@ export class AntiEntropy {
         ? Math.min(tried.dueMs, tried.atMs + this.retryMs)
         : tried.dueMs
     }
-    const ageMs = this.unverifiedMs(partition)
+    const ageMs = this.unverifiedMs(partition, wallMs)
     if (ageMs === -1 || state.isDirty(partition)) return nowMs
     return nowMs + options.repairIntervalMs - ageMs
   }
@@ -469,7 +543,7 @@ export class AntiEntropy {
     return Math.min(this.parts.options.repairIntervalMs, RETRY_MS)
   }
 
-  private async session(batch: readonly LedPartition[]): Promise<void> {
+  private async session(batch: readonly LedPartition[], hasClients: boolean): Promise<void> {
     const { parts } = this
     const { view } = this.leadership!
     const complete = batch[0]!.absent.length === 0
@@ -492,6 +566,15 @@ export class AntiEntropy {
       participants.set(member, known)
       return known
     }
+    // Partitions with the same replicas share their list.
+    const lists = new Map(
+      [...new Set(batch.map(({ others }) => others))].map((seats) => [
+        seats,
+        seats.map(participant),
+      ]),
+    )
+    const isRoutine = this.isRoutine(batch)
+    const pause = isRoutine && hasClients ? () => this.sleep(PAUSE_MS) : undefined
     const limits = this.limits()
     const manual = this.manual.running ? this.manual : undefined
     const isFullDue = (partition: number, provenMs: number): boolean =>
@@ -508,7 +591,8 @@ export class AntiEntropy {
     const plan = {
       epoch: view.map.epoch,
       partitions: batch.map(({ partition }) => partition),
-      others: batch.map(({ others }) => others.map(participant)),
+      others: batch.map(({ others }) => lists.get(others)!),
+      isRoutine,
       complete,
       ...limits,
       paged: isPaged ? { isFullDue } : undefined,
@@ -517,16 +601,20 @@ export class AntiEntropy {
     this.active = true
     parts.counters.repairSessions += 1
     const isStopped = () => this.closed || manual?.running === false
-    const watch = this.watchOf(isStopped)
+    const watch = { ...this.watchOf(isStopped), pause }
     try {
+      if (pause !== undefined) await pause()
       const outcomes = await new RepairSession(parts.own, plan, watch, parts.limits).run()
+      if (pause !== undefined) await pause()
       const wasStopped = isStopped()
-      for (const [i, outcome] of outcomes.entries()) {
-        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual)
-      }
+      const times = this.timesFromNow()
+      outcomes.forEach((outcome, i) => {
+        if (!wasStopped || outcome.state !== 'blocked') this.note(batch[i]!, outcome, manual, times)
+      })
     } finally {
       this.active = false
     }
+    if (isRoutine) return
     await parts.state.save().catch((error: Error) => {
       parts.logger.warn('the state of repair is not kept', { error: error.message })
     })
@@ -565,6 +653,13 @@ export class AntiEntropy {
     return { cutoffMs, judgedMs: isAhead ? Math.max(0, expiredMs - EXPIRY_MARGIN_MS) : undefined }
   }
 
+  /** The present time, and when the partitions of a session that ends now are due again. */
+  private timesFromNow(): Pick<Tried, 'atMs' | 'dueMs'> {
+    const { clock, options, random } = this.parts
+    const atMs = clock.monotonicMs()
+    return { atMs, dueMs: atMs + options.repairIntervalMs * (1 - JITTER * random.unit()) }
+  }
+
   /**
    * Records the outcome of a partition's comparison.
    * @param manual The user's repair for which the outcome counts. A session that began before that
@@ -574,14 +669,13 @@ export class AntiEntropy {
     { partition, absent }: LedPartition,
     outcome: PartitionOutcome,
     manual: ManualRepair | undefined,
+    { atMs, dueMs }: Pick<Tried, 'atMs' | 'dueMs'>,
   ): void {
-    const { clock, counters, options, random, state } = this.parts
-    const intervalMs = options.repairIntervalMs * (1 - JITTER * random.unit())
-    const nowMs = clock.monotonicMs()
-    const blockers = [
-      ...outcome.blockers,
-      ...absent.map((node) => ({ node, reason: 'it is not reached' })),
-    ]
+    const { counters, state } = this.parts
+    const blockers =
+      absent.length === 0
+        ? outcome.blockers
+        : [...outcome.blockers, ...absent.map((node) => ({ node, reason: 'it is not reached' }))]
     invariant(outcome.partition === partition, 'outcomes are in the order of their partitions')
     invariant(
       outcome.state !== 'verified' || blockers.length === 0,
@@ -592,8 +686,8 @@ export class AntiEntropy {
     // user has asked for the partition, `KeyspaceLeads` may not know it yet.
     if (partition >= state.cutoffs.blockSize) state.unproven.add(partition)
     this.tried.set(partition, {
-      atMs: nowMs,
-      dueMs: nowMs + (outcome.state === 'blocked' ? this.retryMs : intervalMs),
+      atMs,
+      dueMs: outcome.state === 'blocked' ? atMs + this.retryMs : dueMs,
       complete: absent.length === 0,
       blockers: blockers.length === 0 ? NO_BLOCKERS : blockers,
     })
@@ -604,9 +698,10 @@ export class AntiEntropy {
   }
 
   private postpone(batch: readonly LedPartition[], error: Error): void {
+    const times = this.timesFromNow()
     for (const led of batch) {
       const blockers = [{ node: this.parts.own.name, reason: error.message }]
-      this.note(led, { partition: led.partition, state: 'blocked', blockers }, this.manual)
+      this.note(led, { partition: led.partition, state: 'blocked', blockers }, this.manual, times)
     }
   }
 

@@ -1,38 +1,62 @@
-import { invariant, type RepairPage, type RepairPaged } from '@cassiopeia/protocol'
+import { invariant, type RepairPage, type RepairPaged, totalLength } from '@cassiopeia/protocol'
 import { DIGEST_LEAVES, entryKey, PAGE_LEAF_BYTES, splitEntries } from '@cassiopeia/storage'
 import type { Participant } from './repair-calls'
 import { DAMAGED, type RepairContext, type Work } from './repair-context'
+
+const NO_BYTES: Buffer = Buffer.alloc(0)
 
 /**
  * What one replica has sent so far of a partition's digest. The digest arrives in pages. A page has
  * leaf hashes, each for one bucket of keys, and entries, which list single keys and their versions.
  */
 class Received {
-  /** Each leaf's hash, summed over the pages, as two 32-bit halves; undefined if all are zero. */
-  lanes: Uint32Array | undefined
-  /** The entries that `take` has not removed yet, in key order. */
-  entries: Buffer[] = []
+  /** The leaves of the last page. Most partitions have one page, whose bytes compare quickly. */
+  private leaves = NO_BYTES
+  /** Each leaf's hash, summed over the earlier pages, as two 32-bit halves. */
+  private lanes: Uint32Array | undefined
+  /** The entries that `take` has not removed yet, back to back in key order. */
+  entries = NO_BYTES
   /** The last key that the pages cover; undefined before the first page and after the last. */
   until: Buffer | undefined
   isComplete = false
 
   add({ leaves, entries }: RepairPaged['parts'][number], until: Buffer | undefined): void {
-    for (let at = 0; at < leaves.length; at += PAGE_LEAF_BYTES) {
-      this.lanes ??= new Uint32Array(DIGEST_LEAVES * 2)
-      this.lanes[2 * leaves[at]!]! += leaves.readUInt32BE(at + 1)
-      this.lanes[2 * leaves[at]! + 1]! += leaves.readUInt32BE(at + 5)
-    }
-    this.entries = this.entries.concat(splitEntries(entries))
+    if (this.leaves.length > 0) this.sums()
+    this.leaves = leaves
+    this.entries = this.entries.length === 0 ? entries : Buffer.concat([this.entries, entries])
     this.until = until
     this.isComplete = until === undefined
   }
 
+  /** If false, only `sums` can tell whether the leaves are equal. */
+  hasLeavesOf({ lanes, leaves }: Received): boolean {
+    return this.lanes === undefined && lanes === undefined && areEqual(this.leaves, leaves)
+  }
+
+  /** Returns `lanes`, with the last page added. */
+  sums(): Uint32Array {
+    const { leaves } = this
+    this.lanes ??= new Uint32Array(DIGEST_LEAVES * 2)
+    for (let at = 0; at < leaves.length; at += PAGE_LEAF_BYTES) {
+      this.lanes[2 * leaves[at]!]! += leaves.readUInt32BE(at + 1)
+      this.lanes[2 * leaves[at]! + 1]! += leaves.readUInt32BE(at + 5)
+    }
+    this.leaves = NO_BYTES
+    return this.lanes
+  }
+
   /** Removes the entries up to a key, inclusive; all if it is undefined. */
   take(until: Buffer | undefined): Buffer[] {
-    const { entries } = this
+    const entries = splitEntries(this.entries)
     const end = until ? entries.findIndex((entry) => entryKey(entry).compare(until) > 0) : -1
-    return entries.splice(0, end < 0 ? entries.length : end)
+    const taken = end < 0 ? entries : entries.slice(0, end)
+    this.entries = end < 0 ? NO_BYTES : this.entries.subarray(totalLength(taken))
+    return taken
   }
+}
+
+function areEqual(a: Buffer, b: Buffer): boolean {
+  return a.length === b.length && (a.length === 0 || a.equals(b))
 }
 
 /** The entries of some consecutive keys of a partition, from each of its replicas. */
@@ -51,7 +75,8 @@ export interface Listing {
  * that is furthest behind has no waiting entries, so the reading always makes progress.
  */
 export class DigestReader {
-  private readonly received = new Map<Work, Map<Participant, Received>>()
+  /** For each partition, in the order of `RepairContext.replicasOf`. */
+  private readonly received = new Map<Work, readonly Received[]>()
   /** For each replica, the partitions that it holds. */
   private readonly shares: ReadonlyMap<Participant, readonly Work[]>
 
@@ -66,7 +91,7 @@ export class DigestReader {
     for (const work of works) {
       this.received.set(
         work,
-        new Map(context.replicasOf(work).map((each) => [each, new Received()])),
+        context.replicasOf(work).map(() => new Received()),
       )
     }
   }
@@ -94,12 +119,13 @@ export class DigestReader {
 
   /** One bit for each leaf that is not the same on all replicas; undefined if there is none. */
   differingLeaves(work: Work): Buffer | undefined {
-    const [own, ...others] = [...this.received.get(work)!.values()].map(({ lanes }) => lanes)
+    const all = this.received.get(work)!
+    if (all.every((each, i) => i === 0 || each.hasLeavesOf(all[0]!))) return undefined
+    const [own, ...others] = all.map((each) => each.sums())
     let bits: Buffer | undefined
     for (const other of others) {
-      if (other === own) continue
       for (let lane = 0; lane < DIGEST_LEAVES * 2; lane += 1) {
-        if ((own?.[lane] ?? 0) === (other?.[lane] ?? 0)) continue
+        if (own![lane] === other[lane]) continue
         bits ??= Buffer.alloc(DIGEST_LEAVES / 8)
         bits[lane >>> 4]! |= 1 << ((lane >>> 1) & 7)
       }
@@ -135,7 +161,12 @@ export class DigestReader {
 
   /** Removes and returns the entries of the keys that all replicas have got past. */
   private takeListing(work: Work): Listing | undefined {
-    const all = [...this.received.get(work)!.values()]
+    const all = this.received.get(work)!
+    if (all.every(({ entries }, i) => i === 0 || areEqual(entries, all[0]!.entries))) {
+      // Keys that all replicas list alike need no copy.
+      for (const each of all) each.entries = NO_BYTES
+      return undefined
+    }
     let limit: Buffer | undefined
     for (const { until, isComplete } of all) {
       if (isComplete) continue
@@ -154,12 +185,12 @@ export class DigestReader {
   private waitingBytes(participant: Participant): number {
     let bytes = 0
     for (const work of this.context.unblocked(this.shares.get(participant)!)) {
-      for (const entry of this.of(work, participant).entries) bytes += entry.length
+      bytes += this.of(work, participant).entries.length
     }
     return bytes
   }
 
   private of(work: Work, participant: Participant): Received {
-    return this.received.get(work)!.get(participant)!
+    return this.received.get(work)![work.others.indexOf(participant) + 1]!
   }
 }

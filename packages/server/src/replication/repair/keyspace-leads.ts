@@ -65,9 +65,10 @@ export class KeyspaceLeads {
     if (view !== this.view) this.addBackedUp(view)
     if (led !== this.first) {
       const further = this.choose(leadership)
+      const wallMs = this.parts.clock.wallMs()
       this.first = led
       this.oldestMs = further.reduce(
-        (ms, { partition }) => Math.min(ms, this.sinceMsOf(partition)),
+        (ms, { partition }) => Math.min(ms, this.sinceMsOf(partition, wallMs)),
         Number.POSITIVE_INFINITY,
       )
       this.all = further.length === 0 ? led : [...led, ...further]
@@ -100,9 +101,8 @@ export class KeyspaceLeads {
    * equal until the partition is written, so this is the later of that write and the last
    * comparison. It is 0 if there was neither.
    */
-  sinceMsOf(partition: number): number {
-    const { state, clock } = this.parts
-    const wallMs = clock.wallMs()
+  sinceMsOf(partition: number, wallMs: number): number {
+    const { state } = this.parts
     const verifiedMs = state.verifiedMs[partition]!
     const writtenMs = Math.min(wallMs, state.unproven.entries.get(partition)?.sinceMs ?? 0)
     return Math.max(writtenMs, verifiedMs > wallMs ? 0 : verifiedMs)
@@ -166,7 +166,8 @@ export class KeyspaceLeads {
   ): void {
     const { intervalMs, onOverdue } = this.parts
     const isOld = (sinceMs: number) => Math.abs(wallMs - sinceMs) > intervalMs * PATIENCE
-    if (!isOld(this.sinceMsOf(partition)) || view.rowOf(partition).move !== undefined) return
+    if (!isOld(this.sinceMsOf(partition, wallMs)) || view.rowOf(partition).move !== undefined)
+      return
     const leader = leadingMember(view, partition)
     if (entry.reminded?.leader === leader && !isOld(entry.reminded.atMs)) return
     entry.reminded = { leader, atMs: wallMs }

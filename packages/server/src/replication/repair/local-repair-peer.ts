@@ -74,6 +74,8 @@ import type { RepairPeer } from './repair-calls'
 import { DEFAULT_LIMITS, type RepairLimits } from './repair-limits'
 import type { RepairState } from './repair-state'
 
+const NO_BYTES = Buffer.alloc(0)
+
 export interface LocalRepairParts {
   readonly store: Pick<CellStore, 'read' | 'scanRange' | 'sync' | 'digestPage' | 'group'>
   readonly local: LocalReplica
@@ -159,9 +161,9 @@ export class LocalRepairPeer implements RepairPeer {
       bytesMax: this.limits.messageBytes,
     })
     return {
-      parts: parts.map((part) => ({
-        leaves: bufferOf(part.leaves),
-        entries: bufferOf(part.entries),
+      parts: parts.map(({ leaves, entries }) => ({
+        leaves: leaves.length === 0 ? NO_BYTES : bufferOf(leaves),
+        entries: entries.length === 0 ? NO_BYTES : bufferOf(entries),
       })),
       ...(until !== undefined && { until: bufferOf(until) }),
       damaged,
@@ -360,16 +362,19 @@ export class LocalRepairPeer implements RepairPeer {
     return { prepared: fallen.length === 0 }
   }
 
-  async commit({ partitions, cutoffMs, partial }: RepairCommit): Promise<void> {
-    const { state, counters, wallMs } = this.parts
+  async commit({ partitions, cutoffMs, partial, isRoutine }: RepairCommit): Promise<void> {
+    const { state, counters, notifier } = this.parts
+    const wallMs = this.parts.wallMs()
     const partials = new Set(partial)
     let moved = false
     for (const partition of partitions) {
-      if (!state.verify(partition, cutoffMs, wallMs(), !partials.has(partition))) continue
+      if (!state.verify(partition, cutoffMs, wallMs, !partials.has(partition))) continue
       moved = true
       counters.partitionsProven += 1
     }
-    if (moved) this.notifyStore()
+    if (!moved) return
+    if (isRoutine === true && partials.size === partitions.length) notifier.moved()
+    else this.notifyStore()
   }
 
   async mark({ partitions }: RepairMark): Promise<void> {

@@ -50,12 +50,21 @@ export class PagedComparison implements Comparison {
   async compare(works: readonly Work[]): Promise<Work[]> {
     const { context, differing } = this
     for (const work of works) work.isCopied = false
-    const reader = new DigestReader(context, works, this.scope)
-    await reader.run((listings) => this.settle(listings))
     differing.clear()
-    for (const work of context.unblocked(works)) {
-      const leaves = reader.differingLeaves(work)
-      if (leaves !== undefined) differing.set(work, leaves)
+    const { pause } = context.watch
+    let size = pause === undefined ? works.length : context.sizes.stepPartitions
+    for (let from = 0; from < works.length; ) {
+      const some = context.unblocked(works.slice(from, from + size))
+      from += size
+      const reader = new DigestReader(context, some, this.scope)
+      await reader.run((listings) => this.settle(listings))
+      for (const work of context.unblocked(some)) {
+        const leaves = reader.differingLeaves(work)
+        if (leaves !== undefined) differing.set(work, leaves)
+      }
+      if (pause !== undefined) await pause()
+      // Otherwise each further step would wait for a silent replica again.
+      if (some.some((work) => context.isBlocked(work))) size = works.length
     }
     return works.filter((work) => differing.has(work) || work.isCopied)
   }

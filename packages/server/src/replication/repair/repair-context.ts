@@ -36,6 +36,7 @@ export class RepairContext {
   /** The repair cutoff and the time at which expiry is judged, as sent to the replicas. */
   readonly limits: { readonly cutoffMs: number; readonly judgedMs?: number }
   private readonly outcomes = new Map<number, PartitionOutcome>()
+  private hasBlocked = false
 
   constructor(
     readonly own: Participant,
@@ -48,8 +49,8 @@ export class RepairContext {
     // A replica of an earlier release ignores `judgedMs` and judges expiry by the cutoff. Its
     // digest would omit values that are live on the other replicas, and the session would conclude
     // that these values have expired. So if such a replica takes part, no replica gets `judgedMs`.
-    const isKnown = plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
-    this.limits = judgedMs !== undefined && isKnown ? { cutoffMs, judgedMs } : { cutoffMs }
+    const isKnown = () => plan.others.flat().every(({ judgesByCutoff }) => judgesByCutoff !== true)
+    this.limits = judgedMs !== undefined && isKnown() ? { cutoffMs, judgedMs } : { cutoffMs }
   }
 
   /** The participants that hold a partition, beginning with this node. */
@@ -62,7 +63,11 @@ export class RepairContext {
     works: readonly Work[],
     ask: (participant: Participant, mine: readonly Work[]) => Promise<void>,
   ): Promise<void> {
-    await Promise.all([...this.shares(works)].map((share) => this.ask(...share, ask)))
+    const { pause } = this.watch
+    const shares = [...this.shares(works)]
+    if (pause !== undefined) await pause()
+    await Promise.all(shares.map((share) => this.ask(...share, ask)))
+    if (pause !== undefined) await pause()
   }
 
   async ask(
@@ -81,8 +86,9 @@ export class RepairContext {
   /** Groups the partitions by replica: each replica gets those that it holds. */
   shares(works: readonly Work[]): Map<Participant, Work[]> {
     const shares = new Map<Participant, Work[]>()
+    if (works.length > 0) shares.set(this.own, [...works])
     for (const work of works) {
-      for (const participant of this.replicasOf(work)) {
+      for (const participant of work.others) {
         const share = shares.get(participant)
         if (share === undefined) shares.set(participant, [work])
         else share.push(work)
@@ -98,13 +104,14 @@ export class RepairContext {
   block({ partition }: Work, { name }: Participant, reason: string): void {
     const blockers = this.outcomes.get(partition)?.blockers ?? []
     invariant(this.outcomes.get(partition)?.state !== 'verified', 'a proof is never taken back')
+    this.hasBlocked = true
     const known = blockers.some(({ node }) => node === name)
     const all = known ? blockers : [...blockers, { node: name, reason }]
     this.outcomes.set(partition, { partition, state: 'blocked', blockers: all })
   }
 
   unblocked(works: Iterable<Work>): Work[] {
-    return [...works].filter((work) => !this.isBlocked(work))
+    return this.hasBlocked ? [...works].filter((work) => !this.isBlocked(work)) : [...works]
   }
 
   /** Reports that the replicas differ, once for each partition. */
@@ -128,12 +135,7 @@ export class RepairContext {
       'a blocked or finished partition is not finished again',
     )
     invariant(state !== 'verified' || this.plan.complete, 'a proof needs all replicas')
-    this.outcomes.set(partition, {
-      partition,
-      state,
-      blockers: [],
-      ...(!isFull && { isPartial: true }),
-    })
+    this.outcomes.set(partition, { partition, state, blockers: [], isPartial: !isFull })
   }
 }
 
@@ -142,9 +144,8 @@ function checkPlan({ partitions, others, complete, isMove }: SessionPlan, own: P
   invariant(!(complete && isMove === true), 'nothing is proven while a partition moves')
   partitions.forEach((partition, i) => {
     invariant(i === 0 || partitions[i - 1]! < partition, 'the partitions of a session rise')
-    invariant(
-      new Set([own, ...others[i]!]).size === others[i]!.length + 1,
-      'no replica takes part twice',
-    )
   })
+  for (const each of new Set(others)) {
+    invariant(new Set([own, ...each]).size === each.length + 1, 'no replica takes part twice')
+  }
 }

@@ -5,6 +5,8 @@ import { WHOLE_BYTES_MAX } from '@cassiopeia/protocol'
 export interface RepairLimits {
   /** Partitions that are compared in one repair session. */
   readonly sessionPartitions: number
+  /** Partitions whose digests are read in one step of a session that pauses for clients. */
+  readonly stepPartitions: number
   /** The most bytes of entries, cells or keys in a message, unless one item alone is larger. */
   readonly messageBytes: number
   /** Keys or promises in one message. */
@@ -25,6 +27,7 @@ export function repairLimits(ports: Pick<Ports, 'tuning'>): RepairLimits {
   const tuning = tuningOf(ports)
   return {
     sessionPartitions: tuning.threshold('repair.session-partitions', 256, 48),
+    stepPartitions: tuning.threshold('repair.step-partitions', 64, 16),
     messageBytes: tuning.threshold('repair.message-bytes', 256 * 1024, 1),
     messageKeys: tuning.threshold('repair.message-keys', 1_024, 1),
     examinedCells: tuning.threshold('repair.examined-cells', 20_000, 1),

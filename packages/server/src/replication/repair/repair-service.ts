@@ -104,7 +104,12 @@ export class RepairService {
     this.limits = limits
     const keepsRoots = usesShortcut(ports, 'repair.cached-roots')
     const notifyMs = Math.min(settings.repairIntervalMs, NOTIFY_MS_MAX)
-    this.notifier = new ProofNotifier(() => store.proofsMoved(), notifyMs, ports.timers)
+    this.notifier = new ProofNotifier(
+      () => state.save(),
+      () => store.proofsMoved(),
+      notifyMs,
+      ports.timers,
+    )
     this.own = new LocalRepairPeer({
       store,
       local,
@@ -322,9 +327,8 @@ export class RepairService {
     return this.antiEntropy.verifiedState(partition)
   }
 
-  close(): Promise<void> {
-    this.notifier.close()
+  async close(): Promise<void> {
     this.loadedStreams?.close()
-    return this.antiEntropy.close()
+    await Promise.all([this.notifier.close(), this.antiEntropy.close()])
   }
 }

@@ -223,12 +223,14 @@ export class RepairSession {
     })
     const prepared = context.unblocked(equal)
     for (const work of prepared) context.finish(work, 'verified')
+    if (context.watch.pause !== undefined) await context.watch.pause()
     // A replica that misses this message learns of the proof in the next comparison.
     await Promise.all(
       [...context.shares(prepared)].map(async ([participant, mine]) => {
         if (context.watch.losesCommit?.()) return
         const partial = mine.filter(({ isFull }) => !isFull).map(({ partition }) => partition)
-        await participant.peer.commit({ ...callFor(mine), partial }).catch(() => {})
+        const isRoutine = context.plan.isRoutine === true
+        await participant.peer.commit({ ...callFor(mine), partial, isRoutine }).catch(() => {})
       }),
     )
   }

@@ -28,8 +28,8 @@ const KEYSPACES_SUFFIX = '-keyspaces'
  *                 16, incomplete: see `isIncomplete`. Releases up to 0.5.0 ignore this bit
  *
  * Keyspaces other than 0 have their rows in a second file, `repair-keyspaces`. That file may be 63
- * times as large, and is written only when its rows change. Each keyspace has a *block* of
- * consecutive partition numbers.
+ * times as large, and each file is written only when its rows change. Each keyspace has a *block*
+ * of consecutive partition numbers.
  */
 export class RepairState {
   /** When each partition's replicas were last found equal, by the wall clock; 0: never. */
@@ -37,6 +37,8 @@ export class RepairState {
   readonly unproven = new UnprovenPartitions()
   /** Rises whenever a partition is marked as dirty. */
   timesDirtied = 0
+  /** Rises whenever `verify` or `leave` changes `verifiedMs`. */
+  timesVerified = 0
   /** Resolves when the store's pending writes are visible or refused. Set by `RepairService`. */
   settled: () => Promise<void> = async () => {}
   private flags: Uint8Array
@@ -76,6 +78,8 @@ export class RepairState {
       : undefined
     if (keyspacesRecord !== undefined) state.decode(keyspacesRecord)
     state.updateChangedRows()
+    // The first save writes the file, which may be missing, or may not have been synced.
+    cutoffs.noteChange(0)
     state.kept = cutoffs.proofs()
     state.findKeptEnd(cutoffs.partitions)
     return state
@@ -125,8 +129,8 @@ export class RepairState {
     }
     this.verifiedMs.fill(0, from, to)
     this.flags.fill(0, from, to)
+    if (this.rows[block] !== undefined) cutoffs.noteChange(from)
     this.rows[block] = undefined
-    cutoffs.noteChange(from)
   }
 
   isDirty(partition: number): boolean {
@@ -228,12 +232,14 @@ export class RepairState {
     this.cutoffs.forget(partition)
     this.fillVersions.delete(partition)
     this.verifiedMs[partition] = 0
+    this.timesVerified += 1
     this.flags[partition] = 0
   }
 
   /** Records that all replicas agree up to `cutoffMs`. @returns whether the proof has advanced. */
   verify(partition: number, cutoffMs: number, wallMs: number, isFull = true): boolean {
     this.verifiedMs[partition] = wallMs
+    this.timesVerified += 1
     this.fillVersions.delete(partition)
     if (isFull && !this.doubted.has(partition)) this.flags[partition]! &= ~(FULL_DUE | INCOMPLETE)
     this.markClean(partition)
@@ -245,8 +251,9 @@ export class RepairState {
    * during a write share the next write.
    */
   save(): Promise<void> {
+    if (this.next !== undefined) return this.next
     if (this.saving === undefined) return this.begin()
-    this.next ??= this.saving
+    this.next = this.saving
       .catch(() => {})
       .then(() => {
         this.next = undefined
@@ -268,21 +275,22 @@ export class RepairState {
   private async write(): Promise<void> {
     const { cutoffs, disk, path } = this
     const { blockSize, partitions } = cutoffs
-    for (let partition = 0; partition < blockSize; partition += 1) this.updateRow(partition)
-    const changed = this.updateChangedRows()
-    const [proofs, keyspaceProofs] = [cutoffs.proofs(blockSize), cutoffs.proofsOf(changed)]
+    const all = this.updateChangedRows()
+    const changed = all.filter((partition) => partition >= blockSize)
+    const proofs = all.length > changed.length ? cutoffs.proofs(blockSize) : undefined
+    const keyspaceProofs = cutoffs.proofsOf(changed)
     const keyspacesRecord = changed.length > 0 ? this.encode(1, partitions / blockSize) : undefined
     try {
-      await writeRecord(disk, path, this.encode(0, 1))
+      if (proofs !== undefined) await writeRecord(disk, path, this.encode(0, 1))
       if (keyspacesRecord !== undefined)
         await writeRecord(disk, path + KEYSPACES_SUFFIX, keyspacesRecord)
     } catch (error) {
-      for (const partition of changed) cutoffs.noteChange(partition)
+      for (const partition of all) cutoffs.noteChange(partition)
       throw error
     }
     await this.settled().then(
       () => {
-        this.kept.set(proofs)
+        if (proofs !== undefined) this.kept.set(proofs)
         this.keepLater(changed, keyspaceProofs)
         const proven = changed.filter((each) => stampMs(this.kept, each * STAMP_BYTES) > 0)
         this.findKeptEnd(proven.reduce((end, each) => Math.max(end, each + 1), blockSize))
@@ -319,7 +327,7 @@ export class RepairState {
     return Buffer.concat(parts, bytes)
   }
 
-  /** Updates the rows of keyspaces other than 0. @returns the partitions that have changed. */
+  /** Updates the rows of the partitions that have changed, and returns those partitions. */
   private updateChangedRows(): number[] {
     const changed = [...this.cutoffs.changed]
     this.cutoffs.changed.clear()
@@ -373,20 +381,11 @@ export const ROW_BYTES = 23
 export const COUNT_BYTES = 4
 
 /**
- * The numbers per row in `RepairRows.fields`: the repair cutoff, the proven limit, and the time of
- * the last verification. The flags have an array of their own.
- */
-const FIELDS = 3
-
-/**
- * The encoded rows of one keyspace in the file of `RepairState`. The file is written after each
- * comparison, but few of the thousands of partitions take part in a comparison. So only rows that
- * have changed are encoded again.
+ * The encoded rows of one keyspace in the file of `RepairState`. Few of the thousands of partitions
+ * take part in a comparison, so only their rows are encoded again.
  */
 export class RepairRows {
   private readonly bytes: Buffer
-  private readonly fields: Float64Array
-  private readonly flags: Uint8Array
   /** 1 for each row that is not blank. An extra 0 at the end terminates the last run of rows. */
   private readonly used: Buffer
 
@@ -396,8 +395,6 @@ export class RepairRows {
     private readonly first = 0,
   ) {
     this.bytes = Buffer.alloc(partitions * ROW_BYTES)
-    this.fields = new Float64Array(partitions * FIELDS)
-    this.flags = new Uint8Array(partitions)
     this.used = Buffer.alloc(partitions + 1)
   }
 
@@ -408,15 +405,8 @@ export class RepairRows {
     verifiedMs: number,
     flags: number,
   ) {
-    const { bytes, fields } = this
+    const { bytes } = this
     const row = partition - this.first
-    const first = row * FIELDS
-    const areSame = fields[first] === repairCutoffMs && fields[first + 1] === provenMs
-    if (areSame && fields[first + 2] === verifiedMs && this.flags[row] === flags) return
-    fields[first] = repairCutoffMs
-    fields[first + 1] = provenMs
-    fields[first + 2] = verifiedMs
-    this.flags[row] = flags
     this.used[row] = Number(repairCutoffMs > 0 || verifiedMs > 0 || flags !== 0)
     let at = bytes.writeUInt32BE(partition, row * ROW_BYTES)
     at = bytes.writeUIntBE(repairCutoffMs, at, 6)

@@ -37,6 +37,8 @@ export interface SessionPlan {
    * that are already proven, unless a replica or `isFullDue` asks for a full comparison.
    */
   readonly paged?: { isFullDue(partition: number, provenMs: number): boolean } | undefined
+  /** See `RepairCommit.isRoutine`. */
+  readonly isRoutine?: boolean
   /** Present in a cluster with datacenters. Relays are used only together with `paged`. */
   readonly relays?: Relays | undefined
 }
@@ -77,6 +79,8 @@ export interface SessionWatch {
   onCompared?(keys: number): void
   /** Called between pages of digests; may delay the session. @returns false to stop it. */
   mayContinue?(): Promise<boolean>
+  /** If present, the session works in short steps, and waits for this between them. */
+  readonly pause?: (() => Promise<void>) | undefined
   /** Whether a simulation loses the message that a partition is proven. */
   losesCommit?(): boolean
 }

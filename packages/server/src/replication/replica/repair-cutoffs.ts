@@ -45,7 +45,7 @@ export class RepairCutoffs {
   arrivals: Uint32Array
   /** The highest repair cutoff that any partition has had. */
   highestMs = 0
-  /** Changed partitions of keyspaces other than 0. `RepairState` saves them and clears the set. */
+  /** The partitions that have changed. `RepairState` saves them and clears the set. */
   readonly changed = new Set<number>()
   /** The number of partitions in one keyspace. A keyspace's partitions are called a *block*. */
   readonly blockSize: number
@@ -146,7 +146,7 @@ export class RepairCutoffs {
   }
 
   noteChange(partition: number): void {
-    if (partition >= this.blockSize) this.changed.add(partition)
+    this.changed.add(partition)
   }
 
   /** Returns the proven limits of the first `partitions` partitions, as stamps of 16 bytes. */
