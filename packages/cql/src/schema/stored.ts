@@ -115,6 +115,9 @@ type PackedKeyspace = readonly [
   tables: readonly PackedTable[],
 ]
 
+/** Each edit reads the schema several times, but it is decoded only once. */
+const decoded = new WeakMap<Buffer, readonly StoredKeyspace[]>()
+
 /**
  * Returns the schema of a map. It lacks the keyspaces that have been purged, so their numbers are
  * dead. The first schema counts on from the map's epoch: a takeover raises the epoch, and so skips
@@ -124,9 +127,11 @@ export function storedSchemaOf(
   map: Pick<ClusterMap, 'epoch' | 'keyspaces' | 'cqlSchema'>,
 ): StoredSchema {
   if (map.cqlSchema === undefined) return { lastNumber: map.epoch, keyspaces: [] }
-  const keyspaces = decodeSchema(map.cqlSchema.content).filter(
-    ({ id }) => id === 0 || keyspaceById(map, id) !== undefined,
-  )
+  const { content } = map.cqlSchema
+  if (!decoded.has(content)) decoded.set(content, decodeSchema(content))
+  const keyspaces = decoded
+    .get(content)!
+    .filter(({ id }) => id === 0 || keyspaceById(map, id) !== undefined)
   return { lastNumber: map.cqlSchema.lastNumber, keyspaces }
 }
 

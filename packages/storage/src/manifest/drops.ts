@@ -25,7 +25,7 @@ export class Drops {
 
   /** Returns a copy that hides `dropped` (in rising order) in all tables numbered below `table`. */
   with(dropped: readonly number[], table: number): Drops {
-    const known = new Set(dropped)
+    const known = new Set(this.count === 0 ? [] : dropped)
     const kept = this.where((i) => !known.has(this.partitions[i]!))
     const partitions = new Uint32Array(kept.count + dropped.length)
     const tables = new Float64Array(partitions.length)
@@ -41,9 +41,16 @@ export class Drops {
 
   /** The dropped partitions that are hidden in a table, in rising order; undefined if none is. */
   hiddenIn(entry: ListedTable): Uint32Array | undefined {
-    const hidden: number[] = []
-    this.visitHidden(entry, (i) => hidden.push(this.partitions[i]!))
-    return hidden.length === 0 ? undefined : Uint32Array.from(hidden)
+    if (this.count === 0) return undefined
+    const hidden = new Uint32Array(
+      this.find(entry.info.last.partition + 1) - this.find(entry.info.first.partition),
+    )
+    let count = 0
+    this.visitHidden(entry, (i) => {
+      hidden[count] = this.partitions[i]!
+      count += 1
+    })
+    return count === 0 ? undefined : hidden.slice(0, count)
   }
 
   /**
@@ -84,9 +91,14 @@ export class Drops {
   }
 
   private where(isWanted: (index: number) => boolean): Drops {
-    return new Drops(
-      this.partitions.filter((_partition, i) => isWanted(i)),
-      this.tables.filter((_table, i) => isWanted(i)),
-    )
+    const [partitions, tables] = [this.partitions.slice(), this.tables.slice()]
+    let count = 0
+    for (let i = 0; i < partitions.length; i += 1) {
+      if (!isWanted(i)) continue
+      partitions[count] = partitions[i]!
+      tables[count] = tables[i]!
+      count += 1
+    }
+    return new Drops(partitions.slice(0, count), tables.slice(0, count))
   }
 }

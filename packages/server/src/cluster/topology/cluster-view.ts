@@ -16,7 +16,7 @@ import {
 } from '@cassiopeia/protocol'
 import type { PeerLink } from '../../base/transport/peer-link'
 import { GoalRows, hasSameTables, isSameBlockGoal, placementTableOf } from './goal-rows'
-import { groupBlocks } from './keyspace-blocks'
+import { groupBlocks, hasSameVersions } from './keyspace-blocks'
 
 /** The replicas of one partition. Nodes are given by seat: their number in the cluster map. */
 export interface Row {
@@ -164,18 +164,14 @@ export class ClusterView {
     // With another placement, the same holders may be in another order.
     if (!isSameGrid || !hasSameTables(own, map)) return []
     return this.blocks.map((rows, number) => {
+      if (rows === undefined) return undefined
       if (!isSameBlockGoal(this.goal.blockAt(number), goal.blockAt(number))) return undefined
-      const size = this.table.partitionCount
-      const first = number * size
-      const [was, is] = [own, map].map(({ versions }) => {
-        const { buffer, byteOffset, byteLength } = versions.subarray(first, first + size)
-        return Buffer.from(buffer, byteOffset, byteLength)
-      })
+      const first = number * this.table.partitionCount
       // Most changes, such as those of a CQL schema, leave most keyspaces as they are. Both views
       // would find the same rows, so they share them: copies would be megabytes for each map.
-      if (was!.equals(is!)) return rows
+      if (hasSameVersions(own, map, number)) return rows
       const isSame = (at: number) => own.versions[first + at] === map.versions[first + at]
-      return rows?.map((row, at) => (isSame(at) ? row : undefined))
+      return rows.map((row, at) => (isSame(at) ? row : undefined))
     })
   }
 

@@ -17,6 +17,24 @@ export function usedBlocks({ keyspaces = [] }: Pick<ClusterMap, 'keyspaces'>): n
   return [0, ...keyspaces.map(({ id }) => keyspaceNumber(id))]
 }
 
+/** Lists consecutive partitions. `Array.from` would take many times as long for a whole block. */
+export function partitionsFrom(first: number, count: number): number[] {
+  const partitions = new Array<number>(count)
+  for (let at = 0; at < count; at += 1) partitions[at] = first + at
+  return partitions
+}
+
+/** Whether both maps have the same row versions for the keyspace with this number. */
+export function hasSameVersions(a: ClusterMap, b: ClusterMap, number: number): boolean {
+  const size = 2 ** a.partitionBits
+  if (Math.min(a.versions.length, b.versions.length) < (number + 1) * size) return false
+  if (a.versions === b.versions) return true
+  // Bytes compare far faster than numbers in a loop.
+  const bytesOf = ({ buffer, byteOffset }: Uint32Array) =>
+    new Uint8Array(buffer, byteOffset + 4 * number * size, 4 * size)
+  return Buffer.compare(bytesOf(a.versions), bytesOf(b.versions)) === 0
+}
+
 /**
  * Groups the keyspaces that are placed alike: the n-th partition of each has the same replicas. A
  * question about replicas then needs to look at only one keyspace of each group.

@@ -1,4 +1,5 @@
 import type { ClusterView, Row } from './cluster-view'
+import { partitionsFrom } from './keyspace-blocks'
 
 /** A partition whose repair this node leads at the moment. */
 export interface LedPartition {
@@ -38,9 +39,7 @@ export class Leadership {
   /** The partitions of the keyspace with this number. */
   blockAt(number: number): number[] {
     const { partitionCount } = this.view.table
-    const partitions: number[] = []
-    for (let at = 0; at < partitionCount; at += 1) partitions.push(number * partitionCount + at)
-    return partitions
+    return partitionsFrom(number * partitionCount, partitionCount)
   }
 
   /** The partitions that this node leads now. The array is reused until liveness changes. */
@@ -78,8 +77,8 @@ function ledBy(
         : holders.find((seat) => live[seat]) === ownIndex
       known.set(row, isLed && move === undefined ? othersIn(row, view, live) : undefined)
     }
-    const others = known.get(row)
-    if (others !== undefined) led.push({ partition, ...others })
+    const seats = known.get(row)
+    if (seats !== undefined) led.push({ partition, others: seats.others, absent: seats.absent })
   }
   return led
 }

@@ -36,10 +36,9 @@ export function applyChange(map: ClusterMap, change: MapChange, isDraft = false)
   // The versions of many keyspaces have megabytes, so maps share them where they can.
   const count = partitionCountOf({ ...target, partitionBits: map.partitionBits })
   const keepsVersions = isDraft ? count <= map.versions.length : target.keyspaces === map.keyspaces
+  const kept = count === map.versions.length ? map.versions : map.versions.subarray(0, count)
   const versions =
-    keepsVersions && change.rows === undefined
-      ? map.versions.subarray(0, count)
-      : versionsAfter(map, target, epoch)
+    keepsVersions && change.rows === undefined ? kept : versionsAfter(map, target, epoch)
   for (const [partition, row] of change.rows ?? []) {
     rows.set(partition, row)
     versions[partition] = epoch

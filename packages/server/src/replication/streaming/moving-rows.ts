@@ -1,6 +1,7 @@
 import { keyspaceAt } from '@cassiopeia/protocol'
 import { workerOf } from '../../cluster/members/rebalance/handover'
 import type { ClusterView, Row } from '../../cluster/topology/cluster-view'
+import { hasSameVersions } from '../../cluster/topology/keyspace-blocks'
 
 /**
  * This node's next step for a partition whose replicas have changed (see `mover.ts`):
@@ -87,8 +88,7 @@ export class MovingRows {
       // A created or purged keyspace is skipped only if nothing moves at all: this node may have
       // missed the maps in which a new keyspace's rows began to move.
       if (!isKept && closed.size + this.tasks.size + now.map.rows.size === 0) continue
-      if (known !== undefined && bytesOf(known, first, size).equals(bytesOf(versions, first, size)))
-        continue
+      if (before !== undefined && hasSameVersions(before.map, now.map, first / size)) continue
       for (let partition = first; partition < first + size; partition += 1) {
         if (known?.[partition] === versions[partition]) continue
         const hasWork =
@@ -167,10 +167,4 @@ export function leadsMove(view: ClusterView, row: Row): boolean {
  */
 export function isUrgent(view: ClusterView, tasks: readonly RowTask[]): boolean {
   return tasks.some(({ row }) => row.holders.some((seat) => !view.isLive(seat)))
-}
-
-/** The row versions of one keyspace as bytes, which compare far faster than numbers in a loop. */
-function bytesOf(versions: Uint32Array, first: number, size: number): Buffer {
-  const { buffer, byteOffset, byteLength } = versions.subarray(first, first + size)
-  return Buffer.from(buffer, byteOffset, byteLength)
 }

@@ -1,5 +1,6 @@
 import { keyspaceNumber } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
+import { partitionsFrom } from '../../cluster/topology/keyspace-blocks'
 import type { RepairCutoffs } from '../../replication/replica/repair-cutoffs'
 import { PROOF_BYTES, type Prepared } from './cut-peer'
 
@@ -58,7 +59,5 @@ export function oldestProofIn(
 
 export function partitionsOf({ table }: ClusterView, keyspaceId: number): number[] {
   const first = keyspaceNumber(keyspaceId) * table.partitionCount
-  const partitions: number[] = []
-  for (let at = first; at < first + table.partitionCount; at += 1) partitions.push(at)
-  return partitions
+  return partitionsFrom(first, table.partitionCount)
 }

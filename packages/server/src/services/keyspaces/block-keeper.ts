@@ -11,6 +11,7 @@ import {
   stampMs,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
+import { partitionsFrom } from '../../cluster/topology/keyspace-blocks'
 import type { RepairState } from '../../replication/repair/repair-state'
 import type { KeyspaceCells, LocalReplica } from '../../replication/replica/local-replica'
 import { type StepResult, WorkLoop } from '../../replication/streaming/work-loop'
@@ -173,7 +174,9 @@ export class BlockKeeper implements KeyspaceCells {
   /** Step 2. */
   private async empty(numbers: readonly number[]): Promise<void> {
     const { state, store, ports } = this.parts
-    const partitions = numbers.flatMap((number) => this.partitionsOf(number))
+    const partitions = ([] as number[]).concat(
+      ...numbers.map((number) => this.partitionsOf(number)),
+    )
     await state.save()
     await store.drop(partitions)
     // Counting an arrival invalidates the repair digests that were computed before.
@@ -202,6 +205,6 @@ export class BlockKeeper implements KeyspaceCells {
   }
 
   private partitionsOf(number: number): number[] {
-    return Array.from({ length: this.blockSize }, (_, at) => number * this.blockSize + at)
+    return partitionsFrom(number * this.blockSize, this.blockSize)
   }
 }

@@ -57,9 +57,13 @@ export class MisplacedRows {
     }
     const { epoch } = last
     const { versions } = map
-    for (let partition = 0; partition < versions.length; partition += 1) {
-      if (versions[partition]! > epoch) this.renew(map, this.goal, partition)
+    // A partition that neither map lists was in its place, and still is.
+    const changed = new Set<number>()
+    for (const listed of [last.rows, map.rows, this.exclusions]) {
+      for (const partition of listed.keys())
+        if (versions[partition]! > epoch) changed.add(partition)
     }
+    for (const partition of Uint32Array.from(changed).sort()) this.renew(map, this.goal, partition)
   }
 
   /** Ends all exclusions, so that all rows head for the target placement again. */

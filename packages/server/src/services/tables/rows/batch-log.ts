@@ -20,7 +20,7 @@ import {
   tablePrefix,
   tombstoneOfKey,
 } from '@cassiopeia/cql'
-import { forEachLimited, type Ports } from '@cassiopeia/env'
+import { forEachLimited, nextTurn, type Ports } from '@cassiopeia/env'
 import {
   afterPrefix,
   CassioError,
@@ -37,6 +37,7 @@ import {
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
 import type { Stamper } from '../../../base/clock/stamper'
+import { partitionsFrom } from '../../../cluster/topology/keyspace-blocks'
 import type { NodeContext } from '../../keys/node-context'
 import { asUnknown, type CellWriter, checkSize, type Mutations } from './cell-writer'
 
@@ -214,6 +215,8 @@ export class BatchLog {
     for (const keyspaceId of [0, ...(node.view.map.keyspaces ?? []).map(({ id }) => id)]) {
       const isWhole = this.searched?.has(keyspaceId) !== false || withTables.has(keyspaceId)
       if (!isWhole && (keyspaceId !== 0 || withTables.size === 0)) continue
+      await nextTurn(this.parts.ports.timers)
+      if (this.isClosed) return
       const range = rangeOfRecords(keyspaceId, node.view.table.partitionBits, isWhole)
       // A record's key begins with its token, so the keys rise from one partition to the next.
       for (let { lower } = range; ; ) {
@@ -355,9 +358,9 @@ export function rangeOfRecords(
 ): Parameters<CellStore['scanRange']>[0] {
   const length = isWhole ? 2 ** partitionBits : spanningRecordPartitions(partitionBits)
   const first = keyspaceNumber(keyspaceId) * 2 ** partitionBits
-  const partitions = Array.from({ length }, (_, i) => first + i)
+  const partitions = partitionsFrom(first, length)
   const lower = tablePrefix({ keyspaceId, number: BATCH_TABLE_NUMBER })
-  return { partitions, lower, upper: afterPrefix(lower), skipsDamage: true }
+  return { partitions, lower, upper: afterPrefix(lower), skipsDamage: true, isBackground: true }
 }
 
 /**

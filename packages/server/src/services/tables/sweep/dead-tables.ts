@@ -11,6 +11,7 @@ import {
 } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
 import { stampAbove } from '../../../base/clock/stamp-above'
+import { partitionsFrom } from '../../../cluster/topology/keyspace-blocks'
 import { leadingMember } from '../../../cluster/topology/leadership'
 import { Pacer, WORK_SHARE } from './pacer'
 import { MUTATION_MS, type SweepParts } from './sweep-parts'
@@ -110,7 +111,7 @@ export class DeadTables {
     // A purge removes all cells of its keyspace.
     if (number > 0 && keyspaceAt(view.map, number)?.id !== keyspaceId) return []
     const { partitionCount } = view.table
-    return Array.from({ length: partitionCount }, (_, at) => number * partitionCount + at).filter(
+    return partitionsFrom(number * partitionCount, partitionCount).filter(
       (partition) =>
         left?.has(partition) !== false && leadingMember(view, partition) === view.ownIndex,
     )

@@ -1,7 +1,7 @@
 import { Sleeper, type Timers } from '@cassiopeia/env'
 
-/** After working for this long, the sweep rests. */
-const SLICE_MS = 4
+/** After working for this long, the sweep rests. A request may have to wait for a slice. */
+const SLICE_MS = 0.4
 /** A slice also ends after this many cells, since a simulated clock stands still during work. */
 const SLICE_CELLS = 8_192
 const REST_MS_MAX = 2_000

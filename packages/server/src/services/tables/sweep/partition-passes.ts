@@ -30,8 +30,8 @@ import { type Pacer, SEARCH_SHARE, WORK_SHARE } from './pacer'
 import { MUTATION_MS, type SweepParts } from './sweep-parts'
 import { mayJudge, type PassRecord, type SweepSchedule } from './sweep-schedule'
 
-/** Judging a page of this size takes a few milliseconds. */
-const PAGE_CELLS = 512
+/** Judging a page of this size takes about one slice of the `Pacer`. */
+const PAGE_CELLS = 128
 const PAGE_BYTES = 256 * 1024
 /** The sweep counts as finding work for this long after its last change. */
 const WORKING_MS = 5_000

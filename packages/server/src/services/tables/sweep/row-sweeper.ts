@@ -1,4 +1,5 @@
 import { tablesSpan } from '@cassiopeia/cql'
+import { nextTurn } from '@cassiopeia/env'
 import { formatDuration, keyspaceAt, keyspaceNumber } from '@cassiopeia/protocol'
 import { Visit } from '@cassiopeia/storage'
 import type { Finding } from '../../../cluster/health/own-problems'
@@ -14,6 +15,8 @@ import { SweepSchedule } from './sweep-schedule'
 
 /** Without new proofs or maps, the node still looks for due partitions at least this often. */
 const PLAN_MS = 30_000
+/** A plan looks at this many partitions in one turn of the event loop. */
+const PLAN_STEP = 512
 /** The sweep is behind if a partition has waited this long, beyond two intervals of repair. */
 const BEHIND_MS = 3_600_000
 /** A long round counts as being behind only if it changes this share of the cells that it reads. */
@@ -141,8 +144,8 @@ export class RowSweeper {
   private async runRound(): Promise<void> {
     const { passes, pacer } = this
     await this.searchKeyspaces()
-    const due = this.plan()
-    if (due.length === 0) return
+    const due = await this.plan()
+    if (due.length === 0 || pacer.isClosed) return
     await this.parts.store.settled()
     passes.begin()
     this.isPassing = true
@@ -153,15 +156,14 @@ export class RowSweeper {
     }
     await passes.flush()
     // This updates `wantedMs`. What has become due meanwhile is left to the next round.
-    this.plan()
+    await this.plan()
   }
 
   /**
    * Asks for the proofs that are needed. @returns the due partitions, the longest waiting first.
    */
-  private plan(): DuePartition[] {
-    const { repair, stamper, settings, counters } = this.parts
-    const leadership = new Leadership(this.parts.view())
+  private async plan(): Promise<DuePartition[]> {
+    const { repair, stamper, settings, counters, ports } = this.parts
     const times = {
       monotonicMs: this.parts.monotonicMs(),
       reachableMs: stamper.hybridMs - settings.repairLagMs,
@@ -170,22 +172,29 @@ export class RowSweeper {
     for (const id of this.changed) this.schedules.get(id)?.reconsider()
     this.changed.clear()
     const due: DuePartition[] = []
-    this.wantedMs = Number.POSITIVE_INFINITY
+    let wantedMs = Number.POSITIVE_INFINITY
     for (const [keyspaceId, schedule] of this.schedules) {
-      const state = this.stateOf(keyspaceId)
-      if (state === 'purged') this.schedules.delete(keyspaceId)
-      if (state !== 'served') continue
-      const block = leadership.blockAt(keyspaceNumber(keyspaceId))
-      for (const { partition, absent } of leadership.among(block)) {
-        const need = schedule.needOf(partition, times, absent.length === 0 && settings.antiEntropy)
-        this.wantedMs = Math.min(this.wantedMs, schedule.wantedMsOf(partition))
-        if (need === 'pass') due.push(this.dueOf(partition, keyspaceId))
-        else if (need === 'proof') {
-          counters.sweepProofsAsked += 1
-          repair.markDirty(partition)
+      if (this.stateOf(keyspaceId) === 'purged') this.schedules.delete(keyspaceId)
+      for (let from = 0; from < repair.state.cutoffs.blockSize; from += PLAN_STEP) {
+        if (this.stateOf(keyspaceId) !== 'served' || this.pacer.isClosed) break
+        const candidates = schedule.candidates(from, PLAN_STEP, times.reachableMs)
+        for (const { partition, absent } of new Leadership(this.parts.view()).among(candidates)) {
+          const need = schedule.needOf(
+            partition,
+            times,
+            absent.length === 0 && settings.antiEntropy,
+          )
+          wantedMs = Math.min(wantedMs, schedule.wantedMsOf(partition))
+          if (need === 'pass') due.push(this.dueOf(partition, keyspaceId))
+          else if (need === 'proof') {
+            counters.sweepProofsAsked += 1
+            repair.markDirty(partition)
+          }
         }
+        await nextTurn(ports.timers)
       }
     }
+    this.wantedMs = wantedMs
     const sinceMsOf = ({ schedule, partition }: DuePartition) => schedule.wantedMsOf(partition)
     return due.sort((a, b) => sinceMsOf(a) - sinceMsOf(b))
   }

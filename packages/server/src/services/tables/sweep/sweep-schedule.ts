@@ -92,6 +92,18 @@ export class SweepSchedule {
     return 'proof'
   }
 
+  /** Returns those of the consecutive partitions that may need something, or wait already. */
+  candidates(from: number, count: number, reachableMs: number): number[] {
+    const partitions: number[] = []
+    for (let at = from; at < Math.min(from + count, this.sweptMs.length); at += 1) {
+      const partition = this.first + at
+      const isWaiting = this.wantedMs[at]! < Number.POSITIVE_INFINITY
+      if (isWaiting || this.hasWorkUnder(partition, reachableMs) || this.isDue(partition))
+        partitions.push(partition)
+    }
+    return partitions
+  }
+
   isDue(partition: number): boolean {
     const { cutoffs } = this.state
     const at = partition - this.first
