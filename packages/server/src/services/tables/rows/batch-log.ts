@@ -212,7 +212,9 @@ export class BatchLog {
     const abandoned: Buffer[] = []
     const withRecords = new Set<number>()
     const withTables = new Set(schema().tables.map((table) => table.keyspaceId))
-    for (const keyspaceId of [0, ...(node.view.map.keyspaces ?? []).map(({ id }) => id)]) {
+    // A dropped keyspace takes no writes. Restoring it changes the schema, which starts a search.
+    const served = (node.view.map.keyspaces ?? []).filter(({ isDropped }) => !isDropped)
+    for (const keyspaceId of [0, ...served.map(({ id }) => id)]) {
       const isWhole = this.searched?.has(keyspaceId) !== false || withTables.has(keyspaceId)
       if (!isWhole && (keyspaceId !== 0 || withTables.size === 0)) continue
       await nextTurn(this.parts.ports.timers)
