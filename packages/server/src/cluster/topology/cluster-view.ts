@@ -169,7 +169,7 @@ export class ClusterView {
       const first = number * this.table.partitionCount
       // Most changes, such as those of a CQL schema, leave most keyspaces as they are. Both views
       // would find the same rows, so they share them: copies would be megabytes for each map.
-      if (hasSameVersions(own, map, number)) return rows
+      if (hasSameVersions(own, map, first, rows.length)) return rows
       const isSame = (at: number) => own.versions[first + at] === map.versions[first + at]
       return rows.map((row, at) => (isSame(at) ? row : undefined))
     })

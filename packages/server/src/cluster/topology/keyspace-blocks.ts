@@ -24,14 +24,18 @@ export function partitionsFrom(first: number, count: number): number[] {
   return partitions
 }
 
-/** Whether both maps have the same row versions for the keyspace with this number. */
-export function hasSameVersions(a: ClusterMap, b: ClusterMap, number: number): boolean {
-  const size = 2 ** a.partitionBits
-  if (Math.min(a.versions.length, b.versions.length) < (number + 1) * size) return false
+/** Whether both maps have the same row versions for `size` partitions from `first` on. */
+export function hasSameVersions(
+  a: ClusterMap,
+  b: ClusterMap,
+  first: number,
+  size: number,
+): boolean {
+  if (Math.min(a.versions.length, b.versions.length) < first + size) return false
   if (a.versions === b.versions) return true
   // Bytes compare far faster than numbers in a loop.
   const bytesOf = ({ buffer, byteOffset }: Uint32Array) =>
-    new Uint8Array(buffer, byteOffset + 4 * number * size, 4 * size)
+    new Uint8Array(buffer, byteOffset + 4 * first, 4 * size)
   return Buffer.compare(bytesOf(a.versions), bytesOf(b.versions)) === 0
 }
 

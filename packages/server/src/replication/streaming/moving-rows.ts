@@ -88,7 +88,7 @@ export class MovingRows {
       // A created or purged keyspace is skipped only if nothing moves at all: this node may have
       // missed the maps in which a new keyspace's rows began to move.
       if (!isKept && closed.size + this.tasks.size + now.map.rows.size === 0) continue
-      if (before !== undefined && hasSameVersions(before.map, now.map, first / size)) continue
+      if (before !== undefined && hasSameVersions(before.map, now.map, first, size)) continue
       for (let partition = first; partition < first + size; partition += 1) {
         if (known?.[partition] === versions[partition]) continue
         const hasWork =

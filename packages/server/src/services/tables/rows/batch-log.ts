@@ -62,7 +62,7 @@ const QUORUMS = [LOCAL_QUORUM, QUORUM]
 
 export interface BatchLogParts {
   readonly node: NodeContext
-  readonly ports: Pick<Ports, 'random' | 'logger'>
+  readonly ports: Pick<Ports, 'timers' | 'random' | 'logger'>
   readonly stamper: Stamper
   readonly store: Pick<CellStore, 'scanRange' | 'settled'>
   readonly schema: () => Schema
