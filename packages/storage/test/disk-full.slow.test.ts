@@ -310,6 +310,7 @@ describe('disk full: the reserve', () => {
   function countingFile(file: DiskFile, counts: { full: number }): DiskFile {
     return new Proxy(file, {
       get: (target, name: keyof DiskFile) => {
+        if (name === 'maySyncNow') return false
         // `await` asks the file for a `then` method.
         if (name !== 'append') return target[name]?.bind(target)
         return (buffers: readonly Buffer[]) =>
