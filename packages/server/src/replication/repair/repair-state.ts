@@ -1,7 +1,7 @@
 import type { Disk } from '@cassiopeia/env'
 import { CassioError, copyBytes, invariant, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
-import { copiedInto, type RepairCutoffs } from '../replica/repair-cutoffs'
+import { lengthened, type RepairCutoffs } from '../replica/repair-cutoffs'
 import { UnprovenPartitions } from './unproven-partitions'
 
 const DIRTY = 1
@@ -111,8 +111,8 @@ export class RepairState {
     this.cutoffs.cover(count)
     const { partitions } = this.cutoffs
     if (partitions === this.flags.length) return
-    this.verifiedMs = copiedInto(new Float64Array(partitions), this.verifiedMs)
-    this.flags = copiedInto(new Uint8Array(partitions), this.flags)
+    this.verifiedMs = lengthened(Float64Array, this.verifiedMs, partitions)
+    this.flags = lengthened(Uint8Array, this.flags, partitions)
   }
 
   /** Forgets everything about the block with this number, whose keyspace was purged. */

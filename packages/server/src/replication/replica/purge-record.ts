@@ -9,7 +9,7 @@ import {
   syncDirectory,
   writeRecord,
 } from '@cassiopeia/storage'
-import { copiedInto, type RepairCutoffs } from './repair-cutoffs'
+import { lengthened, type RepairCutoffs } from './repair-cutoffs'
 
 /**
  * Records up to which time this replica may have purged the tombstones of a key.
@@ -93,7 +93,7 @@ export class PurgeRecord {
     if (repairCutoffMs === 0) return
     if (partition >= this.byPartition.length) {
       const length = (Math.floor(partition / blockSize) + 1) * blockSize
-      this.byPartition = copiedInto(new Float64Array(length), this.byPartition)
+      this.byPartition = lengthened(Float64Array, this.byPartition, length)
     }
     this.byPartition[partition] = Math.max(this.byPartition[partition]!, repairCutoffMs)
   }

@@ -72,10 +72,11 @@ export class RepairCutoffs {
     invariant(count <= this.partitionsMax, 'the number of keyspaces is bounded')
     const partitions = Math.ceil(count / this.blockSize) * this.blockSize
     this.partitions = partitions
-    this.proofStamps = Buffer.concat([this.proofStamps], partitions * STAMP_BYTES)
-    this.arrivals = copiedInto(new Uint32Array(partitions), this.arrivals)
-    this.repairCutoffMs = copiedInto(new Float64Array(partitions), this.repairCutoffMs)
-    this.provenMs = copiedInto(new Float64Array(partitions), this.provenMs)
+    const stamps = lengthened<Uint8Array>(Uint8Array, this.proofStamps, partitions * STAMP_BYTES)
+    this.proofStamps = Buffer.from(stamps.buffer, 0, stamps.length)
+    this.arrivals = lengthened(Uint32Array, this.arrivals, partitions)
+    this.repairCutoffMs = lengthened(Float64Array, this.repairCutoffMs, partitions)
+    this.provenMs = lengthened(Float64Array, this.provenMs, partitions)
   }
 
   /** @param stamps The cell's stamp begins at `stamps[at]`. */
@@ -165,11 +166,19 @@ export class RepairCutoffs {
   }
 }
 
-/** Copies `values` to the start of `longer`, and returns `longer`. */
-export function copiedInto<Values extends Uint8Array | Uint32Array | Float64Array>(
-  longer: Values,
+/**
+ * Returns `values` with zeros up to `length`. The array must have its memory to itself. That memory
+ * doubles, so that not every new keyspace copies the state of all others.
+ */
+export function lengthened<Values extends Uint8Array | Uint32Array | Float64Array>(
+  Kind: new (memory: ArrayBuffer, offset: number, length: number) => Values,
   values: Values,
+  length: number,
 ): Values {
+  const bytes = length * values.BYTES_PER_ELEMENT
+  const memory = values.buffer as ArrayBuffer
+  if (bytes <= memory.byteLength) return new Kind(memory, 0, length)
+  const longer = new Kind(new ArrayBuffer(2 ** Math.ceil(Math.log2(bytes))), 0, length)
   longer.set(values)
   return longer
 }
