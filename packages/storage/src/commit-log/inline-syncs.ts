@@ -6,9 +6,12 @@ const USUAL_CELLS_MAX = 3
 const BYTES_MAX = 16 * 1024
 /** The weight of the latest sync in the moving averages. */
 const WEIGHT = 1 / 16
-/** A longer sync is a stall. Other threads then sync for `PAUSE_FACTOR` times as long. */
+/** A longer sync is a stall. */
 const STALL_MS = 10
-const PAUSE_FACTOR = 200
+/** Stalls are a debt, of which this share of all time is forgiven. */
+const STALL_SHARE = 1 / 100
+/** Other threads sync while the debt is higher. A single hiccup of the machine stays below it. */
+const DEBT_MS_MAX = 50
 const PAUSE_MS_MAX = 60_000
 /** The event loop has time to wait for the disk while its other work takes at most this share. */
 const WORK_SHARE_MAX = 0.5
@@ -22,7 +25,8 @@ const WINDOW_MS = 100
 export class InlineSyncs {
   private usualMs = 2 * USUAL_MS_MAX
   private usualCells = 1
-  private pausedUntilMs = 0
+  /** When all stalls so far will be forgiven. */
+  private forgivenMs = 0
   private hasTime = true
   private windowFromMs = 0
   /** The loop's active time before this window, plus its syncs within the window. */
@@ -32,7 +36,7 @@ export class InlineSyncs {
   constructor(private readonly loopActiveMs: () => number) {}
 
   takes(bytes: number, nowMs: number): boolean {
-    if (bytes > BYTES_MAX || nowMs < this.pausedUntilMs) return false
+    if (bytes > BYTES_MAX || (this.forgivenMs - nowMs) * STALL_SHARE > DEBT_MS_MAX) return false
     if (this.usualMs > USUAL_MS_MAX || this.usualCells > USUAL_CELLS_MAX) return false
     if (nowMs >= this.windowFromMs + WINDOW_MS) {
       const activeMs = this.loopActiveMs()
@@ -50,7 +54,7 @@ export class InlineSyncs {
     this.usualCells += WEIGHT * (cells - this.usualCells)
     if (wasInline) this.excusedMs += tookMs
     if (tookMs <= STALL_MS) return
-    const untilMs = nowMs + Math.min(PAUSE_FACTOR * tookMs, PAUSE_MS_MAX)
-    this.pausedUntilMs = Math.max(this.pausedUntilMs, untilMs)
+    const untilMs = Math.max(this.forgivenMs, nowMs) + tookMs / STALL_SHARE
+    this.forgivenMs = Math.min(untilMs, nowMs + PAUSE_MS_MAX)
   }
 }

@@ -162,13 +162,16 @@ export class LogWriter {
     this.written += appended
     if (this.settings.sync === 'group') {
       const bytesMax = Math.min(PREALLOCATED_BATCH_BYTES_MAX, this.preallocatedBytesMax)
-      if (segment.isGrowing && appended < bytesMax) {
+      const { isGrowing } = segment
+      if (isGrowing && appended < bytesMax) {
         await segment.preallocate(this.preallocatedBytesMax, this.settings.segmentBytes)
         this.written += segment.fileBytes - segment.bytes
       }
       const begunMs = this.ports.clock.monotonicMs()
       await this.syncSegment(segment)
-      this.inlineSyncs.note(cellCount, begunMs, this.ports.clock.monotonicMs(), false)
+      // The sync of a file that has grown is slow, and never runs on the event loop.
+      if (!isGrowing)
+        this.inlineSyncs.note(cellCount, begunMs, this.ports.clock.monotonicMs(), false)
     }
     if (this.settings.sync === 'periodic') this.armSync()
   }

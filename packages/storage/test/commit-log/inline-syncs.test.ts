@@ -18,10 +18,13 @@ describe('inline syncs: the rule', () => {
     ['an event loop that is busy with reads', after(50, 1, 0.3, 600), 100, false],
   ])('%s', (_, rule, bytes, takes) => expect(rule.takes(bytes, 1_000)).toBe(takes))
 
-  test('a stall: threads take over for 200 times as long', () => {
+  test('stalls: after the second, threads take over until enough is forgiven', () => {
     const rule = after(50, 1, 0.1)
-    rule.note(1, 0, 20, true)
-    expect([4_000, 4_100].map((nowMs) => rule.takes(100, nowMs))).toEqual([false, true])
+    rule.note(1, 0, 40, true)
+    expect(rule.takes(100, 40)).toBe(true)
+    rule.note(1, 40, 80, true)
+    for (let i = 0; i < 20; i += 1) rule.note(1, 80, 80.1, false)
+    expect([3_000, 3_100].map((nowMs) => rule.takes(100, nowMs))).toEqual([false, true])
   })
 })
 
