@@ -121,7 +121,9 @@ async function replace(joiner: Node, others: readonly Node[]): Promise<void> {
   }
   const watch = { onDiffered: () => {}, onCopied: () => {} }
   const outcomes = await new RepairSession(joiner, plan, watch).run()
-  expect(outcomes).toEqual([{ partition: PARTITION, state: 'compared', blockers: [] }])
+  expect(outcomes).toEqual([
+    { partition: PARTITION, state: 'compared', blockers: [], isPartial: false },
+  ])
 }
 
 function inSimulation(test: (ports: Pick<Ports, 'timers'>, next: Buffer) => Promise<void>) {
