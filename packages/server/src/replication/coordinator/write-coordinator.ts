@@ -549,17 +549,18 @@ export class WriteCoordinator implements WriteSink {
    * called after the write has ended. Undefined if the write is never applied late.
    */
   private confirmerOf(write: WriteOperation, requester: Requester): (() => void) | undefined {
-    const { view, row, level, token, required, deadlineMs } = write
-    if (!view.marksWeakWrites || view.isSole(write.partition) || avoidsHome(row, level))
-      return undefined
+    const { view, row, level, token, required, deadlineMs, partition } = write
+    if (!view.marksWeakWrites || view.isSole(partition) || avoidsHome(row, level)) return undefined
     const cell = weakWriteAbove(NO_STAMP, write.cell, write.cellAt)
     if (cell === undefined) return undefined
-    const { serial, ports } = this.shared
-    // A weak write must succeed without a majority. It then reports what its replicas have.
+    const { serial, ports, local } = this.shared
+    // A weak write must succeed without a majority. This node's replica then judges it.
     const isWeak = !includesMajority(row, level)
     return async () => {
       const untilMs = isWeak ? (ports.time.refresh() + deadlineMs) / 2 : deadlineMs
-      const outcome = await settleWeakWrite(serial!, cell, level, untilMs)
+      let outcome = await settleWeakWrite(serial!, cell, level, untilMs)
+      if (outcome === undefined && isWeak && (await local.replaced?.keepHidden(cell, partition)))
+        outcome = 'written'
       if (outcome !== undefined || isWeak) {
         requester.onWritten(token, required, required, outcome !== 'written', cell, CELL_STAMP_AT)
         return

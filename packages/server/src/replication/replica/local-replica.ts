@@ -72,6 +72,11 @@ export interface WeakKeeper {
   isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean
   /** Whether a round is applying a kept write, which the key's cell does not show. */
   isApplying(key: Buffer): boolean
+  /**
+   * Keeps a weak write that has arrived after a round's cell with an older version.
+   * @returns false if this replica has a newer version, or cannot keep the write. Never rejects.
+   */
+  keepHidden(cell: Buffer, partition: Partition): Promise<boolean>
   /** Settles the kept writes up to the cutoff. @throws if one is left. */
   beforeProof(partitions: readonly Partition[], cutoffMs: number): Promise<void>
   /** Settles the kept writes of the partitions that this node leaves. @throws if one is left. */

@@ -20,6 +20,8 @@ export class ReplacedRecord {
   /** No weak write in the store has a later time. */
   weakUntilMs = 0
   cells: readonly Buffer[] = []
+  /** The file was damaged, so any key may have a weak write. */
+  isLost = false
   private isStale = false
   private saved: Promise<void> = Promise.resolve()
 
@@ -28,9 +30,10 @@ export class ReplacedRecord {
     private readonly path: string,
   ) {}
 
-  /** @throws as `readRecord`. */
+  /** Call it if `DirectoryCheck` has found the file. @throws as `readRecord`. */
   async load(): Promise<void> {
     const bytes = await readRecord(this.disk, this.path)
+    this.isLost = bytes === undefined
     if (bytes === undefined) return
     this.weakUntilMs = bytes.readUIntBE(0, TIME_BYTES)
     this.cells = decodeCells(bytes, TIME_BYTES, bytes.length) ?? []

@@ -12,6 +12,7 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
+import { damageFile } from '../../../../../test/sim/damage/damages'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { advance } from '../../../src/replication/paxos/operations/advance'
@@ -264,6 +265,11 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     cluster.kill(2)
     return cluster.run(cluster.restart(2))
   }
+  const crashWithDamage: Step = (_, cluster) => {
+    cluster.kill(2)
+    damageFile(cluster.machine(2).disk, '/data/replaced', 'flip', new Map(), 0.3)
+    return cluster.run(cluster.restart(2))
+  }
   const inTurn =
     (...steps: Step[]): Step =>
     async (client, cluster) => {
@@ -276,6 +282,10 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     ['in the same batch', inOneBatch],
     ['before it was stored', overtakenTwice],
     ['between two crashes', inTurn(setAtOne, crash, fail, crash)],
+    ...deepOnly<[string, Step]>([
+      'after the file `replaced` was damaged',
+      inTurn(setAtOne, crashWithDamage, fail),
+    ]),
   ])('%s: a round does not undo it', async (_, write) => {
     expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
   })
@@ -297,6 +307,35 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     expect(await valueAfter(round(), { ...stages, node: NO_HINTS })).toBe('new')
   })
 })
+
+test.each<[string, unknown, object]>([
+  ['nothing', 'new', {}],
+  ...deepOnly<[string, unknown, object]>(['the key', undefined, { next: null }]),
+])(
+  'write at ONE: a round after its timestamp changed %s, and no majority answers: the receipt stays true',
+  async (_, value, effect) => {
+    const node = { partitionBits: 10, ...NO_HINTS }
+    await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old'))
+      await cluster.advance(100)
+      const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 50
+      await round(effect)(client, cluster)
+      await cluster.advance(100)
+      cluster.partition([
+        [0, 1],
+        [2, 'client'],
+      ])
+      await cluster.advance(6_000)
+      const receipt = await cluster.run(client.set('k', 'new', { timestamp, consistency: 'ONE' }))
+      cluster.kill(2)
+      cluster.heal()
+      await cluster.run(cluster.restart(2))
+      expect([receipt.superseded, await readLater(client, cluster)]).toEqual([!value, value])
+      await cluster.run(client.disconnect())
+    })
+  },
+)
 
 test('write at ONE: only a write at QUORUM of its key reads, and saves nothing', async () => {
   await withCluster({ nodes: 3, seed: 7, node: { partitionBits: 10 } }, async (cluster) => {

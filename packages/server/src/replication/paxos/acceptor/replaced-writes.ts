@@ -90,7 +90,8 @@ export class ReplacedWrites implements WeakKeeper {
   constructor(private readonly parts: ReplacedWritesParts) {
     const { store, record, view } = parts
     const newest = store.newestStamp()
-    this.unknownMs = Math.min(record.weakUntilMs, newest ? stampMs(newest, 0) : 0)
+    const newestMs = newest ? stampMs(newest, 0) : 0
+    this.unknownMs = record.isLost ? newestMs : Math.min(record.weakUntilMs, newestMs)
     this.highestMs = this.unknownMs
     for (const cell of record.cells) {
       const partition = partitionOfKey(cellKey(cell, 0), view().table.partitionBits)
@@ -127,6 +128,19 @@ export class ReplacedWrites implements WeakKeeper {
   isApplying(key: Buffer): boolean {
     const kept = this.kept.size > 0 ? this.kept.get(key.toString('latin1')) : undefined
     return kept?.missedMs !== undefined && this.parts.time.refresh() < kept.missedMs + SETTLE_MS
+  }
+
+  async keepHidden(cell: Buffer, partition: Partition): Promise<boolean> {
+    const { store, local } = this.parts
+    const write = { cell, partition }
+    const held = await readCell(store, partition, cellKey(cell, 0)).catch(() => undefined)
+    if (held === undefined || versionOf(held, 0) > versionOf(cell, 0)) return false
+    // A proof up to the cutoff may have passed `beforeProof` already.
+    if (stampMs(cell, CELL_STAMP_AT) <= local.cutoffs.cutoffOf(partition)) return false
+    if (this.closed || this.bytes > BYTES_MAX || !this.isOwn(write)) return false
+    this.keep(write)
+    await this.save().catch(() => {})
+    return true
   }
 
   /** Called when a majority has the version of this weak write, or a later one. */
