@@ -213,6 +213,28 @@ test('conditions: a plain write is ahead: it lifts only the changes of its own c
   })
 })
 
+test('conditions: a plain write is ahead: it lifts only the deletes of its own range', async () => {
+  const wide = ['CREATE TABLE t (k int, c int, v int, w int, PRIMARY KEY (k, c))']
+  await withTables({ schema: wide, nodes: 1 }, async (world, cluster) => {
+    const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() + 3_000)) * 1000n
+    const replace = (range: string, c: number) => `BEGIN BATCH
+      DELETE FROM t WHERE k = 1 AND ${range};
+      INSERT INTO t (k, c, v) VALUES (1, ${c}, 1) IF NOT EXISTS; APPLY BATCH`
+    await world.run('UPDATE t SET v = 1 WHERE k = 1 AND c = 1', [], { timestamp })
+    for (const text of [
+      'UPDATE t SET v = 2 WHERE k = 1 AND c = 1 IF v = 1',
+      'INSERT INTO t (k, c, v) VALUES (1, 5, 1) IF NOT EXISTS',
+      replace('c > 4', 6),
+      'INSERT INTO t (k, c, v) VALUES (1, 7, 1)',
+      replace('c < 4', 2),
+    ]) {
+      await cluster.advance(5)
+      await world.run(text)
+    }
+    expect(await world.run('SELECT c FROM t')).toEqual([{ c: 2 }, { c: 6 }, { c: 7 }])
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

@@ -107,12 +107,7 @@ export class ConditionRules {
    */
   highestRead(cells: readonly Buffer[], wallMs: number, hasCounters: boolean): bigint {
     const limit = hasCounters ? TIMESTAMP_MAX : microsOf(wallMs + AHEAD_MS_MAX)
-    let highest = 0n
-    for (const cell of cells) {
-      const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
-      if (timestamp > highest && timestamp <= limit) highest = timestamp
-    }
-    return highest
+    return highestUpTo(cells, limit)
   }
 
   /**
@@ -135,22 +130,30 @@ export class ConditionRules {
    */
   isLifted(timestamp: bigint, wallMs: number, change: PartitionChange): boolean {
     const isAhead = Number(timestamp) / 1000 > wallMs + DRIVER_BEHIND_MS
-    return isAhead && !change.table.hasCounters && !isWide(change)
+    // A delete of the CQL partition has all cells as its rivals.
+    const deletesAll = () => change.effects.some(({ target }) => target.kind === 'partition')
+    return isAhead && !change.table.hasCounters && !deletesAll()
   }
 
   /**
    * Returns the highest timestamp below `limit` among the cells that may hide an entry of `written`,
    * or that such an entry must hide. The order of all other entries makes no difference to readers.
    * @param cells The head and the written rows, with all earlier changes.
+   * @param covered The cells of the rows in the ranges that `written` deletes.
    */
-  highestRival(cells: Iterable<Buffer>, written: readonly Buffer[], limit: bigint): bigint {
+  highestRival(
+    cells: Iterable<Buffer>,
+    covered: readonly Buffer[],
+    written: readonly Buffer[],
+    limit: bigint,
+  ): bigint {
     const subjectsByRow = new KeyMap<Set<Subject>>()
     for (const cell of written) {
       const subjects = subjectsByRow.get(rowOf(cell)) ?? new Set()
       for (const subject of subjectsOf(cell)) subjects.add(subject)
       subjectsByRow.set(rowOf(cell), subjects)
     }
-    let highest = 0n
+    let highest = highestUpTo(covered, limit - 1n)
     for (const cell of cells) {
       const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
       if (timestamp <= highest || timestamp >= limit) continue
@@ -177,6 +180,15 @@ export class ConditionRules {
     const { QUORUM } = ConsistencyLevel
     return level !== QUORUM && !quorumOf(row, QUORUM).present.implies(quorumOf(row, level).joint)
   }
+}
+
+function highestUpTo(cells: readonly Buffer[], limit: bigint): bigint {
+  let highest = 0n
+  for (const cell of cells) {
+    const timestamp = isTombstone(cell, 0) ? 0n : timestampOfCell(cell)
+    if (timestamp > highest && timestamp <= limit) highest = timestamp
+  }
+  return highest
 }
 
 function isWide({ effects }: PartitionChange): boolean {

@@ -31,7 +31,7 @@ import type { ConditionRules } from './condition-rules'
 import type { HeaderPlace, HeaderStore, SettledHeader } from './header-store'
 import type { Job } from './job'
 import type { LeaderAnswer } from './leader-request'
-import { NamedRows } from './named-rows'
+import { NamedRows, readCovered } from './named-rows'
 import { atOneMoment, LARGEST_SNAPSHOT } from './one-moment'
 import type { ConditionParts } from './parts'
 
@@ -220,13 +220,20 @@ export class GroupRound {
         }
         let writes = this.writesOf(job, change, found, timestamp, work)
         if (writes === undefined) continue
-        if (!stored.lacksWritten && rules.isLifted(timestamp, wallMs, change)) {
+        const isLifted = !stored.lacksWritten && rules.isLifted(timestamp, wallMs, change)
+        const covered = isLifted
+          ? await readCovered(source, this.listed.values(), change)
+          : undefined
+        if (covered !== undefined) {
           const known = overlay?.cells ?? recording.cells
-          cost += known.length
-          const rival = rules.highestRival(known, cellsOfWrites(writes), timestamp)
+          cost += known.length + covered.length
+          const rival = rules.highestRival(known, covered, cellsOfWrites(writes), timestamp)
           const lowered = rules.timestampAbove(rival, driver, wallMs, change)
-          writes = writes.map((write) => ({ ...write, timestamp: lowered }))
-          if (this.lowest === undefined || lowered < this.lowest) this.lowest = lowered
+          const excess = timestamp - lowered
+          writes = writes.map((write) => ({ ...write, timestamp: write.timestamp - excess }))
+          for (const { timestamp: own } of writes) {
+            if (this.lowest === undefined || own < this.lowest) this.lowest = own
+          }
         }
         const cells = await this.list(writes, work)
         // The header is full. The remaining changes wait for the next round.

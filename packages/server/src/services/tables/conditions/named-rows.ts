@@ -4,20 +4,27 @@ import {
   CqlError,
   type FoundRows,
   invalid,
+  KeyPart,
+  keyWithin,
   type PartitionChange,
   type PartitionSnapshot,
+  partitionPrefix,
   type Row,
   type RowContent,
   readPartitionPage,
   rowName,
   rowsReadBy,
+  spanOfRange,
   type Table,
+  withCells,
 } from '@cassiopeia/cql'
 import { KeyMap } from '@cassiopeia/protocol'
 import { atOneMoment, LARGEST_SNAPSHOT } from './one-moment'
 
 /** The conditions that are decided together may read this many bytes of cells. */
 const READ_BYTES_MAX = 64 * 1024 * 1024
+/** `readCovered` reads at most this many cells of a range. */
+const COVERED_CELLS_MAX = 4_096
 const ALL_ROWS: ClusteringRange = { start: [], includesStart: true, end: [], includesEnd: true }
 
 /** The rows of a CQL partition that some changes depend on. */
@@ -122,4 +129,30 @@ export class NamedRows implements FoundRows {
       after = page.next
     } while (this.first === null && after !== undefined)
   }
+}
+
+/**
+ * Returns the cells of the rows in the ranges that a change deletes; undefined if they do not fit
+ * into one answer.
+ * @param listed The cells of earlier changes, which the source does not have yet.
+ */
+export async function readCovered(
+  source: CellSource,
+  listed: Iterable<Buffer>,
+  { table, partitionKey, effects }: PartitionChange,
+): Promise<Buffer[] | undefined> {
+  const prefix = partitionPrefix(table, partitionKey)
+  const ranges = effects
+    .flatMap(({ target }) => (target.kind === 'range' ? [spanOfRange(table, target.range)] : []))
+    .filter(({ lower, upper }) => lower.compare(upper) < 0)
+    .map(({ lower, upper }) => ({
+      lower: keyWithin(prefix, KeyPart.rows, lower),
+      upper: keyWithin(prefix, KeyPart.rows, upper),
+      isReverse: false,
+      cellsMax: COVERED_CELLS_MAX,
+    }))
+  if (ranges.length === 0) return []
+  const { pages } = await withCells(source, [...listed]).read(ranges)
+  const isComplete = ranges.every((_, i) => pages[i]?.isComplete)
+  return isComplete ? pages.flatMap(({ cells }) => cells) : undefined
 }
