@@ -29,6 +29,7 @@ const NO_BYTES = Buffer.alloc(0)
  * - Nulls, deletions and expired entries stay, because they may hide another replica's entries.
  * - A trimmed cell has the stamp of the stored cell, and loses against it. So read repair finds
  *   that a replica with the stored cell lacks nothing, and copies the stored cell to the others.
+ * - Trimmed cells cannot decide a tie of stamps, so the coordinator reads such keys again, whole.
  */
 export class RowTrimmer {
   /** Set if a write's effect on the stored row is unknown. The trimmer is then useless. */

@@ -1,6 +1,14 @@
-import { cellSize, isSerial, reconcile } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  cellSize,
+  compareStamps,
+  isSerial,
+  isTrimmedCell,
+  reconcile,
+} from '@cassiopeia/protocol'
 import { compareCellKeys } from '@cassiopeia/storage'
 import type { Slice, SliceAnswer, SlicePage, SliceRange } from '../replica/slice'
+import { isStatementCell } from '../replica/whole-rule'
 
 export interface MergedSlice {
   readonly answer: SliceAnswer
@@ -34,7 +42,8 @@ export function mergeAnswers(
     const page = mergePages(slice.ranges[pages.length]!, found, merge)
     if (page.isComplete || page.cells.length > 0) pages.push(page)
   }
-  return { answer: { cells, pages }, missing: merge.missing }
+  const { missing, tied } = merge
+  return { answer: tied.length > 0 ? { cells, pages, tied } : { cells, pages }, missing }
 }
 
 /**
@@ -83,9 +92,15 @@ function newestOf(versions: readonly (Buffer | undefined)[]): Buffer | undefined
   return newest
 }
 
+function isTrimmedTie(loser: Buffer, winner: Buffer): boolean {
+  const isTie = compareStamps(loser, CELL_STAMP_AT, winner, CELL_STAMP_AT) === 0
+  return isTie && isStatementCell(loser, 0) && isTrimmedCell(loser)
+}
+
 /** Counts the bytes of the merged cells, and collects the cells that each replica lacks. */
 class Merge {
   readonly missing: Buffer[][]
+  readonly tied: Buffer[] = []
   isFull = false
   private bytes = 0
 
@@ -105,7 +120,9 @@ class Merge {
     if (isSerial(newest, 0)) return true
     versions.forEach((cell, i) => {
       const isSame = cell === newest || (cell !== undefined && reconcile(cell, 0, newest, 0) === 0)
-      if (!isSame) this.missing[i]!.push(newest)
+      if (isSame) return
+      this.missing[i]!.push(newest)
+      if (cell && isTrimmedTie(cell, newest) && this.tied.at(-1) !== newest) this.tied.push(newest)
     })
     return true
   }

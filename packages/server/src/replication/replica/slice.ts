@@ -47,6 +47,8 @@ export interface SliceAnswer {
   /** Each key's cell, which may be a tombstone; undefined if it has none. */
   readonly cells: readonly (Buffer | undefined)[]
   readonly pages: readonly SlicePage[]
+  /** The cells that have won a tie of stamps against a trimmed cell, and may be the true losers. */
+  readonly tied?: readonly Buffer[]
 }
 
 /** The most bytes of cells in a mutation (see `mutate`), unless it is a single cell. */

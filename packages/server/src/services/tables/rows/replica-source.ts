@@ -12,10 +12,12 @@ import { partitionOfKeyAt } from '@cassiopeia/placement'
 import {
   BoundedMap,
   CassioError,
+  CELL_STAMP_AT,
   COLOCATED_TABLE_AT,
   COLOCATED_TOKEN_AT,
   type ConsistencyCode,
   cellKey,
+  compareStamps,
   consistencyName,
   FeatureLevel,
   featureLevelOf,
@@ -30,6 +32,7 @@ import type {
   ColocatedRange,
   Scanner,
 } from '../../../replication/coordinator/scanner'
+import type { SliceAnswer } from '../../../replication/replica/slice'
 import { SLICE_BYTES_MAX } from '../../../replication/replica/slice-format'
 import { MAP_WAIT_MS, type NodeContext } from '../../keys/node-context'
 import { tableGoneError } from './table-gone'
@@ -363,13 +366,35 @@ export class ReplicaSource implements TableSource {
 
   private async counted(asked: CellAnswer | Promise<CellAnswer>): Promise<CellAnswer> {
     const { context } = this
-    const answer = await asked
+    const answer: Omit<SliceAnswer, 'cells'> = await asked
     while (context.pause !== undefined) await context.pause
     let count = 0
     for (const { cells } of answer.pages) count += cells.length
     context.count(count)
     this.charge(count * CELL_OBJECT_BYTES)
-    return answer
+    return answer.tied === undefined ? answer : this.withTiesDecided(answer, answer.tied)
+  }
+
+  /**
+   * Stores decide a tie by bytes that trimmed cells may lack. So this reads the tied keys whole,
+   * which also repairs them. It takes only one slice, because all old values may be very large.
+   */
+  private async withTiesDecided(
+    { pages }: CellAnswer,
+    tied: readonly Buffer[],
+  ): Promise<CellAnswer> {
+    if (this.isLate) throw notInTime()
+    const keys = tied.map((cell) => cellKey(cell, 0))
+    const slice = { partition: this.partitionOf(keys[0]!), keys, ranges: [], payer: this }
+    const { partitions } = this.context.node.coordinator
+    const { cells } = await partitions.slice(slice, this.level, this.deadlineMs)
+    const stored = new Map(cells.map((cell, i) => [tied[i]!, cell]))
+    const decide = (cell: Buffer) => {
+      const whole = stored.get(cell)
+      // A cell with another stamp does not belong to the moment that the pages show.
+      return whole && compareStamps(whole, CELL_STAMP_AT, cell, CELL_STAMP_AT) === 0 ? whole : cell
+    }
+    return { pages: pages.map((page) => ({ ...page, cells: page.cells.map(decide) })) }
   }
 
   get isLate(): boolean {
