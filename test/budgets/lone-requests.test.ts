@@ -11,7 +11,7 @@ const REQUESTS = 200
 const EVERY_MS = 20
 
 const COUNTS = {
-  set: { wakeUps: 5.5, systemCalls: 16.3, timers: 0.2, handOvers: 0.3, turns: 5 },
+  set: { wakeUps: 6.3, systemCalls: 16.3, timers: 1, handOvers: 0.3, turns: 5 },
   get: { wakeUps: 4.1, systemCalls: 6.1, timers: 1, handOvers: 0.1, turns: 3 },
 }
 const IDLE_WAKE_UPS_A_SECOND_MAX = 30

@@ -5,7 +5,7 @@ import { withRealTime } from '../program-scope'
 /** The longest delay that setTimeout accepts. It turns a longer one into 1 ms. */
 const delayMaxMs = 2 ** 31 - 1
 /** A delay this long or longer gets 1 ms extra, because setTimeout may fire slightly early. */
-const delayLongMs = 10
+const delayLongMs = 5
 
 export class NodeTimers implements Timers {
   after(delayMs: number, run: () => void): Timer {
