@@ -1,6 +1,7 @@
 import { cellKey, compareKeyOf, reconcile } from '@cassiopeia/protocol'
 import type { BloatedRows } from './bloated-rows'
 import { passesFilter, type Rank } from './cell-rank'
+import { checkTie } from './trimmed-ties'
 
 /** The keys from `lower` to below `upper`. */
 export interface CellRange {
@@ -97,28 +98,41 @@ export class CellList implements TableSource {
   }
 
   /** Returns the index of the first cell whose key is not below `key`. */
-  private indexOf(key: Buffer): number {
+  indexOf(key: Buffer): number {
     return firstIndexWhere(this.cells, (cell) => compareKeyOf(cell, 0, key) >= 0)
   }
 }
 
 /** Returns a source with the newest cell of each key among those of `source` and `cells`. */
-export function withCells(source: CellSource, cells: readonly Buffer[]): CellSource {
+export function withCells(
+  source: CellSource,
+  cells: readonly Buffer[],
+  nowSeconds = 0,
+): CellSource {
   if (cells.length === 0) return source
   const extra = new CellList(cells)
+  // Several callers may have sent a cell of one key.
+  if (extra.cells.length < cells.length) {
+    for (const cell of cells)
+      checkTie(cell, extra.cells[extra.indexOf(cellKey(cell, 0))]!, [cells], nowSeconds)
+  }
   return {
     takesFilters: source.takesFilters,
     bloatedRows: source.bloatedRows,
     pace: async (answer) => source.pace?.(answer) ?? answer,
     read: async (ranges, bytesMax) => {
       const { pages } = await source.read(ranges, bytesMax)
-      return { pages: pages.map((page, i) => mergePages(page, extra.page(ranges[i]!), ranges[i]!)) }
+      return {
+        pages: pages.map((page, i) =>
+          mergePages(page, extra.page(ranges[i]!), ranges[i]!, nowSeconds, cells),
+        ),
+      }
     },
   }
 }
 
 /** Returns a source with the newest cell of each key among those of two sources. */
-export function mergedSource(one: CellSource, other: CellSource): CellSource {
+export function mergedSource(one: CellSource, other: CellSource, nowSeconds: number): CellSource {
   return {
     takesFilters: one.takesFilters && other.takesFilters,
     bloatedRows: one.bloatedRows && other.bloatedRows,
@@ -126,7 +140,9 @@ export function mergedSource(one: CellSource, other: CellSource): CellSource {
     read: async (ranges, bytesMax) => {
       const [a, b] = await Promise.all([one.read(ranges, bytesMax), other.read(ranges, bytesMax)])
       const pages = a.pages.slice(0, b.pages.length)
-      return { pages: pages.map((page, i) => mergePages(page, b.pages[i]!, ranges[i]!)) }
+      return {
+        pages: pages.map((page, i) => mergePages(page, b.pages[i]!, ranges[i]!, nowSeconds)),
+      }
     },
   }
 }
@@ -191,8 +207,18 @@ export function firstIndexWhere<T>(items: readonly T[], isReached: (item: T) => 
   return low
 }
 
-/** The result ends where the first incomplete page does, because more may lie behind that page. */
-export function mergePages(a: CellPage, b: CellPage, { isReverse }: CellRange): CellPage {
+/**
+ * The result ends where the first incomplete page does, because more may lie behind that page.
+ * @param aroundB All known cells of the source of `b`.
+ * @throws UndecidedTie: see `checkTie`, also for `nowSeconds`.
+ */
+export function mergePages(
+  a: CellPage,
+  b: CellPage,
+  { isReverse }: CellRange,
+  nowSeconds = 0,
+  aroundB: readonly Buffer[] = b.cells,
+): CellPage {
   const cells: Buffer[] = []
   let [i, j] = [0, 0]
   for (;;) {
@@ -200,6 +226,7 @@ export function mergePages(a: CellPage, b: CellPage, { isReverse }: CellRange): 
     if ((!x && !a.isComplete) || (!y && !b.isComplete)) return { cells, isComplete: false }
     if (!x && !y) return { cells, isComplete: true }
     const order = !x ? 1 : !y ? -1 : compareCells(x, y) * (isReverse ? -1 : 1)
+    if (order === 0) checkTie(x!, y!, [a.cells, aroundB], nowSeconds)
     cells.push(order < 0 || (order === 0 && reconcile(x!, 0, y!, 0) >= 0) ? x! : y!)
     if (order <= 0) i += 1
     if (order >= 0) j += 1

@@ -12,6 +12,7 @@ import { type CellContent, contentOfCell, trimmedCell } from './cell-value'
 import { isUnexpired, NEVER } from './hides'
 import type { Entry } from './row'
 import { keyEndOf, placeEndOf } from './row-key'
+import { subjectOf } from './trimmed-ties'
 
 /** The memory of an item of a map, beside the characters of its strings. */
 const ITEM_BYTES = 80
@@ -30,6 +31,7 @@ const NO_BYTES = Buffer.alloc(0)
  * - A trimmed cell has the stamp of the stored cell, and loses against it. So read repair finds
  *   that a replica with the stored cell lacks nothing, and copies the stored cell to the others.
  * - Trimmed cells cannot decide a tie of stamps, so the coordinator reads such keys again, whole.
+ *   Other merges refuse to choose (`trimmed-ties.ts`).
  */
 export class RowTrimmer {
   /** Set if a write's effect on the stored row is unknown. The trimmer is then useless. */
@@ -176,12 +178,6 @@ export class RowTrimmer {
     if (entry.expiry !== 0) this.nextExpiry = Math.min(this.nextExpiry, entry.expiry)
     return entry
   }
-}
-
-/** A clear has the subject of its column. Paths that differ in their bytes count as different. */
-function subjectOf(entry: Entry): string {
-  if (!('column' in entry)) return entry.kind
-  return entry.kind === 'element' ? `${entry.column} ${textOf(entry.path)}` : `${entry.column}`
 }
 
 function textOf(bytes: Buffer | undefined): string | undefined {

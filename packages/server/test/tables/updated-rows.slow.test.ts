@@ -1,5 +1,6 @@
 import { CqlLevel, WriteSplitter } from '@cassiopeia/cql'
 import { FeatureLevel } from '@cassiopeia/protocol'
+import { ReplicaSource } from '../../src/services/tables/rows/replica-source'
 import { RowStore } from '../../src/services/tables/rows/row-store'
 import { type TableWorld, withTables } from './cluster'
 
@@ -90,28 +91,38 @@ describe('a bloated row, while a replica is down', () => {
   })
 })
 
-test('a bloated row: replicas have different sides of a tie: reads show the winner', async () => {
-  jest.spyOn(WriteSplitter.prototype, 'split').mockImplementation((writes) => writes)
-  const schema = ['CREATE TABLE docs (id int PRIMARY KEY, body blob, m map<int, int>)']
-  const node = { antiEntropy: false, hintBytesMax: 0 }
-  await withTables({ schema, nodes: 2, node }, async (world, cluster) => {
-    const PUT = 'UPDATE docs SET body = ?, m[?] = ? WHERE id = 1'
-    const session = world.newSession([0])
-    const read = () => cluster.run(session.run('SELECT m[-1] AS v FROM docs WHERE id = 1'))
-    for (let i = 0; i < 200; i += 1) await world.run(PUT, [Buffer.alloc(2_000), i, i])
-    await read()
-    const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs())) * 1000n
-    await world.run(PUT, [Buffer.of(1), -1, 9], { timestamp })
-    await world.run(PUT, [Buffer.of(0), 0, 0], { timestamp: timestamp + 1_000n })
-    cluster.kill(1)
-    // This write wins by its body, which the trimmed cells lack.
-    await cluster.run(session.run(PUT, [Buffer.of(2), -1, 8], { timestamp, level: CqlLevel.ONE }))
-    await cluster.run(cluster.restart(1))
-    await cluster.advance(3_000)
-    expect(await read()).toEqual([{ v: 8 }])
-    const repaired = world.newSession([1])
-    expect(
-      await cluster.run(repaired.run('SELECT m[-1] AS v FROM docs', [], { level: CqlLevel.ONE })),
-    ).toEqual([{ v: 8 }])
-  })
-})
+test.each([0, 3])(
+  'a bloated row: replicas differ in ties, %i reads of keys miss: winners show',
+  async (misses) => {
+    jest.spyOn(WriteSplitter.prototype, 'split').mockImplementation((writes) => writes)
+    const schema = ['CREATE TABLE docs (id int PRIMARY KEY, body blob, m map<int, int>)']
+    const node = { antiEntropy: false, hintBytesMax: 0 }
+    await withTables({ schema, nodes: 2, node }, async (world, cluster) => {
+      const PUT = 'UPDATE docs SET body = ?, m[?] = ? WHERE id = 1'
+      const session = world.newSession([0])
+      const read = () =>
+        cluster.run(session.run('SELECT m[-1] AS v, m[-2] AS w FROM docs WHERE id = 1'))
+      for (let i = 0; i < 200; i += 1) await world.run(PUT, [Buffer.alloc(2_000), i, i])
+      await read()
+      const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs())) * 1000n
+      // The whole cells need more than one answer.
+      const bodyOf = (fill: number) => Buffer.alloc(MIB / 2, fill)
+      for (const key of [-1, -2]) await world.run(PUT, [bodyOf(1), key, 9], { timestamp })
+      await world.run(PUT, [Buffer.of(0), 0, 0], { timestamp: timestamp + 1_000n })
+      cluster.kill(1)
+      // These writes win by their body, which the trimmed cells lack.
+      for (const key of [-1, -2])
+        await cluster.run(session.run(PUT, [bodyOf(2), key, 8], { timestamp, level: CqlLevel.ONE }))
+      await cluster.run(cluster.restart(1))
+      await cluster.advance(3_000)
+      const source = ReplicaSource.prototype as unknown as { winnersOf(): Promise<undefined> }
+      for (let i = 0; i < misses; i += 1)
+        jest.spyOn(source, 'winnersOf').mockResolvedValueOnce(undefined)
+      expect(await read()).toEqual([{ v: 8, w: 8 }])
+      const repaired = world.newSession([1])
+      expect(
+        await cluster.run(repaired.run('SELECT m[-1] AS v FROM docs', [], { level: CqlLevel.ONE })),
+      ).toEqual([{ v: 8 }])
+    })
+  },
+)

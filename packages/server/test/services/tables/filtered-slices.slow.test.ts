@@ -8,6 +8,7 @@ import {
   type Entry,
   KeyPart,
   keyWithin,
+  mergedSource,
   mergeRow,
   NEVER,
   newerThan,
@@ -18,6 +19,8 @@ import {
   startingBefore,
   tombstoneOfKey,
   trimming,
+  UndecidedTie,
+  withCells,
 } from '@cassiopeia/cql'
 import { KeyedRandom, type Tuning, tuningOf } from '@cassiopeia/env'
 import {
@@ -320,6 +323,45 @@ describe('trimmed rows', () => {
     replica.list.add(cellAt(2, [set(int(2))]))
     replica.observer!.onIngested(0)
     await check(replica)
+  })
+
+  describe.each<[string, (n: number) => Entry[]]>([
+    ['an element', (n) => [put(1, int(9 - n))]],
+    ['a replaced map', (n) => [CLEAR, put(0, BODY), put(9 - n, BODY)]],
+  ])('the bytes that decide a tie for %s are trimmed away', (_, entriesOf) => {
+    const [loser, winner] = [1, 2].map((n) => cellAt(1, [set(int(n)), ...entriesOf(n)])) as [
+      Buffer,
+      Buffer,
+    ]
+
+    function replicaWith(cell: Buffer): Replica {
+      const replica = new Replica()
+      for (const each of [cell, cellAt(2, [set(BODY), put(0, null)])]) replica.write(each)
+      return replica
+    }
+
+    test('the loser arrives during a read: the winner shows', async () => {
+      const replica = replicaWith(winner)
+      const before = await check(replica)
+      replica.onRead = jest.fn().mockImplementationOnce(() => replica.write(loser))
+      const [page] = await replica.read([rowRange(), rowRange(1)])
+      expect(valuesOf(page!.cells, 0)).toEqual(valuesOf(before, 0))
+    })
+
+    test('two datacenters are merged: the read fails only if they differ', async () => {
+      const trimmed = await check(replicaWith(winner))
+      const mergesWith = (other: Buffer[]) => [
+        async () => mergedSource(new CellList(trimmed), new CellList(other), 0).read([rowRange()]),
+        async () => withCells(new CellList(other), trimmed).read([rowRange()]),
+        async () => withCells(new CellList(), [...other, ...trimmed]).read([rowRange()]),
+      ]
+      for (const other of [[loser], await check(replicaWith(loser))]) {
+        for (const merge of mergesWith(other)) await expect(merge()).rejects.toThrow(UndecidedTie)
+      }
+      for (const merge of mergesWith([winner])) {
+        expect(valuesOf((await merge()).pages[0]!.cells, 0)).toEqual(valuesOf(trimmed, 0))
+      }
+    })
   })
 
   test('ties, tombstones and late copies: the row follows the store', async () => {

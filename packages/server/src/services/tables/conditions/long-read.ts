@@ -113,9 +113,10 @@ export class LongRead {
 
   private sourceWith(memory: ReadMemory | undefined): CellSource {
     const { rows, rules, node } = this.parts
-    const { deadlineMs } = this.execution
+    const { deadlineMs, wallMs } = this.execution
     const home = rows.sourceAt(ConsistencyLevel.QUORUM, deadlineMs, memory)
     if (!rules.sendsAlong(node.view.rowOf(this.place.partition))) return home
-    return mergedSource(home, rows.sourceAt(ConsistencyLevel.LOCAL_QUORUM, deadlineMs, memory))
+    const local = rows.sourceAt(ConsistencyLevel.LOCAL_QUORUM, deadlineMs, memory)
+    return mergedSource(home, local, wallMs / 1000)
   }
 }

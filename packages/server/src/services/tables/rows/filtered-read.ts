@@ -6,6 +6,7 @@ import {
   type Rank,
   rankOfCell,
   trimmedPrefixBytes,
+  UndecidedTie,
 } from '@cassiopeia/cql'
 import { CELL_HEADER_BYTES, cellSize, compareKeyOf, copyOf } from '@cassiopeia/protocol'
 import type { CellStore, RangePage, RangeSink } from '@cassiopeia/storage'
@@ -86,7 +87,7 @@ export class FilteredRead {
     this.writtenBytes = Number.POSITIVE_INFINITY
   }
 
-  /** @returns the encoded answer; undefined if the read lacks memory, and must be repeated. */
+  /** @returns the encoded answer; undefined if the read must be repeated, mostly for memory. */
   async answer(bytesMax: number): Promise<Buffer | undefined> {
     const pages: SlicePage[] = []
     let bytesLeft = bytesMax
@@ -100,7 +101,13 @@ export class FilteredRead {
       for (const { length } of page.cells) bytesLeft -= length
       if (bytesLeft <= 0) break
     }
-    return encodeAnswer(this.slice.ranges, this.withWritten(pages), bytesMax)
+    try {
+      return encodeAnswer(this.slice.ranges, this.withWritten(pages), bytesMax)
+    } catch (error) {
+      // The store has decided the tie, so the next read finds the winner.
+      if (error instanceof UndecidedTie) return undefined
+      throw error
+    }
   }
 
   private get hasOverflowed(): boolean {

@@ -6,6 +6,7 @@ import {
   type ReadMemory,
   type TableSource,
   TOKEN_END,
+  trimmedPrefixBytes,
 } from '@cassiopeia/cql'
 import type { Timers } from '@cassiopeia/env'
 import { partitionOfKeyAt } from '@cassiopeia/placement'
@@ -33,7 +34,7 @@ import type {
   Scanner,
 } from '../../../replication/coordinator/scanner'
 import type { SliceAnswer } from '../../../replication/replica/slice'
-import { SLICE_BYTES_MAX } from '../../../replication/replica/slice-format'
+import { SLICE_BYTES_MAX, SLICE_KEYS_MAX } from '../../../replication/replica/slice-format'
 import { MAP_WAIT_MS, type NodeContext } from '../../keys/node-context'
 import { tableGoneError } from './table-gone'
 
@@ -58,6 +59,8 @@ const STRIDE_SLACK = 1.25
 const DECAY = 3 / 4
 /** About the memory of the objects that a cell becomes when it is merged. */
 const CELL_OBJECT_BYTES = 512
+/** After this many answers with undecided ties, a read asks for whole rows. */
+const TRIMMED_ATTEMPTS = 3
 const TABLES_MAX = 1_024
 const NO_KEYS: readonly Buffer[] = Object.freeze([])
 
@@ -145,7 +148,10 @@ export class ReplicaSource implements TableSource {
 
   read(ranges: readonly CellRange[], bytesMax?: number): Promise<CellAnswer> {
     const isSized = featureLevelOf(this.context.node.view.map) >= FeatureLevel.sizedSlices
-    return this.slice(this.partitionOf(ranges[0]!.lower), ranges, isSized ? bytesMax : undefined)
+    const limit = isSized ? bytesMax : undefined
+    const partition = this.partitionOf(ranges[0]!.lower)
+    if (ranges.some(isTrimmed)) return this.sliceTrimmed(partition, ranges, limit)
+    return this.slice(partition, ranges, limit)
   }
 
   pace(answer: CellAnswer): Promise<CellAnswer> {
@@ -366,35 +372,63 @@ export class ReplicaSource implements TableSource {
 
   private async counted(asked: CellAnswer | Promise<CellAnswer>): Promise<CellAnswer> {
     const { context } = this
-    const answer: Omit<SliceAnswer, 'cells'> = await asked
+    const answer = await asked
     while (context.pause !== undefined) await context.pause
     let count = 0
     for (const { cells } of answer.pages) count += cells.length
     context.count(count)
     this.charge(count * CELL_OBJECT_BYTES)
-    return answer.tied === undefined ? answer : this.withTiesDecided(answer, answer.tied)
+    return answer
+  }
+
+  /** Like `slice`, but never lets a trimmed cell decide a tie of stamps. */
+  private async sliceTrimmed(
+    partition: number,
+    ranges: readonly CellRange[],
+    bytesMax?: number,
+  ): Promise<CellAnswer> {
+    for (let attempt = 0; attempt < TRIMMED_ATTEMPTS; attempt += 1) {
+      const { pages, tied }: Omit<SliceAnswer, 'cells'> = await this.slice(
+        partition,
+        ranges,
+        bytesMax,
+      )
+      if (tied === undefined) return { pages }
+      const winners = await this.winnersOf(partition, tied)
+      if (winners === undefined) continue
+      const decide = (cell: Buffer) => winners.get(cell) ?? cell
+      return { pages: pages.map((page) => ({ ...page, cells: page.cells.map(decide) })) }
+    }
+    const whole = ranges.map((range) =>
+      isTrimmed(range) ? { ...range, rankBelow: undefined } : range,
+    )
+    return this.slice(partition, whole, bytesMax)
   }
 
   /**
-   * Stores decide a tie by bytes that trimmed cells may lack. So this reads the tied keys whole,
-   * which also repairs them. It takes only one slice, because all old values may be very large.
+   * Reads the keys of tied cells whole, which also repairs them.
+   * @returns undefined if a key has changed, so that its winner is unknown.
    */
-  private async withTiesDecided(
-    { pages }: CellAnswer,
+  private async winnersOf(
+    partition: number,
     tied: readonly Buffer[],
-  ): Promise<CellAnswer> {
-    if (this.isLate) throw notInTime()
-    const keys = tied.map((cell) => cellKey(cell, 0))
-    const slice = { partition: this.partitionOf(keys[0]!), keys, ranges: [], payer: this }
+  ): Promise<Map<Buffer, Buffer> | undefined> {
     const { partitions } = this.context.node.coordinator
-    const { cells } = await partitions.slice(slice, this.level, this.deadlineMs)
-    const stored = new Map(cells.map((cell, i) => [tied[i]!, cell]))
-    const decide = (cell: Buffer) => {
-      const whole = stored.get(cell)
-      // A cell with another stamp does not belong to the moment that the pages show.
-      return whole && compareStamps(whole, CELL_STAMP_AT, cell, CELL_STAMP_AT) === 0 ? whole : cell
+    const winners = new Map<Buffer, Buffer>()
+    for (let next = 0; next < tied.length; ) {
+      if (this.isLate) throw notInTime()
+      const keys = tied.slice(next, next + SLICE_KEYS_MAX).map((cell) => cellKey(cell, 0))
+      const slice = { partition, keys, ranges: [], payer: this }
+      const { cells } = await partitions.slice(slice, this.level, this.deadlineMs)
+      for (const whole of cells) {
+        const cell = tied[next]!
+        if (!whole || compareStamps(whole, CELL_STAMP_AT, cell, CELL_STAMP_AT) !== 0)
+          return undefined
+        winners.set(cell, whole)
+        next += 1
+      }
     }
-    return { pages: pages.map((page) => ({ ...page, cells: page.cells.map(decide) })) }
+    return winners
   }
 
   get isLate(): boolean {
@@ -424,6 +458,10 @@ export class ReplicaSource implements TableSource {
     if (upper.compare(last) < 0) last.fill(0).set(upper.subarray(0, TOKEN_END))
     return this.partitionOf(last) + 1
   }
+}
+
+function isTrimmed({ rankBelow }: CellRange): boolean {
+  return trimmedPrefixBytes(rankBelow) > 0
 }
 
 function bytesOf({ cells }: CellPage): number {
