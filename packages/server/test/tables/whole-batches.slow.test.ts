@@ -235,6 +235,30 @@ test('conditions: a plain write is ahead: it lifts only the deletes of its own r
   })
 })
 
+test.each([
+  ['k = 1', 30],
+  ['k = 1', 9_000],
+  ['k = 1 AND c < 9', 1_000],
+])('conditions: a delete of %s is raised by %i ms: later writes stay', async (where, aheadMs) => {
+  await withTables({ schema, nodes: 1, node: { respTimeoutMs: 5_000 } }, async (world, cluster) => {
+    const timestamp = BigInt(Math.floor(cluster.clientPorts().clock.wallMs() + aheadMs)) * 1000n
+    const replace = batchOf(`DELETE FROM t WHERE ${where}`, `${insert(1, 2, 3)} IF NOT EXISTS`)
+    await world.run(insert(1, 1), [], { timestamp })
+    await world.run('UPDATE t SET v = 2 WHERE k = 1 AND c = 1 IF v = 1')
+    if (aheadMs > 5_000) {
+      const failure = world.session.run(replace).catch((error) => error)
+      await cluster.advance(100)
+      await world.run(`${insert(1, 4, 9)} IF NOT EXISTS`)
+      expect(await cluster.run(failure)).toBeInstanceOf(Error)
+      expect(await valuesIn(world, 1, CqlLevel.SERIAL)).toEqual([2, 9])
+    }
+    await world.run(replace)
+    await cluster.advance(2)
+    await world.run(insert(1, 3, 4))
+    expect(await valuesIn(world, 1)).toEqual([3, 4])
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

@@ -9,6 +9,7 @@ import {
   type PartitionHeader,
   partAtOf,
   placeEndOf,
+  type RowWrite,
   timestampOfCell,
 } from '@cassiopeia/cql'
 import {
@@ -133,6 +134,17 @@ export class ConditionRules {
     // A delete of the CQL partition has all cells as its rivals.
     const deletesAll = () => change.effects.some(({ target }) => target.kind === 'partition')
     return isAhead && !change.table.hasCounters && !deletesAll()
+  }
+
+  /**
+   * Returns how long a change with these writes must wait for the clock. Until then, a delete of a
+   * range or CQL partition would hide the later plain writes of all its rows.
+   */
+  waitMs(writes: readonly RowWrite[], wallMs: number, change: PartitionChange): number {
+    const { hasCounters, clustering } = change.table
+    if (hasCounters || clustering.length === 0 || !isWide(change)) return 0
+    const lastMs = writes.reduce((ms, { timestamp }) => Math.max(ms, Number(timestamp) / 1000), 0)
+    return lastMs > wallMs + DRIVER_AHEAD_MS ? Math.ceil(lastMs - wallMs) : 0
   }
 
   /**

@@ -15,6 +15,7 @@ import {
   Work,
   withCells,
 } from '@cassiopeia/cql'
+import { sleep } from '@cassiopeia/env'
 import {
   CassioError,
   CELL_HEADER_BYTES,
@@ -46,6 +47,11 @@ const ROUND_MS_MAX = 30_000
 const WRITE_MS_MIN = 2_000
 /** A round decides no further change once it has used this much `Work`, which is about 100 ms. */
 const COST_MAX = 100_000
+/**
+ * A round itself waits this long for the clock, so that a busy client that is slightly ahead
+ * starves no delete. After a longer wait, the change is decided again.
+ */
+const WAIT_MS_MAX = 50
 
 /**
  * Serves a group of requests for one CQL partition, with at most one change of its header:
@@ -82,6 +88,8 @@ export class GroupRound {
   private timestamp = 0n
   /** The lowest timestamp of the changes that have risen only above their rivals. */
   private lowest: bigint | undefined
+  /** The highest `ConditionRules.waitMs` of the listed changes. */
+  private waitMs = 0
 
   constructor(
     private readonly parts: GroupRoundParts,
@@ -104,6 +112,7 @@ export class GroupRound {
     this.timestamp = header.timestamp
     await this.decide()
     if (this.outcomes.size === 0) return
+    if (this.waitMs > 0) await sleep(parts.ports.timers, this.waitMs)
     // The sweep may have begun to remove the rows of a table that was truncated meanwhile.
     this.presentTable()
     const isValid =
@@ -157,6 +166,7 @@ export class GroupRound {
     const source = withCells(
       parts.rows.sourceAt(ConsistencyLevel.QUORUM, this.deadlineMs, this.memory),
       jobs.flatMap(({ request }) => request.sentAlong),
+      wallMs / 1000,
     )
     const work: Promise<unknown>[] = []
     for (const job of jobs) {
@@ -235,6 +245,12 @@ export class GroupRound {
             if (this.lowest === undefined || own < this.lowest) this.lowest = own
           }
         }
+        const waitMs = rules.waitMs(writes, wallMs, change)
+        if (waitMs > WAIT_MS_MAX) {
+          job.waitMs = Math.min(waitMs, ROUND_MS_MAX)
+          continue
+        }
+        this.waitMs = Math.max(this.waitMs, waitMs)
         const cells = await this.list(writes, work)
         // The header is full. The remaining changes wait for the next round.
         if (cells === undefined) return

@@ -1,3 +1,4 @@
+import type { Timer } from '@cassiopeia/env'
 import { asUnknown, CassioError, invariant } from '@cassiopeia/protocol'
 import type { Due } from '../../../base/common/deadlines'
 import type { LeaderAnswer, LeaderRequest } from './leader-request'
@@ -15,6 +16,10 @@ export class Job implements Due {
   needsFirstRow = false
   /** A read for several jobs was refused, and this job may be the cause. */
   isAlone = false
+  /** The job leaves its queue for this time after the round: see `ConditionRules.waitMs`. */
+  waitMs = 0
+  /** Ends that wait. */
+  timer: Timer | undefined
 
   constructor(
     readonly request: LeaderRequest,
@@ -45,6 +50,7 @@ export class Job implements Due {
 
   private end(): void {
     this.isOver = true
+    this.timer?.cancel()
     this.onEnd(this)
   }
 }

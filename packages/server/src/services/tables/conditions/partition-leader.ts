@@ -68,8 +68,7 @@ export class PartitionLeader {
       this.jobs.add(job)
       this.weight += weight
       this.deadlines.add(job)
-      if (waiting !== undefined) waiting.push(job)
-      else void this.work(place, [job])
+      this.enqueue(place, job)
     })
   }
 
@@ -87,6 +86,13 @@ export class PartitionLeader {
     this.deadlines.remove(job)
   }
 
+  private enqueue(place: HeaderPlace, job: Job): void {
+    job.waitMs = 0
+    const waiting = this.queues.get(place.name)
+    if (waiting !== undefined) waiting.push(job)
+    else void this.work(place, [job])
+  }
+
   private async work(place: HeaderPlace, queue: Job[]): Promise<void> {
     this.queues.set(place.name, queue)
     // Requests that arrive in the same turn of the event loop share a group.
@@ -101,7 +107,10 @@ export class PartitionLeader {
       } catch (error) {
         for (const job of group) job.fail(error)
       }
-      queue.unshift(...group.filter((job) => !job.isOver))
+      for (const job of group.filter(({ isOver }) => !isOver).reverse()) {
+        if (job.waitMs === 0) queue.unshift(job)
+        else job.timer = this.parts.ports.timers.after(job.waitMs, () => this.enqueue(place, job))
+      }
     }
     invariant(this.queues.get(place.name) === queue, 'a partition has one group at a time')
     this.queues.delete(place.name)
