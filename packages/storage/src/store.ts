@@ -391,7 +391,8 @@ export interface StoreHold {
 
 /**
  * Gets the cells of a batch in their order, once all earlier batches are visible. The cells are valid
- * until it resolves. It may read, but must not wait for a write. A rejection makes the store fail.
+ * until it resolves. It may read, but must not wait for a write. A rejection with ENOSPC refuses the
+ * batch. Any other makes the store fail.
  */
 export type BatchScreen = (
   cells: readonly { cell: Buffer; partition: Partition; hash: KeyHash }[],

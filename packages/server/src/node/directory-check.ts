@@ -99,7 +99,7 @@ const OF_STORE = /^\d{16}\./
  *    next start finds either the damage or the record.
  */
 export class DirectoryCheck {
-  /** Whether the file `replaced` was found. Only writes below QUORUM create it. */
+  /** Whether the file `replaced` was ever written. Only writes below QUORUM create it. */
   hasReplaced = false
   record: LossRecord = { losses: [] }
   readonly aside: SetAside
@@ -193,13 +193,15 @@ export class DirectoryCheck {
     if (isStale) mark.watermarks.byName.clear()
     // `PurgeRecord` removes its file when the disk is full.
     if (!names.includes('purged')) mark.watermarks.byName.delete('purged')
-    this.hasReplaced = names.includes('replaced')
+    this.hasReplaced =
+      names.includes('replaced') || (mark.watermarks.byName.get('replaced') ?? []).length > 0
     if (!this.hasReplaced) mark.watermarks.note(`${directory}/replaced`, [])
     const damages = new Map<string, string>()
     const hasStore = isMember && names.includes('commit-log') && !isStale
     if (hasStore && !names.includes('MANIFEST')) damages.set('MANIFEST', 'it is missing')
     for (const name of Object.keys(LOSSES)) {
-      if (name === 'replaced' && !this.hasReplaced) continue
+      // `ReplacedRecord` also removes its file when the disk is full.
+      if (name === 'replaced' && !names.includes(name)) continue
       const check = name === 'promises' ? damageOfPromises : damageOfRecord
       const damage = await check(disk, `${directory}/${name}`)
       if (damage !== undefined) damages.set(name, damage)

@@ -134,7 +134,8 @@ export class NodeCalls {
     this.maps = new MapCall(parts)
     this.explainer = new Explainer(store, calls, repair, node)
     const decided = (key: Buffer, deadlineMs: number) => readDecided(serial, key, deadlineMs)
-    this.scanner = new Scanner(store, calls, node, decided, node.transport)
+    const keeper = () => node.coordinator.shared.local.replaced
+    this.scanner = new Scanner(store, calls, node, decided, node.transport, keeper)
   }
 
   async answerClient(
@@ -439,7 +440,13 @@ export class NodeCalls {
     if (method === 'page') this.checkTableOf(params)
     if (method === 'page' && isTableScan(params)) return this.answerTableScan(params, deadlineMs)
     const answer =
-      answerPage(store, method, params, this.parts.pageBytes) ??
+      answerPage(
+        store,
+        method,
+        params,
+        this.parts.pageBytes,
+        node.coordinator.shared.local.replaced,
+      ) ??
       repair.serve(view, method, params, from) ??
       PAST_PEERS.answer(serial.past, method, params) ??
       (method.startsWith('serial-') ? serveCall(serial.steps, method, params) : undefined)

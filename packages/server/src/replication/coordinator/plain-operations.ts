@@ -24,6 +24,7 @@ import {
 import { fieldsOf } from '../../cluster/topology/peer-interface'
 import type { Effect, KeyState } from '../paxos/operations/advance'
 import type { OperationOptions, SerialService } from '../paxos/serial-service'
+import { StepKind } from '../paxos/steps/step'
 import { isCell } from '../paxos/steps/step-format'
 import { newestWeakWrite } from '../replica/weak-writes'
 import type { Requester } from './operation'
@@ -99,8 +100,8 @@ async function collectWeakWrite(
   deadlineMs: number,
 ): Promise<boolean> {
   const cells: (Buffer | undefined)[] = []
-  if (!(await serial.awaitCell(key, level, (cell) => cells.push(cell) > 0, deadlineMs)))
-    return false
+  const note = (cell?: Buffer) => cells.push(cell) > 0
+  if (!(await serial.awaitCell(key, level, note, deadlineMs, StepKind.collect))) return false
   const weak = newestWeakWrite(cells, undefined)
   if (!weak || cells.every((cell) => cell && versionOf(cell, 0) >= versionOf(weak, 0))) return true
   return serial.applyPlain(weak, deadlineMs).then(
@@ -295,17 +296,20 @@ export async function settleStampedWrite(
  * Like `settleStampedWrite`, for a weak write. A round's cell above it proves nothing: if the round
  * has changed nothing, any copy of the write may still be applied (`weak-writes.ts`). So the write is
  * applied now, and is superseded only by a decided version.
+ *
+ * @returns 'unread' if no majority has answered; undefined if the write is still undecided.
  */
 export async function settleWeakWrite(
   serial: SerialWrites,
   cell: Buffer,
   level: ConsistencyCode,
   deadlineMs: number,
-): Promise<'written' | 'superseded' | undefined> {
+): Promise<'written' | 'superseded' | 'unread' | undefined> {
   const key = cellKey(cell, 0)
   const stamp = stampText(cell, CELL_STAMP_AT)
+  let state = await serial.read(key, deadlineMs).catch(() => undefined)
+  if (state === undefined) return 'unread'
   try {
-    let state = await serial.read(key, deadlineMs)
     if ((state.precedence ?? state.changed) < stamp) {
       await serial.applyPlain(cell, deadlineMs)
       state = await serial.read(key, deadlineMs)

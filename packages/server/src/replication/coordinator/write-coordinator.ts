@@ -531,7 +531,8 @@ export class WriteCoordinator implements WriteSink {
     invariant(core.isReached, 'an acknowledged write has reached its level')
     invariant(!write.acknowledged, 'a write is acknowledged once')
     const isSuperseded = dominated && hasGivenStamp(cell, write.cellAt)
-    const confirm = isSuperseded && core.metSerial ? this.confirmerOf(write, requester) : undefined
+    const confirm =
+      isSuperseded && mayReturn(write) ? this.confirmerOf(write, requester) : undefined
     write.acknowledged = true
     if (write.isStalled) this.shared.unstall(write)
     this.shared.judge(write, Outcome.ok)
@@ -545,7 +546,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Returns a function that answers a write which a round's cell seems to supersede, and that may be
+   * Returns a function that answers a write which another cell seems to supersede, and that may be
    * called after the write has ended. Undefined if the write is never applied late.
    */
   private confirmerOf(write: WriteOperation, requester: Requester): (() => void) | undefined {
@@ -556,12 +557,15 @@ export class WriteCoordinator implements WriteSink {
     const { serial, ports, local } = this.shared
     // A weak write must succeed without a majority. This node's replica then judges it.
     const isWeak = !includesMajority(row, level)
+    const { metSerial } = write.core
     return async () => {
       const untilMs = isWeak ? (ports.time.refresh() + deadlineMs) / 2 : deadlineMs
       let outcome = await settleWeakWrite(serial!, cell, level, untilMs)
-      if (outcome === undefined && isWeak && (await local.replaced?.keepHidden(cell, partition)))
-        outcome = 'written'
-      if (outcome !== undefined || isWeak) {
+      // A node that is cut off cannot tell a failed plain write from an acknowledged one.
+      if (outcome === 'unread' && !metSerial) outcome = 'superseded'
+      else if (outcome === 'unread' && isWeak)
+        outcome = await local.replaced?.keepHidden(cell, partition)
+      if (outcome === 'written' || outcome === 'superseded') {
         requester.onWritten(token, required, required, outcome !== 'written', cell, CELL_STAMP_AT)
         return
       }
@@ -737,6 +741,12 @@ function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): bo
   if (core.accepted !== 0 || !view.marksWeakWrites || hasGivenStamp(cell, cellAt)) return false
   if (includesMajority(row, level) || avoidsHome(row, level)) return false
   return !isWeakStamp(stampText(core.newest, 0))
+}
+
+/** Whether the cell above a write with a client's stamp may be no newer version, or a failed one. */
+function mayReturn({ core, row, level }: WriteOperation): boolean {
+  if (core.metSerial) return true
+  return !includesMajority(row, level) && !isWeakStamp(stampText(core.newest, 0))
 }
 
 /** Whether the write's present cell can never take effect. The core knows only the last send. */

@@ -45,7 +45,7 @@ import { Forwarder } from './forwarder'
 import type { Home, HomeRequest } from './home/home'
 import { type KeyState, keyStateOf, type Task } from './operations/advance'
 import { type AcceptorSet, type AcceptorSetParts, acceptorSetOf } from './proposer/acceptor-set'
-import { awaitReplicas } from './proposer/await-replicas'
+import { type AwaitReplicasParts, awaitReplicas } from './proposer/await-replicas'
 import { Hedges } from './proposer/hedges'
 import { ImmediateChanges } from './proposer/immediate-changes'
 import { SerialCoordinator, tracedRounds } from './proposer/serial-coordinator'
@@ -521,6 +521,7 @@ export class SerialService {
     level: ConsistencyCode,
     isNewEnough: (cell: Buffer | undefined) => boolean,
     deadlineMs: number,
+    kind?: AwaitReplicasParts['kind'],
   ): Promise<boolean> {
     const partition = this.partitionOf(key)
     const isMore = this.exceedsMajority(partition, level) || this.home?.reachesOutside(key, level)
@@ -529,6 +530,7 @@ export class SerialService {
     try {
       return await awaitReplicas(key, isNewEnough, deadlineMs, {
         acceptors: () => this.acceptors(partition, undefined, wanted),
+        kind,
         timers: this.parts.ports.timers,
         time: this.parts.time,
         isClosed: () => this.closed,

@@ -7,6 +7,7 @@ import {
   cellSize,
   invariant,
   isLocked,
+  isSerial,
   isTombstone,
   type KeyHash,
   type Offset,
@@ -72,11 +73,20 @@ export interface WeakKeeper {
   isFullFor(cell: Buffer, at: Offset, partition: Partition, hash: KeyHash): boolean
   /** Whether a round is applying a kept write, which the key's cell does not show. */
   isApplying(key: Buffer): boolean
+  /** Whether the cell's version is older than a write that is kept, or was until recently. */
+  isBehind(cell: Buffer, at: Offset): boolean
+  /** Begins to settle the key's kept write. @returns false if there is none. */
+  hurry(key: Buffer): boolean
+  /**
+   * Settles the kept writes of the keys in a packed page. @throws if one is left.
+   * @returns `PackedPage.settledKeys`.
+   */
+  settleAmong(cells: Buffer): Promise<Buffer[]>
   /**
    * Keeps a weak write that has arrived after a round's cell with an older version.
-   * @returns false if this replica has a newer version, or cannot keep the write. Never rejects.
+   * @returns undefined if this replica neither has a newer version nor can save it. Never rejects.
    */
-  keepHidden(cell: Buffer, partition: Partition): Promise<boolean>
+  keepHidden(cell: Buffer, partition: Partition): Promise<'written' | 'superseded' | undefined>
   /** Settles the kept writes up to the cutoff. @throws if one is left. */
   beforeProof(partitions: readonly Partition[], cutoffMs: number): Promise<void>
   /** Settles the kept writes of the partitions that this node leaves. @throws if one is left. */
@@ -294,6 +304,8 @@ export class LocalReplica {
       return ReplicaOutcome.promised
     }
     const isJudged = cell === this.cleared || this.weakGuard === undefined
+    const isRepair = !isJudged && mode === WriteMode.repair && isSerial(cell, at)
+    if (isRepair && this.replaced?.isBehind(cell, at)) return ReplicaOutcome.hides
     const verdict = isJudged ? 'free' : this.weakGuard!.judge(cell, at, partition, hash)
     if (verdict === 'hides') return ReplicaOutcome.hides
     if (verdict === 'unknown') {

@@ -18,6 +18,7 @@ import {
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '@cassiopeia/storage'
+import type { WeakKeeper } from './local-replica'
 import { LowestCells } from './lowest-cells'
 
 /** The most bytes of cells in one page, unless a single cell is larger. */
@@ -121,6 +122,19 @@ export async function readPageByKey(
   return { cells, ends, ...(until && { until: { partition: 0, afterKey: until } }) }
 }
 
+/** Adds `settledKeys` to a page, if the request asks for them. @throws as `settleAmong`. */
+export function settlePage(
+  reading: Promise<PackedPage>,
+  { settles }: PageParams,
+  keeper: WeakKeeper | undefined,
+): Promise<PackedPage> {
+  if (settles !== true || keeper === undefined) return reading
+  return reading.then(async (page) => {
+    const settledKeys = await keeper.settleAmong(page.cells)
+    return settledKeys.length === 0 ? page : { ...page, settledKeys }
+  })
+}
+
 /**
  * Answers another node's request for a page, in the format that it asks for.
  * @returns undefined if `method` is not a request for a page. @throws CassioError CASSIO_INVALID.
@@ -130,12 +144,13 @@ export function answerPage(
   method: string,
   params: unknown,
   bytesMax: number,
+  keeper?: WeakKeeper,
 ): Promise<PackedPage | PageResult> | undefined {
-  if (method === 'page-by-key') return readPageByKey(store, parsePageParams(params), bytesMax)
-  if (method !== 'page') return undefined
+  if (method !== 'page' && method !== 'page-by-key') return undefined
   const request = parsePageParams(params)
-  const page = readPage(store, request, bytesMax)
-  return request.packed === true ? page : page.then(unpackPage)
+  const read = method === 'page' ? readPage : readPageByKey
+  const page = settlePage(read(store, request, bytesMax), request, keeper)
+  return request.packed === true || method !== 'page' ? page : page.then(unpackPage)
 }
 
 /** Converts a page for nodes that do not know packed pages. */

@@ -4,6 +4,7 @@ import {
   readRecord,
   removeIfThere,
   syncDirectory,
+  watermarksOf,
   writeRecord,
 } from '@cassiopeia/storage'
 import { decodeCells } from './slice-format'
@@ -19,8 +20,10 @@ const TIME_BYTES = 6
 export class ReplacedRecord {
   /** No weak write in the store has a later time. */
   weakUntilMs = 0
+  /** The `weakUntilMs` on which a restart can rely. */
+  savedUntilMs = 0
   cells: readonly Buffer[] = []
-  /** The file was damaged, so any key may have a weak write. */
+  /** The file was damaged or is missing, so any key may have a weak write. */
   isLost = false
   private isStale = false
   private saved: Promise<void> = Promise.resolve()
@@ -30,12 +33,17 @@ export class ReplacedRecord {
     private readonly path: string,
   ) {}
 
-  /** Call it if `DirectoryCheck` has found the file. @throws as `readRecord`. */
+  /** Call it if `DirectoryCheck` has found that the file was written. @throws as `readRecord`. */
   async load(): Promise<void> {
     const bytes = await readRecord(this.disk, this.path)
     this.isLost = bytes === undefined
-    if (bytes === undefined) return
+    if (bytes === undefined) {
+      // The next start must miss the file too.
+      watermarksOf(this.disk)?.note(this.path, [0])
+      return
+    }
     this.weakUntilMs = bytes.readUIntBE(0, TIME_BYTES)
+    this.savedUntilMs = this.weakUntilMs
     this.cells = decodeCells(bytes, TIME_BYTES, bytes.length) ?? []
   }
 
@@ -56,11 +64,11 @@ export class ReplacedRecord {
   }
 
   private async write(): Promise<void> {
-    const { disk, path, cells } = this
+    const { disk, path, cells, weakUntilMs } = this
     if (!this.isStale) return
     this.isStale = false
     const time = Buffer.alloc(TIME_BYTES)
-    time.writeUIntBE(this.weakUntilMs, 0, TIME_BYTES)
+    time.writeUIntBE(weakUntilMs, 0, TIME_BYTES)
     try {
       await writeRecord(disk, path, Buffer.concat([time, ...cells]))
     } catch (error) {
@@ -69,6 +77,9 @@ export class ReplacedRecord {
       // A full disk must not hold up the proofs that let it purge.
       await removeIfThere(disk, path)
       await syncDirectory(disk, parentOf(path))
+      // Only a watermark tells a removed file from one that was never needed.
+      if (!watermarksOf(disk)?.of(path)?.length) return
     }
+    this.savedUntilMs = weakUntilMs
   }
 }

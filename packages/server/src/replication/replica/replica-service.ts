@@ -36,7 +36,7 @@ import type { Link } from '../../base/transport/link'
 import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import type { LocalReplica } from './local-replica'
-import { readRefusal, UNDISPUTED, writeRefusal, writtenOutcome } from './outcomes'
+import { readRefusal, UNDISPUTED, UNSETTLED, writeRefusal, writtenOutcome } from './outcomes'
 import { readOrShed } from './read-or-shed'
 import { PARTITION_BYTES } from './replica-channel'
 import { decodeCells, decodeSlice } from './slice-format'
@@ -230,6 +230,8 @@ export class ReplicaService implements WriteSink, ReadSink {
     const link = this.links[token]!
     if (cell === undefined) {
       this.answer(token, MessageType.READ_ACK, ReplicaOutcome.none, 0)
+    } else if (this.local.replaced?.isBehind(cell, at)) {
+      this.onReadFailed(token, UNSETTLED)
     } else if (this.modes[token] === ReadMode.stamp) {
       const to = this.answer(token, MessageType.READ_ACK, ReplicaOutcome.vote, VOTE_BYTES)
       if (to >= 0) writeVote(link.writer.buffer, to, cell, at)

@@ -12,7 +12,7 @@ import {
   WriteMode,
   writeCell,
 } from '@cassiopeia/protocol'
-import { damageFile } from '../../../../../test/sim/damage/damages'
+import { type Damage, damageFile } from '../../../../../test/sim/damage/damages'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
 import { advance } from '../../../src/replication/paxos/operations/advance'
@@ -243,7 +243,7 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     markStrength(cell, 0, isWeak)
     const place = [serial.partitionOf(KEY), keyHash(KEY, 0, KEY.length)]
     return new Promise((onWritten) =>
-      local.write(WriteMode.write, cell, 0, ...place, { onWritten }, 0),
+      local.write(WriteMode.write, cell, 0, ...place, { onWritten, onWriteFailed: onWritten }, 0),
     )
   }
   const fail: Step = (_, cluster) => cluster.run(storeAlone(cluster, 'failed', false))
@@ -265,10 +265,16 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     cluster.kill(2)
     return cluster.run(cluster.restart(2))
   }
-  const crashWithDamage: Step = (_, cluster) => {
-    cluster.kill(2)
-    damageFile(cluster.machine(2).disk, '/data/replaced', 'flip', new Map(), 0.3)
-    return cluster.run(cluster.restart(2))
+  const crashWith =
+    (damage: Damage): Step =>
+    (_, cluster) => {
+      cluster.kill(2)
+      damageFile(cluster.machine(2).disk, '/data/replaced', damage, new Map(), 0.3)
+      return cluster.run(cluster.restart(2))
+    }
+  const pause: Step = (_, cluster) => cluster.advance(5_000)
+  const blockRecord: Step = async (_, cluster) => {
+    partsOf(cluster, 2).serial.parts.replacedRecord.write = () => Promise.reject(new Error('full'))
   }
   const inTurn =
     (...steps: Step[]): Step =>
@@ -284,8 +290,10 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
     ['between two crashes', inTurn(setAtOne, crash, fail, crash)],
     ...deepOnly<[string, Step]>([
       'after the file `replaced` was damaged',
-      inTurn(setAtOne, crashWithDamage, fail),
+      inTurn(setAtOne, crashWith('flip'), fail),
     ]),
+    ['after the file `replaced` was lost', inTurn(setAtOne, pause, crashWith('delete'), fail)],
+    ['while the file `replaced` cannot be written', inTurn(setAtOne, blockRecord, fail, crash)],
   ])('%s: a round does not undo it', async (_, write) => {
     expect(await valueAfter(round(), { write, read: readAtAll, node: NO_HINTS })).toBe('new')
   })
@@ -296,15 +304,81 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
   })
 
   const repair: Step = (client, cluster) => cluster.run(client.repair(), 600_000)
+  const endRefusals: Step = async (_, cluster) => {
+    partsOf(cluster, 2).local.replaced.kept.get('k').missedMs = Number.NEGATIVE_INFINITY
+  }
+  /** Stores the round's cell on node 2 as well, so that all replicas agree on the older value. */
+  const spread: Step = async (_, cluster) => {
+    const place = [partsOf(cluster, 0).serial.partitionOf(KEY), keyHash(KEY, 0, KEY.length)]
+    const { cell } = partsOf(cluster, 0).serial.sole.find(KEY, ...place)
+    const { local } = partsOf(cluster, 2)
+    await cluster.run(
+      new Promise((onWritten) => local.write(WriteMode.write, cell, 0, ...place, { onWritten }, 0)),
+    )
+  }
+  const scanAtAll: Step = (client, cluster) =>
+    cluster.run(async () => {
+      for await (const { value } of client.scan({ consistency: 'ALL' })) return value
+      return undefined
+    })
   test.each<[string, Step]>([
-    ['a read at ALL', readAtAll],
+    ['a read at ALL', inTurn(endRefusals, readAtAll)],
+    ['a read at ALL of equal replicas', inTurn(endRefusals, spread, readAtAll)],
+    ['a scan at ALL', scanAtAll],
     ...deepOnly<[string, Step]>(['a repair', inTurn(repair, readLater)]),
   ])('%s comes before the replica settles it: it stays', async (_, read) => {
-    const stopTimer: Step = async (_, cluster) =>
-      partsOf(cluster, 2).local.replaced?.timer?.cancel()
-    const reconnect: Step = (_, cluster) => cluster.advance(5_000)
-    const stages = { write: inTurn(setAtOne, fail, stopTimer), read: inTurn(reconnect, read) }
+    const stopTimer: Step = async (_, cluster) => {
+      const { replaced, weakGuard } = partsOf(cluster, 2).local
+      replaced.timer?.cancel()
+      weakGuard.rescue = () => {}
+    }
+    const stages = { write: inTurn(setAtOne, fail, stopTimer), read: inTurn(pause, read) }
     expect(await valueAfter(round(), { ...stages, node: NO_HINTS })).toBe('new')
+  })
+
+  const cutOff: Step = async (client, cluster) => {
+    await cluster.advance(100)
+    cluster.partition([
+      [0, 1],
+      [2, 'client'],
+    ])
+    await pause(client, cluster)
+  }
+  const slowOthers: Step = async (_, cluster) => {
+    for (const node of [0, 1]) {
+      const { local } = partsOf(cluster, node)
+      const write = local.write.bind(local)
+      local.write = (mode: WriteMode, cell: Buffer, at: number, ...rest: unknown[]) =>
+        isWeakCell(cell, at) ? undefined : write(mode, cell, at, ...rest)
+    }
+    const { replica } = partsOf(cluster, 2).serial.steps.parts
+    replica.serve = () => {}
+  }
+  const overwrite: Step = (client, cluster) =>
+    cluster.run(client.set('k', 'newer', { consistency: 'ALL' }))
+  test.each<[string, unknown[], Step]>([
+    ['a failed write', [false, 'new'], inTurn(fail, slowOthers)],
+    ['an acknowledged write', [true, 'newer'], overwrite],
+    ['a failed write on a node that is cut off', [true, 'failed'], inTurn(cutOff, fail)],
+    ['a round, and it cannot be kept', ['unknown', 'old'], inTurn(round(), cutOff, blockRecord)],
+  ])('its timestamp is below %s: receipt and value are %j', async (_, expected, stage) => {
+    const node = { partitionBits: 10, ...NO_HINTS }
+    await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old', { consistency: 'ONE' }))
+      await cluster.advance(100)
+      const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 50
+      await stage(client, cluster)
+      const receipt = await cluster.run(
+        client.set('k', 'new', { timestamp, consistency: 'ONE' }).then(
+          ({ superseded }) => superseded,
+          ({ applied }) => applied,
+        ),
+      )
+      const consistency = receipt === false ? 'QUORUM' : 'ONE'
+      expect([receipt, await cluster.run(client.get('k', { consistency }))]).toEqual(expected)
+      await cluster.run(client.disconnect())
+    })
   })
 })
 

@@ -1,7 +1,6 @@
 import { type Timer, type Timers, within } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import {
-  CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   cellKey,
@@ -15,12 +14,15 @@ import {
   type Partition,
   type StampText,
   stampMs,
+  stampTextMs,
   totalLength,
+  unpackCells,
   versionOf,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import type { LocalReplica, PlacedCell, WeakKeeper } from '../../replica/local-replica'
+import { UNSETTLED } from '../../replica/outcomes'
 import { covers, readCell } from '../../replica/read-cell'
 import type { ReplacedRecord } from '../../replica/replaced-record'
 import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
@@ -34,9 +36,12 @@ import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
  *    such a time lies above their partition's proof.
  * 2. Otherwise `screen` reads the key before the cell's batch enters the commit log. If a weak write
  *    is being replaced, it asks the other replicas, and usually finds the write safe.
- * 3. If not, the write is saved in the `ReplacedRecord` first.
+ * 3. If not, the write is saved in the `ReplacedRecord` first, or else the batch is refused.
  * 4. `settle` applies it by a round if the majority's version is older. Until then repair proves
  *    nothing beyond it, so no tombstone that covers it is purged.
+ * 5. Meanwhile the replica confirms no older version to a plain read (`isBehind`). Atomic reads and
+ *    scans that need more than a majority wait for the write (`hurry`, `settleAmong`). The steps of
+ *    rounds never wait, so `settle` does not wait for itself.
  *
  * Rejected: refusing the cell until the write is safe. The round that makes it safe may need this
  * replica to accept just such a cell.
@@ -51,6 +56,8 @@ const LOOK_MS = 10
 /** The pause between attempts to settle, and the time limit of each. */
 const SETTLE_MS = 1_000
 const SETTLING_MAX = 64
+/** How long a safe write is remembered, for reads that have older answers from other replicas. */
+const REMEMBERED_MS = 60_000
 /** Beyond this size of the kept writes, plain cells that may add to them are refused. */
 const BYTES_MAX = 16 * 1024 * 1024
 
@@ -74,10 +81,19 @@ interface KeptWrite {
   readonly partition: Partition
   /** When a round's cell with an older version first arrived. */
   missedMs?: number
+  settling?: Promise<void> | undefined
+}
+
+interface SafeWrite {
+  readonly version: StampText
+  readonly partition: Partition
+  readonly untilMs: number
 }
 
 export class ReplacedWrites implements WeakKeeper {
   private readonly kept = new KeyMap<KeptWrite>()
+  /** Writes that were kept until recently. This replica's own cell may still be older. */
+  private readonly safe = new KeyMap<SafeWrite>()
   private bytes = 0
   /** By the key's hash: the highest time of a cell with a weak write. */
   private times: Float64Array | undefined
@@ -103,7 +119,7 @@ export class ReplacedWrites implements WeakKeeper {
     if (isWeakCell(cell, at)) {
       if (isColocated(cell, at)) return
       this.note(hash, stampMs(cell, at + CELL_STAMP_AT))
-      if (this.highestMs <= this.parts.record.weakUntilMs) return
+      if (this.highestMs <= this.parts.record.savedUntilMs) return
     } else if (!this.mayReplace(cell, at, partition, hash)) return
     this.parts.store.screenBatch!(this.screen)
   }
@@ -130,24 +146,63 @@ export class ReplacedWrites implements WeakKeeper {
     return kept?.missedMs !== undefined && this.parts.time.refresh() < kept.missedMs + SETTLE_MS
   }
 
-  async keepHidden(cell: Buffer, partition: Partition): Promise<boolean> {
+  isBehind(cell: Buffer, at: Offset): boolean {
+    if (this.kept.size + this.safe.size === 0) return false
+    const name = nameOf(cell, at)
+    const kept = this.kept.get(name)
+    if (kept && versionOf(cell, at) < versionOf(kept.cell, 0)) return this.hurry(cellKey(cell, at))
+    const safe = this.safe.get(name)
+    if (safe === undefined || versionOf(cell, at) >= safe.version) return false
+    // A key whose tombstone was purged has no version any more.
+    return stampTextMs(safe.version) > this.parts.local.cutoffs.provenOf(safe.partition)
+  }
+
+  hurry(key: Buffer): boolean {
+    const kept = this.kept.get(key.toString('latin1'))
+    if (kept !== undefined && !this.closed) this.settleOnce(kept).catch(() => {})
+    return kept !== undefined
+  }
+
+  async settleAmong(cells: Buffer): Promise<Buffer[]> {
+    if (this.kept.size + this.safe.size === 0) return []
+    const all = unpackCells(cells).map((cell) => nameOf(cell, 0))
+    const names = all.filter((name) => this.kept.has(name) || this.safe.has(name))
+    const due = new Set(names.map((name) => this.kept.get(name)))
+    await this.settleAll((write) => due.has(write))
+    // A newer kept write may have taken the place of one that is not safe yet.
+    const isLeft = (write?: KeptWrite) =>
+      write !== undefined &&
+      (this.safe.get(nameOf(write.cell, 0))?.version ?? NO_STAMP) < versionOf(write.cell, 0)
+    if ([...due].some(isLeft)) throw UNSETTLED
+    return names.map((name) => Buffer.from(name, 'latin1'))
+  }
+
+  async keepHidden(cell: Buffer, partition: Partition): ReturnType<WeakKeeper['keepHidden']> {
     const { store, local } = this.parts
     const write = { cell, partition }
     const held = await readCell(store, partition, cellKey(cell, 0)).catch(() => undefined)
-    if (held === undefined || versionOf(held, 0) > versionOf(cell, 0)) return false
+    if (held === undefined) return undefined
+    if (versionOf(held, 0) > versionOf(cell, 0)) return 'superseded'
     // A proof up to the cutoff may have passed `beforeProof` already.
-    if (stampMs(cell, CELL_STAMP_AT) <= local.cutoffs.cutoffOf(partition)) return false
-    if (this.closed || this.bytes > BYTES_MAX || !this.isOwn(write)) return false
+    if (stampMs(cell, CELL_STAMP_AT) <= local.cutoffs.cutoffOf(partition)) return undefined
+    if (this.closed || this.bytes > BYTES_MAX || !this.isOwn(write)) return undefined
     this.keep(write)
-    await this.save().catch(() => {})
-    return true
+    return this.save().then(
+      () => 'written',
+      () => undefined,
+    )
   }
 
   /** Called when a majority has the version of this weak write, or a later one. */
   onSafe(cell: Buffer): void {
     const name = nameOf(cell, 0)
     const kept = this.kept.get(name)
-    if (kept !== undefined && covers(cell, kept.cell)) this.kept.delete(name)
+    if (kept === undefined) return
+    if (covers(cell, kept.cell)) this.kept.delete(name)
+    const version = versionOf(cell, 0)
+    if (version < (this.safe.get(name)?.version ?? NO_STAMP)) return
+    const untilMs = this.parts.time.refresh() + REMEMBERED_MS
+    this.safe.set(name, { version, partition: kept.partition, untilMs })
   }
 
   /** Drops the writes of partitions whose proofs no longer wait for this replica. */
@@ -213,9 +268,18 @@ export class ReplacedWrites implements WeakKeeper {
     const byKey = new KeyMap<PlacedCell[]>(suspects.map(({ cell }) => [nameOf(cell, 0), []]))
     for (const each of batch) byKey.get(nameOf(each.cell, 0))?.push(each)
     const found = await Promise.all([...byKey.values()].map((cells) => this.screenKey(cells)))
-    if (!found.includes(true) && this.highestMs <= this.parts.record.weakUntilMs) return
-    // If even the disk's reserve is gone, deletes must still pass. The writes stay in memory.
-    await this.save().catch(() => this.settleLater())
+    const { record } = this.parts
+    const isCovered = ({ cell }: PlacedCell) =>
+      !isWeakCell(cell, 0) ||
+      isColocated(cell, 0) ||
+      stampMs(cell, CELL_STAMP_AT) <= record.savedUntilMs
+    if (!found.includes(true) && this.highestMs <= record.savedUntilMs) return
+    const isSaved = await this.save().then(
+      () => true,
+      () => false,
+    )
+    if ((isSaved || !found.includes(true)) && batch.every(isCovered)) return
+    throw Object.assign(new Error('the file `replaced` cannot be written'), { code: 'ENOSPC' })
   }
 
   /** @returns whether these new cells of one key replace a weak write, which is now kept. */
@@ -281,7 +345,9 @@ export class ReplacedWrites implements WeakKeeper {
       await this.settleAll(() => true).catch(() => {})
       if (this.closed) return
       this.timer = undefined
-      if (this.kept.size > 0) this.settleLater()
+      const nowMs = this.parts.time.refresh()
+      for (const [name, { untilMs }] of [...this.safe]) if (untilMs < nowMs) this.safe.delete(name)
+      if (this.kept.size + this.safe.size > 0) this.settleLater()
       await this.save().catch(() => this.settleLater())
     })
   }
@@ -291,13 +357,18 @@ export class ReplacedWrites implements WeakKeeper {
     this.dropForeign()
     const due = [...this.kept.values()].filter(isDue)
     for (let at = 0; at < due.length && !this.closed; at += SETTLING_MAX) {
-      await Promise.allSettled(due.slice(at, at + SETTLING_MAX).map((each) => this.settle(each)))
+      await Promise.allSettled(
+        due.slice(at, at + SETTLING_MAX).map((each) => this.settleOnce(each)),
+      )
     }
-    if (!due.some((each) => this.isKept(each))) return
-    throw new CassioError(
-      'CASSIO_OVERLOADED',
-      'a write below QUORUM has not reached a majority yet',
-    )
+    if (due.some((each) => this.isKept(each))) throw UNSETTLED
+  }
+
+  private settleOnce(write: KeptWrite): Promise<void> {
+    write.settling ??= this.settle(write).finally(() => {
+      write.settling = undefined
+    })
+    return write.settling
   }
 
   private async settle(write: KeptWrite): Promise<void> {

@@ -14,6 +14,7 @@ import {
 import type { CellStore, ReadSink, WriteSink } from '@cassiopeia/storage'
 import type { Stamper } from '../../../base/clock/stamper'
 import type { LocalReplica } from '../../replica/local-replica'
+import { UNSETTLED } from '../../replica/outcomes'
 import type { PromiseLog } from '../../replica/promise-log'
 import { copyOfStamp, isLater, type OpenPromise } from '../../replica/promises'
 import { DEFAULT_TUNING, type PaxosTuning } from '../common/paxos-tuning'
@@ -53,7 +54,7 @@ interface PromiseWaiter {
  * - `accept` stores the round's cell, unless a newer ballot is promised. It may also promise the
  *   coordinator's next ballot, so that the next round needs no prepare.
  * - `change` is an accept whose cell arrives as a difference from an earlier cell.
- * - `look` returns the cell, and promises nothing.
+ * - `look` and `collect` return the cell, and promise nothing.
  */
 export class SerialReplica {
   /** The next write of the promise log, and the steps that wait for it. */
@@ -240,7 +241,11 @@ class Reading implements ReadSink, PromiseWaiter {
   }
 
   onRead(_: number, cell: Buffer | undefined, at: number): void {
-    const { ballot, known, partition } = this.step
+    const { kind, key, ballot, known, partition } = this.step
+    if (kind === StepKind.collect && this.parts.local.replaced?.hurry(key)) {
+      this.sink.onFailed(this.token, UNSETTLED)
+      return
+    }
     const answer = new StepAnswer()
     if (cell !== undefined) {
       if (ballot !== undefined && !isLater(ballot, 0, cell, at + CELL_STAMP_AT)) {

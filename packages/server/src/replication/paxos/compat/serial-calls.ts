@@ -104,7 +104,10 @@ export async function callFor(
   step: Step,
 ): Promise<StepAnswer> {
   const { kind, epoch, partition, key, cell, ballot, parent } = step
-  invariant(kind !== StepKind.change, 'differences need a higher feature level than calls')
+  invariant(
+    kind !== StepKind.change && kind !== StepKind.collect,
+    'these steps need a higher feature level than calls',
+  )
   const call: StepCall = withoutUndefined({
     epoch,
     partition,

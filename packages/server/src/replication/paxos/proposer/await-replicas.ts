@@ -11,6 +11,8 @@ const REST_MS_MAX = 64
 export interface AwaitReplicasParts {
   /** Returns the key's current replicas, with the quorum to wait for. @throws CassioError. */
   readonly acceptors: () => AcceptorSet
+  /** The step that polls; `look` by default. */
+  readonly kind?: StepKind | undefined
   readonly timers: Timers
   readonly time: { refresh(): number }
   readonly isClosed: () => boolean
@@ -48,7 +50,7 @@ async function haveEnough(
   parts: AwaitReplicasParts,
 ) {
   const acceptors = parts.acceptors()
-  const look = new Step(StepKind.look, acceptors.epoch, acceptors.partition, key)
+  const look = new Step(parts.kind ?? StepKind.look, acceptors.epoch, acceptors.partition, key)
   const { isReached } = await askQuorum(acceptors, async (replica) => {
     const { cell } = await askReplica(replica, look)
     if (isNewEnough(cell)) return

@@ -40,6 +40,7 @@ import { refusalAbove, Step, StepAnswer, StepKind, TAKEN } from './step'
  *   13       `StepAnswer.cell` or `StepAnswer.above`, as the outcome says
  *
  * The stamp `known`, the kind `change` and their outcomes need `FeatureLevel.cellDifferences`.
+ * The kind `collect` needs `FeatureLevel.weakWrites`.
  */
 const Request = Object.freeze({
   kind: 12,
@@ -60,6 +61,7 @@ const STAMPS: readonly (readonly [required: number, allowed: number] | undefined
     [StepKind.prepare]: [Has.ballot, Has.ballot | Has.known],
     [StepKind.accept]: [0, Has.ballot | Has.parent],
     [StepKind.look]: [0, Has.known],
+    [StepKind.collect]: [0, 0],
     [StepKind.change]: [Has.known, Has.ballot | Has.known | Has.parent],
     [StepKind.spread]: [0, Has.parent],
   },

@@ -36,6 +36,8 @@ export const StepKind = Object.freeze({
   spread: 4,
   /** Like `accept`, but the cell is sent as its `difference` from the cell that `known` names. */
   change: 5,
+  /** Like `look`, but refused while the replica keeps a weak write of the key aside. */
+  collect: 6,
 })
 export type StepKind = (typeof StepKind)[keyof typeof StepKind]
 
@@ -44,6 +46,7 @@ export const STEP_METHODS = Object.freeze({
   [StepKind.prepare]: 'serial-prepare',
   [StepKind.accept]: 'serial-accept',
   [StepKind.look]: 'serial-look',
+  [StepKind.collect]: 'serial-look',
   [StepKind.change]: 'serial-accept-change',
   [StepKind.spread]: 'serial-spread',
 } as const)

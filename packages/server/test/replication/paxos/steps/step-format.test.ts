@@ -29,6 +29,7 @@ function cellOf(random: SeededRandom, key: Buffer): Buffer {
 function drawStep(random: SeededRandom): Step {
   const kind = random.pick(Object.values(StepKind))
   const step = new Step(kind, random.u32(), random.u32(), random.bytes(1 + random.below(30)))
+  if (kind === StepKind.collect) return step
   const stamp = (chance: number) => (random.chance(chance) ? random.bytes(STAMP_BYTES) : undefined)
   const { prepare, look, change, spread } = StepKind
   if (kind !== look && kind !== spread) step.ballot = stamp(kind === prepare ? 1 : 0.5)
