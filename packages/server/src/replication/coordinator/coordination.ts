@@ -110,8 +110,6 @@ export class Coordination {
   private stalledBytes = 0
   private readonly wheel: DeadlineWheel
   private timer: Timer | undefined
-  /** The tick at which `timer` fires. */
-  private wakeMs = Number.POSITIVE_INFINITY
   bytes = 0
   private closed = false
   private refusal: CassioError | undefined
@@ -321,7 +319,7 @@ export class Coordination {
   /** Schedules `onDue` for the operation at `dueMs` or earlier, unless it has ended by then. */
   watch(operation: Operation, dueMs: number): void {
     this.wheel.add(operation.slot, dueMs)
-    if (dueMs <= this.wakeMs - TICK_MS) this.arm(Math.ceil(dueMs / TICK_MS) * TICK_MS)
+    this.arm()
   }
 
   /**
@@ -428,16 +426,17 @@ export class Coordination {
     })
   }
 
-  /** Makes the timer fire by `wakeMs`. Waking at every tick would cost each lone request a timer. */
-  private arm(wakeMs: number): void {
-    if (wakeMs >= this.wakeMs || this.closed) return
-    const { time, timers } = this.ports
-    this.timer?.cancel()
-    this.wakeMs = wakeMs
-    this.timer = timers.after(Math.max(1, Math.ceil(wakeMs - time.nowMs)), () => {
-      this.wakeMs = Number.POSITIVE_INFINITY
-      this.wheel.advance(time.refresh(), (slot) => this.onDue(this.operations.at(slot)))
-      this.arm(this.wheel.nextMs)
+  /**
+   * Starts the wheel's timer, unless it is running. `onDue` may have started it via `watch`. It fires
+   * at every tick, because operations that wait for the disk rely on it to refresh `LoopTime`.
+   */
+  private arm(): void {
+    if (this.timer !== undefined || this.closed) return
+    this.timer = this.ports.timers.after(TICK_MS, () => {
+      this.timer = undefined
+      const nowMs = this.ports.time.refresh()
+      this.wheel.advance(nowMs, (slot) => this.onDue(this.operations.at(slot)))
+      if (this.wheel.size > 0) this.arm()
     })
   }
 }

@@ -74,14 +74,6 @@ export class DeadlineWheel {
     }
   }
 
-  /** The time of the next tick that has a slot to visit; Infinity if the wheel is empty. */
-  get nextMs(): number {
-    if (this.size === 0) return Number.POSITIVE_INFINITY
-    let tick = this.tick + 1
-    while (this.heads[tick % this.turns] === NONE) tick += 1
-    return tick * this.tickMs
-  }
-
   private insert(slot: number, tick: number): void {
     invariant(tick > this.tick, 'a slot is due after the ticks that were visited')
     const list = Math.min(tick, this.tick + this.turns - 1) % this.turns
