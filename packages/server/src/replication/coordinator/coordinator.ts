@@ -68,8 +68,8 @@ export class Coordinator {
         else this.mutations.settle(write)
       },
     )
-    this.writes = new WriteCoordinator(this.shared)
     this.reads = new ReadCoordinator(this.shared)
+    this.writes = new WriteCoordinator(this.shared, this.reads)
     this.mutations = new MutationCoordinator(this.shared)
     this.slices = new SliceCoordinator(this.shared)
     this.slicesAtHand = new SlicesAtHand(this.shared)

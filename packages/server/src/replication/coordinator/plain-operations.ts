@@ -4,6 +4,7 @@ import {
   CELL_STAMP_AT,
   CellFlag,
   type ConsistencyCode,
+  ConsistencyLevel,
   cellBytes,
   cellExpiryMs,
   cellKey,
@@ -319,6 +320,17 @@ export async function settleWeakWrite(
   } catch {
     return undefined
   }
+}
+
+/** Whether a majority has a version above `stamp` in time. It begins no round, and never rejects. */
+export function awaitNewer(
+  serial: SerialWrites,
+  key: Buffer,
+  stamp: StampText,
+  untilMs: number,
+): Promise<boolean> {
+  const isNewer = (cell?: Buffer) => cell !== undefined && precedenceOf(cell, 0) > stamp
+  return serial.awaitCell(key, ConsistencyLevel.QUORUM, isNewer, untilMs).catch(() => false)
 }
 
 /** Returns the cell that a plain read would have found. Undefined if there is none. */

@@ -6,6 +6,7 @@ import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   type ConsistencyCode,
+  ConsistencyLevel,
   cellKey,
   cellKeyLength,
   cellSize,
@@ -47,11 +48,13 @@ import { ConflictedKeys } from './conflicted-keys'
 import { type Coordination, failureCode, replicaCause, shortfall } from './coordination'
 import { type Requester, serialOf, slotOf, ticketOf, WriteOperation } from './operation'
 import {
+  awaitNewer,
   type PlainWrite,
   settleStampedWrite,
   settleWeakWrite,
   writeAsSerial,
 } from './plain-operations'
+import type { ReadCoordinator } from './read-coordinator'
 import { isIn } from './read-core'
 import { REMOTE_LINGERING_SHARE, RemoteWrites } from './remote-writes'
 import { repeatsAtomically } from './retry-rule'
@@ -124,7 +127,10 @@ export class WriteCoordinator implements WriteSink {
   private readonly lingeringMax: number
   private readonly overdueMs: number
 
-  constructor(private readonly shared: Coordination) {
+  constructor(
+    private readonly shared: Coordination,
+    private readonly reads: Pick<ReadCoordinator, 'get'>,
+  ) {
     this.usesSingleReplica = usesShortcut(shared.ports, 'coordinator.single-replica')
     this.remote = new RemoteWrites(shared)
     this.busy = new BusyReplicas(shared, this.remote)
@@ -531,8 +537,8 @@ export class WriteCoordinator implements WriteSink {
     invariant(core.isReached, 'an acknowledged write has reached its level')
     invariant(!write.acknowledged, 'a write is acknowledged once')
     const isSuperseded = dominated && hasGivenStamp(cell, write.cellAt)
-    const confirm =
-      isSuperseded && mayReturn(write) ? this.confirmerOf(write, requester) : undefined
+    let confirm = isSuperseded && mayReturn(write) ? this.confirmerOf(write, requester) : undefined
+    if (isSuperseded && mayBeChosen(write)) confirm ??= this.readBackOf(write)
     write.acknowledged = true
     if (write.isStalled) this.shared.unstall(write)
     this.shared.judge(write, Outcome.ok)
@@ -560,18 +566,48 @@ export class WriteCoordinator implements WriteSink {
     const { metSerial } = write.core
     return async () => {
       const untilMs = isWeak ? (ports.time.refresh() + deadlineMs) / 2 : deadlineMs
+      const key = cellKey(cell, 0)
+      const stamp = stampText(cell, CELL_STAMP_AT)
       let outcome = await settleWeakWrite(serial!, cell, level, untilMs)
+      const isUnread = outcome === 'unread'
       // A node that is cut off cannot tell a failed plain write from an acknowledged one.
-      if (outcome === 'unread' && !metSerial) outcome = 'superseded'
-      else if (outcome === 'unread' && isWeak)
-        outcome = await local.replaced?.keepHidden(cell, partition)
+      if (isUnread && !metSerial) outcome = 'superseded'
+      else if (isUnread && isWeak) outcome = await local.replaced?.keepHidden(cell, partition)
+      if (isUnread && outcome === 'superseded' && serial!.isReachable(key)) {
+        const isNewer = await awaitNewer(serial!, key, stamp, (untilMs + deadlineMs) / 2)
+        if (!isNewer && serial!.isReachable(key)) outcome = undefined
+      }
       if (outcome === 'written' || outcome === 'superseded') {
         requester.onWritten(token, required, required, outcome !== 'written', cell, CELL_STAMP_AT)
         return
       }
-      const details = { applied: 'unknown', stamp: formatStamp(cell, CELL_STAMP_AT) } as const
-      const message = 'the replicas have not decided in time whether the write is superseded'
-      requester.onFailed(token, new CassioError('CASSIO_TIMEOUT', message, details))
+      requester.onFailed(token, undecidedError(cell, CELL_STAMP_AT))
+    }
+  }
+
+  /**
+   * Like `confirmerOf`, if only a minority has reported a newer cell. Unless a majority soon has one,
+   * a plain read decides. Rejected: a round, whose ballot would supersede later stamped writes.
+   */
+  private readBackOf(write: WriteOperation): () => void {
+    const { requester, token, required, level, deadlineMs, distanceMs, partition, hash } = write
+    const key = write.copyKey()
+    const stamp = stampText(write.cell, write.stampAt)
+    const bytes = Buffer.from(stamp, 'hex')
+    const answer = (isSuperseded: boolean) =>
+      requester.onWritten(token, required, required, isSuperseded, bytes, 0)
+    const reader: Requester = {
+      readsRemovals: true,
+      onFound: (_, found, at) => answer(stampText(found, at + CELL_STAMP_AT) !== stamp),
+      onNotFound: () => answer(true),
+      onFailed: () => requester.onFailed(token, undecidedError(bytes, 0)),
+      onWritten() {},
+    }
+    return async () => {
+      const nowMs = this.shared.ports.time.refresh()
+      const untilMs = Math.min(nowMs + CELL_WAIT_MS_MIN + distanceMs, (nowMs + deadlineMs) / 2)
+      if (await awaitNewer(this.shared.serial!, key, stamp, untilMs)) answer(true)
+      else this.reads.get(reader, token, level, deadlineMs, key, 0, key.length, partition, hash)
     }
   }
 
@@ -747,6 +783,18 @@ function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): bo
 function mayReturn({ core, row, level }: WriteOperation): boolean {
   if (core.metSerial) return true
   return !includesMajority(row, level) && !isWeakStamp(stampText(core.newest, 0))
+}
+
+/** Whether a quorum may still accept a dominated write that needs a majority. */
+function mayBeChosen({ core, view, row, level }: WriteOperation): boolean {
+  if (core.accepted === 0 || !view.marksWeakWrites || !includesMajority(row, level)) return false
+  return !quorumOf(row, ConsistencyLevel.QUORUM).joint.isWitnessed(core.holding & ~core.accepted)
+}
+
+function undecidedError(stamps: Buffer, at: Offset): CassioError {
+  const details = { applied: 'unknown', stamp: formatStamp(stamps, at) } as const
+  const message = 'the replicas have not decided in time whether the write is superseded'
+  return new CassioError('CASSIO_TIMEOUT', message, details)
 }
 
 /** Whether the write's present cell can never take effect. The core knows only the last send. */

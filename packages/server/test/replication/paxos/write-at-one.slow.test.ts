@@ -356,12 +356,22 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
   }
   const overwrite: Step = (client, cluster) =>
     cluster.run(client.set('k', 'newer', { consistency: 'ALL' }))
+  const stallReads: Step = async (_, cluster) => {
+    for (const node of [0, 1, 2])
+      partsOf(cluster, node).serial.read = () => Promise.reject(new Error('timed out'))
+  }
   test.each<[string, unknown[], Step]>([
+    [
+      'a failed write, and reads stall',
+      ['unknown', expect.stringMatching(/old|failed/)],
+      inTurn(fail, slowOthers, stallReads),
+    ],
+    ['an acknowledged write, and reads stall', [true, 'newer'], inTurn(overwrite, stallReads)],
     ['a failed write', [false, 'new'], inTurn(fail, slowOthers)],
     ['an acknowledged write', [true, 'newer'], overwrite],
     ['a failed write on a node that is cut off', [true, 'failed'], inTurn(cutOff, fail)],
     ['a round, and it cannot be kept', ['unknown', 'old'], inTurn(round(), cutOff, blockRecord)],
-  ])('its timestamp is below %s: receipt and value are %j', async (_, expected, stage) => {
+  ])('its timestamp is below %s: the receipt fits the value', async (_, expected, stage) => {
     const node = { partitionBits: 10, ...NO_HINTS }
     await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
       const client = await connectClient(cluster)
@@ -377,6 +387,28 @@ describe('write at ONE: a failed write has replaced its only copy, and there are
       )
       const consistency = receipt === false ? 'QUORUM' : 'ONE'
       expect([receipt, await cluster.run(client.get('k', { consistency }))]).toEqual(expected)
+      await cluster.run(client.disconnect())
+    })
+  })
+
+  test('a write at QUORUM that the failed write supersedes never appears', async () => {
+    const node = { partitionBits: 10, ...NO_HINTS }
+    await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old'))
+      cluster.kill(0)
+      await pause(client, cluster)
+      const timestamp = Math.floor(cluster.clientPorts().clock.wallMs()) - 50
+      await fail(client, cluster)
+      const { superseded } = await cluster.run(client.set('k', 'new', { timestamp }))
+      // A round would supersede later writes with a timestamp.
+      const { serial } = partsOf(cluster, 1)
+      const { cell } = serial.sole.find(KEY, serial.partitionOf(KEY), keyHash(KEY, 0, KEY.length))
+      expect(isSerial(cell, 0)).toBe(false)
+      cluster.kill(2)
+      await cluster.run(cluster.restart(0))
+      await pause(client, cluster)
+      expect([superseded, await cluster.run(client.get('k'))]).toEqual([true, 'failed'])
       await cluster.run(client.disconnect())
     })
   })
