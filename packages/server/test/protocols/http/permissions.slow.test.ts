@@ -72,7 +72,8 @@ async function begin(cluster: SimulatedCluster, line: string, headers: Headers) 
 
 describe('http: permissions', () => {
   test('http: the table of permissions: a row for each route, and no other', () => {
-    const node = { settings: { memory: { limits: {} } }, transport: {} } as NodeContext
+    const budgets = { meters: { add(_meters: object) {} } }
+    const node = { settings: { memory: { limits: {} } }, transport: {}, budgets } as NodeContext
     const routes = [
       ...allRoutes(node, () => null!, null!, null!).map(nameOf),
       ...HEALTH_PATHS.map((path) => `GET ${path}`),
