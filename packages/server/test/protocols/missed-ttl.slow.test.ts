@@ -101,6 +101,8 @@ test('keyspaces: after idling, a crash of a peer or a restart: no write waits fo
     cluster.kill(2)
     expect(await countWaits(cluster, 0)).toBe(0)
     await cluster.run(cluster.restart(2))
+    // The peers' greetings bring the lease. They come well before the first regular heartbeat.
+    await cluster.advance(20)
     expect(await countWaits(cluster, 2)).toBe(0)
   }))
 
