@@ -259,6 +259,26 @@ test.each([
   })
 })
 
+test.each([
+  ['UPDATE t SET v = 2, w = 2 WHERE k = 1 AND c = 1 IF v = 1', 'k, c', true],
+  ['DELETE FROM t WHERE k = 1 AND c = 1 IF v = 1', 'k, c', true],
+  ['DELETE FROM t WHERE k = 1 AND c = 1 IF v = 1', '(k, c)', true],
+  ['UPDATE t SET v = 2 WHERE k = 1 AND c = 1 IF v = 1', 'k, c', false],
+])('conditions: %s is raised, by key %s: no other column is hidden', async (text, key, waits) => {
+  const wide = [`CREATE TABLE t (k int, c int, v int, w int, PRIMARY KEY (${key}))`]
+  await withTables({ schema: wide, nodes: 1 }, async (world, cluster) => {
+    const { clock } = cluster.clientPorts()
+    const aheadMs = Math.floor(clock.wallMs() + 1_000)
+    await world.run(insert(1, 1), [], { timestamp: BigInt(aheadMs) * 1000n })
+    await world.run(text)
+    await cluster.advance(2)
+    await world.run('UPDATE t SET w = 3 WHERE k = 1 AND c = 1')
+    const v = text.startsWith('DELETE') ? null : 2
+    expect(await world.run('SELECT v, w FROM t')).toEqual([{ v, w: 3 }])
+    expect(clock.wallMs() > aheadMs).toBe(waits)
+  })
+})
+
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {
     const { clock } = cluster.clientPorts()

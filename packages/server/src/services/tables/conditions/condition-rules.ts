@@ -1,4 +1,5 @@
 import {
+  cellsOfWrites,
   contentOfCell,
   datedCell,
   type Entry,
@@ -19,6 +20,7 @@ import {
   compareStamps,
   isTombstone,
   KeyMap,
+  KeySet,
   type StampText,
 } from '@cassiopeia/protocol'
 import { quorumOf, type Row } from '../../../cluster/topology/cluster-view'
@@ -137,14 +139,28 @@ export class ConditionRules {
   }
 
   /**
-   * Returns how long a change with these writes must wait for the clock. Until then, a delete of a
-   * range or CQL partition would hide the later plain writes of all its rows.
+   * Returns how long a change with these writes must wait for the clock. Until then, it would hide
+   * later plain writes. A change need not wait if the stored cells would hide those anyway.
+   * @param known The head and the written rows, with all earlier changes.
    */
-  waitMs(writes: readonly RowWrite[], wallMs: number, change: PartitionChange): number {
+  waitMs(
+    writes: readonly RowWrite[],
+    known: readonly Buffer[],
+    wallMs: number,
+    change: PartitionChange,
+  ): number {
     const { hasCounters, clustering } = change.table
-    if (hasCounters || clustering.length === 0 || !isWide(change)) return 0
     const lastMs = writes.reduce((ms, { timestamp }) => Math.max(ms, Number(timestamp) / 1000), 0)
-    return lastMs > wallMs + DRIVER_AHEAD_MS ? Math.ceil(lastMs - wallMs) : 0
+    const aheadMs = Math.ceil(lastMs - wallMs)
+    if (hasCounters || aheadMs <= DRIVER_AHEAD_MS) return 0
+    if (clustering.length > 0 && isWide(change)) return aheadMs
+    // Only a node's wrong clock raises a change further. Waiting would then block the row.
+    if (aheadMs <= DRIVER_BEHIND_MS || aheadMs > AHEAD_MS_MAX + DRIVER_AHEAD_MS) return 0
+    const from = microsOf(lastMs - DRIVER_BEHIND_MS)
+    const ahead = known.filter((cell) => !isTombstone(cell, 0) && timestampOfCell(cell) >= from)
+    const hidden = new KeySet(ahead.flatMap(targetsOf))
+    const targets = cellsOfWrites(writes).flatMap(targetsOf)
+    return targets.every((target) => hidden.has(target)) ? 0 : aheadMs
   }
 
   /**
@@ -212,6 +228,14 @@ type Subject = number | Entry['kind']
 
 function subjectsOf(cell: Buffer): Subject[] {
   return contentOfCell(cell).entries.map((entry) => ('column' in entry ? entry.column : entry.kind))
+}
+
+/** Returns a name for what each entry sets or deletes. */
+function targetsOf(cell: Buffer): string[] {
+  return contentOfCell(cell).entries.map((entry) => {
+    const path = entry.kind === 'element' ? entry.path.toString('hex') : ''
+    return `${entry.kind} ${'column' in entry ? entry.column : ''} ${path} ${rowOf(cell)}`
+  })
 }
 
 function rowOf(cell: Buffer): string {

@@ -234,8 +234,8 @@ export class GroupRound {
         const covered = isLifted
           ? await readCovered(source, this.listed.values(), change)
           : undefined
+        const known = overlay?.cells ?? recording.cells
         if (covered !== undefined) {
-          const known = overlay?.cells ?? recording.cells
           cost += known.length + covered.length
           const rival = rules.highestRival(known, covered, cellsOfWrites(writes), timestamp)
           const lowered = rules.timestampAbove(rival, driver, wallMs, change)
@@ -245,7 +245,7 @@ export class GroupRound {
             if (this.lowest === undefined || own < this.lowest) this.lowest = own
           }
         }
-        const waitMs = rules.waitMs(writes, wallMs, change)
+        const waitMs = rules.waitMs(writes, known, wallMs, change)
         if (waitMs > WAIT_MS_MAX) {
           job.waitMs = Math.min(waitMs, ROUND_MS_MAX)
           continue
