@@ -586,7 +586,7 @@ export class WriteCoordinator implements WriteSink {
   }
 
   /**
-   * Like `confirmerOf`, if only a minority has reported a newer cell. Unless a majority soon has one,
+   * Like `confirmerOf`, for a write that `mayBeChosen`. Unless a majority soon has a newer version,
    * a plain read decides. Rejected: a round, whose ballot would supersede later stamped writes.
    */
   private readBackOf(write: WriteOperation): () => void {
@@ -596,17 +596,23 @@ export class WriteCoordinator implements WriteSink {
     const bytes = Buffer.from(stamp, 'hex')
     const answer = (isSuperseded: boolean) =>
       requester.onWritten(token, required, required, isSuperseded, bytes, 0)
+    const onFailed = () => requester.onFailed(token, undecidedError(bytes, 0))
+    const serial = this.shared.serial!
     const reader: Requester = {
       readsRemovals: true,
       onFound: (_, found, at) => answer(stampText(found, at + CELL_STAMP_AT) !== stamp),
-      onNotFound: () => answer(true),
-      onFailed: () => requester.onFailed(token, undecidedError(bytes, 0)),
+      // A read that has become atomic returns no tombstone, not even that of this write.
+      onNotFound: () =>
+        this.shared.ports.timers.soon(() => {
+          serial.read(key, deadlineMs).then(({ changed }) => answer(changed !== stamp), onFailed)
+        }),
+      onFailed,
       onWritten() {},
     }
     return async () => {
       const nowMs = this.shared.ports.time.refresh()
       const untilMs = Math.min(nowMs + CELL_WAIT_MS_MIN + distanceMs, (nowMs + deadlineMs) / 2)
-      if (await awaitNewer(this.shared.serial!, key, stamp, untilMs)) answer(true)
+      if (await awaitNewer(serial, key, stamp, untilMs)) answer(true)
       else this.reads.get(reader, token, level, deadlineMs, key, 0, key.length, partition, hash)
     }
   }
@@ -779,15 +785,18 @@ function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): bo
   return !isWeakStamp(stampText(core.newest, 0))
 }
 
-/** Whether the cell above a write with a client's stamp may be no newer version, or a failed one. */
+/** Whether the cell that dominates a stamped write may have an older version, or a failed write. */
 function mayReturn({ core, row, level }: WriteOperation): boolean {
   if (core.metSerial) return true
   return !includesMajority(row, level) && !isWeakStamp(stampText(core.newest, 0))
 }
 
-/** Whether a quorum may still accept a dominated write that needs a majority. */
-function mayBeChosen({ core, view, row, level }: WriteOperation): boolean {
-  if (core.accepted === 0 || !view.marksWeakWrites || !includesMajority(row, level)) return false
+/** Whether a dominated write that needs a majority may be the key's version after all. */
+function mayBeChosen({ core, view, row, level, partition }: WriteOperation): boolean {
+  if (!view.marksWeakWrites || !includesMajority(row, level)) return false
+  // A round may have found the write on another replica, and stored it under the round's ballot.
+  if (core.metSerial && !view.isSole(partition)) return true
+  if (core.accepted === 0) return false
   return !quorumOf(row, ConsistencyLevel.QUORUM).joint.isWitnessed(core.holding & ~core.accepted)
 }
 

@@ -15,6 +15,7 @@ import {
 import { type Damage, damageFile } from '../../../../../test/sim/damage/damages'
 import { byTier, deepOnly } from '../../../../../test/tiers'
 import type { SimulatedCluster } from '../../../src'
+import { readAsSerial } from '../../../src/replication/coordinator/plain-operations'
 import { advance } from '../../../src/replication/paxos/operations/advance'
 import { isWeakCell, markStrength } from '../../../src/replication/replica/weak-writes'
 import { connectClient, withCluster } from '../../node/support'
@@ -472,5 +473,46 @@ test('write at QUORUM: it has failed, and a round has missed it: it never appear
     cluster.heal()
     expect(await readLater(client, cluster)).toBe('old')
     await cluster.run(client.disconnect())
+  })
+})
+
+describe('write at QUORUM with a timestamp: a round has found it on node 0', () => {
+  test.each([
+    ['set', [1, 2], 'new'],
+    ['del', [0, 2], undefined],
+  ])('nodes answer a %s in the order %j: it is not superseded', async (_, order, value) => {
+    const node = { partitionBits: 10, ...NO_HINTS }
+    await withCluster({ nodes: 3, seed: 7, node }, async (cluster) => {
+      const client = await connectClient(cluster)
+      await cluster.run(client.set('k', 'old', { consistency: 'ALL' }))
+      await cluster.advance(1_000)
+      const delayed = new Map<number, () => void>()
+      for (const node of [0, 1, 2]) {
+        const { local, serial } = partsOf(cluster, node)
+        const { coordinator } = (cluster.node(node) as Internal).services
+        const write = local.write.bind(local)
+        local.write = (mode: WriteMode, cell: Buffer, at: number, ...rest: Internal[]) => {
+          if (isSerial(cell, at) || delayed.has(node)) return write(mode, cell, at, ...rest)
+          const [copy, partition, hash, sink, token] = [Buffer.from(cell), ...rest]
+          if (node === 0) write(mode, cell, at, partition, hash, { onWritten() {} }, 0)
+          delayed.set(node, () =>
+            node === 0 ? sink.onWritten(token, undefined, 0) : write(mode, copy, at, ...rest),
+          )
+          return undefined
+        }
+        // Reads become atomic, as they do on a busy key.
+        coordinator.reads.get = (...[requester, token, level, deadlineMs]: Internal[]) =>
+          readAsSerial(serial, KEY, requester, token, deadlineMs, level)
+      }
+      const options = { timestamp: Math.floor(cluster.clientPorts().clock.wallMs()) - 50 }
+      const receipt = value ? client.set('k', value, options) : client.del('k', options)
+      await cluster.advance(20)
+      await round()(client, cluster)
+      await cluster.advance(10)
+      for (const node of order) delayed.get(node)!()
+      const { superseded } = await cluster.run(receipt)
+      expect([superseded, await cluster.run(client.get('k'))]).toEqual([false, value])
+      await cluster.run(client.disconnect())
+    })
   })
 })
