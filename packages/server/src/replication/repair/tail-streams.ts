@@ -1,4 +1,4 @@
-import { Sleeper } from '@cassiopeia/env'
+import { Sleeper, within } from '@cassiopeia/env'
 import {
   BoundedMap,
   CassioError,
@@ -141,7 +141,9 @@ export class TailStreams implements Streams {
         if (isRemote) this.link.note(isFailure ? 0 : answer.cells.length, tookMs)
         if (isFailure) throw answer
         await staged.add(unpackCells(answer.cells))
-        await this.limitRest(onPage(answer.cells.length, tookMs))
+        const pause = onPage(answer.cells.length, tookMs)
+        // The pause must end before the source releases its idle snapshot.
+        if (pause !== undefined) await within(ports.timers, IDLE_MS / 2, pause)
         if (answer.state === 'last') break
         if (answer.state === 'busy') await this.sleep(BUSY_MS)
         else page += 1
@@ -227,13 +229,6 @@ export class TailStreams implements Streams {
   private nextId(): string {
     this.ids += 1
     return `${this.parts.generation}.${this.ids}`
-  }
-
-  /** Waits for `rest`, but not so long that the source would release its snapshot. */
-  private async limitRest(rest: Promise<void> | undefined): Promise<void> {
-    if (rest === undefined) return
-    const limit = new Sleeper(this.parts.ports.timers)
-    await Promise.race([rest, limit.sleep(IDLE_MS / 2)]).finally(() => limit.wake())
   }
 
   private async sleep(ms: number): Promise<void> {
