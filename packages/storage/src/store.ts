@@ -117,7 +117,7 @@ export interface CellStore {
   /** Whether a cell with this hash was passed to `write` and is neither visible nor refused yet. */
   isPending(hash: KeyHash): boolean
 
-  /** Has the batch of the next `write` wait for `screen` before it enters the commit log. */
+  /** Makes the batch of the next `write` wait for `screen` before it enters the commit log. */
   screenBatch?(screen: BatchScreen): void
 
   /**
@@ -390,9 +390,9 @@ export interface StoreHold {
 }
 
 /**
- * Gets the cells of a batch in their order, once all earlier batches are visible. The cells are valid
- * until it resolves. It may read, but must not wait for a write. A rejection with ENOSPC refuses the
- * batch. Any other makes the store fail.
+ * Gets the cells of a batch in their order, once all earlier batches are visible. The cells are
+ * valid until it resolves. It may read, but must not wait for a write. A rejection with ENOSPC
+ * refuses the batch. Any other makes the store fail.
  */
 export type BatchScreen = (
   cells: readonly { cell: Buffer; partition: Partition; hash: KeyHash }[],

@@ -38,7 +38,7 @@ export class RowTrimmer {
   isInDoubt = false
   private cellBytes = 0
   private subjectBytes = 0
-  /** By the part of the key behind the place. Latin-1 strings keep no page or pool in memory. */
+  /** The cells, by the key's suffix within the row. Strings keep no page or pool in memory. */
   private cells = new KeyMap<string>()
   /** The highest timestamp for each result of `subjectOf`. */
   private readonly newest = new KeyMap<bigint>()
@@ -170,7 +170,7 @@ export class RowTrimmer {
     return isSame ? cell : trimmedCell(cell, { ...content, entries })
   }
 
-  /** As in the sweep, the entry gets the earliest expiry, so no reader returns its empty value. */
+  /** Empties an expired value, and sets the earliest expiry so that no reader returns it. */
   private withoutExpiredValue(entry: Entry): Entry {
     if (!('value' in entry) || !entry.value?.length) return entry
     if (!isUnexpired(entry.expiry, this.passedSeconds))

@@ -13,7 +13,7 @@ import { isUnexpired } from './hides'
 import type { Entry } from './row'
 import { placeEndOf } from './row-key'
 
-/** Only the whole cells can tell which of two writes wins. It ends once the replicas agree. */
+/** Thrown if trimmed cells cannot decide a tie. A retry succeeds once the replicas agree. */
 export class UndecidedTie extends CassioError {
   constructor() {
     super('CASSIO_TIMEOUT', 'the replicas do not agree yet on two writes with one timestamp')

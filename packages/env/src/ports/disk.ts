@@ -118,7 +118,7 @@ export interface DiskFile {
    * this as fatal.
    */
   sync(): Promise<void>
-  /** Whether `syncNow` may be called. Not if the event loop also runs somebody else's program. */
+  /** Whether `syncNow` may be called. It is false if an application shares the event loop. */
   readonly maySyncNow?: boolean
   /** Like `sync`, but blocks the event loop. */
   syncNow?(): void

@@ -75,7 +75,7 @@ const LOSSES: Readonly<Record<string, readonly Loss[]>> = Object.freeze({
   clock: [],
   // Without it, the node assumes that any tombstone may have been purged.
   purged: [],
-  // It has only writes that no majority is known to have.
+  // This file holds only writes that no majority is known to have.
   replaced: [],
 })
 

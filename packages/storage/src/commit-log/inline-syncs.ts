@@ -8,9 +8,9 @@ const BYTES_MAX = 16 * 1024
 const WEIGHT = 1 / 16
 /** A longer sync is a stall. */
 const STALL_MS = 10
-/** Stalls are a debt, of which this share of all time is forgiven. */
+/** Stalls add up to a debt, which shrinks by this share of the time that passes. */
 const STALL_SHARE = 1 / 100
-/** Other threads sync while the debt is higher. A single hiccup of the machine stays below it. */
+/** Other threads sync while the debt exceeds this limit. One short stall stays below it. */
 const DEBT_MS_MAX = 50
 const PAUSE_MS_MAX = 60_000
 /** The event loop has time to wait for the disk while its other work takes at most this share. */

@@ -139,7 +139,9 @@ export class Segment {
     return this.lastSync
   }
 
-  /** Whether `syncNow` may follow a batch of `bytes`: no sync is open, and the file will not grow. */
+  /**
+   * Whether `syncNow` may follow a batch of `bytes`: no sync is open, and the file will not grow.
+   */
   maySyncNow(bytes: number): boolean {
     const fits = this.bytes + BATCH_HEADER_BYTES + bytes <= this.preallocatedBytes
     return fits && this.openSyncs === 0 && this.file.maySyncNow === true

@@ -192,7 +192,7 @@ class LockFile implements FileLock {
 
   /** Restores deleted files, unless another process has taken the lock meanwhile. */
   private async restoreFiles(): Promise<void> {
-    // The usual case, without the six hand-overs to other threads that the checks below take.
+    // The files are usually intact. This check saves six calls to the thread pool.
     if (this.sign.isIntactHere() && hasClaim(this.path, this.files.claim)) return
     const isSignGone = await this.sign.isGone()
     const isHeld = await this.claimant.holds(this.path)

@@ -1,7 +1,7 @@
 import { sumOf } from '@cassiopeia/protocol'
 import type { BudgetName, MemoryPlan } from './memory-plan'
 
-/** For some budgets, a function that returns how many bytes one part of the node holds in it. */
+/** Maps a budget to a function that returns how many bytes one part of the node holds in it. */
 type Meters = Readonly<Partial<Record<BudgetName, () => number>>>
 
 /** Measures the use of each memory budget on request. A part that is not loaded uses nothing. */
@@ -10,7 +10,7 @@ export class BudgetMeters {
 
   constructor(private readonly plan: MemoryPlan) {}
 
-  /** Only for parts that last as long as the node: meters are never removed. */
+  /** Meters are never removed, so the measured part must last as long as the node. */
   add(meters: Meters): void {
     this.parts.push(meters)
   }

@@ -76,8 +76,8 @@ export async function claimStamp(
 }
 
 /**
- * Whether another content may have the cell's stamp although no claim says so. This cluster does not
- * claim the stamps that it makes itself, and the claim of an old stamp may have expired.
+ * Whether another content may have the cell's stamp although no claim says so. This cluster does
+ * not claim the stamps that it makes itself, and the claim of an old stamp may have expired.
  */
 export function mayLackClaim({ view, ports }: Coordination, cell: Buffer): boolean {
   if (stampMs(cell, CELL_STAMP_AT) < ports.time.wallMs - CLAIM_MS / 2) return true
@@ -101,7 +101,9 @@ export function sharesStamp(cell: Buffer, other: Buffer, at: Offset): boolean {
   )
 }
 
-/** Moves a cell's stamp up or down by up to about 2^48, depending on `content`. A delete moves most. */
+/**
+ * Moves a cell's stamp up or down by up to about 2^48, depending on `content`. A delete moves most.
+ */
 export function stampBeside(cell: Buffer, content: Buffer, direction: 1n | -1n): void {
   const given = (cell.readBigUInt64BE(CELL_STAMP_AT) << 64n) | cell.readBigUInt64BE(TAG_AT)
   const steps = isTombstone(cell, 0) ? 2 ** 32 : sha256Of(content).readUInt32BE(0)

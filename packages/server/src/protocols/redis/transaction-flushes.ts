@@ -9,7 +9,7 @@
  * 2. All other keys are deleted as by a plain flush. Clients that need a locked key wait.
  * 3. The transaction commits, which flushes and changes its own keys.
  *
- * So a client that has seen the commit finds no old key, and its writes stay.
+ * The sweep ends before the commit, so later reads find no old key, and later writes are kept.
  *
  * Rejected: sweeping after the commit. The sweep would either delete later writes, or spare every
  * old value that a client has changed meanwhile, such as a busy counter.

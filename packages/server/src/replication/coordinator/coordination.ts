@@ -427,8 +427,9 @@ export class Coordination {
   }
 
   /**
-   * Starts the wheel's timer, unless it is running. `onDue` may have started it via `watch`. It fires
-   * at every tick, because operations that wait for the disk rely on it to refresh `LoopTime`.
+   * Starts the wheel's timer, unless it is running. `onDue` may have started it via `watch`. It
+   * fires at every tick, because operations that wait for the disk rely on it to refresh
+   * `LoopTime`.
    */
   private arm(): void {
     if (this.timer !== undefined || this.closed) return

@@ -295,8 +295,8 @@ export async function settleStampedWrite(
 
 /**
  * Like `settleStampedWrite`, for a weak write. A round's cell above it proves nothing: if the round
- * has changed nothing, any copy of the write may still be applied (`weak-writes.ts`). So the write is
- * applied now, and is superseded only by a decided version.
+ * has changed nothing, any copy of the write may still be applied (`weak-writes.ts`). So the write
+ * is applied now, and is superseded only by a decided version.
  *
  * @returns 'unread' if no majority has answered; undefined if the write is still undecided.
  */
@@ -322,7 +322,7 @@ export async function settleWeakWrite(
   }
 }
 
-/** Whether a majority has a version above `stamp` in time. It begins no round, and never rejects. */
+/** Whether a majority has a version above `stamp` in time. Begins no round, and never rejects. */
 export function awaitNewer(
   serial: SerialWrites,
   key: Buffer,

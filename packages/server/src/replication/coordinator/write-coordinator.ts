@@ -785,7 +785,7 @@ function mayVanish({ core, view, row, level, cell, cellAt }: WriteOperation): bo
   return !isWeakStamp(stampText(core.newest, 0))
 }
 
-/** Whether the cell that dominates a stamped write may have an older version, or a failed write. */
+/** Whether the cell that dominates a stamped write may hold an older or a failed write. */
 function mayReturn({ core, row, level }: WriteOperation): boolean {
   if (core.metSerial) return true
   return !includesMajority(row, level) && !isWeakStamp(stampText(core.newest, 0))

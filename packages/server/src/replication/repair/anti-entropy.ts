@@ -89,7 +89,7 @@ const JITTER = 0.2
 const EARLY_SHARE = 0.2
 /** While the node serves clients, a routine session pauses this long between its steps. */
 const PAUSE_MS = 1
-/** A partition that has waited for this many intervals is no routine: repair has to catch up. */
+/** A partition is overdue after this many intervals. Repair then catches up without pauses. */
 const OVERDUE_INTERVALS = 2
 
 export interface AntiEntropyOptions {

@@ -75,7 +75,7 @@ export interface Listing {
  * that is furthest behind has no waiting entries, so the reading always makes progress.
  */
 export class DigestReader {
-  /** For each partition, in the order of `RepairContext.replicasOf`. */
+  /** Maps each partition to its replicas' digests, in the order of `RepairContext.replicasOf`. */
   private readonly received = new Map<Work, readonly Received[]>()
   /** For each replica, the partitions that it holds. */
   private readonly shares: ReadonlyMap<Participant, readonly Work[]>

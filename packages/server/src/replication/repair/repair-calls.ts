@@ -267,7 +267,7 @@ export interface Participant {
   readonly peer: RepairPeer
   /** The member's index in the cluster map. Absent for this node. */
   readonly seat?: number
-  /** Only this node has it. It returns undefined below `FeatureLevel.wholeRepairs`. */
+  /** Set only for this node. Returns undefined below `FeatureLevel.wholeRepairs`. */
   readonly streams?: () => Streams | undefined
   /** Set for an earlier release, which checks expiry at the time `cutoffMs`, not at `judgedMs`. */
   readonly judgesByCutoff?: boolean

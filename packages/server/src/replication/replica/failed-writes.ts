@@ -15,10 +15,10 @@ import { PeerInterface } from '../../cluster/topology/peer-interface'
 
 /** The size of the hash table of failed writes. */
 const SLOTS = 4_096
-/** Callers give up sooner. */
+/** The timeout of `hasRival`. Callers usually stop waiting sooner. */
 const ANSWER_MS = 2_000
 
-/** A write, as the time of its stamp and checksums of its key with the stamp, and of its content. */
+/** Identifies a write. `name` is a checksum of its key and stamp, and `content` of its value. */
 interface WriteDigest {
   readonly ms: number
   readonly name: number
@@ -40,8 +40,8 @@ export const FAILED_PEERS: PeerInterface<FailedPeer> = new PeerInterface<FailedP
 })
 
 /**
- * Remembers the stamps that this node's errors have disclosed. Such a write may exist only as a hint,
- * or wait for a stalled disk. No replica then shows that its stamp is taken.
+ * Remembers the stamps that this node's errors have disclosed. Such a write may exist only as a
+ * hint, or wait for a stalled disk. No replica then shows that its stamp is taken.
  */
 export class FailedWrites implements FailedPeer {
   /** `forgottenMs` is the highest time of the slot's earlier writes. */

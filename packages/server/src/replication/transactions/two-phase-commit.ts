@@ -475,7 +475,7 @@ function mapLimited<Item, Result>(
   return items.map((item) => limit.run(() => run(item)))
 }
 
-/** Like `Promise.allSettled` of `mapLimited`, but items that wait take no memory. */
+/** Returns each item's outcome. Unlike `mapLimited`, it allocates nothing for items that wait. */
 async function settleMany<Item, Result>(
   items: readonly Item[],
   run: (item: Item) => Promise<Result>,

@@ -8,7 +8,8 @@ import type { Step, StepSink } from '../steps/step'
 export class BaseCells {
   /**
    * The large cells of unanswered accepts, by their keys as latin1. The store cannot return them
-   * yet. A busy key's next difference often arrives in that time, as rounds wait only for a majority.
+   * yet. A busy key's next difference often arrives in that time, as rounds wait only for a
+   * majority.
    */
   private readonly unwritten = new KeyMap<Buffer>()
 

@@ -28,14 +28,14 @@ import type { ReplacedRecord } from '../../replica/replaced-record'
 import { isWeakCell, weakWriteAbove } from '../../replica/weak-writes'
 
 /**
- * Rule 5 of `weak-writes.ts`. A cell that is not weak may replace the only copy of a weak write, and
- * then never be chosen. So the replica keeps the write until it is *safe*: a majority has agreed on
- * its version, or on a later one.
+ * Rule 5 of `weak-writes.ts`. A cell that is not weak may replace the only copy of a weak write,
+ * and then never be chosen. So the replica keeps the write until it is *safe*: a majority has
+ * agreed on its version, or on a later one.
  *
  * 1. `onCell` notes the times of weak writes by their keys' hashes. Other cells cost nothing unless
  *    such a time lies above their partition's proof.
- * 2. Otherwise `screen` reads the key before the cell's batch enters the commit log. If a weak write
- *    is being replaced, it asks the other replicas, and usually finds the write safe.
+ * 2. Otherwise `screen` reads the key before the cell's batch enters the commit log. If a weak
+ *    write is being replaced, it asks the other replicas, and usually finds the write safe.
  * 3. If not, the write is saved in the `ReplacedRecord` first, or else the batch is refused.
  * 4. `settle` applies it by a round if the majority's version is older. Until then repair proves
  *    nothing beyond it, so no tombstone that covers it is purged.
@@ -95,7 +95,7 @@ export class ReplacedWrites implements WeakKeeper {
   /** Writes that were kept until recently. This replica's own cell may still be older. */
   private readonly safe = new KeyMap<SafeWrite>()
   private bytes = 0
-  /** By the key's hash: the highest time of a cell with a weak write. */
+  /** The highest time of a cell with a weak write, indexed by the key's hash. */
   private times: Float64Array | undefined
   private highestMs: number
   /** Up to this time, any key may have a weak write from before the node's start. */
@@ -131,8 +131,9 @@ export class ReplacedWrites implements WeakKeeper {
   }
 
   /**
-   * Returns the kept write that a round's cell has missed, which is a reason to refuse the cell. The
-   * refusals end after `SETTLE_MS`, because the write may be waiting for that cell to unlock its key.
+   * Returns the kept write that a round's cell has missed, which is a reason to refuse the cell.
+   * The refusals end after `SETTLE_MS`, because the write may be waiting for that cell to unlock
+   * its key.
    */
   missedBy(cell: Buffer, at: Offset): Buffer | undefined {
     const kept = this.kept.size > 0 ? this.kept.get(nameOf(cell, at)) : undefined

@@ -112,7 +112,9 @@ export class TrimmedRows {
     return this.countByPartition.has(partition)
   }
 
-  /** Must be called with each colocated cell that becomes visible where `hasRowsIn`. Never throws. */
+  /**
+   * Must be called with each colocated cell that becomes visible where `hasRowsIn`. Never throws.
+   */
   onWritten(cell: Buffer): void {
     const row = this.byPrefix.get(cell.toString('latin1', CELL_HEADER_BYTES, placeEndOf(cell)))
     row?.written?.push(copyOf(cell, 0, cell.length))
@@ -130,7 +132,7 @@ export class TrimmedRows {
     } else this.resize(row, trimmer.bytes)
   }
 
-  /** Has the partition's rows loaded again, because cells have arrived without `onWritten`. */
+  /** Marks the partition's rows for reloading, because cells have arrived without `onWritten`. */
   outdate(partition: number): void {
     for (const row of this.byPrefix.values()) {
       if (row.partition === partition) row.version = undefined
