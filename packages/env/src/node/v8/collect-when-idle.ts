@@ -9,6 +9,8 @@ const CHECK_EVERY_MS = 1_000
  * spent waiting for a processor counts as busy.
  */
 const ACTIVE_MAX = 0.2
+/** After this many busy checks, V8 has collected by itself, and a pause would only delay clients. */
+const CHECKS_MAX = 15
 
 /**
  * Collects garbage once, after the first second in which the event loop had little to do. V8
@@ -18,13 +20,15 @@ const ACTIVE_MAX = 0.2
  */
 export function collectWhenIdle(collect = collectGarbage, checkEveryMs = CHECK_EVERY_MS): void {
   let last = performance.eventLoopUtilization()
+  let checks = 0
   const timer = setInterval(() => {
     const now = performance.eventLoopUtilization()
     const { utilization } = performance.eventLoopUtilization(now, last)
     last = now
-    if (utilization > ACTIVE_MAX) return
-    clearInterval(timer)
-    collect()
+    checks += 1
+    const isIdle = utilization <= ACTIVE_MAX
+    if (isIdle || checks === CHECKS_MAX) clearInterval(timer)
+    if (isIdle) collect()
   }, checkEveryMs)
   timer.unref()
 }

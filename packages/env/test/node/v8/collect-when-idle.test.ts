@@ -1,3 +1,4 @@
+/** @jest-sandbox */
 import { performance } from 'node:perf_hooks'
 import { collectWhenIdle } from '../../../src/node/v8/collect-when-idle'
 
@@ -27,4 +28,18 @@ test('startup garbage: a busy node does not collect it, and an idle one does so 
   await idle
   clearInterval(alive)
   expect(collectedAfter).toEqual([10])
+})
+
+test('startup garbage: a node has long been busy: it does not pause when its load falls', () => {
+  const load = { idle: 0, active: 0, utilization: 1 }
+  const spy = jest.spyOn(performance, 'eventLoopUtilization').mockReturnValue(load)
+  const collect = jest.fn()
+  jest.useFakeTimers()
+  collectWhenIdle(collect)
+  jest.advanceTimersByTime(60_000)
+  load.utilization = 0.1
+  jest.advanceTimersByTime(60_000)
+  jest.useRealTimers()
+  spy.mockRestore()
+  expect(collect).not.toHaveBeenCalled()
 })

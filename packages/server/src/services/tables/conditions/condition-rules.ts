@@ -164,8 +164,8 @@ export class ConditionRules {
   }
 
   /**
-   * Returns the highest timestamp below `limit` among the cells that may hide an entry of `written`,
-   * or that such an entry must hide. The order of all other entries makes no difference to readers.
+   * Returns the highest timestamp below `limit` among the cells that may hide an entry of
+   * `written`, or that such an entry must hide. Readers cannot see the order of other entries.
    * @param cells The head and the written rows, with all earlier changes.
    * @param covered The cells of the rows in the ranges that `written` deletes.
    */
