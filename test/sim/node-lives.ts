@@ -228,6 +228,7 @@ export class NodeLives {
   /** Ends what keeps nodes down, and resolves when all serve that are to. */
   async heal(staysDead: number | undefined): Promise<void> {
     this.healed = true
+    this.downUntilMs.fill(0)
     for (const disk of this.disks) disk.clear()
     if (staysDead !== undefined && staysDead < this.nodes && this.gone.size === 0) {
       this.end(staysDead, 'kill')
