@@ -8,6 +8,8 @@ const BYTES_MAX = 16 * 1024
 const WEIGHT = 1 / 16
 /** A longer sync is a stall. */
 const STALL_MS = 10
+/** A thread's sync also waits for a core and for the event loop, which is no fault of the disk. */
+const THREAD_STALL_MS = 100
 /** Stalls add up to a debt, which shrinks by this share of the time that passes. */
 const STALL_SHARE = 1 / 100
 /** Other threads sync while the debt exceeds this limit. One short stall stays below it. */
@@ -53,7 +55,7 @@ export class InlineSyncs {
     this.usualMs += WEIGHT * (Math.min(tookMs, STALL_MS) - this.usualMs)
     this.usualCells += WEIGHT * (cells - this.usualCells)
     if (wasInline) this.excusedMs += tookMs
-    if (tookMs <= STALL_MS) return
+    if (tookMs <= (wasInline ? STALL_MS : THREAD_STALL_MS)) return
     const untilMs = Math.max(this.forgivenMs, nowMs) + tookMs / STALL_SHARE
     this.forgivenMs = Math.min(untilMs, nowMs + PAUSE_MS_MAX)
   }

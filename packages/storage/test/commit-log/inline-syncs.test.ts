@@ -18,6 +18,15 @@ describe('inline syncs: the rule', () => {
     ['an event loop that is busy with reads', after(50, 1, 0.3, 600), 100, false],
   ])('%s', (_, rule, bytes, takes) => expect(rule.takes(bytes, 1_000)).toBe(takes))
 
+  test.each([
+    [30, true],
+    [300, false],
+  ])('syncs on threads took %i ms during a peak: the loop syncs after it: %s', (tookMs, takes) => {
+    const rule = after(20, 1, tookMs)
+    for (let i = 0; i < 100; i += 1) rule.note(1, 500, 500.3, false)
+    expect(rule.takes(100, 1_000)).toBe(takes)
+  })
+
   test('stalls: after the second, threads take over until enough is forgiven', () => {
     const rule = after(50, 1, 0.1)
     rule.note(1, 0, 40, true)
