@@ -2,7 +2,7 @@ import { formOf } from '@cassiopeia/collections'
 import type { Ports } from '@cassiopeia/env'
 import { Files } from '@cassiopeia/files'
 import { sumOf, ValueKind, valueBytesMax } from '@cassiopeia/protocol'
-import { SharedTimer } from '../base/common/shared-timer'
+import type { SharedTimer } from '../base/common/shared-timer'
 import { usesShortcut } from '../base/common/shortcuts'
 import { Acceptor, type AcceptorOwner } from '../base/transport/acceptor'
 import { type TransportPorts, transportPorts } from '../base/transport/transport-ports'
@@ -257,7 +257,7 @@ function connectCluster(
     },
   })
   membership.features.withLeftovers = () => reports.withLeftovers()
-  const regular = new SharedTimer(timers, () => time.refresh())
+  const { regular } = transport
   const gossipService = new GossipService({
     core: gossip,
     clocks: stamper,

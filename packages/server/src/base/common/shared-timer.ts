@@ -20,6 +20,8 @@ export class SharedTimer {
   private readonly jobs = new Set<Job>()
   private timer: Timer | undefined
   private dueMs = Number.POSITIVE_INFINITY
+  /** Whether jobs are running. The timer is armed once, after the last of them. */
+  private isAwake = false
 
   constructor(
     private readonly timers: Timers,
@@ -45,7 +47,18 @@ export class SharedTimer {
     }
   }
 
+  /** Like `add`, but the work runs only once. */
+  after(delayMs: number, toleranceMs: number, work: () => void): Timer {
+    const run = () => {
+      timer.cancel()
+      work()
+    }
+    const timer = this.add({ intervalMs: () => delayMs, toleranceMs, run })
+    return timer
+  }
+
   private arm(): void {
+    if (this.isAwake) return
     const latest = [...this.jobs].map(({ nextMs, toleranceMs }) => nextMs + toleranceMs)
     const dueMs = Math.min(...latest)
     if (this.timer !== undefined && dueMs === this.dueMs) return
@@ -60,11 +73,13 @@ export class SharedTimer {
     const nowMs = this.nowMs()
     const lateMs = Math.max(0, nowMs - this.dueMs)
     this.timer = undefined
+    this.isAwake = true
     for (const job of this.jobs) {
       if (job.nextMs > nowMs) continue
       job.nextMs = nowMs + job.intervalMs()
       job.run(lateMs)
     }
+    this.isAwake = false
     this.arm()
   }
 }

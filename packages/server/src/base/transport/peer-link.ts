@@ -32,6 +32,9 @@ import { Link, type LinkLimits, type LinkOwner } from './link'
 import { PingPace } from './ping-pace'
 import type { TransportPorts } from './transport-ports'
 
+/** A ping may be late by this share of its interval. */
+const PING_TOLERANCE = 0.2
+
 export interface PeerLinkOwner {
   /**
    * A connection is ready. `welcome` describes the peer. If this throws a CassioError, the
@@ -461,7 +464,13 @@ export class PeerLink implements LinkOwner {
     const at = link.begin(MessageType.PING, 8)
     link.writer.buffer.writeDoubleBE(nowMs, at)
     this.answers.onAsked(pingName(nowMs), nowMs)
-    this.timer = this.ports.timers.after(this.pace.onPing(nowMs), () => this.onPingDue(link))
+    const pauseMs = this.pace.onPing(nowMs)
+    const { timers, regular } = this.ports
+    const run = () => this.onPingDue(link)
+    // In a small cluster each heartbeat goes to all peers, and the ping leaves in the same write.
+    this.timer = this.pace.maySlowDown
+      ? timers.after(pauseMs, run)
+      : regular.after(pauseMs, pauseMs * PING_TOLERANCE, run)
   }
 
   private onPong(buffer: Buffer, from: number, to: number): void {

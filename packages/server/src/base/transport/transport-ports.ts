@@ -6,6 +6,7 @@ import {
   RepeatedLines,
   type Timers,
 } from '@cassiopeia/env'
+import { SharedTimer } from '../common/shared-timer'
 import type { Tracing } from '../telemetry/tracing'
 import type { Flusher } from './flusher'
 import type { LoopTime } from './loop-time'
@@ -18,6 +19,7 @@ import type { TurnClock } from './turn-clock'
 export interface TransportPorts {
   readonly network: Network
   readonly timers: Timers
+  readonly regular: SharedTimer
   readonly random: Random
   readonly logger: Logger
   /** For log lines that unknown callers and slow clients can cause by the thousand. */
@@ -46,6 +48,7 @@ export function transportPorts(
   return {
     network,
     timers,
+    regular: new SharedTimer(timers, () => time.refresh()),
     random,
     logger,
     repeatedLines: new RepeatedLines(logger, timers),

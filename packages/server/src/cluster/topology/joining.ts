@@ -17,6 +17,7 @@ import {
   type Welcome,
 } from '@cassiopeia/protocol'
 import type { NodeSettings } from '../../base/common/options'
+import { SharedTimer } from '../../base/common/shared-timer'
 import { Flusher } from '../../base/transport/flusher'
 import { LoopTime } from '../../base/transport/loop-time'
 import type { NodeTls } from '../../base/transport/node-tls'
@@ -65,6 +66,7 @@ export class Joining implements PeerLinkOwner {
       logger,
       time,
       repeatedLines: this.lines,
+      regular: new SharedTimer(timers, () => time.refresh()),
       flusher: new Flusher(timers),
       outputBudget: new OutputBudget(settings.answerBytesMax, timers),
       turnClock,

@@ -39,3 +39,15 @@ test('shared timer: the only work is replaced at the same moment: the new work r
   await simulation.advance(1_100)
   expect(work.run).toHaveBeenCalledTimes(1)
 })
+
+test('shared timer: work that runs once joins the wake-up of regular work', async () => {
+  const simulation = new Simulation({ seed: 1 })
+  const { timers, clock } = simulation.process('node').ports
+  const shared = new SharedTimer(timers, () => clock.monotonicMs())
+  const beats: number[] = []
+  const pings: number[] = []
+  shared.add({ intervalMs: () => 200, toleranceMs: 0, run: () => beats.push(clock.monotonicMs()) })
+  shared.after(300, 200, () => pings.push(clock.monotonicMs()))
+  await simulation.run(() => simulation.sleep(2_000))
+  expect(pings).toEqual([beats[1]])
+})
