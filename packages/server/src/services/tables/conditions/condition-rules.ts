@@ -159,8 +159,13 @@ export class ConditionRules {
     const from = microsOf(lastMs - DRIVER_BEHIND_MS)
     const ahead = known.filter((cell) => !isTombstone(cell, 0) && timestampOfCell(cell) >= from)
     const hidden = new KeySet(ahead.flatMap(targetsOf))
-    const targets = cellsOfWrites(writes).flatMap(targetsOf)
-    return targets.every((target) => hidden.has(target)) ? 0 : aheadMs
+    const deleted = new KeySet(
+      ahead.filter((cell) => subjectsOf(cell).includes('delete')).map(rowOf),
+    )
+    const isHidden = (cell: Buffer) =>
+      (cell[partAtOf(cell)] === KeyPart.rows && deleted.has(rowOf(cell))) ||
+      targetsOf(cell).every((target) => hidden.has(target))
+    return cellsOfWrites(writes).every(isHidden) ? 0 : aheadMs
   }
 
   /**

@@ -245,7 +245,8 @@ export class GroupRound {
             if (this.lowest === undefined || own < this.lowest) this.lowest = own
           }
         }
-        const waitMs = rules.waitMs(writes, known, wallMs, change)
+        // The reads may have found plain writes that were made after the round began.
+        const waitMs = rules.waitMs(writes, known, parts.ports.clock.wallMs(), change)
         if (waitMs > WAIT_MS_MAX) {
           job.waitMs = Math.min(waitMs, ROUND_MS_MAX)
           continue
