@@ -604,7 +604,9 @@ export class WriteCoordinator implements WriteSink {
       // A read that has become atomic returns no tombstone, not even that of this write.
       onNotFound: () =>
         this.shared.ports.timers.soon(() => {
-          serial.read(key, deadlineMs).then(({ changed }) => answer(changed !== stamp), onFailed)
+          serial
+            .read(key, deadlineMs)
+            .then(({ precedence, changed }) => answer((precedence ?? changed) !== stamp), onFailed)
         }),
       onFailed,
       onWritten() {},
