@@ -74,12 +74,15 @@ export class SharedTimer {
     const lateMs = Math.max(0, nowMs - this.dueMs)
     this.timer = undefined
     this.isAwake = true
-    for (const job of this.jobs) {
-      if (job.nextMs > nowMs) continue
-      job.nextMs = nowMs + job.intervalMs()
-      job.run(lateMs)
+    try {
+      for (const job of this.jobs) {
+        if (job.nextMs > nowMs) continue
+        job.nextMs = nowMs + job.intervalMs()
+        job.run(lateMs)
+      }
+    } finally {
+      this.isAwake = false
+      this.arm()
     }
-    this.isAwake = false
-    this.arm()
   }
 }
