@@ -1,4 +1,3 @@
-/** @jest-sandbox */
 import { performance } from 'node:perf_hooks'
 import { collectWhenIdle } from '../../../src/node/v8/collect-when-idle'
 
@@ -30,16 +29,18 @@ test('startup garbage: a busy node does not collect it, and an idle one does so 
   expect(collectedAfter).toEqual([10])
 })
 
-test('startup garbage: a node has long been busy: it does not pause when its load falls', () => {
+test('startup garbage: a node has long been busy: it does not pause when its load falls', async () => {
   const load = { idle: 0, active: 0, utilization: 1 }
   const spy = jest.spyOn(performance, 'eventLoopUtilization').mockReturnValue(load)
   const collect = jest.fn()
-  jest.useFakeTimers()
-  collectWhenIdle(collect)
-  jest.advanceTimersByTime(60_000)
+  const timers = jest.spyOn(globalThis, 'setInterval')
+  collectWhenIdle(collect, 1)
+  const check = timers.mock.calls[0]![0] as () => void
+  timers.mockRestore()
+  for (let i = 0; i < 60; i += 1) check()
   load.utilization = 0.1
-  jest.advanceTimersByTime(60_000)
-  jest.useRealTimers()
+  // A timer of the same length fires after the check, if that is still armed.
+  await new Promise((resolve) => setTimeout(resolve, 1))
   spy.mockRestore()
   expect(collect).not.toHaveBeenCalled()
 })
