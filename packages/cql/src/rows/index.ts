@@ -39,6 +39,7 @@ export {
   wholePartition,
 } from './partition-reader'
 export { PartitionSnapshot, SnapshotChanged } from './partition-snapshot'
+export { outsideRanges } from './range-deletes'
 export { renumberedCells } from './renumber'
 export * from './row'
 export * from './row-key'

@@ -4,9 +4,10 @@ import { startingBefore } from './cell-rank'
 import { type CellRange, type CellSource, firstIndexWhere } from './cell-source'
 import { timestampOfCell } from './cell-value'
 import { BEFORE, BEHIND, boundOf, type Span, sortKeyOffsets, spanOfPlace } from './clustering'
+import { NEVER } from './hides'
 import type { PageTally } from './page-tally'
 import { KeyPart, keyWithin, partAtOf, placeEndOf } from './row-key'
-import type { StoredRow } from './stored-row'
+import { StoredRow } from './stored-row'
 
 /**
  * Finds the deletes of ranges that cover some rows. A CQL partition that serves as a queue may have
@@ -141,6 +142,18 @@ export function applyDeletes(cells: readonly Buffer[], ascending: readonly Store
       next[i] = i + 1
     }
   }
+}
+
+/** Returns the cells that lie outside all these deletes of ranges, whatever their timestamps. */
+export function outsideRanges(cells: readonly Buffer[], deletes: readonly Buffer[]): Buffer[] {
+  const rows = cells
+    .toSorted((a, b) => cellKey(a, 0).compare(cellKey(b, 0)))
+    .map((cell) => new StoredRow(cell, partAtOf(cell) + 1, placeEndOf(cell)))
+  applyDeletes(
+    deletes,
+    rows.filter(({ last }) => last[partAtOf(last)] === KeyPart.rows),
+  )
+  return rows.filter(({ deleted }) => deleted === NEVER).map(({ last }) => last)
 }
 
 export function spanOfCell(cell: Buffer): ReturnType<typeof spanOfPlace> {

@@ -279,18 +279,21 @@ test.each([
   })
 })
 
-test("conditions: a row's delete is ahead: its insert does not wait", async () => {
-  await withTables({ schema, nodes: 1 }, async (world, cluster) => {
-    const { clock } = cluster.clientPorts()
-    const aheadMs = Math.floor(clock.wallMs() + 1_000)
-    await world.run('DELETE FROM t WHERE k = 1 AND c = 1', [], {
-      timestamp: BigInt(aheadMs) * 1000n,
+test.each(['k = 1', 'k = 1 AND c < 2', 'k = 1 AND c = 1'])(
+  'conditions: a delete of %s is ahead: an insert there does not wait',
+  async (where) => {
+    await withTables({ schema, nodes: 1 }, async (world, cluster) => {
+      const { clock } = cluster.clientPorts()
+      const aheadMs = Math.floor(clock.wallMs() + 1_000)
+      await world.run(`DELETE FROM t WHERE ${where}`, [], {
+        timestamp: BigInt(aheadMs) * 1000n,
+      })
+      await world.run(`${insert(1, 1, 5)} IF NOT EXISTS`)
+      expect(await valuesIn(world, 1)).toEqual([5])
+      expect(clock.wallMs()).toBeLessThan(aheadMs)
     })
-    await world.run(`${insert(1, 1, 5)} IF NOT EXISTS`)
-    expect(await valuesIn(world, 1)).toEqual([5])
-    expect(clock.wallMs()).toBeLessThan(aheadMs)
-  })
-})
+  },
+)
 
 test("conditions: a client's clock is wrong: its changes keep their order", async () => {
   await withTables({ schema, nodes: 1 }, async (world, cluster) => {

@@ -6,6 +6,7 @@ import {
   isDatedCell,
   KeyPart,
   lowestTimestamp,
+  outsideRanges,
   type PartitionChange,
   type PartitionHeader,
   partAtOf,
@@ -158,14 +159,7 @@ export class ConditionRules {
     if (aheadMs <= DRIVER_BEHIND_MS || aheadMs > AHEAD_MS_MAX + DRIVER_AHEAD_MS) return 0
     const from = microsOf(lastMs - DRIVER_BEHIND_MS)
     const ahead = known.filter((cell) => !isTombstone(cell, 0) && timestampOfCell(cell) >= from)
-    const hidden = new KeySet(ahead.flatMap(targetsOf))
-    const deleted = new KeySet(
-      ahead.filter((cell) => subjectsOf(cell).includes('delete')).map(rowOf),
-    )
-    const isHidden = (cell: Buffer) =>
-      (cell[partAtOf(cell)] === KeyPart.rows && deleted.has(rowOf(cell))) ||
-      targetsOf(cell).every((target) => hidden.has(target))
-    return cellsOfWrites(writes).every(isHidden) ? 0 : aheadMs
+    return coversAll(ahead, cellsOfWrites(writes)) ? 0 : aheadMs
   }
 
   /**
@@ -233,6 +227,19 @@ type Subject = number | Entry['kind']
 
 function subjectsOf(cell: Buffer): Subject[] {
   return contentOfCell(cell).entries.map((entry) => ('column' in entry ? entry.column : entry.kind))
+}
+
+/** Whether `stored` sets or deletes everything that `written` does. */
+function coversAll(stored: readonly Buffer[], written: readonly Buffer[]): boolean {
+  const deletes = stored.filter((cell) => subjectsOf(cell).includes('delete'))
+  const deletesIn = (part: KeyPart) => deletes.filter((cell) => cell[partAtOf(cell)] === part)
+  // Among the static cells, a delete is that of the whole CQL partition.
+  if (deletesIn(KeyPart.statics).length > 0) return true
+  const rows = new KeySet(deletesIn(KeyPart.rows).map(rowOf))
+  const targets = new KeySet(stored.flatMap(targetsOf))
+  return outsideRanges(written, deletesIn(KeyPart.ranges)).every(
+    (cell) => rows.has(rowOf(cell)) || targetsOf(cell).every((target) => targets.has(target)),
+  )
 }
 
 /** Returns a name for what each entry sets or deletes. */
