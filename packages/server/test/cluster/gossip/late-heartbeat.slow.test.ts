@@ -52,8 +52,9 @@ describe('late heartbeats', () => {
       cluster.skewClock(0, 6_000)
       cluster.resume(0)
       await cluster.advance(3_000)
+      // The estimate may be a millisecond short, and durations are rounded down.
       expect(stamperOf(cluster, 0).servingRefusal?.message).toMatch(
-        /is 6(\.0)?s ahead of most others/,
+        /is (5\.9|6)s ahead of most others/,
       )
       expect(stamperOf(cluster, 1).refusal()).toBeUndefined()
     })
