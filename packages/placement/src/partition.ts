@@ -3,11 +3,13 @@ import {
   hashTagOf,
   isColocatedKey,
   isKeyspaceKey,
-  KEYSPACE_PREFIX_BYTES,
-  type KeyHash,
   keyHash,
+  type KeyHash,
+  KEYSPACE_PREFIX_BYTES,
   keyspaceIdOfKey,
   keyspaceNumber,
+  LOCAL_KEYSPACE_ID,
+  localPartitionOf,
   mix32,
   type Partition,
   partitionOfToken,
@@ -74,7 +76,8 @@ export function partitionOf(hash: number, partitionBits: number): number {
 /**
  * Returns the partition of any key: its keyspace's number × 2^`partitionBits`, plus the number of
  * its grid cell. A colocated key names its cell. Any other key is hashed, without its keyspace
- * prefix. In a keyspace with hash tags, only the key's `{tag}` is hashed, if it has one.
+ * prefix. In a keyspace with hash tags, only the key's `{tag}` is hashed, if it has one. A local
+ * key gets its local partition, which no cluster map has, so that replicas refuse requests for it.
  */
 export function partitionOfKey(key: Uint8Array, partitionBits: number): Partition {
   return partitionOfKeyAt(key, 0, key.length, keyHash(key, 0, key.length), partitionBits)
@@ -92,7 +95,8 @@ export function partitionOfKeyAt(
   const id = keyspaceIdOfKey(bytes, from, to)
   const block = keyspaceNumber(id) << partitionBits
   if (isColocatedKey(bytes, from, to)) {
-    return block + partitionOfToken(tokenOfKey(bytes, from), partitionBits)
+    const local = id === LOCAL_KEYSPACE_ID ? localPartitionOf(bytes, from, to) : undefined
+    return local ?? block + partitionOfToken(tokenOfKey(bytes, from), partitionBits)
   }
   if (id === 0) return partitionOf(hash, partitionBits)
   return block + partitionOf(positionHash(bytes, from, to), partitionBits)

@@ -1,6 +1,7 @@
 import {
   type CassioError,
   FEATURE_LEVEL_MAX,
+  FIRST_LOCAL_PARTITION,
   type OptionTable,
   parseOptionTable,
 } from '@cassiopeia/protocol'
@@ -158,7 +159,7 @@ const MEMTABLE_SHARE = 1 / 8
 const PENDING_SHARE = 1 / 16
 const PENDING_BYTES_MIN = MIB
 const MEMTABLE_BYTES_DEFAULT = 64 * MIB
-export const PARTITIONS_MAX: number = 2 ** 24
+export const PARTITIONS_MAX: number = FIRST_LOCAL_PARTITION
 
 /** All options of a store. Options without a default must be given. */
 export const STORE_OPTIONS: OptionTable<StoreOptions> = Object.freeze({

@@ -15,6 +15,9 @@ export type Visit = (typeof Visit)[keyof typeof Visit]
  * each key the store keeps the cell that wins by `reconcile`, normally the one with the highest
  * stamp. The store knows nothing of the cluster.
  *
+ * From feature level 8 on, it also has *local partitions* (`FIRST_LOCAL_PARTITION`) for derived
+ * data. Their tombstones need no proof. Screens, observers and the counts of cells leave them out.
+ *
  * To avoid allocations, frequent calls use no objects or promises. Their arguments are a cell (a
  * buffer and an offset), a sink with callbacks, and a token: a number passed back to the sink.
  */
@@ -305,6 +308,8 @@ export interface CellStore {
    * are found. It is not called for damage found while the store opens, so ask once after that.
    */
   damagedPartitions(): Promise<number[]>
+  /** Like `damagedPartitions`, for the local partitions, which that call leaves out. */
+  damagedLocalPartitions(): Promise<number[]>
 
   /**
    * Treats exactly these partitions as damaged throughout, until the next call: reads and scans of
@@ -443,7 +448,7 @@ export interface StoreStats {
   /** Versions of keys, in memory and tables. Overwritten ones count until merges drop them. */
   readonly cells: number
   readonly tombstones: number
-  /** Bytes of those cells, as encoded. */
+  /** Bytes of those cells and of the cells in local partitions, as encoded. */
   readonly cellBytes: number
   /**
    * Bytes of memory in use, in total and by purpose. The total stays within `memoryBytesMax`, or

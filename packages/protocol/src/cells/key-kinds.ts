@@ -19,7 +19,7 @@ const BATCH_TABLES: Tables = [2 ** 32 - 1, 2 ** 32 - 1]
 export interface KeyKind {
   /** The bytes that the keys begin with, as Latin-1. A keyspace prefix comes before them. */
   readonly prefix: string
-  /** Set for colocated keys, which name their partition. All such kinds have the same `prefix`. */
+  /** Set for colocated keys, which name their partition. */
   readonly tables: Tables | undefined
   /** Which scans return the keys. 'prefix': only scans that ask for this kind's prefix. */
   readonly scans: 'all' | 'prefix' | 'none'
@@ -58,6 +58,9 @@ const NODE_KINDS = {
   row:      row([1, 2 ** 32 - 2], 'none',   false, false, 'cells', 'rows',  'count', 'root'),
   // The records of logged CQL batches, which exist until their batch is written.
   batch:    row(BATCH_TABLES,     'none',   false, false, 'cells', 'rows',  'none',  'root'),
+  // The postings of indexes and their catalogue, which never leave their node: see `local-keys.ts`.
+  local: { ...row([0, 0],         'none',   false, false, 'none',  'none',  'none',  'root'),
+    prefix: `${RESERVED_PREFIX}g\0\0\0\x01\0\0\0\0\0\0` },
   file:     row('files\0',        'prefix', false, false, 'cells', 'files', 'count', 'files'),
   // These keys name objects in a bucket, which nodes read and delete with their own credentials.
   fileCopy: row('files\0b',       'prefix', false, false, 'cells', 'files', 'count', 'read-files'),

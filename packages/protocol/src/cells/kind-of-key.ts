@@ -35,9 +35,8 @@ export function kindOfKey(bytes: Uint8Array, from = 0, to: number = bytes.length
   const table = isColocatedKey(bytes, from, to) ? readUint32(bytes, from + COLOCATED_TABLE_AT) : -1
   for (const { kind, prefix } of RESERVED_KINDS) {
     const { tables } = kind
-    if (tables === undefined) {
-      if (table < 0 && beginsWith(bytes, start, to, prefix)) return kind
-    } else if (table >= tables[0] && table <= tables[1]) return kind
+    const fits = tables === undefined ? table < 0 : table >= tables[0] && table <= tables[1]
+    if (fits && beginsWith(bytes, start, to, prefix)) return kind
   }
   return table < 0 ? USER : KEY_KINDS.unknown
 }

@@ -152,6 +152,15 @@ export class DirectoryCheck {
     }
   }
 
+  /**
+   * Whether the store may have lost cells without knowing it. A start that crashes before `finish`
+   * leaves this true for the next start.
+   */
+  get mayHaveLostCells(): boolean {
+    const { losses, replicas } = this.record
+    return this.isAccepted || (losses.includes('replicas') && replicas === undefined)
+  }
+
   /** Called once the store is open. An operator's acceptance holds for this start alone. */
   async finish(state: Pick<RepairState, 'markIncomplete' | 'save'>, nodeId: string): Promise<void> {
     if (!this.isAccepted) return

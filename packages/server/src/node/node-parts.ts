@@ -4,7 +4,12 @@ import {
   type CassioError,
   COLOCATED_KEY_PREFIX,
   COLOCATED_TOKEN_AT,
+  FeatureLevel,
+  FIRST_LOCAL_PARTITION,
   formatAddress,
+  LOCAL_KEY_PREFIX,
+  LOCAL_PREFIX_BYTES,
+  LOCAL_SLOTS,
   nodeTag,
   parseStamp,
   stampMs,
@@ -91,6 +96,7 @@ const OUTLINE_PREFIX_RULES: readonly BeginningRule[] = [
     lengths: [1, COLOCATED_TOKEN_AT, COLOCATED_TOKEN_AT + 8],
     text: false,
   },
+  { prefix: LOCAL_KEY_PREFIX, lengths: [LOCAL_PREFIX_BYTES], text: false },
 ]
 
 /**
@@ -290,6 +296,11 @@ async function openParts(
     // A node that has stored a feature level must never announce a lower one.
     checkFeatureLevelMax(dataDirectory, store.featureLevel, settings.featureLevelMax)
     await identity.commit(check.record.losses.length > 0)
+    if (check.mayHaveLostCells && store.featureLevel >= FeatureLevel.indexes) {
+      // The catalogue must not call an index built whose postings are gone. A drop is atomic.
+      const all = Array.from({ length: LOCAL_SLOTS }, (_, slot) => FIRST_LOCAL_PARTITION + slot)
+      await spare.use(() => store.drop(all))
+    }
     await check.finish(repairState, identity.nodeId)
     await purges.save()
     const replacedRecord = new ReplacedRecord(disk, `${dataDirectory}/replaced`)

@@ -1,6 +1,6 @@
 import { sumOf } from '@cassiopeia/protocol'
 import { PURGED_SHARE } from '../table/partition-set'
-import { storedBytes, type TableInfo } from '../table/table-info'
+import { isLocalTable, storedBytes, type TableInfo } from '../table/table-info'
 import type { ValueFileId } from '../values/value-file-id'
 import { bottomOf, diskBytesOf, isSeries, plainBytesOf, type SizedInfo, weightOf } from './sizes'
 import { groupDisjoint, pickTier } from './tiers'
@@ -51,6 +51,8 @@ export interface PickerInput {
   readonly deletes: readonly DeleteTable[]
   /** The count of `PassedTombstones` since the end of the last full merge. Default 0. */
   readonly passed?: number
+  /** The same count for local partitions, which `passed` leaves out. Default 0. */
+  readonly passedLocal?: number
   /** Wall-clock time. */
   readonly nowMs: number
   /** Whether tombstones can be purged. False if none is ever proven to be on all replicas. */
@@ -107,6 +109,8 @@ export type Compaction =
        * count as `applied` afterwards.
        */
       readonly full: boolean
+      /** Set if `full` holds only for the tables of local partitions. */
+      readonly isLocal?: true
       /** Value files that the merge empties by moving their live values. */
       readonly moved?: readonly ValueFileId[]
       readonly reason: string
@@ -172,7 +176,8 @@ const OUTDATED_BYTES_MIN = 256 * 1024
  * 8. The store is quiet, and compressing the upper runs frees much space.
  * 9. Large tables still have format 1, whose filter and index can only be loaded as a whole.
  *
- * While another merge runs, only reason 2 applies.
+ * While another merge runs, only reason 2 applies. Local partitions have their own tables in each
+ * run, and reasons 4 and 7 are judged separately for these tables.
  *
  * @see Dayan, Idreos, "Dostoevsky: Better Space-Time Trade-Offs for LSM-Tree Based Key-Value
  * Stores", SIGMOD 2018.
@@ -182,14 +187,16 @@ export function pickCompaction(input: PickerInput): Compaction | undefined {
   const bottom = bottomOf(undamaged)
   const upper = undamaged.filter((run) => run !== bottom)
   if (undamaged.some(({ busy }) => busy)) return pickTiers(input, upper)
+  const shared = { ...input, deletes: input.deletes.filter((table) => !isLocalTable(table)) }
   return (
     pickSpace(input, bottom, upper) ??
     (mayTiersWait(input, bottom, upper) ? undefined : pickTiers(input, upper)) ??
     pickMoved(input, bottom, upper) ??
-    pickDeletes(input, bottom, upper) ??
+    pickDeletes(shared, bottom, upper) ??
     pickExpired(input, bottom, upper) ??
     pickDropped(input, undamaged) ??
-    pickPurge(input, undamaged.length === 0) ??
+    pickPurge(shared, undamaged.length === 0) ??
+    pickLocal(input, bottom, upper) ??
     pickQuiet(input, bottom, upper) ??
     pickOutdated(input, undamaged)
   )
@@ -253,16 +260,40 @@ function pickDeletes(
   if (bottom === undefined) return undefined
   const unapplied = deletes.filter(({ applied, damaged }) => !applied && !damaged)
   const tombstones = sumOf(unapplied, ({ info }) => info.cells)
-  const cells = sumOf([bottom, ...upper], ({ tables }) => sumOf(tables, ({ info }) => info.cells))
+  const data = [bottom, ...upper].flatMap(({ tables }) => tables)
+  const isLocal = unapplied.some(isLocalTable)
+  const cells = sumOf(data, (table) => (isLocalTable(table) === isLocal ? table.info.cells : 0))
   const bytes = totalBytes([bottom, ...upper])
   const tablesShare = bytes / sumOf([bottom, ...upper], storedBytesOf)
   const share = Math.max(DELETES_SHARE_MIN, DELETES_SHARE * tablesShare)
   const isWorthwhile =
     tombstones > cells * share && (tombstones >= DELETES_MIN || bytes <= SMALL_DATA_BYTES)
-  const cost = PASSED_MIN + PASSED_PER_MERGED * (cells + bytes / MERGED_BYTES)
-  const slowsReads = proofsPossible && passed >= cost
+  const slowsReads = proofsPossible && passed >= mergeCost(cells, bytes)
   if (tombstones === 0 || !(isWorthwhile || slowsReads || needsSpace === true)) return undefined
   return fullMerge(bottom, upper, `${tombstones} tombstones are not applied to ${cells} cells yet`)
+}
+
+/** The cost of a merge, as the number of tombstones that reads can pass in the same time. */
+export function mergeCost(cells: number, bytes: number): number {
+  return PASSED_MIN + PASSED_PER_MERGED * (cells + bytes / MERGED_BYTES)
+}
+
+/** Purges or applies the tombstones of local partitions, and leaves all other tables alone. */
+function pickLocal(
+  input: PickerInput,
+  bottom: DataRun | undefined,
+  upper: readonly DataRun[],
+): Compaction | undefined {
+  const deletes = input.deletes.filter(isLocalTable)
+  if (deletes.length === 0) return undefined
+  const local = { ...input, deletes, passed: input.passedLocal ?? 0, proofsPossible: true }
+  const runs = (bottom === undefined ? [] : [bottom, ...upper]).map((run) => ({
+    ...run,
+    tables: run.tables.filter(isLocalTable),
+  }))
+  if (numbersOf(runs).length === 0) return pickPurge(local, true)
+  const picked = pickPurge(local, false) ?? pickDeletes(local, runs[0], runs.slice(1))
+  return picked?.type === 'merge' ? { ...picked, isLocal: true } : picked
 }
 
 function pickExpired(

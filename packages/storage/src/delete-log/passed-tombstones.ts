@@ -17,7 +17,7 @@ export class PassedTombstones {
 
   constructor(
     private readonly proof: TombstoneProof,
-    private readonly onGrown: () => void,
+    private readonly onGrown: (count: number) => void,
   ) {}
 
   isProven(tombstone: Buffer, at: number, partition: number): boolean {
@@ -33,7 +33,7 @@ export class PassedTombstones {
     this.count += tombstones
     if (this.count < this.reportAt) return
     this.reportAt = this.count + this.count / 8 + STEP
-    this.onGrown()
+    this.onGrown(this.count)
   }
 
   reset(): void {

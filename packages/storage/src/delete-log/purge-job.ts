@@ -1,5 +1,5 @@
 import type { WorkerContext } from '@cassiopeia/env'
-import { cellSize } from '@cassiopeia/protocol'
+import { cellSize, FIRST_LOCAL_PARTITION, LOCAL_SLOTS } from '@cassiopeia/protocol'
 import type { JobResult, PurgeJob } from '../jobs/job'
 import { JobOutput } from '../jobs/job-output'
 import { JobPacer } from '../jobs/job-pacer'
@@ -58,8 +58,14 @@ class PurgeMerge {
   async run(): Promise<void> {
     const { merge, purger, pacer, output } = this
     await merge.seek(undefined)
+    let end = FIRST_LOCAL_PARTITION
     while (!merge.ended) {
       const { buffer, at, partition } = merge
+      if (partition >= end) {
+        // Local partitions get their own tables.
+        await this.finish()
+        end += LOCAL_SLOTS
+      }
       const purges = purger.purges(buffer, at, partition)
       if (!(typeof purges === 'boolean' ? purges : await purges)) {
         if (this.writer !== undefined && this.isFull(this.writer)) await this.finish()

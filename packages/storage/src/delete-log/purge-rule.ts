@@ -1,4 +1,10 @@
-import { bufferOf, CELL_STAMP_AT, compareStamps, STAMP_BYTES } from '@cassiopeia/protocol'
+import {
+  bufferOf,
+  CELL_STAMP_AT,
+  compareStamps,
+  isLocalPartition,
+  STAMP_BYTES,
+} from '@cassiopeia/protocol'
 import type { PurgeConditions } from '../jobs/job'
 
 /**
@@ -18,8 +24,9 @@ export class PurgeRule {
   allows(tombstone: Buffer, at: number, partition: number): boolean {
     const { proofs, memtableMinStamp } = this
     const stampAt = at + CELL_STAMP_AT
-    if (proofs === 'none') return false
-    if (proofs !== 'all') {
+    // A local partition has no other replicas.
+    if (proofs !== 'all' && !isLocalPartition(partition)) {
+      if (proofs === 'none') return false
       const proofAt = partition * STAMP_BYTES
       if (proofAt + STAMP_BYTES > proofs.length) return false
       if (compareStamps(tombstone, stampAt, proofs, proofAt) > 0) return false

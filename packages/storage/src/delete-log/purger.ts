@@ -1,5 +1,11 @@
 import type { Disk } from '@cassiopeia/env'
-import { CELL_STAMP_AT, compareStamps, STAMP_BYTES, stampMs } from '@cassiopeia/protocol'
+import {
+  CELL_STAMP_AT,
+  compareStamps,
+  isLocalPartition,
+  STAMP_BYTES,
+  stampMs,
+} from '@cassiopeia/protocol'
 import { NOTHING_PURGED, type PurgeConditions, type Purged, type TableRef } from '../jobs/job'
 import { cellKeyHash } from '../memtable/key-bytes'
 import { OverlapChecker } from './overlap-checker'
@@ -66,11 +72,11 @@ export class Purger {
   /** Returns the totals of the cells purged since the last call, and resets them. */
   take(): Purged {
     const { count, maxStamp, times } = this
-    if (times === undefined) return NOTHING_PURGED
+    if (count === 0) return NOTHING_PURGED
     this.count = 0
     this.maxStamp = Buffer.alloc(STAMP_BYTES)
     this.times = undefined
-    return { purged: count, purgedMaxStamp: maxStamp, purgeTimes: times.slots }
+    return { purged: count, purgedMaxStamp: maxStamp, purgeTimes: times?.slots }
   }
 
   close(): Promise<void> {
@@ -79,16 +85,21 @@ export class Purger {
 
   private purgesProven(cell: Buffer, at: number, partition: number): boolean | Promise<boolean> {
     const { overlaps } = this
-    if (!overlaps.mayCover(cell, at, partition)) return this.notePurged(cell, at)
+    if (!overlaps.mayCover(cell, at, partition)) return this.notePurged(cell, at, partition)
     if (!this.isExact) return false
-    return overlaps.covers(cell, at, partition).then((is) => !is && this.notePurged(cell, at))
+    return overlaps
+      .covers(cell, at, partition)
+      .then((is) => !is && this.notePurged(cell, at, partition))
   }
 
-  private notePurged(cell: Buffer, at: number): true {
+  private notePurged(cell: Buffer, at: number, partition: number): true {
     this.count += 1
     const stampAt = at + CELL_STAMP_AT
-    this.times ??= new PurgeTimes()
-    this.times.note(cellKeyHash(cell, at), stampMs(cell, stampAt))
+    // Local keys would fill the sketch, and so make retries of atomic operations fail.
+    if (!isLocalPartition(partition)) {
+      this.times ??= new PurgeTimes()
+      this.times.note(cellKeyHash(cell, at), stampMs(cell, stampAt))
+    }
     if (compareStamps(cell, stampAt, this.maxStamp, 0) > 0) {
       cell.copy(this.maxStamp, 0, stampAt, stampAt + STAMP_BYTES)
     }

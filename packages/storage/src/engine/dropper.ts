@@ -1,3 +1,5 @@
+import { isLocalTable } from '../table/table-info'
+import { FIRST_LOCAL_PARTITION, isLocalPartition, LOCAL_SLOTS } from '@cassiopeia/protocol'
 import { systemCode } from '@cassiopeia/env'
 import { type CellStore, Visit } from '../store'
 import type { CellCache } from './read/cell-cache'
@@ -31,17 +33,31 @@ export class PartitionDropper {
   async drop(partitions: readonly number[]): Promise<void> {
     const rising = [...new Set(partitions)].sort((a, b) => a - b)
     const { partitions: count, tables, cells, flushPartitions, onDropped } = this.parts
-    if (rising.some((each) => !Number.isInteger(each) || each < 0 || each >= count)) {
+    const endOf = (each: number) =>
+      isLocalPartition(each) ? FIRST_LOCAL_PARTITION + LOCAL_SLOTS : count
+    if (rising.some((each) => !Number.isInteger(each) || each < 0 || each >= endOf(each))) {
       throw new RangeError(`partitions must be from 0 to below ${count}`)
     }
     // Flush twice: `MemtableRewriter` may have been copying cells to the next memtable during the
     // first flush. Do not loop until memory has none of these cells, because clients may be writing
     // all the time.
     if (await flushPartitions(rising)) await flushPartitions(rising)
-    const held = withWholeKeyspaces(await this.held(rising), rising, this.parts.blockSize)
+    const shared = rising.filter((each) => !isLocalPartition(each))
+    const held = [
+      ...withWholeKeyspaces(await this.held(shared), shared, this.parts.blockSize),
+      ...this.spanned(rising.slice(shared.length)),
+    ]
     if (held.length === 0) return
     await tables.drop(held, () => cells.drop(held))
     onDropped()
+  }
+
+  /** Returns the local partitions that a table spans. Damage may affect even an empty one. */
+  private spanned(partitions: readonly number[]): number[] {
+    const tables = this.parts.tables.state.tables.filter(isLocalTable)
+    return partitions.filter((each) =>
+      tables.some(({ info }) => info.first.partition <= each && each <= info.last.partition),
+    )
   }
 
   /** Returns the given partitions that have cells, or all of them if a table is damaged. */

@@ -1,7 +1,7 @@
 import { sumOf } from '@cassiopeia/protocol'
 import type { LogWriter } from '../commit-log/writer'
 import type { StoreStats } from '../store'
-import { storedBytes, TableKind } from '../table/table-info'
+import { isLocalTable, storedBytes, TableKind } from '../table/table-info'
 import type { Compactor } from './compact/compactor'
 import type { EngineParts } from './engine-parts'
 import type { Flusher } from './flush/flusher'
@@ -29,13 +29,14 @@ export function statsOf(engine: StatsSources): StoreStats {
   const infos = tables.state.tables.map(({ info }) => info)
   const data = infos.filter(({ kind }) => kind === TableKind.data)
   const deletes = infos.filter(({ kind }) => kind === TableKind.tombstones)
+  const cellsOf = (some: typeof infos) =>
+    sumOf(some, (info) => (isLocalTable({ info }) ? 0 : info.cells))
   const inMemory = sumOf(memtables, ({ memoryBytes }) => memoryBytes)
   const spare = parts.pool.bytes + engine.staging.bytes
   const { blockBytes, filterBytes, indexBytes } = cache
   return {
-    cells: sumOf(indexes, ({ keys }) => keys) + sumOf(infos, ({ cells }) => cells),
-    tombstones:
-      sumOf(indexes, ({ tombstones }) => tombstones) + sumOf(deletes, ({ cells }) => cells),
+    cells: sumOf(indexes, (each) => each.keys - each.localKeys) + cellsOf(infos),
+    tombstones: sumOf(indexes, (each) => each.tombstones - each.localTombstones) + cellsOf(deletes),
     cellBytes:
       sumOf(indexes, ({ cellBytes }) => cellBytes) + sumOf(infos, ({ cellBytes }) => cellBytes),
     memoryBytes: inMemory + spare + engine.cells.bytes + blockBytes + filterBytes + indexBytes,

@@ -37,7 +37,7 @@ import { Digester } from './digester'
 import { PartitionDropper } from './dropper'
 import type { EngineParts } from './engine-parts'
 import { Flusher, FullDiskFlusher } from './flush/flusher'
-import { heldBytes } from './flush/held-space'
+import { heldBytes, slowsLocalReads } from './flush/held-space'
 import { MemtableRewriter } from './flush/memtable-rewriter'
 import { StagingMemory } from './flush/staging'
 import { MemtableWithLog } from './memtable-with-log'
@@ -116,8 +116,9 @@ export class StoreEngine implements CellStore {
     this.reader = new Reader(tables, memtables, clock, this.cells, inlineReads)
     const onSorted = () => this.memory.shareIfGrown()
     const passed = new PassedTombstones(settings.proof, () => this.compactor.wake())
+    const passedLocal = new PassedTombstones(settings.proof, (count) => this.onPassedLocal(count))
     const writes = () => this.committer.writes
-    this.ranges = new RangeReader(parts, inlineReads, writes, onSorted, passed)
+    this.ranges = new RangeReader(parts, inlineReads, writes, onSorted, passed, passedLocal)
     const scanError = (error: unknown) => this.errorOf('the store cannot be scanned', error)
     // Scans and rewrites must map keys to partitions by the same rule as the memtables did.
     const byRule = { ...settings, partitionOf: parts.rule.partitionOf }
@@ -197,6 +198,7 @@ export class StoreEngine implements CellStore {
       worker: workers.start(storageEntry),
       sideWorker: workers.start(storageEntry),
       passed,
+      passedLocal,
       memoryMinStamp: () => this.memoryMinStamp(),
       bytesTaken: () => this.committer.bytesTaken,
       onProgress: () => {
@@ -406,6 +408,13 @@ export class StoreEngine implements CellStore {
     this.flush().catch(() => {})
   }
 
+  private onPassedLocal(count: number): void {
+    const { memtables, tables } = this.parts
+    this.compactor.wake()
+    // The flusher reports its own failures, and tries again.
+    if (slowsLocalReads(memtables, tables.state.tables, count)) this.flush().catch(() => {})
+  }
+
   async compact(): Promise<void> {
     await this.flush()
     await this.perform('the store cannot be compacted', () => this.compactor.compactAll())
@@ -484,6 +493,10 @@ export class StoreEngine implements CellStore {
 
   damagedPartitions(): Promise<number[]> {
     return this.parts.tables.damage.partitions()
+  }
+
+  damagedLocalPartitions(): Promise<number[]> {
+    return this.parts.tables.damage.partitions(true)
   }
 
   damagedFiles(): string[] {

@@ -2,6 +2,7 @@ import type { WorkerContext } from '@cassiopeia/env'
 import {
   CELL_HEADER_BYTES,
   cellKeyLength,
+  FIRST_LOCAL_PARTITION,
   isTombstone,
   KEY_BYTES_MAX,
   keyHash,
@@ -25,7 +26,8 @@ export async function runFlushJob(job: FlushJob, context: WorkerContext): Promis
   const logged = job.values && new LoggedCells(disk, job.values, entries)
   try {
     await pacer.pause()
-    await new Flush(entries, logged, output, pacer).run()
+    await new Flush(entries, logged, output, pacer).run(FIRST_LOCAL_PARTITION)
+    if (!entries.ended) await new Flush(entries, logged, output, pacer).run(Infinity)
     const tables = await output.handOver()
     const { bytesRead, bytesWritten } = disk
     const { workedMs } = pacer
@@ -51,9 +53,10 @@ class Flush {
     private readonly pacer: JobPacer,
   ) {}
 
-  async run(): Promise<void> {
+  /** Writes the partitions below `end`. Local partitions get their own tables. */
+  async run(end: number): Promise<void> {
     const { entries, output, pacer } = this
-    for (; !entries.ended; entries.advance()) {
+    for (; !entries.ended && entries.partition < end; entries.advance()) {
       const { buffer, at } = entries
       let writer: TableWriter
       if (isTombstone(buffer, at)) {

@@ -54,6 +54,8 @@ export interface MemtableImage {
   readonly chunks: readonly Uint8Array[]
   readonly slotPages: readonly Uint32Array[]
   readonly partitionHeads: Uint32Array
+  /** See `Memtable.localLinks`. Default none. */
+  readonly localLinks?: readonly (readonly [partition: number, link: number])[]
 }
 
 /** An input table. Its cells up to `after` were already merged elsewhere, and are not read. */

@@ -3,9 +3,11 @@ import {
   CELL_HEADER_BYTES,
   cellKeyLength,
   cellSize,
+  FIRST_LOCAL_PARTITION,
   isDead,
   isTombstone,
   keyHash,
+  LOCAL_SLOTS,
 } from '@cassiopeia/protocol'
 import { Purger } from '../delete-log/purger'
 import { MergeIterator } from '../merge/merge-iterator'
@@ -112,8 +114,15 @@ class DataMerge {
     // Covers may span many more partitions than the inputs, so read only the inputs' range.
     const { from, lastPartition } = spanOf(inputs)
     await merge.seek(from)
+    let end = FIRST_LOCAL_PARTITION
     while (!merge.ended) {
       const { buffer, at } = merge
+      if (merge.partition >= end) {
+        // Local partitions get their own tables.
+        if (this.data === undefined) await this.finishTombstones()
+        else await this.report(this.fullAt ?? { partition: end, key: Buffer.alloc(0) })
+        end += LOCAL_SLOTS
+      }
       let writer: TableWriter | undefined
       if (merge.winnerIndex < coverCount) {
         if (merge.partition > lastPartition) break

@@ -3,6 +3,7 @@ import {
   FEATURE_LEVEL_MAX,
   FeatureLevel,
   featureLevelOf,
+  LOCAL_SLOTS,
   STAMP_BYTES,
 } from '@cassiopeia/protocol'
 import { PARTITIONS_MAX } from '../options'
@@ -129,7 +130,8 @@ export function decodeManifest(bytes: Buffer): ManifestState {
   const plain: ManifestTable[] = []
   for (let i = 0; i < count; i += 1) plain.push(readTable(reader))
   // `partitions` counts only the first keyspace. Further keyspaces use higher numbers.
-  const end = featureLevelOf(level) >= FeatureLevel.keyspaces ? PARTITIONS_MAX : partitions
+  const hasFurther = featureLevelOf(level) >= FeatureLevel.keyspaces
+  const end = hasFurther ? PARTITIONS_MAX + LOCAL_SLOTS : partitions
   const drops = version === VERSION ? Drops.none : readDrops(reader, end)
   const { tables, valueFiles } =
     version >= VERSION_WITH_VALUES ? withValues(reader, plain) : { tables: plain, valueFiles: [] }

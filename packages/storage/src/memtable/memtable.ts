@@ -4,9 +4,11 @@ import {
   cellKeyLength,
   cellSize,
   compareStamps,
+  FIRST_LOCAL_PARTITION,
   invariant,
   isTombstone,
   type KeyHash,
+  LOCAL_SLOTS,
   mix32,
   type Offset,
   type Partition,
@@ -19,8 +21,9 @@ import { ChunkPool } from './chunk-pool'
 import { sameBytes } from './key-bytes'
 import { MemtableView } from './memtable-view'
 
-/** A local constant, because calls through a package's exports are slower outside the bundle. */
+/** Local constants, because calls through a package's exports are slower outside the bundle. */
 const mix = mix32
+const FIRST_LOCAL = FIRST_LOCAL_PARTITION
 
 /** No slot: the key does not exist, or the list has ended. */
 export const NO_SLOT = -1
@@ -45,7 +48,6 @@ const BUCKETS_MIN = PAGE_ENTRIES
 const BUCKETS_MAX = 2 ** 31
 const BUCKETS_PER_KEY = 2
 const KEY_INDEX_BYTES = (SLOT_WORDS + BUCKETS_PER_KEY) * 4
-const PARTITIONS_MAX = 2 ** 24
 /** Partitions that are equal in these bits share their entry of `latestMs`, which has 32 KiB. */
 const LATEST_MASK = 4_095
 const CACHE_LINE_BYTES = 64
@@ -66,6 +68,9 @@ export const PREFETCH_MAX = 64
 export class Memtable {
   keys = 0
   tombstones = 0
+  /** The parts of `keys` and `tombstones` that lie in local partitions. */
+  localKeys = 0
+  localTombstones = 0
   /** Bytes of the newest cells of all keys. */
   cellBytes = 0
   /** The time of the largest stamp of any cell added so far; -1 without cells. */
@@ -85,6 +90,7 @@ export class Memtable {
    */
   private bucketMask = BUCKETS_MIN * 2 - 1
   private partitionHeads = new Uint32Array(64)
+  private readonly localHeads = new Map<Partition, number>()
   private readonly latestMs = new Float64Array(LATEST_MASK + 1)
   /** Never read. Storing the result keeps the compiler from removing the reads of `prefetch`. */
   prefetched = 0
@@ -221,7 +227,7 @@ export class Memtable {
     const slot = this.find(hash, cell, keyAt, keyAt + cellKeyLength(cell, offset))
     if (slot === NO_SLOT) {
       this.insert(tagOf(hash), partition, chunk, offset)
-      this.count(cell, offset, 1)
+      this.count(partition, cell, offset, 1)
       return NO_SLOT
     }
     const page = this.slotPages[slot >>> PAGE_BITS]!
@@ -235,9 +241,9 @@ export class Memtable {
       views[i]!.onReplaced(partition, slot, oldCell, oldOffset)
     page[at + SLOT_CHUNK] = chunk
     page[at + SLOT_OFFSET] = offset
-    this.count(oldCell, oldOffset, -1)
+    this.count(partition, oldCell, oldOffset, -1)
     invariant(this.cellBytes >= 0 && this.tombstones >= 0, 'a replaced cell was counted')
-    this.count(cell, offset, 1)
+    this.count(partition, cell, offset, 1)
     return NO_SLOT
   }
 
@@ -274,13 +280,14 @@ export class Memtable {
     return this.stampAt(this.minChunk, this.minOffset)
   }
 
-  /** All partitions with cells are below this. */
+  /** All partitions with cells are below this, except for local partitions. */
   get partitionsEnd(): number {
     return this.partitionHeads.length
   }
 
   /** A link (slot number plus one) to the newest slot of a partition; 0 when it has none. */
   firstLink(partition: Partition): number {
+    if (partition >= FIRST_LOCAL) return this.localHeads.get(partition) ?? 0
     return this.partitionHeads[partition] ?? 0
   }
 
@@ -300,6 +307,11 @@ export class Memtable {
   get pages(): { readonly slots: readonly Uint32Array[]; readonly heads: Uint32Array } {
     invariant(this.bucketPages.length > 0, 'a released memtable is not read')
     return { slots: this.slotPages, heads: this.partitionHeads }
+  }
+
+  /** Each local partition that has cells, with its `firstLink`, in rising order. */
+  get localLinks(): [Partition, number][] {
+    return [...this.localHeads].sort(([a], [b]) => a - b)
   }
 
   /** Returns the memory of the index to the pool. The memtable may not be used afterwards. */
@@ -345,9 +357,11 @@ export class Memtable {
     }
   }
 
-  private count(cell: Buffer, offset: Offset, by: 1 | -1): void {
+  private count(partition: Partition, cell: Buffer, offset: Offset, by: 1 | -1): void {
     this.cellBytes += by * cellSize(cell, offset)
-    if (isTombstone(cell, offset)) this.tombstones += by
+    if (!isTombstone(cell, offset)) return
+    this.tombstones += by
+    if (partition >= FIRST_LOCAL) this.localTombstones += by
   }
 
   private insert(tag: number, partition: Partition, chunk: number, offset: Offset): void {
@@ -355,14 +369,21 @@ export class Memtable {
     if (slot >>> PAGE_BITS === this.slotPages.length) {
       this.slotPages.push(new Uint32Array(this.pool.take(SLOT_WORDS * PAGE_ENTRIES * 4)))
     }
-    if (partition >= this.partitionHeads.length) this.growPartitions(partition)
     const page = this.slotPages[slot >>> PAGE_BITS]!
     const at = (slot & PAGE_MASK) * SLOT_WORDS
     page[at + SLOT_TAG] = tag
     page[at + SLOT_CHUNK] = chunk
     page[at + SLOT_OFFSET] = offset
-    page[at + SLOT_NEXT] = this.partitionHeads[partition]!
-    this.partitionHeads[partition] = slot + 1
+    if (partition < FIRST_LOCAL) {
+      if (partition >= this.partitionHeads.length) this.growPartitions(partition)
+      page[at + SLOT_NEXT] = this.partitionHeads[partition]!
+      this.partitionHeads[partition] = slot + 1
+    } else {
+      invariant(partition < FIRST_LOCAL + LOCAL_SLOTS, 'the partition exists')
+      page[at + SLOT_NEXT] = this.firstLink(partition)
+      this.localHeads.set(partition, slot + 1)
+      this.localKeys += 1
+    }
     this.linkIntoBucket(slot, page, at, this.bucketOf(tag))
     this.keys += 1
     this.reserve(this.keys)
@@ -402,7 +423,6 @@ export class Memtable {
   }
 
   private growPartitions(partition: Partition): void {
-    invariant(partition < PARTITIONS_MAX, `partition ${partition} is below ${PARTITIONS_MAX}`)
     const heads = new Uint32Array(2 ** Math.ceil(Math.log2(partition + 1)))
     heads.set(this.partitionHeads)
     this.partitionHeads = heads

@@ -87,12 +87,14 @@ export class SortedEntries {
 
   /** Fills the arrays from the image. @returns the number of cells in the largest partition. */
   private collect(image: MemtableImage, lengths: Uint16Array): number {
-    const { partitionHeads, slotPages } = image
+    const { partitionHeads, slotPages, localLinks = [] } = image
     let entry = 0
     let largest = 0
-    for (let partition = 0; partition < partitionHeads.length; partition += 1) {
+    for (let i = 0; i < partitionHeads.length + localLinks.length; i += 1) {
+      const local = i < partitionHeads.length ? undefined : localLinks[i - partitionHeads.length]
+      const partition = local?.[0] ?? i
       const from = entry
-      let link = partitionHeads[partition]!
+      let link = local?.[1] ?? partitionHeads[i]!
       while (link !== 0) {
         const slot = link - 1
         const page = slotPages[slot >>> PAGE_BITS]!

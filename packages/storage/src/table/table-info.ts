@@ -1,4 +1,4 @@
-import { bufferOf } from '@cassiopeia/protocol'
+import { bufferOf, isLocalPartition } from '@cassiopeia/protocol'
 import type { ValueFileId } from '../values/value-file-id'
 import type { BeginningRule } from './filters/beginnings'
 import type { Position } from './position'
@@ -87,6 +87,14 @@ export type Compression = 'none' | 'deflate'
 
 /** 'sampled' deflates only where samples show that it saves much: see `BlockCompressor`. */
 export type BlockCompression = Compression | 'sampled'
+
+/**
+ * Whether a table holds local partitions. It then holds no others, so that its damage affects no
+ * replica, and its tombstones can be applied without rewriting the other data.
+ */
+export function isLocalTable({ info }: { readonly info: Pick<TableInfo, 'first'> }): boolean {
+  return isLocalPartition(info.first.partition)
+}
 
 /** Restores Buffers, which structured cloning has turned into Uint8Arrays. */
 export function reviveTableInfo(info: TableInfo): TableInfo {

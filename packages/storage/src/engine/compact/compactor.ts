@@ -45,6 +45,7 @@ export interface CompactorParts {
   readonly tables: TableSet
   readonly space: DiskSpaceMonitor
   readonly passed: PassedTombstones
+  readonly passedLocal: PassedTombstones
   /** The smallest stamp of any cell in memory; undefined without cells. */
   readonly memoryMinStamp: () => Buffer | undefined
   /** The bytes of all writes so far. */
@@ -210,10 +211,10 @@ export class Compactor {
       if (this.closed) return
       const request = this.requests[0]
       const { parts, mover, tried } = this
-      const passed = parts.passed.count
+      const passed = { passed: parts.passed.count, passedLocal: parts.passedLocal.count }
       const compaction =
         request === undefined
-          ? nextCompaction({ ...parts, mover, tried }, { isQuiet: this.timer.takeQuiet(), passed })
+          ? nextCompaction({ ...parts, mover, tried }, { isQuiet: this.timer.takeQuiet(), ...passed })
           : fullCompaction({ ...parts, mover }, request.type, request.moved)
       let isAnswered = request !== undefined
       try {
@@ -288,11 +289,13 @@ export class Compactor {
       await merger.run()
     } finally {
       // Reads during the merge must not pay for the next one, or the purge would never get a turn.
-      if (compaction.full) parts.passed.reset()
+      if (compaction.full) parts.passedLocal.reset()
+      if (compaction.full && !compaction.isLocal) parts.passed.reset()
       await this.side?.close()
       this.side = undefined
     }
-    if (compaction.full) tried.clear()
+    if (compaction.isLocal) for (const table of merger.covers) tried.delete(table)
+    else if (compaction.full) tried.clear()
     mover.emptied(compaction.moved ?? [])
   }
 

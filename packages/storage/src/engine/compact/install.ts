@@ -22,7 +22,8 @@ export interface JobOutcome {
 export type NewRun = () => number
 
 /**
- * The state after a flush has written `infos`. Each table becomes a run. Pure except for `newRun`.
+ * The state after a flush has written `infos`. The tables of each kind become a run. Pure except
+ * for `newRun`.
  */
 export function installFlush(
   state: ManifestState,
@@ -30,7 +31,11 @@ export function installFlush(
   logFirst: number,
   newRun: NewRun,
 ): ManifestState {
-  const added = infos.map((info) => ({ info, run: newRun(), after: undefined, applied: false }))
+  const runs: Partial<Record<TableKind, number>> = {}
+  const added = infos.map((info) => {
+    runs[info.kind] ??= newRun()
+    return { info, run: runs[info.kind]!, after: undefined, applied: false }
+  })
   const tables = [...state.tables, ...added]
   return { ...state, logFirst, tables, valueFiles: withFiles(state, valueFiles) }
 }

@@ -2,7 +2,13 @@ import { type Logger, messageOf, type WorkerHandle } from '@cassiopeia/env'
 import type { Compaction } from '../../compaction/picker'
 import type { JobResult, MergeJob, MergeProgress, Purged, TableRef } from '../../jobs/job'
 import type { ValueFileInfo } from '../../manifest/format'
-import { revivePosition, reviveTableInfo, type TableInfo, TableKind } from '../../table/table-info'
+import {
+  isLocalTable,
+  revivePosition,
+  reviveTableInfo,
+  type TableInfo,
+  TableKind,
+} from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import { installMerge, type JobOutcome, type MergeTarget, mayJoin } from './install'
 import {
@@ -55,17 +61,18 @@ export class Merger {
   private readonly job: MergeJob
   private readonly target: MergeTarget
   /** The delete tables whose tombstones the merge applies. */
-  private readonly covers: ReadonlySet<number>
+  readonly covers: ReadonlySet<number>
   private readonly written = new UninstalledOutputs()
   private installed: Promise<void> = Promise.resolve()
   private deleteRun: number | undefined
 
   constructor(
     private readonly parts: MergerParts,
-    { inputs, outputRun, full, moved = [] }: MergeCompaction,
+    { inputs, outputRun, full, isLocal, moved = [] }: MergeCompaction,
   ) {
     const { tables, settings, mover, gate } = parts
-    const covers = tables.state.tables.filter(
+    const reached = isLocal ? tables.state.tables.filter(isLocalTable) : tables.state.tables
+    const covers = reached.filter(
       ({ info }) => info.kind === TableKind.tombstones && !tables.damage.tables.has(info.number),
     )
     const entries = entriesOf(tables, inputs)

@@ -9,7 +9,7 @@ import {
 } from '../../compaction/picker'
 import type { StoreSettings } from '../../options'
 import { droppedBytesShare } from '../../table/partition-set'
-import { TableKind } from '../../table/table-info'
+import { isLocalTable, TableKind } from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { DiskSpaceMonitor } from '../budgets/disk-space'
 import { writesFormat2 } from '../table-format'
@@ -34,6 +34,7 @@ export interface CompactionFacts {
   readonly isQuiet?: boolean
   /** See `PickerInput.passed`. */
   readonly passed?: number
+  readonly passedLocal?: number
   /** The sorted runs that a merge in progress is reading. Default none. */
   readonly busyRuns?: ReadonlySet<number>
 }
@@ -41,7 +42,7 @@ export interface CompactionFacts {
 /** Calls `pickCompaction` with the store's state. Returns undefined if no compaction is due. */
 export function nextCompaction(
   parts: PickerParts,
-  { isQuiet = false, passed = 0, busyRuns }: CompactionFacts,
+  { isQuiet = false, passed = 0, passedLocal = 0, busyRuns }: CompactionFacts,
 ): Compaction | undefined {
   const { tables, settings, space, mover, tried } = parts
   const runs = new Map<number, { run: number; tables: PickedTable[]; damaged: boolean }>()
@@ -50,7 +51,9 @@ export function nextCompaction(
     const { info, run, applied, after } = entry
     const damaged = tables.damage.tables.has(info.number)
     const listed = { info, after, hidden: hidden?.partitions }
-    const table = { info, droppedShare: droppedBytesShare(listed, settings.partitions) }
+    // Local partitions differ in size as keyspaces do.
+    const keyspaceSize = isLocalTable(entry) ? 1 : settings.partitions
+    const table = { info, droppedShare: droppedBytesShare(listed, keyspaceSize) }
     if (info.kind === TableKind.tombstones) {
       deletes.push({ ...table, applied, tried: tried.has(info.number), damaged })
       continue
@@ -68,6 +71,7 @@ export function nextCompaction(
     ),
     deletes,
     passed,
+    passedLocal,
     nowMs: passedMs(parts),
     proofsPossible: settings.proof.provesAny?.() ?? mayProve(settings.proof.proofs()),
     needsSpace: space.full,

@@ -251,7 +251,8 @@ export class Flusher {
         // A memtable's cells always fit into one table.
         tableBytes: Number.MAX_SAFE_INTEGER,
       },
-      firstNumber: tables.takeNumbers(NUMBERS_PER_FLUSH),
+      // Local partitions get their own tables.
+      firstNumber: tables.takeNumbers(NUMBERS_PER_FLUSH * (mem.memtable.localKeys > 0 ? 2 : 1)),
       createdMs: clock.wallMs(),
       memtable: await stageMemtable(mem, staging, timers),
       values: this.loggedValues(mem),

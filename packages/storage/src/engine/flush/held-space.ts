@@ -1,4 +1,12 @@
-import { storedBytes, type TableInfo, TableKind } from '../../table/table-info'
+import { sumOf } from '@cassiopeia/protocol'
+import { mergeCost } from '../../compaction/picker'
+import {
+  isLocalTable,
+  plainBytes,
+  storedBytes,
+  type TableInfo,
+  TableKind,
+} from '../../table/table-info'
 import type { MemtableWithLog } from '../memtable-with-log'
 
 /**
@@ -19,4 +27,23 @@ export function heldBytes(
     bytes += storedBytes(info)
   }
   return cells === 0 ? 0 : (bytes * Math.min(tombstones, cells)) / cells
+}
+
+/** A read passes fewer tombstones than this in a fraction of a millisecond. */
+const LOCAL_TOMBSTONES_MIN = 1_000
+
+/**
+ * Whether reads have spent more on passing the tombstones of local partitions than it costs to
+ * remove those in memory, by a flush and a merge of the local tables.
+ */
+export function slowsLocalReads(
+  memtables: readonly MemtableWithLog[],
+  tables: readonly { readonly info: TableInfo }[],
+  passed: number,
+): boolean {
+  const { keys, cellBytes, localTombstones } = memtables[0]!.memtable
+  if (memtables.length > 1 || localTombstones < LOCAL_TOMBSTONES_MIN) return false
+  const local = tables.filter(isLocalTable)
+  const cells = keys + sumOf(local, ({ info }) => info.cells)
+  return passed >= mergeCost(cells, cellBytes + sumOf(local, ({ info }) => plainBytes(info)))
 }

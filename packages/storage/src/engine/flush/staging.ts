@@ -105,7 +105,7 @@ export async function stageMemtable(
     if ((i + 1) % PAGES_PER_TURN === 0) await nextTurn(timers)
   }
   const partitionHeads = stageWords(memtable.pages.heads, staging)
-  return { keys: memtable.keys, chunks, slotPages, partitionHeads }
+  return { keys: memtable.keys, chunks, slotPages, partitionHeads, localLinks: memtable.localLinks }
 }
 
 function stageWords(words: Uint32Array, staging: StagingMemory): Uint32Array {

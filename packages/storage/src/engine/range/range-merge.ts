@@ -1,5 +1,5 @@
 import type { Clock } from '@cassiopeia/env'
-import { cellSize, invariant, isExpired, isTombstone } from '@cassiopeia/protocol'
+import { cellSize, invariant, isExpired, isLocalPartition, isTombstone } from '@cassiopeia/protocol'
 import type { PassedTombstones } from '../../delete-log/passed-tombstones'
 import type { BlockCache } from '../../table/block-cache'
 import { corruption } from '../../table/damage'
@@ -245,9 +245,11 @@ export class RangeMerge {
     return isExpired(cell, at, this.wallMs)
   }
 
-  /** Whether the cursor's tombstone is in a table and proven, but not applied yet. */
+  /** Whether the cursor's tombstone is not applied yet, and is local, or in a table and proven. */
   private awaitsMerge(cursor: RangeCursor): boolean {
-    if (!(cursor instanceof RunRangeCursor) || cursor.isApplied) return false
+    if (cursor instanceof RunRangeCursor && cursor.isApplied) return false
+    if (isLocalPartition(this.bounds.partition)) return true
+    if (!(cursor instanceof RunRangeCursor)) return false
     return this.passed.isProven(cursor.buffer, cursor.at, this.bounds.partition)
   }
 

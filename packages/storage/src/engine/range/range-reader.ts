@@ -1,3 +1,4 @@
+import { isLocalPartition } from '@cassiopeia/protocol'
 import type { Clock, Timers } from '@cassiopeia/env'
 import type { PassedTombstones } from '../../delete-log/passed-tombstones'
 import type { Memtable } from '../../memtable/memtable'
@@ -70,6 +71,7 @@ export class RangeReader {
     private readonly writes: () => number,
     private readonly onSorted: () => void,
     private readonly passed: PassedTombstones,
+    private readonly passedLocal: PassedTombstones,
   ) {}
 
   /** See `CellStore.readRange`. */
@@ -236,7 +238,10 @@ export class RangeReader {
   }
 
   private end(merge: RangeMerge): void {
-    if (merge.tombstones >= PASSED_MIN) this.passed.add(merge.tombstones)
+    if (merge.tombstones >= PASSED_MIN) {
+      const passed = isLocalPartition(merge.bounds.partition) ? this.passedLocal : this.passed
+      passed.add(merge.tombstones)
+    }
     merge.clear()
     this.large.release(merge)
     if (this.pool.length < POOL_MAX) this.pool.push(merge)

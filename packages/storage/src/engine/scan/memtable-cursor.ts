@@ -1,5 +1,10 @@
 import { nextTurn, type Timers } from '@cassiopeia/env'
-import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  cellKeyLength,
+  compareKeyOf,
+  isLocalPartition,
+} from '@cassiopeia/protocol'
 import type { Memtable } from '../../memtable/memtable'
 import type { SlotCells } from '../../memtable/memtable-view'
 import { NO_ENTRY, type SlotTree } from '../../memtable/slot-tree'
@@ -103,7 +108,7 @@ export class MemtableCursor implements SkippingCursor {
     const end = memtable.partitionsEnd
     for (;;) {
       const partition = span.next(this.goal)
-      if (partition < 0 || partition >= end) return true
+      if (partition < 0 || (partition >= end && !isLocalPartition(partition))) return true
       if (partition !== this.goal) {
         this.goal = partition
         this.goalKey = span.lower

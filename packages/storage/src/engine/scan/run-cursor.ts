@@ -1,3 +1,4 @@
+import { isLocalTable } from '../../table/table-info'
 import { compareKeyOf } from '@cassiopeia/protocol'
 import type { SkippingCursor } from '../../merge/cell-cursor'
 import { BlockReader } from '../../table/block'
@@ -297,7 +298,11 @@ export class RunCursor implements SkippingCursor {
   private enter(number: number): void {
     this.leave()
     this.tableNumber = number
-    this.live = this.run.tables[number]
+    const live = this.run.tables[number]
+    // Damage in a local table must not fail the scans of other partitions.
+    const isBeyond =
+      live && isLocalTable(live.entry) && this.span.next(live.entry.info.first.partition) < 0
+    this.live = isBeyond ? undefined : live
     this.entered = -1
     if (this.live === undefined) return
     this.live.table.retain()

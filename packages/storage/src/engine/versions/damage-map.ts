@@ -5,7 +5,7 @@ import {
   type PartitionRange,
   visiblePartitions,
 } from '../../table/damaged-partitions'
-import type { TableInfo } from '../../table/table-info'
+import { isLocalTable, type TableInfo } from '../../table/table-info'
 import type { LiveTable } from './version'
 
 /** The store's `stats` list at most this many damaged pieces. The rest are only logged. */
@@ -47,8 +47,12 @@ export class DamageMap {
 
   constructor(private readonly parts: DamageMapParts) {}
 
+  /** Leaves out the damage of local tables, which loses no data. */
   get damages(): TableDamage[] {
-    const pieces = [...this.pieces.values()].flat()
+    const pieces = [...this.pieces].flatMap(([table, pieces]) => {
+      const info = this.parts.infoOf(table)
+      return info !== undefined && isLocalTable({ info }) ? [] : pieces
+    })
     return pieces.slice(0, DAMAGES_MAX).map(({ damage }) => damage)
   }
 
@@ -63,11 +67,12 @@ export class DamageMap {
     this.reading ??= this.read()
   }
 
-  /** Partitions that may lack cells, in rising order. */
-  async partitions(): Promise<number[]> {
+  /** The local partitions, or else the others, that may lack cells, in rising order. */
+  async partitions(areLocal = false): Promise<number[]> {
     await this.idle()
-    const reached = new Set(this.distrusted)
-    for (const live of this.parts.live()) {
+    const reached = new Set(areLocal ? [] : this.distrusted)
+    for (const live of this.pieces.size === 0 ? [] : this.parts.live()) {
+      if (isLocalTable(live.entry) !== areLocal) continue
       for (const { reach } of this.pieces.get(live.entry.info.number) ?? []) {
         for (const partition of visibleIn(live, reach)) reached.add(partition)
       }

@@ -1,10 +1,10 @@
-import { compareStamps, invariant, stampMs } from '@cassiopeia/protocol'
+import { compareStamps, invariant, isLocalPartition, stampMs } from '@cassiopeia/protocol'
 import type { ManifestTable } from '../../manifest/format'
 import { compareBytes } from '../../memtable/key-bytes'
 import type { PartitionSet } from '../../table/partition-set'
 import { comparePositions, type Position } from '../../table/position'
 import type { Table } from '../../table/table'
-import { TableKind } from '../../table/table-info'
+import { isLocalTable, TableKind } from '../../table/table-info'
 import type { ValueFileId } from '../../values/value-file-id'
 import type { ValueFile } from './value-files'
 
@@ -23,6 +23,7 @@ export class SortedRun {
   readonly kind: TableKind
   readonly maxStamp: Buffer
   readonly maxStampMs: number
+  private readonly hasLocal: boolean
 
   /** @param tables At least one, all of the same kind, in the order of their cells. */
   constructor(
@@ -32,6 +33,7 @@ export class SortedRun {
     const [first] = tables
     invariant(first !== undefined, 'a run has tables')
     this.kind = first.entry.info.kind
+    this.hasLocal = isLocalTable(tables.at(-1)!.entry)
     for (let i = 1; i < tables.length; i += 1) {
       const { info, after } = tables[i]!.entry
       const start =
@@ -66,6 +68,7 @@ export class SortedRun {
   find(partition: number, key: Buffer, from: number, to: number): Table | undefined {
     const { entry, table, hidden } = this.tables[this.indexOf(partition, key, from, to)]!
     if (hidden?.has(partition)) return undefined
+    if (this.hasLocal && isLocalTable(entry) !== isLocalPartition(partition)) return undefined
     const { after } = entry
     if (after !== undefined && compareToPosition(after, partition, key, from, to) >= 0) {
       return undefined

@@ -4,6 +4,7 @@ import {
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   cellKeyLength,
+  isLocalPartition,
   type KeyHash,
   type Offset,
   type Partition,
@@ -46,7 +47,9 @@ export function applyBatch(batch: Batch, mem: MemtableWithLog, parts: ApplyParts
     const newerSlot = memtable.apply(hash, partition, chunk, offset)
     // Evict the key from the cache. If the memtable already had the key, it cannot be cached.
     if (memtable.keys > keys) cells.forget(hash)
-    parts.observer?.onVisible(arena.buffers[chunk]!, offset, partition)
+    if (parts.observer !== undefined && !isLocalPartition(partition)) {
+      parts.observer.onVisible(arena.buffers[chunk]!, offset, partition)
+    }
     const sink = batch.sinks[index]!
     const token = batch.tokens[index]!
     batch.answered = index + 1

@@ -2,6 +2,7 @@ import {
   type CallToken,
   type CassioError,
   cellSize,
+  isLocalPartition,
   type KeyHash,
   type Offset,
   type Partition,
@@ -80,7 +81,7 @@ export class Batch {
       const at = this.offsets[index]!
       const cell = chunk.subarray(at, at + cellSize(chunk, at))
       return { cell, partition: this.partitions[index]!, hash: this.hashes[index]! }
-    })
+    }).filter(({ partition }) => !isLocalPartition(partition))
   }
 
   /** Answers all remaining writes with an error, and empties the batch. */
