@@ -65,7 +65,7 @@ export interface CellStore {
   /**
    * Writes all cells for which `give` calls `write`, atomically: they become visible together, and
    * after a crash either all of them are there or none. A group may be larger than
-   * `pendingBytesMax` if no other write is pending.
+   * `pendingBytesMax` if no other write is pending. A group within another becomes a part of it.
    *
    * @param bytes Size of all cells together.
    * @param give Calls `write` before it returns.

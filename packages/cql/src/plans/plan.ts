@@ -1,6 +1,13 @@
 import type { ResultValue } from '../common/bytes'
 import type { WriteType } from '../common/errors'
-import type { OnlyRow, PartitionRead, RowPage, RowWrite, TokenRead } from '../rows'
+import type {
+  CandidatesRequest,
+  OnlyRow,
+  PartitionRead,
+  RowPage,
+  RowWrite,
+  TokenRead,
+} from '../rows'
 import type { Table } from '../schema'
 import type { Bindings } from '../terms'
 import type { ColumnSpec, Value } from '../types'
@@ -61,8 +68,29 @@ export interface Execution extends Bindings {
   warn(message: string): void
 }
 
+export type IndexRequest = CandidatesRequest
+
+/** The indexes that replicas keep. */
+export interface IndexAccess {
+  /** The shortcut `tables.indexes`. Without it, queries on indexed columns scan. */
+  readonly servesFilters: boolean
+  /** How many postings the first request of a query may walk for each predicate. */
+  readonly firstBudget: number
+  /**
+   * Returns the answers of enough replicas to meet the consistency level for all of the tokens.
+   * @returns undefined if too few replicas have built the index.
+   */
+  ask<Answer>(
+    table: Table,
+    tokens: { readonly lowest: bigint; readonly highest: bigint },
+    request: IndexRequest,
+    execution: Pick<Execution, 'level' | 'deadlineMs'>,
+  ): Promise<Answer[] | undefined>
+}
+
 /** Reads rows at the execution's level, and leaves out what has expired by its `wallMs`. */
 export interface TableReader {
+  readonly indexes?: IndexAccess
   /**
    * At SERIAL and LOCAL_SERIAL, runs an attempt with a reader whose pages of a partition are
    * linearizable with its conditions. The attempt may fail with `SnapshotChanged`.

@@ -15,6 +15,7 @@
  * - `cell-rank`: the filters by which replicas leave out deleted rows and unrelated deletes.
  *   `filtered-spans` chooses those for rows.
  * - `partition-reader` and `token-reader`: read pages of rows from a `cell-source`.
+ * - `indexes/`: the postings that a cell adds to an index.
  * - `sweep/`: finds the entries that may be removed for good.
  *
  * @see docs/internals/tables.md
@@ -27,8 +28,10 @@ export * from './cell-value'
 export { CellVersion } from './cell-version'
 export { CheckedSource } from './checked-source'
 export * from './clustering'
+export { parseCursor } from './cursor'
 export * from './header'
 export * from './hides'
+export * from './indexes'
 export * from './merge-row'
 export { PAGE_LIMITS, type PageLimits, type PageOptions, ROW_BYTES_MAX } from './page-tally'
 export {

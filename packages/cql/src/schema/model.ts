@@ -14,7 +14,6 @@ export interface Column {
   readonly isDescending: boolean
 }
 
-/** An index stores nothing. It permits queries on its column, which then filter. */
 export interface Index {
   readonly name: string
   readonly column: Column

@@ -77,6 +77,7 @@ import { strongTag } from '../replication/replica/weak-writes'
 import { TransactionCoordinator } from '../replication/transactions/transaction-coordinator'
 import { ChangeJournal } from '../replication/watch/change-journal'
 import { readBlockRecord } from '../services/keyspaces/block-record'
+import { CatalogueLoader } from '../services/tables/indexes/catalogue-loader'
 import type { NodeTracing } from '../services/traces/node-tracing'
 import { DirectoryCheck } from './directory-check'
 import { SelfRepair } from './self-repair'
@@ -126,6 +127,7 @@ export interface NodeParts {
   readonly spare: SpareSpace
   readonly hints: Hints
   readonly local: LocalReplica
+  readonly catalogue: CatalogueLoader
   readonly journal: ChangeJournal
   readonly calls: PeerCalls
   readonly remoteRate: RemoteRate
@@ -325,6 +327,8 @@ async function openParts(
     carrier.hints = hints
     journal = new ChangeJournal(ports.timers, time, random, watchJournal)
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
+    const catalogue = new CatalogueLoader(store, local, ports)
+    await catalogue.open()
     local.recent.isPaused = true
     if (newest !== undefined) local.recent.forget(newest, 0)
     if (check.record.losses.includes('replicas')) {
@@ -387,6 +391,7 @@ async function openParts(
       spare,
       hints,
       local,
+      catalogue,
       journal,
       calls,
       remoteRate,

@@ -418,6 +418,7 @@ function connectKeyServices(
     node: context,
     time: parts.time,
     local: parts.local,
+    catalogue: parts.catalogue,
   })
   members.decideSchema = (call, propose) => tables.load().schema.decide(call, propose)
   return {

@@ -5,6 +5,7 @@
  *   and `order-and-groups.ts` for `ORDER BY` and `GROUP BY`.
  * - `select-plan.ts` binds the values of one execution.
  * - `read-pages.ts` reads pages from the store until the result's page is full.
+ * - `indexed-reader.ts` makes these pages from the `candidate-rows.ts` that indexes name.
  * - `row-collector.ts` filters, groups and counts their rows.
  * - `result-rows.ts` holds the result within its bounds, and sorts it if necessary.
  * - `paging-state.ts` encodes where the next page begins.

@@ -13,11 +13,11 @@ import type { Query } from './query'
 import { isSameKey, type RowCollector } from './row-collector'
 
 /** The most partitions of an `IN` that are read at the same time. Each may hold a page. */
-const CONCURRENT_READS_MAX = 16
+export const CONCURRENT_READS_MAX = 16
 /** How many are read at the same time while nothing is known about their sizes. */
 const FIRST_CONCURRENT_READS = 4
 /** Fewer partitions are read at the same time if their pages would exceed this size. */
-const AHEAD_BYTES_MAX = 4 * 2 ** 20
+export const AHEAD_BYTES_MAX: number = 4 * 2 ** 20
 
 /** One execution of a query. */
 export interface Reading {

@@ -92,8 +92,8 @@ export class RowCollector {
     state: PagingState | undefined,
   ) {
     const { where, isGrouped, sortOrder } = query
-    this.partitionTest = bindFilter(where.partitionFilter, execution)
-    this.rowTest = bindFilter(where.rowFilter, execution)
+    this.partitionTest = bindFilter(query.table, where.partitionFilter, execution)
+    this.rowTest = bindFilter(query.table, where.rowFilter, execution)
     this.isSparse = isGrouped || this.rowTest !== undefined || this.partitionTest !== undefined
     // A sorted result applies `LIMIT` at its end. No partition can give it more rows than that.
     this.remaining = sortOrder ? UNLIMITED : Math.min(limit, state?.remaining ?? limit)

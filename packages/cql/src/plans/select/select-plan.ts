@@ -6,6 +6,7 @@ import { type Bindings, TermScope } from '../../terms'
 import { CqlLevel, type Execution, type Plan, type RowsResult, type TableReader } from '../plan'
 import { ALL_ROWS, rangesOf } from '../where/clustering-ranges'
 import { checkPartitionKeys, keysWithin, partitionKeysOf, tokenRangeOf } from '../where/key-values'
+import { IndexedReader } from './indexed-reader'
 import { decodePagingState } from './paging-state'
 import { prepareQuery, type Query, UNLIMITED } from './query'
 import { type Reading, readKeys, readTokens } from './read-pages'
@@ -100,12 +101,23 @@ function execute(
       const reading: Reading = { query, execution, reader, ranges, collector, start, restarts }
       return tokens ? readTokens(reading, tokens) : readKeys(reading, keys!)
     }
-    return (reader.readSerially?.(execution, attempt) ?? attempt(reader)).catch((error) => {
+    const serial = reader.readSerially?.(execution, attempt)
+    return (serial ?? attempt(withIndexes(reader, query, execution, limit))).catch((error) => {
       if (!(error instanceof SnapshotChanged)) throw error
       return read(new RowCollector(query, execution, limit, partitionLimit, start), restarts + 1)
     })
   }
   return read(collector, 0)
+}
+
+function withIndexes(
+  reader: TableReader,
+  { where: { predicates } }: Query,
+  execution: Execution,
+  limit: number,
+): TableReader {
+  if (predicates.length === 0 || !reader.indexes?.servesFilters) return reader
+  return new IndexedReader(reader, reader.indexes, predicates, execution, limit)
 }
 
 /** Returns the partition keys that the statement names, or undefined if it scans. */

@@ -1,8 +1,9 @@
 /**
- * An index stores nothing here. It only permits the queries that it would serve in Cassandra, which
- * then filter. Cassandra's default index serves equality and membership, and one query uses one of
- * them. Storage-attached indexes (SAI) also serve slices of most types, and work together.
+ * An index serves the queries that it would serve in Cassandra. The default index serves equality
+ * and membership, and a query without `ALLOW FILTERING` uses only one of them. Storage-attached
+ * indexes (SAI) also serve slices of most types, and work together.
  */
+import { type ColumnIndex, type DefinedIndex, definedIndexes } from '../../rows'
 import type { Column, Index, Table } from '../../schema'
 import type { Restriction } from './restriction'
 
@@ -22,6 +23,22 @@ function serves(index: Index, column: Column, need: string): boolean {
   }
   if ('isFrozen' in type && !type.isFrozen) return index.part === need
   return need === 'equal'
+}
+
+/**
+ * Returns the index that decides how a column is compared. As in Cassandra, a default index comes
+ * before SAI. @param need 'equal', 'slice', or the part of a `Member`.
+ */
+export function indexFor(
+  table: Table,
+  column: Column,
+  need: string,
+): DefinedIndex<ColumnIndex> | undefined {
+  const serving = table.indexes.filter((index) => serves(index, column, need))
+  const chosen = serving.find((index) => !isAttached(index)) ?? serving[0]
+  return (
+    chosen && (definedIndexes(table)[table.indexes.indexOf(chosen)] as DefinedIndex<ColumnIndex>)
+  )
 }
 
 /** For each column or member of the restriction, whether one of the indexes serves it. */

@@ -5,7 +5,7 @@
  * - `key-values.ts` computes partition keys and token ranges from the bound values.
  * - `clustering-ranges.ts` computes the ranges of rows.
  * - `row-filter.ts` tests rows against the restrictions that keys and ranges do not cover.
- * - `index-support.ts` says which restrictions an index permits.
+ * - `index-support.ts` says which restrictions an index serves, and `predicates.ts` binds them.
  * - `restrict-keys.ts` has the rules for `UPDATE` and `DELETE`, `restrict-rows.ts` for `SELECT`.
  */
 

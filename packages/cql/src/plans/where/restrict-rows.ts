@@ -4,6 +4,7 @@ import type { SelectStatement } from '../../syntax'
 import type { TermScope } from '../../terms'
 import { type ClusteringParts, divideClustering } from './clustering-ranges'
 import { areAllIndexed, hasIndex } from './index-support'
+import { type PreparedPredicate, preparePredicates } from './predicates'
 import { clusteringGap } from './restrict-keys'
 import { firstColumn, prepareRestrictions, type Restriction } from './restriction'
 
@@ -26,6 +27,8 @@ export interface RowRestrictions {
   readonly restrictsRows: boolean
   /** Whether Cassandra would use an index, which rules out `ORDER BY`. */
   readonly usesIndex: boolean
+  /** What the indexes are asked. The filters test these restrictions too. */
+  readonly predicates: readonly PreparedPredicate[]
   /** The columns of the primary key that `=` restricts. */
   readonly fixedColumns: ReadonlySet<Column>
 }
@@ -91,6 +94,9 @@ export function restrictRows(
   const regulars = others.filter((one) => firstColumn(one).kind === 'regular')
   const statics = others.filter((one) => firstColumn(one).kind === 'static')
   const fixed = [...partition, ...clustering].filter(({ kind }) => kind === 'equal')
+  const sought = namesKeys
+    ? [...parts.filtered, ...regulars]
+    : [...partition, ...clustering, ...others]
   return {
     partitionKeyIndexes,
     keys: namesKeys ? partition : undefined,
@@ -102,6 +108,7 @@ export function restrictRows(
     restrictsPartitionKey: partition.length > 0 || token !== undefined,
     restrictsRows: clustering.length > 0 || regulars.length > 0,
     usesIndex,
+    predicates: usesIndex ? preparePredicates(table, sought) : [],
     fixedColumns: new Set(fixed.flatMap(({ columns }) => columns)),
   }
 }

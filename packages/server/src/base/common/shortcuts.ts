@@ -44,6 +44,7 @@ export const SHORTCUTS = [
 
   // CQL tables
   'tables.filters',
+  'tables.indexes',
   'tables.row-by-key',
 
   // Repair and moves

@@ -28,6 +28,9 @@ export class StagedTail {
   private ingestion: StoreIngestion | undefined
   private newest: Buffer | undefined
   private oldestMs = Number.POSITIVE_INFINITY
+  /** `Postings.additions` when the ingestion began. */
+  private additions: number | undefined
+  private isIndexed = false
   private count = 0
   private bytes = 0
 
@@ -60,6 +63,7 @@ export class StagedTail {
     this.bytes += totalLength(cells)
     if (this.bytes <= limits.wholeBytes) return
     this.ingestion ??= store.ingest(partition)
+    await this.writePostings()
     await this.ingestion.add(this.buffered.splice(0))
   }
 
@@ -71,8 +75,12 @@ export class StagedTail {
       this.checkMap()
       return own.restoreTogether(partition, buffered, restoredMs)
     }
+    if (this.isIndexed) await this.parts.store.sync()
     await this.ingestion.commit(() => {
       this.checkMap()
+      if (this.additions !== (local.postings?.additions ?? 0)) {
+        throw new CassioError('CASSIO_OVERLOADED', 'an index was added meanwhile')
+      }
       // Under a later proof, the tombstone of a staged cell may have been purged.
       if (local.cutoffs.provenOf(partition) > Math.max(restoredMs ?? 0, this.oldestMs - 1)) {
         throw new CassioError('CASSIO_OVERLOADED', 'a comparison has proven more meanwhile')
@@ -85,16 +93,36 @@ export class StagedTail {
   /** Discards the cells, unless they were committed. */
   async close(): Promise<void> {
     await this.ingestion?.close()
+    if (this.isIndexed) this.parts.local.indexedIngestions -= 1
+    this.isIndexed = false
   }
 
-  private async writeUnproven(cells: readonly Buffer[]): Promise<void> {
-    const { own, local, ports } = this.parts
-    for (let attempt = 1; ; attempt += 1) {
-      this.checkMap()
+  /** An ingestion bypasses the commit log, so the postings of its cells are stored before it. */
+  private async writePostings(): Promise<void> {
+    const { local } = this.parts
+    const { postings } = local
+    this.additions ??= postings?.additions ?? 0
+    if (!this.buffered.some((cell) => postings?.indexesOf(cell, 0))) return
+    if (!this.isIndexed) local.indexedIngestions += 1
+    this.isIndexed = true
+    await this.patiently(() => postings!.writeFor(this.buffered))
+  }
+
+  private writeUnproven(cells: readonly Buffer[]): Promise<void> {
+    const { own, local } = this.parts
+    return this.patiently(() => {
       const provenMs = local.cutoffs.provenOf(this.partition)
       const unproven = cells.filter((cell) => msOf(cell) > provenMs)
+      return own.applyAll(this.partition, Buffer.concat(unproven))
+    })
+  }
+
+  private async patiently(write: () => Promise<void>): Promise<void> {
+    const { ports } = this.parts
+    for (let attempt = 1; ; attempt += 1) {
+      this.checkMap()
       try {
-        return await own.applyAll(this.partition, Buffer.concat(unproven))
+        return await write()
       } catch (error) {
         const isBusy = (error as CassioError).code === 'CASSIO_OVERLOADED'
         if (!isBusy || attempt === ATTEMPTS_MAX) throw error

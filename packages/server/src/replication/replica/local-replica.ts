@@ -106,6 +106,16 @@ const NO_KEYSPACES: KeyspaceCells = Object.freeze({
   onCell: () => {},
 })
 
+/** Keeps the indexes of CQL tables current: see `PostingWriter`. */
+export interface Postings extends Pick<CellStore, 'write'> {
+  /** Undefined if the cell's table has no index. Otherwise `write` must store the cell. */
+  indexesOf(cell: Buffer, at: Offset): object | undefined
+  /** Stores the postings of cells that will be ingested. */
+  writeFor(cells: readonly Buffer[]): Promise<void>
+  /** Rises with each new index. */
+  readonly additions: number
+}
+
 export interface PlacedCell {
   readonly cell: Buffer
   readonly partition: Partition
@@ -133,6 +143,9 @@ export class LocalReplica {
   readonly retiredTables: RetiredTables = new RetiredTables()
   /** Undefined until the node has loaded the code for tables. */
   readFiltered: ReadFiltered | undefined
+  postings: Postings | undefined
+  /** Counts the ingestions whose postings are stored before their cells, and must not be cleaned. */
+  indexedIngestions = 0
   readonly recent: RecentCells = new RecentCells()
   keyspaces: KeyspaceCells = NO_KEYSPACES
   reserved: ReservedKeys | undefined
@@ -367,7 +380,9 @@ export class LocalReplica {
     else if (promise !== undefined) receiver = this.lifting(promise, receiver)
     if (this.journal.isWatched) receiver = this.journal.noting(mode, cell, at, receiver, parent)
     this.replaced?.onCell(cell, at, partition, hash)
-    this.store.write(cell, at, partition, hash, receiver, storeToken)
+    if (this.postings?.indexesOf(cell, at) === undefined) {
+      this.store.write(cell, at, partition, hash, receiver, storeToken)
+    } else this.postings.write(cell, at, partition, hash, receiver, storeToken)
   }
 
   /**

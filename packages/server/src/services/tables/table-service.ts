@@ -14,6 +14,8 @@ import type { LocalReplica } from '../../replication/replica/local-replica'
 import type { NodeContext } from '../keys/node-context'
 import type { KeyspaceLoader } from '../keyspaces/keyspace-loader'
 import { ConditionService } from './conditions/condition-service'
+import type { CatalogueLoader } from './indexes/catalogue-loader'
+import { IndexService } from './indexes/index-service'
 import { FillingExpiry } from './restore/fillings'
 import { TableRestores } from './restore/table-restores'
 import { BatchHold } from './rows/batch-hold'
@@ -33,6 +35,7 @@ export interface TableServiceParts {
   readonly stamper: Stamper
   readonly store: CellStore
   readonly local: LocalReplica
+  readonly catalogue: CatalogueLoader
   readonly serial: SerialService
   readonly repair: RepairService
   readonly membership: Membership
@@ -65,6 +68,7 @@ export interface TablePart {
  * - `schema/` holds and changes the schema;
  * - `rows/` reads and writes rows;
  * - `conditions/` serves conditions, counters and SERIAL reads;
+ * - `indexes/` keeps and searches the postings of indexes;
  * - `restore/` writes the tables of a backup;
  * - `sizes/` estimates the sizes of tables;
  * - `sweep/` frees the space of deleted and expired rows.
@@ -74,6 +78,7 @@ export interface TablePart {
 export class TableService {
   readonly schema: SchemaService
   readonly rows: RowStore
+  readonly indexes: IndexService
   readonly restores: TableRestores
   readonly sizes: TableSizes
   /** What plans are executed on. */
@@ -87,7 +92,9 @@ export class TableService {
     this.rows = this.add(new RowStore({ ...parts, schema: () => this.schema.current }))
     parts.local.readFiltered = (slice, bytesMax) => this.rows.filtered.read(slice, bytesMax)
     const conditionParts = { ...parts, rows: this.rows, schema: () => this.schema.current }
-    const conditions = this.add(new ConditionService(conditionParts))
+    const indexParts = { catalogue: parts.catalogue.load(), turns: this.rows.sources }
+    this.indexes = this.add(new IndexService({ ...conditionParts, ...indexParts }))
+    const conditions = this.add(new ConditionService(conditionParts, this.indexes))
     this.store = conditions
     const finishedMs = () => this.rows.batches.finishedMs
     const batches = this.add(new BatchHold({ ...conditionParts, finishedMs }))

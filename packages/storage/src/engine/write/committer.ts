@@ -164,13 +164,14 @@ export class Committer {
 
   /** Puts all cells that `writeCells` writes in one batch, or none. `bytes` bounds their size. */
   group(bytes: number, writeCells: () => void, isRemoval: boolean): CassioError | undefined {
-    const refusal = this.refusalOf(bytes, isRemoval)
+    const { inGroup } = this
+    const refusal = inGroup ? undefined : this.refusalOf(bytes, isRemoval)
     if (refusal !== undefined) return refusal
     this.inGroup = true
     try {
       writeCells()
     } finally {
-      this.inGroup = false
+      this.inGroup = inGroup
     }
     return undefined
   }

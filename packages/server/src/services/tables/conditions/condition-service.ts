@@ -4,6 +4,7 @@ import {
   CqlLevel,
   type Execution,
   headerKeyOf,
+  type IndexAccess,
   type OnlyRow,
   type PartitionChange,
   type PartitionRead,
@@ -81,7 +82,10 @@ export class ConditionService implements ConditionStore {
   private readonly leader: PartitionLeader
   private readonly readerParts: SerialReaderParts
 
-  constructor(private readonly parts: ConditionParts) {
+  constructor(
+    private readonly parts: ConditionParts,
+    readonly indexes: IndexAccess,
+  ) {
     const { rules } = this
     this.rows = parts.rows
     this.schema = parts.schema

@@ -88,9 +88,9 @@ export class RowStore implements TableStore {
   /** The memory of the `SELECT`s that this node coordinates. */
   readonly budget: ReadBudget
   readonly filtered: FilteredSlices
+  readonly sources: SourceContext
   private readonly node: NodeContext
   private readonly writer: CellWriter
-  private readonly sources: SourceContext
   private readonly usage: Ports['usage']
   private readonly readsRowsByKey: boolean
 
@@ -291,8 +291,6 @@ export class RowStore implements TableStore {
     const source = this.sourceFor(execution)
     const options = { wallMs, limits: this.limits }
     const page = await reader(source, read, options)
-    // From here on, the plan counts what it keeps of the page.
-    source.charge(-source.chargedBytes)
     return this.checked(source, read.table, page)
   }
 
@@ -319,10 +317,13 @@ export class RowStore implements TableStore {
   }
 
   private checked<Page extends RowPage | OnlyRow>(
-    { partition }: ReplicaSource,
+    source: ReplicaSource,
     table: TableId,
     page: Page,
   ): Page {
+    const { partition } = source
+    // From here on, the plan counts what it keeps of the page.
+    source.charge(-source.chargedBytes)
     // The cells and the answer take a buffer each.
     if (page.bytes >= LARGE_PAGE_BYTES) this.usage?.noteShortLivedBuffers?.(2 * page.bytes)
     // The sweep may have removed the deletes of a dead table, and not yet the rows that they hide.

@@ -1,0 +1,84 @@
+import { sha256Of } from '@cassiopeia/protocol'
+import type { Column, Index, Table } from '../../schema'
+import type { CqlType } from '../../types'
+import type { TableId } from '../row-key'
+import type { Folding } from './terms'
+
+/** Says where the cells of a table have the values of one column. */
+export interface ColumnSource {
+  readonly table: TableId
+  readonly column: Pick<Column, 'number' | 'kind' | 'position'>
+  readonly partitionKeyLength: number
+  /** The clustering columns up to the indexed one; none if that is no clustering column. */
+  readonly clustering: readonly Pick<Column, 'type' | 'isDescending'>[]
+}
+
+export interface ColumnIndex extends ColumnSource {
+  readonly kind: 'column'
+  /** What a term is made of: an entry's value, its path, or both. */
+  readonly part: 'value' | 'path' | 'both'
+  readonly types: readonly CqlType[]
+  readonly folding?: Folding | undefined
+}
+
+/** Plain data, which the catalogue stores as JSON. Equal definitions yield equal postings. */
+export type IndexDefinition = ColumnIndex
+
+export interface DefinedIndex<Definition = IndexDefinition> {
+  readonly name: string
+  /** The hash of the definition. Nodes name an index by it. */
+  readonly id: string
+  readonly definition: Definition
+}
+
+const defined = new WeakMap<Table, readonly DefinedIndex[]>()
+
+/** Returns what replicas keep for a table. It begins with one item for each of `Table.indexes`. */
+export function definedIndexes(table: Table): readonly DefinedIndex[] {
+  if (!defined.has(table)) {
+    const define = (index: Index, at: number) =>
+      named(index.name, columnIndex(table, index, new Map(table.stored.indexes[at]!.options)))
+    defined.set(table, table.indexes.map(define))
+  }
+  return defined.get(table)!
+}
+
+export function idOfIndex(definition: IndexDefinition): string {
+  return sha256Of(Buffer.from(JSON.stringify(definition))).toString('hex', 0, 16)
+}
+
+function named(name: string, definition: IndexDefinition): DefinedIndex {
+  return { name, id: idOfIndex(definition), definition }
+}
+
+function sourceOf(table: Table, { number, kind, position }: Column): ColumnSource {
+  const clustering = table.clustering.slice(0, kind === 'clustering' ? position + 1 : 0)
+  return {
+    table: { keyspaceId: table.keyspaceId, number: table.number },
+    column: { number, kind, position },
+    partitionKeyLength: table.partitionKey.length,
+    clustering: clustering.map(({ type, isDescending }) => ({ type, isDescending })),
+  }
+}
+
+function columnIndex(table: Table, index: Index, options: Map<string, string>): ColumnIndex {
+  const [part, ...types] = termParts(index)
+  const is = (name: string, value: string) => options.get(name)?.toLowerCase() === value
+  const steps = {
+    lowersCase: is('case_sensitive', 'false'),
+    normalizes: is('normalize', 'true'),
+    toAscii: is('ascii', 'true'),
+  }
+  const isText = part !== 'both' && ['text', 'ascii'].includes(types[0]!.kind)
+  const folds = isText && Object.values(steps).includes(true)
+  const folding = folds ? { ...steps, unicode: process.versions.unicode } : undefined
+  return { kind: 'column', ...sourceOf(table, index.column), part, types, folding }
+}
+
+function termParts({ column: { type }, part }: Index): [ColumnIndex['part'], ...CqlType[]] {
+  if (part === 'full') return ['value', type]
+  if (type.kind === 'set') return ['path', type.element]
+  if (type.kind !== 'map') return ['value', type.kind === 'list' ? type.element : type]
+  if (part === 'entries') return ['both', type.key, type.value]
+  return part === 'keys' ? ['path', type.key] : ['value', type.value]
+}

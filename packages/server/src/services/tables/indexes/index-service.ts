@@ -1,0 +1,97 @@
+import { definedIndexes, type IndexAccess, type Table } from '@cassiopeia/cql'
+import { tuningOf } from '@cassiopeia/env'
+import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
+import { usesShortcut } from '../../../base/common/shortcuts'
+import { Builder } from './builder'
+import { Cleaner } from './cleaner'
+import { INDEX_METHOD, type IndexCall, IndexCalls } from './index-calls'
+import type { IndexParts } from './index-parts'
+
+/** Walking this many postings costs about as much as reading ten rows. */
+const FIRST_BUDGET = 128
+
+/** An index on this node. */
+export interface IndexState {
+  readonly table: Table
+  readonly name: string
+  readonly isBuilt: boolean
+  /** From 0 to 1. */
+  readonly progress: number
+  /** About the size of the postings before compression. After a start it takes a while to count. */
+  readonly bytes: number
+  /** Why the last step of the build has failed. */
+  readonly problem: string | undefined
+}
+
+/**
+ * Keeps this node's indexes, and lets queries ask those of all replicas.
+ *
+ * - `Catalogue` lists each `StoredIndex`, and `PostingWriter` adds postings to every write.
+ * - `Builder` makes the catalogue match the schema.
+ * - `Cleaner` removes stale postings.
+ * - `IndexCalls` sends a query's requests to the replicas, which answer through a `LookUp`.
+ *
+ * @see docs/internals/indexes.md
+ */
+export class IndexService implements IndexAccess {
+  readonly firstBudget: number
+  readonly servesFilters: boolean
+  private readonly builder: Builder
+  private readonly cleaner: Cleaner
+  private readonly calls: IndexCalls
+
+  constructor(readonly parts: IndexParts) {
+    this.firstBudget = tuningOf(parts.ports).threshold('indexes.budget', FIRST_BUDGET, 1)
+    this.servesFilters = usesShortcut(parts.ports, 'tables.indexes')
+    this.builder = new Builder(parts)
+    this.cleaner = new Cleaner(parts)
+    this.calls = new IndexCalls(parts, this.cleaner)
+  }
+
+  ask<Answer>(...asked: Parameters<IndexAccess['ask']>): Promise<Answer[] | undefined> {
+    if (!this.isEnabled) return Promise.resolve(undefined)
+    return this.calls.ask(...asked) as Promise<Answer[] | undefined>
+  }
+
+  states(): IndexState[] {
+    const { builder, parts } = this
+    return parts.schema().tables.flatMap((table) =>
+      definedIndexes(table).map(({ name, id }) => {
+        const index = parts.catalogue.indexes.get(id)
+        const { isBuilt = false, bytes = 0 } = index ?? {}
+        const progress = index === undefined ? 0 : builder.progressOf(index)
+        return { table, name, isBuilt, progress, bytes, problem: builder.failures.get(id)?.reason }
+      }),
+    )
+  }
+
+  setView(): void {
+    if (this.isEnabled) this.builder.wake()
+  }
+
+  tick(nowMs: number): void {
+    if (!this.isEnabled) return
+    this.builder.wake()
+    this.cleaner.tick(nowMs)
+  }
+
+  answerPeer(
+    _from: string,
+    method: string,
+    params: unknown,
+    deadlineMs: number,
+  ): Promise<unknown> | undefined {
+    return method === INDEX_METHOD ? this.calls.serve(params as IndexCall, deadlineMs) : undefined
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.builder.close(), this.cleaner.close()])
+  }
+
+  private get isEnabled(): boolean {
+    const { membership, store } = this.parts
+    return (
+      Math.min(featureLevelOf(membership.view?.map), store.featureLevel) >= FeatureLevel.indexes
+    )
+  }
+}
