@@ -121,6 +121,7 @@ export type ControlMethod =
   | 'watch-hurry'
   | 'table-pile'
   | 'table-batches'
+  | 'table-candidates'
   | 'table-sizes'
   | 'changes'
   | 'poll'

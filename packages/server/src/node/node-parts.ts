@@ -328,7 +328,7 @@ async function openParts(
     journal = new ChangeJournal(ports.timers, time, random, watchJournal)
     const local = new LocalReplica(store, cutoffs, counters, ports.buggify, journal)
     const catalogue = new CatalogueLoader(store, local, ports)
-    await catalogue.open()
+    await spare.use(() => catalogue.open())
     local.recent.isPaused = true
     if (newest !== undefined) local.recent.forget(newest, 0)
     if (check.record.losses.includes('replicas')) {

@@ -1,4 +1,4 @@
-import { COLOCATED_TOKEN_AT, sumOf } from '@cassiopeia/protocol'
+import { COLOCATED_TOKEN_AT } from '@cassiopeia/protocol'
 import {
   BEHIND_PARTS,
   BEHIND_SUFFIX,
@@ -32,6 +32,8 @@ import { AHEAD_BYTES_MAX, CONCURRENT_READS_MAX } from './read-pages'
 const ROW_POSTINGS = 8
 /** A look-up walks at most this many postings of a range, which takes about a second. */
 const BUDGET_MAX = 2 ** 20
+/** Beside an equality, a larger range costs more than the rows of one answer that it could save. */
+const EQUALITY_BUDGET_MAX = 2 ** 14
 /** A node's own store answers without a turn of the event loop, so the reader pauses itself. */
 const TURN_READS = 256
 
@@ -39,15 +41,18 @@ const TURN_READS = 256
  * Returns the same pages as another reader, but leaves out rows that cannot pass the query's
  * filter. It serves one attempt at one page of a result.
  *
- * 1. Ask the replicas for the candidates behind the cursor. Each request doubles the budget.
+ * 1. Ask the replicas for the candidates behind the cursor.
  * 2. Read the candidates in *waves* of concurrent reads. Each wave is a page.
- * 3. If the replicas have declined, scan about as long as they have searched, and ask again. So a
- *    range costs only a few times as much as the cheaper of the two ways.
+ * 3. Replicas walk a whole range for each request, or decline it. So scan about as long as they
+ *    have searched before the next request, and double a budget that was too small. A range then
+ *    costs only a few times as much as the cheaper of the two ways.
  *
+ * A page may have up to twice `rowsMax` rows, so that it need not end within a CQL partition.
  * Order and cursors are those of a scan, so a query may change between both ways at any row.
  */
 export class IndexedReader implements TableReader {
   private readonly predicates: readonly Predicate[]
+  private readonly hasEquality: boolean
   private budget: number
   /** The candidates that are still to be read, the last one first. */
   private queue: string[] = []
@@ -57,7 +62,7 @@ export class IndexedReader implements TableReader {
   private reads = 0
   /** Step 3. It is infinite if no index is built. */
   private rowsToScan = 0
-  private hasReadPartition = false
+  private isLarge = false
 
   constructor(
     private readonly reader: TableReader,
@@ -67,7 +72,8 @@ export class IndexedReader implements TableReader {
     limit: number,
   ) {
     this.predicates = prepared.map(({ bind }) => bind(execution))
-    this.budget = indexes.firstBudget * (prepared[0]!.isRange ? ROW_POSTINGS : 1)
+    this.hasEquality = !prepared[0]!.isRange
+    this.budget = indexes.firstBudget * (this.hasEquality ? 1 : ROW_POSTINGS)
     this.width = Math.min(limit, CONCURRENT_READS_MAX)
   }
 
@@ -78,15 +84,17 @@ export class IndexedReader implements TableReader {
     return this.page(read, textOfToken(read.lowest), to, scan, false)
   }
 
-  /** Most partitions are small, so the first page is read without the index. */
-  readPartition(read: PartitionRead): Promise<RowPage> {
+  /** Most partitions are small, and are read without the index. */
+  async readPartition(read: PartitionRead): Promise<RowPage> {
+    const { reader, execution } = this
     const { table, partitionKey } = read
-    const scan = (rowsMax: number) =>
-      this.reader.readPartition({ ...read, rowsMax, rowsAhead: 0 }, this.execution)
-    if (!this.hasReadPartition) {
-      this.hasReadPartition = true
-      return scan(Math.min(read.rowsMax, 2 * this.indexes.firstBudget))
+    if (!this.isLarge) {
+      const rowsMax = Math.min(read.rowsMax, 2 * this.indexes.firstBudget)
+      const page = await reader.readPartition({ ...read, rowsMax, rowsAhead: 0 }, execution)
+      if (page.next === undefined) return page
+      this.isLarge = true
     }
+    const scan = (rowsMax: number) => reader.readPartition({ ...read, rowsMax }, execution)
     const token = tokenOf(partitionKey)
     const prefix = partitionPrefix(table, partitionKey).toString('latin1', COLOCATED_TOKEN_AT)
     const rest = {
@@ -105,7 +113,7 @@ export class IndexedReader implements TableReader {
     scan: (rowsMax: number, lowest: bigint) => Promise<RowPage>,
     isOnePartition: boolean,
   ): Promise<RowPage> {
-    const { execution, predicates } = this
+    const { execution } = this
     this.skipTo(lowest)
     if (read.after !== undefined) {
       parseCursor(read.table, read.after)
@@ -118,38 +126,51 @@ export class IndexedReader implements TableReader {
         this.reads = 0
         await execution.pause?.()
       }
-      if (this.queue.length > 0) {
+      const first = this.queue.at(-1)
+      if (first !== undefined && (this.queue.length >= read.rowsMax || !this.isCut(first, to))) {
         // A token may have several partitions.
-        if (isOnePartition && isWholeToken(this.queue[0]!)) return scan(read.rowsMax, read.lowest)
+        if (isOnePartition && isWholeToken(first)) return scan(read.rowsMax, read.lowest)
         const page = await this.wave(read, to)
         if (page !== undefined) return page
         continue
       }
-      const { frontier: from, budget } = this
-      const tokens = { lowest: tokenOfCandidate(from), highest: read.highest }
-      if (this.rowsToScan > 0) {
-        const page = await scan(Math.min(read.rowsMax, this.rowsToScan), tokens.lowest)
-        this.rowsToScan -=
-          sumOf(page.partitions, ({ rows }) => rows.length + 1) + page.hiddenCells + 1
-        return page
+      // Only a read yields a cursor, at which a late page can end.
+      if (round > 1 && execution.isLate?.()) this.rowsToScan ||= 1
+      if (this.rowsToScan > 0 && this.queue.length === 0) {
+        const rowsMax = Math.min(read.rowsMax, this.rowsToScan)
+        this.rowsToScan -= rowsMax
+        return scan(rowsMax, tokenOfCandidate(this.frontier))
       }
-      const request = { kind: 'candidates', predicates, from, to, budget } as const
-      const answers = await this.indexes.ask<CandidatesAnswer>(
-        read.table,
-        tokens,
-        request,
-        execution,
-      )
-      this.budget = Math.min(BUDGET_MAX, 2 * budget)
-      const found = answers && mergeCandidates(answers)
-      if (found === undefined) {
-        this.rowsToScan = answers ? Math.ceil(budget / ROW_POSTINGS) : Infinity
-        continue
-      }
-      this.queue = found.rows.toReversed()
-      this.frontier = found.frontier
+      await this.ask(read, to)
     }
     return EMPTY_PAGE
+  }
+
+  /** Steps 1 and 3. */
+  private async ask({ table, highest }: TokenRead, to: string): Promise<void> {
+    const { frontier: from, budget, predicates, hasEquality } = this
+    const tokens = { lowest: tokenOfCandidate(from), highest }
+    const request = { kind: 'candidates', predicates, from, to, budget } as const
+    const answers = await this.indexes.ask<CandidatesAnswer>(table, tokens, request, this.execution)
+    const found = answers && mergeCandidates(answers)
+    if (found === undefined || (hasEquality && budget < EQUALITY_BUDGET_MAX)) {
+      this.budget = Math.min(BUDGET_MAX, 2 * budget)
+    }
+    if (found === undefined || !hasEquality) {
+      this.rowsToScan = answers ? Math.ceil(budget / ROW_POSTINGS) : Infinity
+    }
+    if (found === undefined) return
+    // A candidate below `from` is the whole token, which includes the rows in the queue.
+    this.queue = found.rows.toReversed().concat(found.rows[0]! < from ? [] : this.queue)
+    this.frontier = found.frontier
+  }
+
+  /** Whether the replicas should name more rows of a candidate's partition before it is read. */
+  private isCut(candidate: string, to: string): boolean {
+    const { frontier } = this
+    return (
+      this.rowsToScan === 0 && frontier < to && frontier.startsWith(partitionOfCandidate(candidate))
+    )
   }
 
   /** Forgets the rows below a bound. */
@@ -162,7 +183,7 @@ export class IndexedReader implements TableReader {
   /** Step 2. @returns undefined if the wave has found neither a row nor a cursor. */
   private async wave(read: TokenRead, to: string): Promise<RowPage | undefined> {
     const { execution, reader } = this
-    const groups = this.nextGroups(read.rowsMax)
+    const groups = this.nextGroups(read.rowsMax, to)
     this.reads += groups.length
     const open = read.snapshot && partitionOfCandidate(read.after!.toString('latin1'))
     const fresh = { ...read, snapshot: undefined }
@@ -204,14 +225,15 @@ export class IndexedReader implements TableReader {
   }
 
   /** Divides the next candidates by their CQL partitions, so that each is read at one moment. */
-  private nextGroups(rowsMax: number): string[][] {
+  private nextGroups(rowsMax: number, to: string): string[][] {
     const { queue } = this
     const groups: string[][] = []
     let partition: string | undefined
-    for (let at = queue.length - 1; at >= Math.max(0, queue.length - rowsMax); at -= 1) {
+    for (let at = queue.length - 1; at >= 0 && groups.at(-1)?.length !== rowsMax; at -= 1) {
       const row = queue[at]!
       if (partition === undefined || !row.startsWith(partition)) {
-        if (groups.length === this.width) break
+        const isFull = groups.length === this.width || queue.length - at > rowsMax
+        if (isFull || (groups.length > 0 && this.isCut(row, to))) break
         partition = partitionOfCandidate(row)
         groups.push([])
       }

@@ -47,7 +47,11 @@ export function idOfIndex(definition: IndexDefinition): string {
   return sha256Of(Buffer.from(JSON.stringify(definition))).toString('hex', 0, 16)
 }
 
-function named(name: string, definition: IndexDefinition): DefinedIndex {
+/** Leaves out the names in user types, which can be huge and do not change any posting. */
+function named(name: string, given: IndexDefinition): DefinedIndex {
+  const withoutNames = (_key: string, value: CqlType | null) =>
+    value?.kind === 'user' ? { kind: 'tuple', parts: value.parts } : value
+  const definition: IndexDefinition = JSON.parse(JSON.stringify(given, withoutNames))
   return { name, id: idOfIndex(definition), definition }
 }
 

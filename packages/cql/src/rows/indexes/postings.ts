@@ -39,6 +39,8 @@ export const POSTING_LIMITS: PostingLimits = Object.freeze({
 })
 
 const ROW_AT = CELL_HEADER_BYTES + COLOCATED_TOKEN_AT
+/** The copies of a long key in a cell's postings take at most this many times the cell's size. */
+const GROWTH_MAX = 8
 const NONE: readonly Posting[] = Object.freeze([])
 
 /** Returns the postings of any cell of the index's table. Never throws, so any cell can be stored. */
@@ -54,14 +56,16 @@ export function postingsOf(
     part === KeyPart.rows ? kind !== 'static' : part === KeyPart.statics && isOfPartition
   if (!hasColumn || isTombstone(cell, 0)) return NONE
   let row = cell.subarray(ROW_AT, placeEndOf(cell))
-  if (isOfPartition || row.length > limits.rowBytesMax) {
-    row = Buffer.concat([row.subarray(0, TOKEN_BYTES)], WHOLE_TOKEN_BYTES)
-  }
+  if (isOfPartition || row.length > limits.rowBytesMax) row = wholeToken(row)
   try {
     return columnPostings(definition, limits, cell, row)
   } catch {
     return [{ term: WILDCARD, row }]
   }
+}
+
+function wholeToken(row: Buffer): Buffer {
+  return Buffer.concat([row.subarray(0, TOKEN_BYTES)], WHOLE_TOKEN_BYTES)
 }
 
 function columnPostings(
@@ -73,13 +77,14 @@ function columnPostings(
   const { part } = index
   const values = valuesIn(index, cell, limits.termsMax + 1)
   if (values.length > limits.termsMax) return [{ term: WILDCARD, row }]
+  const named = values.length * row.length > GROWTH_MAX * cell.length ? wholeToken(row) : row
   return values.map(({ path, value }) => {
     const term = termOf(
       index,
       part === 'value' ? value : path!,
       part === 'both' ? value : undefined,
     )
-    return { term: cutTerm(term, limits.termBytesMax), row }
+    return { term: cutTerm(term, limits.termBytesMax), row: named }
   })
 }
 

@@ -80,6 +80,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'schema-edit': 'peer',
   'table-batches': 'peer',
   'table-pile': 'peer',
+  'table-candidates': 'peer',
   'table-sizes': 'peer',
   page: 'peer',
   'page-by-key': 'peer',

@@ -59,8 +59,7 @@ export class Catalogue {
       })
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
-      // If this fails, as on a full disk, the builder tries again.
-      return this.clear().catch(() => {})
+      return this.clear()
     }
     for (const index of found) {
       this.begin(index)

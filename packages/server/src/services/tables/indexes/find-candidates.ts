@@ -59,7 +59,6 @@ async function candidatesOf(
     return (isInclusive || term.length >= termBytesMax) === isUpper ? afterPrefix(key)! : key
   }
   const spans = index.hasWildcards ? spansOf(WILDCARD) : []
-  let walked = 0
   if (lower?.isInclusive && upper?.isInclusive && lower.term.equals(upper.term)) {
     spans.push(...spansOf(cutTerm(lower.term, termBytesMax)))
   } else {
@@ -68,12 +67,12 @@ async function candidatesOf(
       upper: upper ? keyOf(upper, true) : afterPrefix(index.prefix)!,
       visit: (cells, at) => {
         found.add(rowOfPosting(cells, at))
-        return ++walked <= budget
+        return true
       },
+      budget,
     })
   }
-  await lookUp.walk(index, spans, budget + 1)
-  return walked > budget ? null : found.finish()
+  return (await lookUp.walk(index, spans, budget + 1)) ? found.finish() : null
 }
 
 /** Keeps the lowest candidates within two bounds. */

@@ -37,27 +37,30 @@ export class LookUp {
    * Visits the postings of some spans of an index, each until `visit` returns false. All spans show
    * one moment. Otherwise a row's value could move behind the walk, and the cleaner remove its former
    * posting before the walk reaches that.
+   * @returns false if a span has more postings than its budget, with those of other partitions.
    */
   async walk(
     index: StoredIndex,
-    spans: readonly { lower: Buffer; upper: Buffer | undefined; visit: Visitor }[],
+    spans: readonly { lower: Buffer; upper: Buffer | undefined; visit: Visitor; budget?: number }[],
     expected?: number,
-  ): Promise<void> {
+  ): Promise<boolean> {
     const { store } = this.parts
     const { partition } = index
     const view = store.view(partition)
     try {
-      for (const { lower, upper, visit } of spans) {
+      for (const { lower, upper, visit, budget = Infinity } of spans) {
         if (upper !== undefined && lower.compare(upper) >= 0) continue
         const span: Span = { partition, lower, upper, view }
         let count = 0
         const visitCovered: Visitor = (cells, at) => {
-          count += 1
+          if (++count > budget) return false
           return !this.covers(readUint32(cells, rowAtOf(cells, at))) || visit(cells, at)
         }
         await walk(store, span, visitCovered, this.pace, expected)
         if (count >= SUSPECT_POSTINGS) this.cleaner.suspect(index, span)
+        if (count > budget) return false
       }
+      return true
     } finally {
       view?.release()
     }

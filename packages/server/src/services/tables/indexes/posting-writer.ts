@@ -31,6 +31,8 @@ import type { StoredIndex } from './stored-index'
 
 /** A posting shares the outcome of its group's other cell. */
 const UNHEARD: WriteSink = Object.freeze({ ignoresNewer: true, onWritten() {}, onWriteFailed() {} })
+/** `writeFor` commits about this many postings at a time, which takes a few milliseconds. */
+const GROUP_POSTINGS = 1_024
 const NOTHING = Buffer.alloc(0)
 
 /**
@@ -95,17 +97,20 @@ export class PostingWriter implements Postings {
   }
 
   /** Stores the postings of cells without the cells, by default for all indexes. */
-  writeFor(cells: readonly Buffer[], only?: StoredIndex): Promise<void> {
+  async writeFor(cells: readonly Buffer[], only?: StoredIndex): Promise<void> {
     this.takeStamp()
-    return this.commit(false, (sink) => {
-      let count = 0
-      for (const cell of cells) {
-        for (const index of this.indexesOf(cell, 0) ?? []) {
-          if (index === (only ?? index)) count += this.post(index, cell, sink)
+    for (let next = 0; next < cells.length; ) {
+      await this.commit(false, (sink) => {
+        let count = 0
+        while (next < cells.length && count < GROUP_POSTINGS) {
+          const cell = cells[next++]!
+          for (const index of this.indexesOf(cell, 0) ?? []) {
+            if (index === (only ?? index)) count += this.post(index, cell, sink)
+          }
         }
-      }
-      return count
-    })
+        return count
+      })
+    }
   }
 
   /** Stores the same value under some keys of a local partition, or else tombstones. */
