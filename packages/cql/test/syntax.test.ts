@@ -110,7 +110,6 @@ describe('CQL syntax', () => {
   })
 
   test.each([
-    ['DROP MATERIALIZED VIEW IF EXISTS v', 'materialized views'],
     ['CREATE OR REPLACE FUNCTION f()', 'user-defined functions'],
     ['DROP AGGREGATE IF EXISTS a', 'user-defined aggregates'],
     ["CREATE TRIGGER x ON t USING 'C'", 'triggers'],

@@ -7,6 +7,7 @@ import type {
   RowPage,
   RowWrite,
   TokenRead,
+  ViewRequest,
 } from '../rows'
 import type { Table } from '../schema'
 import type { Bindings } from '../terms'
@@ -68,7 +69,7 @@ export interface Execution extends Bindings {
   warn(message: string): void
 }
 
-export type IndexRequest = CandidatesRequest
+export type IndexRequest = CandidatesRequest | ViewRequest
 
 /** The indexes that replicas keep. */
 export interface IndexAccess {

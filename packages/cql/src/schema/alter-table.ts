@@ -3,6 +3,7 @@ import type { Alteration } from '../syntax'
 import { typeText } from '../types'
 import { hasCounters } from './build-table'
 import { checkTable, isKeyColumn } from './check-table'
+import { refuseWithViews, withRenamedColumns } from './edit-views'
 import type { KeyspaceDraft } from './keyspace-draft'
 import { propertiesByName } from './properties'
 import { configError } from './refusals'
@@ -147,6 +148,7 @@ function dropColumns(
       throw invalid(`Cannot drop non-frozen column ${name} of user type ${column.type[1]}`)
     }
     refuseIndexed(table, column, 'drop')
+    refuseWithViews(table, `drop column ${name}`)
     columns.delete(name)
     const type = withoutUserTypes(draft, column.type)
     typesLength += JSON.stringify(type).length
@@ -182,7 +184,9 @@ function renameColumns(table: StoredTable, { names, isOptional }: Of<'rename'>):
     positions.delete(from)
     positions.set(to, at)
   }
-  return { ...table, columns }
+  const renamed = new Map(table.columns.map(({ name }, at) => [name, columns[at]!.name]))
+  const views = table.views?.map((view) => withRenamedColumns(view, (name) => renamed.get(name)!))
+  return { ...table, columns, views }
 }
 
 function refuseIndexed(table: StoredTable, { name }: StoredColumn, verb: string): void {

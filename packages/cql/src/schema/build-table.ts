@@ -1,7 +1,7 @@
 import { hasElements } from '../types'
 import type { KeyspaceTypes } from './keyspace-types'
 import type { Column, Table } from './model'
-import type { StoredTable } from './stored'
+import type { StoredColumn, StoredTable, StoredView } from './stored'
 import { isSystemKeyspace } from './system-names'
 import { optionOf } from './table-options'
 
@@ -29,7 +29,8 @@ export function buildTable(
     }
   }
   const columnsByName = new Map(columns.map((column) => [column.name, column]))
-  return {
+  const views: Table[] = []
+  const table: Table = {
     keyspace: types.keyspace,
     keyspaceId,
     name: stored.name,
@@ -52,7 +53,29 @@ export function buildTable(
     gcGraceSeconds: Number(optionOf(stored.options, 'gc_grace_seconds')),
     isSystem: isSystemKeyspace(types.keyspace),
     stored,
+    views,
+    viewOf: undefined,
   }
+  for (const view of stored.views ?? []) {
+    const built = buildTable(viewAsTable(stored, view), keyspaceId, types, lastNumber)
+    views.push({ ...built, viewOf: { table, stored: view } })
+  }
+  return table
+}
+
+/** Returns the table that clients take a view for. */
+export function viewAsTable({ number, columns: all }: StoredTable, view: StoredView): StoredTable {
+  const left = new Map(all.filter(({ kind }) => kind !== 'static').map((each) => [each.name, each]))
+  const columns: StoredColumn[] = []
+  const add = (name: string, kind: Column['kind'], isDescending = false) => {
+    columns.push({ ...left.get(name)!, kind, isDescending })
+    left.delete(name)
+  }
+  for (const name of view.partitionKey) add(name, 'partition')
+  for (const [name, isDescending] of view.clustering) add(name, 'clustering', isDescending)
+  for (const name of view.regulars ?? [...left.keys()]) add(name, 'regular')
+  const { name, id, options } = view
+  return { name, id, number, columns, options, indexes: [], dropped: [], filling: undefined }
 }
 
 /** A table stays a table of counters when its last counter is dropped. */

@@ -1,6 +1,6 @@
 import { invalid } from '../common/errors'
 import { hasElements, typeText } from '../types'
-import { hasCounters } from './build-table'
+import { hasCounters, viewAsTable } from './build-table'
 import { containsType, type KeyspaceTypes } from './keyspace-types'
 import type { StoredColumn, StoredTable } from './stored'
 import { optionOf } from './table-options'
@@ -9,6 +9,8 @@ import { optionOf } from './table-options'
 const NAME_BYTES_MAX = 0xffff
 /** A row that is read has a slot for every column of its table. */
 const COLUMNS_MAX = 4096
+/** Each view adds a posting to every write, and a copy of the table's columns to the schema. */
+const VIEWS_MAX = 64
 
 /** Checks the rules that hold for every table, whichever edit has made or changed it. */
 export function checkTable(table: StoredTable, types: KeyspaceTypes): void {
@@ -24,6 +26,7 @@ export function checkTable(table: StoredTable, types: KeyspaceTypes): void {
         'clustering column',
     )
   }
+  checkViews(table, types)
   if (!hasCounters(table)) return
   if (columns.some((column) => !isKeyColumn(column) && column.type !== 'counter')) {
     throw invalid('Cannot mix counter and non counter columns in the same table')
@@ -41,6 +44,17 @@ export function isKeyColumn({ kind }: StoredColumn): boolean {
 export function checkNameLength(name: string): void {
   if (name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return
   throw invalid(`A name must have from 1 to ${NAME_BYTES_MAX} bytes.`)
+}
+
+function checkViews(table: StoredTable, types: KeyspaceTypes): void {
+  const { views = [], options } = table
+  if (views.length > VIEWS_MAX) {
+    throw invalid(`A table may have at most ${VIEWS_MAX} materialized views.`)
+  }
+  if (views.length > 0 && optionOf(options, 'gc_grace_seconds') === 0) {
+    throw invalid('A table with materialized views cannot have a gc_grace_seconds of 0')
+  }
+  for (const view of views) checkTable(viewAsTable(table, view), types)
 }
 
 function checkColumn(column: StoredColumn, types: KeyspaceTypes): void {

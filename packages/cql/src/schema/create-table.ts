@@ -2,7 +2,7 @@ import { invalid, unsupported } from '../common/errors'
 import type { ColumnSyntax, SchemaStatement } from '../syntax'
 import { checkTable } from './check-table'
 import type { KeyspaceDraft } from './keyspace-draft'
-import { propertiesByName, textProperty } from './properties'
+import { type PropertyValue, propertiesByName, textProperty } from './properties'
 import { alreadyExists, configError } from './refusals'
 import type { StoredColumn } from './stored'
 import { newOptions, TABLE_OPTION_NAMES } from './table-options'
@@ -17,7 +17,7 @@ const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i
 export function createTable(draft: KeyspaceDraft, statement: CreateTable, newId: string): void {
   const { name } = statement.name
   const declared = declaredColumns(statement)
-  if (draft.table(name) !== undefined) {
+  if ((draft.table(name) ?? draft.tableOfView(name)) !== undefined) {
     if (statement.isOptional) return
     throw alreadyExists(draft.name, name)
   }
@@ -26,14 +26,12 @@ export function createTable(draft: KeyspaceDraft, statement: CreateTable, newId:
   }
   const given = propertiesByName(statement.properties, [...TABLE_OPTION_NAMES, 'id'])
   const options = newOptions(given)
-  const id = given.has('id') ? parseId(textProperty('id', given.get('id')!)) : newId
+  const id = givenId(given) ?? newId
   const number = draft.numbers.next()
   const columns = storedColumns(draft, statement, declared)
   const table = { name, id, number, columns, options, indexes: [], dropped: [], filling: undefined }
   checkTable(table, draft.types)
-  if (!TABLE_NAME.test(name)) {
-    throw configError(`Table name must have 1 to 222 letters, digits or underscores: "${name}"`)
-  }
+  checkTableName(name)
   if (draft.hasTableId(id)) throw alreadyExists(draft.name, name)
   draft.setTable(table)
 }
@@ -89,7 +87,14 @@ function storedColumns(
   return [...columns.values()]
 }
 
-function parseId(text: string): string {
+export function checkTableName(name: string): void {
+  if (TABLE_NAME.test(name)) return
+  throw configError(`Table name must have 1 to 222 letters, digits or underscores: "${name}"`)
+}
+
+export function givenId(given: ReadonlyMap<string, PropertyValue>): string | undefined {
+  if (!given.has('id')) return undefined
+  const text = textProperty('id', given.get('id')!)
   if (!UUID.test(text)) throw configError(`Invalid table id ${text}`)
   return text.replaceAll('-', '').toLowerCase()
 }

@@ -1,5 +1,5 @@
 /** The statements that would create a part of the schema, in the very words of Cassandra 5.0. */
-import { quoteName, quoteString } from '../syntax'
+import { quoteName, quoteString, whereText } from '../syntax'
 import { type CqlType, typeText, type UserType } from '../types'
 import { inDescribedOrder } from './build-table'
 import { indexTargetText } from './edit-indexes'
@@ -40,24 +40,44 @@ export function tableText(table: Table, withInternals: boolean): string {
   }
   if (partitionKey.length + clustering.length === 1) lines[0] += ' PRIMARY KEY'
   else lines.push(primaryKeyText(table))
+  const isVirtual = table.keyspace === 'system_virtual_schema'
+  const options = isVirtual ? ["comment = ''"] : optionTexts(stored.options)
+  const text = `TABLE ${name} ${block(lines)} ${withText(table, options, withInternals)};`
+  return isVirtual ? virtualText('Table', name, `VIRTUAL ${text}`) : `CREATE ${text}${alterations}`
+}
+
+export function viewText(view: Table, withInternals: boolean): string {
+  const { table, stored } = view.viewOf!
+  const names = stored.regulars ? inDescribedOrder(view).map(({ name }) => quoteName(name)) : ['*']
+  const options = optionTexts(stored.options).filter((text) => !text.startsWith('default_time'))
+  const lines = [
+    `CREATE MATERIALIZED VIEW ${fullName(view)} AS`,
+    `SELECT ${names.join(', ')}`,
+    `FROM ${fullName(table)}`,
+    `WHERE ${whereText(stored.where)}`,
+    primaryKeyText(view),
+  ]
+  return `${lines.join('\n    ')}\n ${withText(view, options, withInternals)};`
+}
+
+function withText({ clustering, stored }: Table, options: string[], withInternals: boolean): string {
   const order = clustering.map(
     (column) => `${quoteName(column.name)} ${column.isDescending ? 'DESC' : 'ASC'}`,
   )
-  const isVirtual = table.keyspace === 'system_virtual_schema'
   const id = stored.id.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
   const clauses = [
     ...(withInternals ? [`ID = ${id}`] : []),
     ...(order.length > 0 ? [`CLUSTERING ORDER BY (${order.join(', ')})`] : []),
-    ...(isVirtual ? ["comment = ''"] : optionTexts(stored.options)),
+    ...options,
   ]
-  const text = `TABLE ${name} ${block(lines)} WITH ${clauses.join('\n    AND ')};`
-  return isVirtual ? virtualText('Table', name, `VIRTUAL ${text}`) : `CREATE ${text}${alterations}`
+  return `WITH ${clauses.join('\n    AND ')}`
 }
 
-/** The statements that create a table and its indexes. */
+/** The statements that create a table, its indexes and its views. */
 export function definitionText(table: Table): string {
   const indexes = table.stored.indexes.map((index) => indexText(table, index))
-  return [tableText(table, false), ...indexes].join('\n\n')
+  const views = table.views.map((view) => viewText(view, false))
+  return [tableText(table, false), ...indexes, ...views].join('\n\n')
 }
 
 export function indexText(table: Table, index: StoredIndex): string {

@@ -2,7 +2,7 @@ import { invalid } from '../common/errors'
 import { type DescribeStatement, quoteName } from '../syntax'
 import { type ColumnSpec, type CqlType, NATIVE, serialize, type Value } from '../types'
 import { byName } from './build-table'
-import { indexText, keyspaceText, tableText, userTypeText } from './create-texts'
+import { indexText, keyspaceText, tableText, userTypeText, viewText } from './create-texts'
 import type { Schema, SchemaKeyspace, Table } from './model'
 
 export interface DescribeContext {
@@ -128,6 +128,10 @@ function describeElements(
     const index = indexes.find((element) => element[2] === name)
     if (index !== undefined) return [index]
   }
+  const view = keyspace.views.get(name)
+  if (view !== undefined && (subject === 'view' || subject === 'any')) {
+    return [viewElement(view, withInternals)]
+  }
   const what = subject in MISSING ? `${MISSING[subject as keyof typeof MISSING]} ` : ''
   throw invalid(`${what}'${name}' not found in keyspace '${keyspace.name}'`)
 }
@@ -143,7 +147,12 @@ function keyspaceElements(keyspace: SchemaKeyspace, withInternals: boolean): Ele
 
 function tableElements(table: Table, withInternals: boolean): Element[] {
   const text = tableText(table, withInternals)
-  return [[table.keyspace, 'table', table.name, text], ...indexElements(table)]
+  const views = sorted(table.views).map((view) => viewElement(view, withInternals))
+  return [[table.keyspace, 'table', table.name, text], ...indexElements(table), ...views]
+}
+
+function viewElement(view: Table, withInternals: boolean): Element {
+  return [view.keyspace, 'materialized_view', view.name, viewText(view, withInternals)]
 }
 
 function indexElements(table: Table): Element[] {

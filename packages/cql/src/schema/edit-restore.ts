@@ -15,7 +15,7 @@ import type { CqlType } from '../types'
 import { checkTable } from './check-table'
 import { tableOfIndex } from './edit-indexes'
 import { refuseInPartitionKey } from './edit-types'
-import { KeyspaceDraft } from './keyspace-draft'
+import { KeyspaceDraft, withViews } from './keyspace-draft'
 import { containsType } from './keyspace-types'
 import { decodeSchema, type StoredSchema, type StoredTable, type StoredUserType } from './stored'
 
@@ -61,14 +61,17 @@ export function editForRestore(
     draft.keyspace = { ...draft.keyspace, isByDatacenter, isDurable }
   }
   adoptTypes(draft, source.types)
-  for (const table of source.tables) checkPartitionKey(draft, table, source.types)
+  for (const table of source.tables.flatMap(withViews)) checkPartitionKey(draft, table, source.types)
   for (const table of source.tables) {
     const found = draft.table(table.name)
     if (found && (found.filling ?? found).number > (edit.after ?? Infinity)) {
       throw invalid(`The table ${table.name} was changed while its restore began. Try again.`)
     }
+    if (draft.tableOfView(table.name) !== undefined) {
+      throw invalid(`A materialized view has the name of the table ${table.name}. Drop the view.`)
+    }
     if (draft.table(table.name) === undefined) {
-      draft.setTable(withFreeIndexNames(draft, renumbered(draft, table, freeId(draft, table))))
+      draft.setTable(withFreeNames(draft, renumbered(draft, table, freeId(draft, table))))
     }
     if (edit.action !== 'fill') continue
     const present = draft.table(table.name)!
@@ -126,7 +129,7 @@ function endFill(draft: KeyspaceDraft, number: number, action: 'switch' | 'aband
   if (table !== undefined) {
     draft.setTable(
       action === 'switch'
-        ? withFreeIndexNames(draft, table.filling!)
+        ? withFreeNames(draft, table.filling!)
         : { ...table, filling: undefined },
     )
   } else if (action === 'switch' && !tables.some((each) => each.number === number)) {
@@ -143,16 +146,23 @@ function renumbered(draft: KeyspaceDraft, table: StoredTable, id: string): Store
 }
 
 /** Drivers tell tables apart by their ids, so a copy beside its source needs another id. */
-function freeId(draft: KeyspaceDraft, { id }: StoredTable): string {
+function freeId(draft: KeyspaceDraft, { id }: { readonly id: string }): string {
   if (!draft.hasTableId(id)) return id
   return createHash('sha256').update(`${id} ${draft.numbers.last}`).digest('hex').slice(0, 32)
 }
 
-/** Renames the indexes whose names other tables of the keyspace have taken since the backup. */
-function withFreeIndexNames(draft: KeyspaceDraft, table: StoredTable): StoredTable {
+/** Renames the indexes and views whose names other tables of the keyspace have taken since the backup. */
+function withFreeNames(draft: KeyspaceDraft, table: StoredTable): StoredTable {
   const indexes = table.indexes.map((index) => {
     const owner = tableOfIndex(draft, index.name)?.name ?? table.name
     return owner === table.name ? index : { ...index, name: `${index.name}_${table.number}` }
   })
-  return { ...table, indexes }
+  const views = table.views?.map((view) => {
+    const owner = draft.tableOfView(view.name) ?? table
+    const isFree = owner.name === table.name && draft.table(view.name) === undefined
+    const name = isFree ? view.name : `${view.name}_${table.number}`
+    const present = draft.table(table.name)?.views?.find((each) => each.name === name)
+    return { ...view, name, id: present?.id ?? freeId(draft, view) }
+  })
+  return { ...table, indexes, views }
 }

@@ -4,6 +4,7 @@ import { alterTable } from './alter-table'
 import { createTable } from './create-table'
 import { createIndex, tableOfIndex } from './edit-indexes'
 import { alterType, createType, dropType } from './edit-types'
+import { alterView, createView, refuseWithViews } from './edit-views'
 import { KeyspaceDraft } from './keyspace-draft'
 import { keyspaceOf, refuseSystemKeyspace } from './refusals'
 import type { SchemaChange } from './schema-changes'
@@ -36,7 +37,7 @@ export interface EditedSchema {
 type Event = Omit<SchemaChange, 'keyspace'> | undefined
 
 /**
- * Applies a statement about a table, a user type or an index. Pure.
+ * Applies a statement about a table, a view, a user type or an index. Pure.
  * @throws CqlError with the code that Cassandra uses for the same mistake.
  */
 export function editSchema(
@@ -71,7 +72,11 @@ export function keyspaceOfStatement(
 
 function apply(draft: KeyspaceDraft, statement: TableStatement, context: EditContext): Event {
   const { name } = statement.kind === 'createIndex' ? statement.table : statement.name
+  const base = draft.tableOfView(name)
   const missing = (what: string): undefined => {
+    if (what === 'Table' && base !== undefined) {
+      throw invalid(`'${draft.name}.${name}' is a materialized view, and this needs a table`)
+    }
     if (statement.isOptional && statement.kind !== 'createIndex') return undefined
     throw invalid(`${what} '${draft.name}.${name}' doesn't exist`)
   }
@@ -87,12 +92,25 @@ function apply(draft: KeyspaceDraft, statement: TableStatement, context: EditCon
       return { change: 'UPDATED', target: 'TABLE', name }
     case 'dropTable':
       if (table === undefined) return missing('Table')
+      refuseWithViews(table, 'drop the table')
       draft.removeTable(name)
       return { change: 'DROPPED', target: 'TABLE', name }
     case 'truncate':
+      if (base !== undefined) return missing('Table')
       if (table === undefined) throw invalid(`table ${name} does not exist`)
       draft.setTable({ ...table, number: draft.numbers.next() })
       return undefined
+    case 'createView':
+      createView(draft, statement, context)
+      return { change: 'CREATED', target: 'TABLE', name }
+    case 'alterView':
+      if (base === undefined) return missing('Materialized view')
+      alterView(draft, base, name, statement.properties)
+      return { change: 'UPDATED', target: 'TABLE', name }
+    case 'dropView':
+      if (base === undefined) return missing('Materialized view')
+      draft.setTable({ ...base, views: base.views!.filter((view) => view.name !== name) })
+      return { change: 'DROPPED', target: 'TABLE', name }
     case 'createType':
       if (type === undefined) createType(draft, name, statement.fields)
       else if (!statement.isOptional)

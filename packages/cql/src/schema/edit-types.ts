@@ -1,7 +1,7 @@
 import { invalid } from '../common/errors'
 import type { Alteration, ColumnSyntax } from '../syntax'
 import { checkNameLength, checkTable } from './check-table'
-import type { KeyspaceDraft } from './keyspace-draft'
+import { type KeyspaceDraft, withViews } from './keyspace-draft'
 import { containsType, namesUserType } from './keyspace-types'
 import type { StoredUserType } from './stored'
 
@@ -60,7 +60,7 @@ export function dropType(draft: KeyspaceDraft, { name }: StoredUserType): void {
 
 /** With another field, the same key would have two serialized forms, and so two tokens. */
 export function refuseInPartitionKey(draft: KeyspaceDraft, name: string): void {
-  const tables = draft.allTables.filter(({ columns }) =>
+  const tables = draft.allTables.flatMap(withViews).filter(({ columns }) =>
     columns.some(
       ({ kind, type }) =>
         kind === 'partition' &&

@@ -30,6 +30,7 @@ export { schemaRows } from './schema-rows'
 export {
   decodeSchema,
   encodeSchema,
+  haveViews,
   SCHEMA_BYTES_MAX,
   type StoredKeyspace,
   type StoredSchema,

@@ -1,3 +1,4 @@
+import { viewAsTable } from './build-table'
 import { KeyspaceTypes } from './keyspace-types'
 import {
   NumberSource,
@@ -36,12 +37,17 @@ export class KeyspaceDraft {
     return this.keyspace.tables.find((table) => table.name === name)
   }
 
+  tableOfView(name: string): StoredTable | undefined {
+    return this.keyspace.tables.find(({ views }) => views?.some((view) => view.name === name))
+  }
+
   userType(name: string): StoredUserType | undefined {
     return this.keyspace.types.find((type) => type.name === name)
   }
 
   hasTableId(id: string): boolean {
-    return this.schema.keyspaces.some(({ tables }) => tables.some((table) => table.id === id))
+    const has = (table: StoredTable) => [table, ...(table.views ?? [])].some((one) => one.id === id)
+    return this.schema.keyspaces.some(({ tables }) => tables.some(has))
   }
 
   /** Adds or replaces a table. */
@@ -66,4 +72,9 @@ export class KeyspaceDraft {
     if (this.keyspace === this.original) return this.schema
     return withKeyspace({ ...this.schema, lastNumber: this.numbers.last }, this.keyspace)
   }
+}
+
+/** Returns a table, and its views in the form of tables. */
+export function withViews(table: StoredTable): StoredTable[] {
+  return [table, ...(table.views ?? []).map((view) => viewAsTable(table, view))]
 }

@@ -52,13 +52,16 @@ class MapSchema implements Schema {
       const { name, id } = keyspace
       const own = storedKeyspace(stored, id)
       const types = new KeyspaceTypes(name, own.types)
+      const tables = this.addTables(own, types, previous)
+      const views = [...tables.values()].flatMap((table) => table.views).sort(byName)
       this.keyspaces.set(name, {
         name,
         id,
         kind: 'user',
         replication: replicationOf(keyspace, own.isByDatacenter, datacenters),
         isDurable: own.isDurable,
-        tables: this.addTables(own, types, previous),
+        tables,
+        views: new Map(views.map((view) => [view.name, view])),
         types: types.userTypes,
       })
     }
@@ -69,7 +72,8 @@ class MapSchema implements Schema {
   }
 
   table(keyspace: string | undefined, name: string): Table {
-    const table = this.keyspace(keyspace).tables.get(name)
+    const { tables, views } = this.keyspace(keyspace)
+    const table = tables.get(name) ?? views.get(name)
     if (table === undefined) throw invalid(`table ${name} does not exist`)
     return table
   }

@@ -1,5 +1,5 @@
 import type { CqlType, UserType } from '../types'
-import type { ColumnKind, IndexPart, StoredTable } from './stored'
+import type { ColumnKind, IndexPart, StoredTable, StoredView } from './stored'
 
 export interface Column {
   readonly name: string
@@ -40,6 +40,10 @@ export interface Table {
   readonly hasStatics: boolean
   readonly hasCounters: boolean
   readonly indexes: readonly Index[]
+  /** The materialized views, in the form of tables. They have this table's numbers. */
+  readonly views: readonly Table[]
+  /** Set if this is a materialized view. Only `SELECT` may use it then. */
+  readonly viewOf: { readonly table: Table; readonly stored: StoredView } | undefined
   /** 0 if values do not expire by default. */
   readonly defaultTtlSeconds: number
   readonly gcGraceSeconds: number
@@ -60,6 +64,7 @@ export interface SchemaKeyspace {
   readonly isDurable: boolean
   /** Sorted by name. */
   readonly tables: ReadonlyMap<string, Table>
+  readonly views: ReadonlyMap<string, Table>
   /** Each type comes after the types that it uses. */
   readonly types: ReadonlyMap<string, UserType>
 }
@@ -73,7 +78,10 @@ export interface Schema {
   /** All keyspaces that are not dropped, with those of the system. */
   readonly keyspaces: ReadonlyMap<string, SchemaKeyspace>
   hasKeyspace(name: string): boolean
-  /** @throws CqlError `invalid` if the keyspace is undefined or unknown, or lacks the table. */
+  /**
+   * Finds materialized views too.
+   * @throws CqlError `invalid` if the keyspace is undefined or unknown, or lacks the table.
+   */
   table(keyspace: string | undefined, name: string): Table
   /** @throws CqlError as `table` does. */
   userType(keyspace: string | undefined, name: string): UserType

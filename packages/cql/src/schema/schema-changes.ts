@@ -10,14 +10,14 @@ export interface SchemaChange {
   readonly name: string | undefined
 }
 
-type Contents = Pick<SchemaKeyspace, 'tables' | 'types'>
+type Contents = Pick<SchemaKeyspace, 'tables' | 'views' | 'types'>
 
 /**
  * The events that tell clients how `after` differs from `before`. A keyspace comes before its new
  * types, and these before its new tables. Drops come in the opposite order.
  */
 export function schemaChanges(before: Schema, after: Schema): SchemaChange[] {
-  const nothing: Contents = { tables: new Map(), types: new Map() }
+  const nothing: Contents = { tables: new Map(), views: new Map(), types: new Map() }
   const events: SchemaChange[] = []
   const addKeyspace = (change: SchemaChange['change'], keyspace: string) =>
     events.push({ change, target: 'KEYSPACE', keyspace, name: undefined })
@@ -41,8 +41,9 @@ function addContents(events: SchemaChange[], keyspace: string, was: Contents, is
   const add = (change: SchemaChange['change'], target: 'TABLE' | 'TYPE', name: string) =>
     events.push({ change, target, keyspace, name })
   const comparer = new TypeComparer()
-  for (const [name, { stored }] of was.tables) {
-    if (is.tables.get(name)?.stored.id !== stored.id) add('DROPPED', 'TABLE', name)
+  const find = ({ tables, views }: Contents, name: string) => tables.get(name) ?? views.get(name)
+  for (const [name, { stored }] of [...was.views, ...was.tables]) {
+    if (find(is, name)?.stored.id !== stored.id) add('DROPPED', 'TABLE', name)
   }
   for (const name of [...was.types.keys()].reverse()) {
     if (!is.types.has(name)) add('DROPPED', 'TYPE', name)
@@ -52,8 +53,8 @@ function addContents(events: SchemaChange[], keyspace: string, was: Contents, is
     if (known === undefined) add('CREATED', 'TYPE', name)
     else if (!comparer.isSame(known, type)) add('UPDATED', 'TYPE', name)
   }
-  for (const [name, table] of is.tables) {
-    const known = was.tables.get(name)
+  for (const [name, table] of [...is.tables, ...is.views]) {
+    const known = find(was, name)
     if (known?.stored.id !== table.stored.id) add('CREATED', 'TABLE', name)
     else if (known !== table && !looksSame(known, table, comparer)) add('UPDATED', 'TABLE', name)
   }
@@ -61,11 +62,12 @@ function addContents(events: SchemaChange[], keyspace: string, was: Contents, is
 
 /** Clients do not see numbers, so `TRUNCATE` is no event. */
 function looksSame(a: Table, b: Table, comparer: TypeComparer): boolean {
-  const visiblePart = ({ columns, stored }: Table) => [
+  const visiblePart = ({ columns, stored, viewOf }: Table) => [
     columns.map(({ name, kind, isDescending }) => [name, kind, isDescending]),
     stored.options,
     stored.indexes,
     stored.dropped,
+    viewOf?.stored,
   ]
   return (
     isDeepStrictEqual(visiblePart(a), visiblePart(b)) &&

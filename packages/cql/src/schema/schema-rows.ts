@@ -1,3 +1,4 @@
+import { whereText } from '../syntax'
 import { serialize, typeText, type Value } from '../types'
 import { byName } from './build-table'
 import { indexTargetText } from './edit-indexes'
@@ -9,7 +10,8 @@ import { optionOf, TABLE_OPTION_NAMES } from './table-options'
 type NamedRow = Readonly<Record<string, unknown>>
 
 const ROWS_OF_TABLE: Readonly<Record<string, (table: Table) => NamedRow[]>> = {
-  tables: (table) => [tableRow(table)],
+  tables: (table) => (table.viewOf ? [] : [tableRow(table)]),
+  views: viewRows,
   columns: columnRows,
   dropped_columns: droppedRows,
   indexes: indexRows,
@@ -47,7 +49,8 @@ function keyspaceRows(keyspace: SchemaKeyspace, subject: string): NamedRow[] {
       field_types: parts.map((part) => typeText(part)),
     }))
   }
-  return [...keyspace.tables.values()].flatMap((table) => ROWS_OF_TABLE[subject]?.(table) ?? [])
+  const tables = [...keyspace.tables.values(), ...keyspace.views.values()].sort(byName)
+  return tables.flatMap((table) => ROWS_OF_TABLE[subject]?.(table) ?? [])
 }
 
 function tableRow({ name, stored, hasCounters }: Table): NamedRow {
@@ -63,6 +66,19 @@ function tableRow({ name, stored, hasCounters }: Table): NamedRow {
     dclocal_read_repair_chance: 0,
     read_repair_chance: 0,
   }
+}
+
+function viewRows(view: Table): NamedRow[] {
+  if (view.viewOf === undefined) return []
+  const { table, stored } = view.viewOf
+  const own = {
+    view_name: view.name,
+    base_table_id: Buffer.from(table.stored.id, 'hex'),
+    base_table_name: table.name,
+    include_all_columns: stored.regulars === null,
+    where_clause: whereText(stored.where),
+  }
+  return [{ ...tableRow(view), ...own }]
 }
 
 function columnRows(table: Table): NamedRow[] {

@@ -4,6 +4,7 @@
  */
 import { type ClusterMap, keyspaceById, pack, unpack } from '@cassiopeia/protocol'
 import { invalid } from '../common/errors'
+import type { ViewRelation } from '../syntax'
 
 /** Every node rewrites the schema with each change of the cluster map, so it must stay small. */
 export const SCHEMA_BYTES_MAX = 256 * 1024
@@ -51,6 +52,18 @@ export interface StoredIndex {
   readonly options: OptionMap
 }
 
+/** A materialized view. It has no cells and no numbers, and names the columns of its table. */
+export interface StoredView {
+  readonly name: string
+  readonly id: string
+  readonly partitionKey: readonly string[]
+  readonly clustering: readonly (readonly [name: string, isDescending: boolean])[]
+  /** The selected columns outside the view's key; null for `*`, which includes later columns. */
+  readonly regulars: readonly string[] | null
+  readonly where: readonly ViewRelation[]
+  readonly options: StoredOptions
+}
+
 export interface StoredTable {
   readonly name: string
   /** The UUID that clients see, as 32 hexadecimal digits. Unlike `number`, it never changes. */
@@ -68,6 +81,7 @@ export interface StoredTable {
    * was last raised, and stay so. Absent if it was never raised.
    */
   readonly batchesFromMs?: number | undefined
+  readonly views?: readonly StoredView[] | undefined
 }
 
 export interface StoredUserType {
@@ -92,10 +106,21 @@ export interface StoredSchema {
 }
 
 const FORMAT = 1
+/** Only a schema with views has this format. Earlier versions refuse it, and so lose no view. */
+const FORMAT_WITH_VIEWS = 2
 /** A column's role is stored as its index in this list. */
 const ROLES = ['regular', 'static', 'partition', 'clustering', 'descending'] as const
 
 type PackedColumn = readonly [name: string, number: number, type: StoredType, role: number]
+type PackedView = readonly [
+  name: string,
+  id: Uint8Array,
+  partitionKey: StoredView['partitionKey'],
+  clustering: StoredView['clustering'],
+  regulars: StoredView['regulars'],
+  where: StoredView['where'],
+  options: StoredOptions,
+]
 type PackedTable = readonly [
   name: string,
   id: Uint8Array,
@@ -105,7 +130,8 @@ type PackedTable = readonly [
   indexes: readonly (readonly [string, string, IndexPart, string, OptionMap])[],
   dropped: readonly (readonly [string, StoredType, boolean, string])[],
   filling: PackedTable | null,
-  batchesFromMs?: number,
+  batchesFromMs?: number | null,
+  views?: readonly PackedView[],
 ]
 type PackedKeyspace = readonly [
   id: number,
@@ -166,13 +192,18 @@ export function encodeSchema(keyspaces: readonly StoredKeyspace[]): Buffer {
       tables.map(packTable),
     ],
   )
-  return pack([FORMAT, packed])
+  return pack([haveViews(keyspaces) ? FORMAT_WITH_VIEWS : FORMAT, packed])
+}
+
+export function haveViews(keyspaces: readonly StoredKeyspace[]): boolean {
+  const has = ({ views, filling }: StoredTable) => Boolean(views?.length || filling?.views?.length)
+  return keyspaces.some(({ tables }) => tables.some(has))
 }
 
 /** @throws RangeError for a format of a later version. */
 export function decodeSchema(content: Buffer): StoredKeyspace[] {
   const [format, keyspaces] = unpack(content) as [unknown, PackedKeyspace[]]
-  if (format !== FORMAT) {
+  if (format !== FORMAT && format !== FORMAT_WITH_VIEWS) {
     throw new RangeError(`the CQL schema has format ${format}, which belongs to a later version`)
   }
   return keyspaces.map(([id, isByDatacenter, isDurable, types, tables]) => ({
@@ -205,12 +236,28 @@ function packTable(table: StoredTable): PackedTable {
     ]),
     table.dropped.map(({ name, type, isStatic, timestamp }) => [name, type, isStatic, timestamp]),
     table.filling === undefined ? null : packTable(table.filling),
-    ...(table.batchesFromMs === undefined ? ([] as const) : ([table.batchesFromMs] as const)),
+    ...optionalFields(table),
   ]
 }
 
+function optionalFields({ batchesFromMs, views }: StoredTable): [(number | null)?, PackedView[]?] {
+  if (views?.length) return [batchesFromMs ?? null, views.map(packView)]
+  return batchesFromMs === undefined ? [] : [batchesFromMs]
+}
+
+function packView(view: StoredView): PackedView {
+  const { name, id, partitionKey, clustering, regulars, where, options } = view
+  return [name, Buffer.from(id, 'hex'), partitionKey, clustering, regulars, where, options]
+}
+
+function unpackView(packed: PackedView): StoredView {
+  const [name, bytes, partitionKey, clustering, regulars, where, options] = packed
+  const id = Buffer.from(bytes).toString('hex')
+  return { name, id, partitionKey, clustering, regulars, where, options }
+}
+
 function unpackTable(packed: PackedTable): StoredTable {
-  const [name, id, number, columns, options, indexes, dropped, filling, batchesFromMs] = packed
+  const [name, id, number, columns, options, indexes, dropped, filling, batchesFromMs, views] = packed
   return {
     name,
     id: Buffer.from(id).toString('hex'),
@@ -231,7 +278,8 @@ function unpackTable(packed: PackedTable): StoredTable {
       timestamp,
     })),
     filling: filling === null ? undefined : unpackTable(filling),
-    ...(batchesFromMs !== undefined && { batchesFromMs }),
+    ...(typeof batchesFromMs === 'number' && { batchesFromMs }),
+    ...(views && { views: views.map(unpackView) }),
   }
 }
 

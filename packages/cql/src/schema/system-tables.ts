@@ -99,6 +99,7 @@ export function systemKeyspaces(): SchemaKeyspace[] {
       replication: [['class', `${STRATEGY_PACKAGE}LocalStrategy`]],
       isDurable: true,
       tables: new Map(tables.map((table) => [table.name, table])),
+      views: new Map(),
       types: new Map(),
     }
   })

@@ -41,6 +41,12 @@ export class Cursor {
     return taken
   }
 
+  /** Returns the tokens that were taken from `first` on, as they are written. */
+  textsSince(first: Token): string[] {
+    const taken = this.tokens.slice(this.tokens.lastIndexOf(first, this.index), this.index)
+    return taken.map(({ start, end }) => this.text.slice(start, end))
+  }
+
   is(key: string): boolean {
     return this.token.key === key
   }

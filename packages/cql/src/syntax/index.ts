@@ -11,4 +11,5 @@
 export { parseStatement, parseType } from './parse'
 export { type ScriptStatement, StatementSplitter, splitStatements } from './split'
 export * from './tree'
+export { NOT_NULL, whereText } from './view-clauses'
 export { quoteName, quoteString } from './words'

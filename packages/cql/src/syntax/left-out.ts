@@ -2,7 +2,6 @@ import { type CqlError, unsupported } from '../common/errors'
 
 /** What Cassandra's grammar has and Cassiopeia lacks: the feature, and what to use instead. */
 const LEFT_OUT = {
-  view: ['materialized views', 'Write to a second table in the same batch.'],
   function: ['user-defined functions', 'Compute the value in your program.'],
   aggregate: ['user-defined aggregates', 'Use count, min, max, sum or avg.'],
   trigger: ['triggers', 'Make the further writes in the same batch.'],
@@ -16,7 +15,7 @@ const LEFT_OUT = {
   ],
   like: ['LIKE', "For a prefix, use a range such as c >= 'ab' AND c < 'ac'."],
   mask: ['masked columns (MASKED)', 'Keep such columns in a table with grants of its own.'],
-  isNotNull: ['IS NOT NULL', 'It is only for materialized views; skip nulls in your program.'],
+  isNotNull: ['IS NOT NULL outside materialized views', 'Skip nulls in your program.'],
   indexExpression: ['expressions of custom indexes (expr)', 'Restrict the columns themselves.'],
   customType: ['custom types, which name a Java class', 'Use a built-in type such as blob.'],
   compact: ['DROP COMPACT STORAGE', 'No table has compact storage, so leave the statement out.'],

@@ -70,7 +70,7 @@ function inValues(cursor: Cursor, item: (cursor: Cursor) => Term): Comparison {
   return { operator: 'IN', values: cursor.listUntil(')', item) }
 }
 
-function relation(cursor: Cursor): Relation {
+export function relation(cursor: Cursor): Relation {
   if (cursor.is('(')) return inParentheses(cursor)
   if (cursor.accept('token')) {
     const columns = cursor.group(columnName)

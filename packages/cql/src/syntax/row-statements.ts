@@ -65,7 +65,7 @@ function acceptPhrase(cursor: Cursor, first: string, second: string): boolean {
   return true
 }
 
-function selected(cursor: Cursor): SelectStatement['selection'][number] {
+export function selected(cursor: Cursor): SelectStatement['selection'][number] {
   return {
     selector: selector(cursor),
     alias: cursor.accept('as') ? cursor.name('an alias') : undefined,

@@ -1,5 +1,5 @@
 /** The statements that change the schema. Each rule begins behind the statement's first word. */
-import type { CqlError } from '../common/errors'
+import { type CqlError, invalid } from '../common/errors'
 import {
   type Cursor,
   columnName,
@@ -11,6 +11,7 @@ import {
 } from './cursor'
 import { leftOut } from './left-out'
 import { properties, property } from './properties'
+import { selected } from './row-statements'
 import type {
   Alteration,
   ColumnSyntax,
@@ -21,6 +22,7 @@ import type {
   SchemaStatement,
 } from './tree'
 import { typeSyntax, userTypeName } from './type-syntax'
+import { viewRelation } from './view-clauses'
 
 export function acceptTable(cursor: Cursor): boolean {
   return cursor.accept('table') || cursor.accept('columnfamily')
@@ -30,7 +32,12 @@ export function acceptKeyspace(cursor: Cursor): boolean {
   return cursor.accept('keyspace') || cursor.accept('schema')
 }
 
+function acceptView(cursor: Cursor): boolean {
+  return cursor.acceptPair('materialized', 'view')
+}
+
 export function create(cursor: Cursor): SchemaStatement {
+  if (acceptView(cursor)) return createView(cursor)
   if (acceptTable(cursor)) return createTable(cursor)
   if (acceptKeyspace(cursor)) return keyspaceOptions(cursor, 'createKeyspace', ifNotExists(cursor))
   if (cursor.is('custom') || cursor.is('index')) return createIndex(cursor)
@@ -42,7 +49,7 @@ export function create(cursor: Cursor): SchemaStatement {
     return { kind: 'createType', isOptional, name, fields }
   }
   cursor.acceptPair('or', 'replace')
-  throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or INDEX')
+  throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
 }
 
 export function alter(cursor: Cursor): SchemaStatement {
@@ -52,7 +59,13 @@ export function alter(cursor: Cursor): SchemaStatement {
     const name = tableName(cursor)
     return { kind: 'alterTable', isOptional, name, alteration: tableAlteration(cursor) }
   }
-  if (!cursor.accept('type')) throw otherSubject(cursor, 'KEYSPACE, TABLE or TYPE')
+  if (acceptView(cursor)) {
+    const isOptional = ifExists(cursor)
+    const name = tableName(cursor)
+    cursor.expect('with')
+    return { kind: 'alterView', isOptional, name, properties: properties(cursor) }
+  }
+  if (!cursor.accept('type')) throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or MATERIALIZED VIEW')
   const isOptional = ifExists(cursor)
   const name = userTypeName(cursor)
   return { kind: 'alterType', isOptional, name, alteration: typeAlteration(cursor) }
@@ -68,7 +81,12 @@ export function drop(cursor: Cursor): SchemaStatement {
   if (cursor.accept('type')) {
     return { kind: 'dropType', isOptional: ifExists(cursor), name: userTypeName(cursor) }
   }
-  if (!cursor.accept('index')) throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or INDEX')
+  if (acceptView(cursor)) {
+    return { kind: 'dropView', isOptional: ifExists(cursor), name: tableName(cursor) }
+  }
+  if (!cursor.accept('index')) {
+    throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
+  }
   const isOptional = ifExists(cursor)
   return { kind: 'dropIndex', isOptional, name: cursor.qualifiedName('the name of an index') }
 }
@@ -82,8 +100,6 @@ export function truncate(cursor: Cursor): SchemaStatement {
 function otherSubject(cursor: Cursor, expected: string): CqlError {
   const { key } = cursor.token
   switch (key) {
-    case 'materialized':
-      return leftOut('view')
     case 'function':
     case 'aggregate':
     case 'trigger':
@@ -140,6 +156,33 @@ function createTable(cursor: Cursor): SchemaStatement {
     cursor.expect('key')
     primaryKeys.push(defined ? { partitionKey: [defined.name], clustering: [] } : keyParts(cursor))
   })
+  return { kind: 'createTable', isOptional, name, columns, primaryKeys, ...tableClauses(cursor) }
+}
+
+function createView(cursor: Cursor): SchemaStatement {
+  const isOptional = ifNotExists(cursor)
+  const name = tableName(cursor)
+  cursor.expect('as')
+  cursor.expect('select')
+  const selection = cursor.accept('*') ? [] : cursor.list(selected)
+  cursor.expect('from')
+  const table = tableName(cursor)
+  const where = cursor.accept('where') ? cursor.list(viewRelation, 'and') : []
+  cursor.expect('primary')
+  cursor.expect('key')
+  const primaryKey = keyParts(cursor)
+  const { isCompact, ...clauses } = tableClauses(cursor)
+  if (isCompact) throw cursor.error('A materialized view cannot have COMPACT STORAGE')
+  if (cursor.markers.length > 0) throw invalid('A materialized view cannot have bind markers')
+  return { kind: 'createView', isOptional, name, table, selection, where, primaryKey, ...clauses }
+}
+
+/** Reads the `WITH` of a new table or view, if one follows. */
+function tableClauses(cursor: Cursor): {
+  clusteringOrder: Ordering[]
+  isCompact: boolean
+  properties: Properties
+} {
   const clusteringOrder: Ordering[] = []
   const options: Properties[number][] = []
   let isCompact = false
@@ -153,16 +196,7 @@ function createTable(cursor: Cursor): SchemaStatement {
       } else options.push(property(cursor, seen))
     } while (cursor.accept('and'))
   }
-  return {
-    kind: 'createTable',
-    isOptional,
-    name,
-    columns,
-    primaryKeys,
-    clusteringOrder,
-    isCompact,
-    properties: options,
-  }
+  return { clusteringOrder, isCompact, properties: options }
 }
 
 function keyParts(cursor: Cursor): PrimaryKeySyntax {

@@ -223,6 +223,9 @@ export interface IndexTarget {
   readonly part: 'values' | 'keys' | 'entries' | 'full' | undefined
 }
 
+/** A part of a view's `WHERE`: a column or a tuple of columns, and the text that follows. */
+export type ViewRelation = readonly [left: string | readonly string[], rest: string]
+
 /** `isOptional` stands for `IF NOT EXISTS` after `CREATE`, and for `IF EXISTS` elsewhere. */
 export type SchemaStatement = { readonly isOptional: boolean } & (
   | {
@@ -262,7 +265,18 @@ export type SchemaStatement = { readonly isOptional: boolean } & (
       readonly properties: Properties
     }
   | {
-      readonly kind: 'dropTable' | 'dropType' | 'dropIndex' | 'truncate'
+      readonly kind: 'createView'
+      readonly name: QualifiedName
+      readonly table: QualifiedName
+      readonly selection: SelectStatement['selection']
+      readonly where: readonly ViewRelation[]
+      readonly primaryKey: PrimaryKeySyntax
+      readonly clusteringOrder: readonly Ordering[]
+      readonly properties: Properties
+    }
+  | { readonly kind: 'alterView'; readonly name: QualifiedName; readonly properties: Properties }
+  | {
+      readonly kind: 'dropTable' | 'dropType' | 'dropIndex' | 'dropView' | 'truncate'
       readonly name: QualifiedName
     }
 )

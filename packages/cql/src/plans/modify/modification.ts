@@ -304,6 +304,7 @@ function writableTable(
   keyspace: string | undefined,
 ): Table {
   const table = schema.table(name.keyspace ?? keyspace, name.name)
+  if (table.viewOf !== undefined) throw invalid('Cannot directly modify a materialized view')
   if (!table.isSystem) return table
   throw new CqlError(
     CqlErrorCode.unauthorized,

@@ -6,6 +6,7 @@
  * - `select-plan.ts` binds the values of one execution.
  * - `read-pages.ts` reads pages from the store until the result's page is full.
  * - `indexed-reader.ts` makes these pages from the `candidate-rows.ts` that indexes name.
+ * - `views/view-reader.ts` makes the pages of a materialized view.
  * - `row-collector.ts` filters, groups and counts their rows.
  * - `result-rows.ts` holds the result within its bounds, and sorts it if necessary.
  * - `paging-state.ts` encodes where the next page begins.
@@ -14,3 +15,4 @@
 export { listedRowsReader } from './listed-rows'
 export { PAGE_BYTES_MAX, RESULT_BYTES_MAX } from './result-rows'
 export { planSelect } from './select-plan'
+export { checkViewFilters } from './views/prepared-view'

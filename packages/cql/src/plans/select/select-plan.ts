@@ -12,6 +12,8 @@ import { prepareQuery, type Query, UNLIMITED } from './query'
 import { type Reading, readKeys, readTokens } from './read-pages'
 import { readRowByKey, returnsOnlyRow } from './row-by-key'
 import { RowCollector } from './row-collector'
+import { prepareView } from './views/prepared-view'
+import { ViewReader } from './views/view-reader'
 
 /** @param keyspace The connection's keyspace. */
 export function planSelect(
@@ -23,9 +25,10 @@ export function planSelect(
   const table = schema.table(statement.table.keyspace ?? keyspace, statement.table.name)
   const scope = new TermScope(schema, markers)
   const query = prepareQuery(statement, table, scope)
+  const view = table.viewOf && prepareView(table, scope)
   const executeNow = (execution: Execution, reader: TableReader) => {
     try {
-      return execute(query, execution, reader)
+      return execute(query, execution, view ? new ViewReader(reader, view, execution) : reader)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -39,7 +42,7 @@ export function planSelect(
     hasOpenResult: query.selection.hasOpenResult,
     isScan: query.where.keys === undefined,
     hasLists: statement.where.some(({ operator }) => operator === 'IN'),
-    uses: [{ table, use: 'read' }],
+    uses: [{ table: view?.table ?? table, use: 'read' }],
     writeType: undefined,
     execute: (execution, store) => Promise.resolve(executeNow(execution, store)),
     executeNow,

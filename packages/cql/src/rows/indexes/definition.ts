@@ -21,8 +21,18 @@ export interface ColumnIndex extends ColumnSource {
   readonly folding?: Folding | undefined
 }
 
+/**
+ * `column` is the view's key column outside the table's key, if it has one. `clustering` is complete.
+ * The view's key columns are indexes into the values that `viewKeyOf` takes.
+ */
+export interface ViewIndex extends ColumnSource {
+  readonly kind: 'view'
+  readonly viewPartitionKey: readonly number[]
+  readonly viewClustering: readonly (ColumnSource['clustering'][0] & { readonly from: number })[]
+}
+
 /** Plain data, which the catalogue stores as JSON. Equal definitions yield equal postings. */
-export type IndexDefinition = ColumnIndex
+export type IndexDefinition = ColumnIndex | ViewIndex
 
 export interface DefinedIndex<Definition = IndexDefinition> {
   readonly name: string
@@ -38,9 +48,16 @@ export function definedIndexes(table: Table): readonly DefinedIndex[] {
   if (!defined.has(table)) {
     const define = (index: Index, at: number) =>
       named(index.name, columnIndex(table, index, new Map(table.stored.indexes[at]!.options)))
-    defined.set(table, table.indexes.map(define))
+    const views = table.views.map((view) => named(view.name, viewIndex(view)))
+    defined.set(table, [...table.indexes.map(define), ...views])
   }
   return defined.get(table)!
+}
+
+export function definedView(view: Table): DefinedIndex<ViewIndex> {
+  const isOwn = ({ name, definition }: DefinedIndex) =>
+    definition.kind === 'view' && name === view.name
+  return definedIndexes(view.viewOf!.table).find(isOwn) as DefinedIndex<ViewIndex>
 }
 
 export function idOfIndex(definition: IndexDefinition): string {
@@ -85,4 +102,20 @@ function termParts({ column: { type }, part }: Index): [ColumnIndex['part'], ...
   if (type.kind !== 'map') return ['value', type.kind === 'list' ? type.element : type]
   if (part === 'entries') return ['both', type.key, type.value]
   return part === 'keys' ? ['path', type.key] : ['value', type.value]
+}
+
+function viewIndex({ viewOf, partitionKey, clustering }: Table): ViewIndex {
+  const { table } = viewOf!
+  const keyLength = table.partitionKey.length + table.clustering.length
+  const inTable = ({ number }: Column) => table.columnsByNumber.get(number)!
+  const fromOf = (column: Column) => Math.min(inTable(column).index, keyLength)
+  const sorting = ({ type, isDescending }: Column) => ({ type, isDescending })
+  const other = [...partitionKey, ...clustering].map(inTable).find(({ position }) => position < 0)
+  return {
+    kind: 'view',
+    ...sourceOf(table, other ?? table.partitionKey[0]!),
+    clustering: table.clustering.map(sorting),
+    viewPartitionKey: partitionKey.map(fromOf),
+    viewClustering: clustering.map((column) => ({ ...sorting(column), from: fromOf(column) })),
+  }
 }

@@ -4,6 +4,7 @@
  *
  * - `definition`: all that a replica must know to keep an index, without the schema.
  * - `terms`: the bytes under which a value is found.
+ * - `view-terms`: those under which a materialized view finds a row.
  * - `postings`: the entries that one cell adds to an index.
  * - `posting-judge`: the rule by which a posting may be removed.
  * - `candidates`: merges the rows that replicas have found.
@@ -15,3 +16,4 @@ export * from './definition'
 export * from './posting-judge'
 export * from './postings'
 export * from './terms'
+export * from './view-terms'

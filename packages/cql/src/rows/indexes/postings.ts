@@ -13,8 +13,9 @@ import { EntryReader, NULL_LENGTH } from '../cell-value'
 import { KeyPart, PARTITION_KEY_AT, partAtOf, placeEndOf } from '../row-key'
 import { ENTRY_CODES } from '../shape'
 import { TOKEN_BYTES, WHOLE_TOKEN_BYTES } from './candidates'
-import type { ColumnIndex, ColumnSource, IndexDefinition } from './definition'
+import type { ColumnIndex, ColumnSource, IndexDefinition, ViewIndex } from './definition'
 import { cutTerm, TERM_BYTES_MAX, termOf, WILDCARD } from './terms'
+import { VIEW_ROW_BYTES_MAX, viewKeyOf } from './view-terms'
 
 export interface Posting {
   readonly term: Buffer
@@ -51,13 +52,15 @@ export function postingsOf(
 ): readonly Posting[] {
   const { kind } = definition.column
   const part = cell[partAtOf(cell)]
-  const isOfPartition = kind === 'static' || kind === 'partition'
+  const isView = definition.kind === 'view'
+  const isOfPartition = !isView && (kind === 'static' || kind === 'partition')
   const hasColumn =
     part === KeyPart.rows ? kind !== 'static' : part === KeyPart.statics && isOfPartition
   if (!hasColumn || isTombstone(cell, 0)) return NONE
   let row = cell.subarray(ROW_AT, placeEndOf(cell))
-  if (isOfPartition || row.length > limits.rowBytesMax) row = wholeToken(row)
+  if (isOfPartition || row.length > (isView ? VIEW_ROW_BYTES_MAX : limits.rowBytesMax)) row = wholeToken(row)
   try {
+    if (isView) return viewPostings(definition, cell, row)
     return columnPostings(definition, limits, cell, row)
   } catch {
     return [{ term: WILDCARD, row }]
@@ -88,6 +91,14 @@ function columnPostings(
   })
 }
 
+function viewPostings(index: ViewIndex, cell: Buffer, row: Buffer): readonly Posting[] {
+  const [found] = valuesIn(index, cell, 1)
+  if (found === undefined) return NONE
+  const clustering = new EntryReader(cell).clustering ?? clusteringIn(index, cell)
+  const key = viewKeyOf(index, [...partitionKeyIn(index, cell), ...clustering, found.value])
+  return key ? [{ term: Buffer.from(key.term.slice(0, TERM_BYTES_MAX), 'latin1'), row }] : NONE
+}
+
 /** Returns a column's first values or elements in a cell, also expired ones. */
 function valuesIn(
   source: ColumnSource,
@@ -108,15 +119,17 @@ function valuesIn(
   return values
 }
 
-function keyValueOf(
-  { column, partitionKeyLength, clustering }: ColumnSource,
-  cell: Buffer,
-): Buffer {
-  const partAt = partAtOf(cell)
-  if (column.kind === 'partition') {
-    const key = cell.subarray(CELL_HEADER_BYTES + PARTITION_KEY_AT, partAt)
-    return splitPartitionKey(key, partitionKeyLength)[column.position]!
-  }
-  const place = { bytes: cell, at: partAt + 1 }
-  return clustering.map((each) => valueOfSortKey(each.type, place, each.isDescending)).at(-1)!
+function keyValueOf(source: ColumnSource, cell: Buffer): Buffer {
+  const { kind, position } = source.column
+  return (kind === 'partition' ? partitionKeyIn : clusteringIn)(source, cell)[position]!
+}
+
+function partitionKeyIn({ partitionKeyLength }: ColumnSource, cell: Buffer): Buffer[] {
+  const key = cell.subarray(CELL_HEADER_BYTES + PARTITION_KEY_AT, partAtOf(cell))
+  return splitPartitionKey(key, partitionKeyLength)
+}
+
+function clusteringIn({ clustering }: ColumnSource, cell: Buffer): Buffer[] {
+  const place = { bytes: cell, at: partAtOf(cell) + 1 }
+  return clustering.map((each) => valueOfSortKey(each.type, place, each.isDescending))
 }

@@ -11,6 +11,7 @@ import type { Cleaner } from './cleaner'
 import { findCandidates } from './find-candidates'
 import type { IndexParts } from './index-parts'
 import { hasBit, LookUp } from './look-up'
+import { findViewPostings } from './view-postings'
 
 export const INDEX_METHOD = 'table-candidates'
 /** Choosing replicas for all partitions costs more than a look-up, so a choice is kept this long. */
@@ -86,7 +87,9 @@ export class IndexCalls {
     const lookUp = new LookUp(this.parts, this.cleaner, call.bitmap, deadlineMs)
     let answer: unknown = null
     try {
-      answer = await findCandidates(lookUp, call.request)
+      const { request } = call
+      if (request.kind === 'view') answer = await findViewPostings(lookUp, request)
+      else answer = await findCandidates(lookUp, request)
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
     }

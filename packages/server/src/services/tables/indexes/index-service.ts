@@ -6,6 +6,7 @@ import { Builder } from './builder'
 import { Cleaner } from './cleaner'
 import { INDEX_METHOD, type IndexCall, IndexCalls } from './index-calls'
 import type { IndexParts } from './index-parts'
+import { whenBuilt } from './view-postings'
 
 /** Walking this many postings costs about as much as reading ten rows. */
 const FIRST_BUDGET = 128
@@ -49,8 +50,10 @@ export class IndexService implements IndexAccess {
   }
 
   ask<Answer>(...asked: Parameters<IndexAccess['ask']>): Promise<Answer[] | undefined> {
-    if (!this.isEnabled) return Promise.resolve(undefined)
-    return this.calls.ask(...asked) as Promise<Answer[] | undefined>
+    const [table, , request, { deadlineMs }] = asked
+    const ask = () => this.calls.ask(...asked) as Promise<Answer[] | undefined>
+    if (request.kind !== 'view') return this.isEnabled ? ask() : Promise.resolve(undefined)
+    return whenBuilt(this.parts, { table, id: request.index, deadlineMs }, ask)
   }
 
   states(): IndexState[] {

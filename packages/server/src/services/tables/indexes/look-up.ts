@@ -41,16 +41,16 @@ export class LookUp {
    */
   async walk(
     index: StoredIndex,
-    spans: readonly { lower: Buffer; upper: Buffer | undefined; visit: Visitor; budget?: number }[],
+    spans: readonly (Pick<Span, 'upper' | 'reverse'> & { lower: Buffer; visit: Visitor; budget?: number })[],
     expected?: number,
   ): Promise<boolean> {
     const { store } = this.parts
     const { partition } = index
     const view = store.view(partition)
     try {
-      for (const { lower, upper, visit, budget = Infinity } of spans) {
+      for (const { lower, upper, reverse, visit, budget = Infinity } of spans) {
         if (upper !== undefined && lower.compare(upper) >= 0) continue
-        const span: Span = { partition, lower, upper, view }
+        const span: Span = { partition, lower, upper, view, reverse }
         let count = 0
         const visitCovered: Visitor = (cells, at) => {
           if (++count > budget) return false

@@ -11,7 +11,7 @@ const PAGE_CELLS = 512
 const PAGE_BYTES = 256 * 1024
 const TERM_AT = CELL_HEADER_BYTES + LOCAL_PREFIX_BYTES
 
-export type Span = Pick<ShortRange, 'partition' | 'lower' | 'upper' | 'view'>
+export type Span = Pick<ShortRange, 'partition' | 'lower' | 'upper' | 'view' | 'reverse'>
 /** Gets a live cell, which is valid during the call only. Returns whether the walk goes on. */
 export type Visitor = (cells: Buffer, at: number) => boolean
 /** Gets the number of keys that a page has passed. It may delay the walk, or end it by throwing. */
@@ -20,10 +20,11 @@ export type Pace = (keys: number) => Promise<void> | undefined
 /** Visits the first live cells of a span of this node's store. `rest` is the span behind them. */
 export function walkPage(
   store: CellStore,
-  { partition, lower, upper, view }: Span,
+  span: Span,
   visit: Visitor,
   cellsMax = PAGE_CELLS,
 ): Promise<{ readonly rest: Span | undefined; readonly keys: number }> {
+  const { partition, lower, upper, view, reverse } = span
   return new Promise((resolve, reject) => {
     const onRange: RangeSink['onRange'] = (_, page) => {
       const { cells, bytes } = page
@@ -34,10 +35,11 @@ export function walkPage(
         return reject(error)
       }
       const last = at < bytes || page.isComplete ? undefined : page.lastKey()
-      const rest = last && { partition, lower: Buffer.concat([last], last.length + 1), upper, view }
+      const bound = last && Buffer.concat([last], last.length + (reverse ? 0 : 1))
+      const rest = bound && (reverse ? { ...span, upper: bound } : { ...span, lower: bound })
       resolve({ rest, keys: page.count + page.skipped })
     }
-    const range = { partition, lower, upper, view, cellsMax, bytesMax: PAGE_BYTES }
+    const range = { partition, lower, upper, view, reverse, cellsMax, bytesMax: PAGE_BYTES }
     store.readRange(range, { onRange, onRangeFailed: (_, error) => reject(error) }, 0)
   })
 }

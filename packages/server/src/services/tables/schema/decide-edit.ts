@@ -4,9 +4,11 @@ import {
   CqlErrorCode,
   type CqlErrorDetails,
   CqlLevel,
+  checkViewFilters,
   editForRestore,
   editSchema,
   encodeSchema,
+  haveViews,
   invalid,
   keyspaceIdsOf,
   keyspaceOfStatement,
@@ -14,6 +16,7 @@ import {
   SCHEMA_BYTES_MAX,
   type SchemaChange,
   type SchemaStatement,
+  schemaOf,
   storedSchemaOf,
 } from '@cassiopeia/cql'
 import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
@@ -140,6 +143,12 @@ function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined 
   }
   const context = { keyspaceIds, keyspace, wallMs, stampTimeMs, tableId, warn: draft.warn }
   const { schema, event } = editSchema(draft.schema, statement, context)
+  const mayBreakViews = ['createView', 'alterType', 'dropType'].includes(statement.kind)
+  if (event !== undefined && mayBreakViews && haveViews(schema.keyspaces)) {
+    const content = encodeSchema(schema.keyspaces)
+    const cqlSchema = { lastNumber: schema.lastNumber, content, edits: NO_EDITS }
+    checkViewFilters(schemaOf({ ...draft.map, cqlSchema }), event.keyspace)
+  }
   draft.schema = schema
   return event
 }

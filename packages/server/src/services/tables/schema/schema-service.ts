@@ -18,7 +18,9 @@ import {
   CqlError,
   CqlErrorCode,
   CqlLevel,
+  decodeSchema,
   type Execution,
+  haveViews,
   keyspaceIdsOf,
   type RestoreEdit,
   type Schema,
@@ -134,6 +136,7 @@ export class SchemaService {
     const { node, membership } = this.parts
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
+    if ('source' in restore && haveViews(decodeSchema(restore.source))) this.requireViews()
     const decided = await this.sending.run(() => this.send({ restore }, deadlineMs, run))
     const { epoch, refusal } = decided
     if (refusal !== undefined) throw new CqlError(refusal.code, refusal.message, refusal.details)
@@ -154,6 +157,7 @@ export class SchemaService {
     const { node, membership } = this.parts
     checkWritable(node)
     membership.features.require(FeatureLevel.cqlTables, 'tables of CQL')
+    if (edit.statement.kind.endsWith('View')) this.requireViews()
     if (needsAll) await this.requireAllMembers(membership.epoch, 'replacing the rows of a table')
     const dropped = this.rowsDroppedBy(edit)
     const send = (sent: StatementEdit) =>
@@ -189,6 +193,10 @@ export class SchemaService {
     }
     // The network turns an undefined name into null.
     return event && { ...event, name: event.name ?? undefined }
+  }
+
+  private requireViews(): void {
+    this.parts.membership.features.require(FeatureLevel.indexes, 'materialized views')
   }
 
   private async send(edit: SchemaEdit, deadlineMs: number, run?: RestoreRun): Promise<Decided> {

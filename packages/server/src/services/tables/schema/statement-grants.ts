@@ -31,7 +31,8 @@ export function checkUses(_node: NodeContext, login: Login, uses: readonly Table
 
 /**
  * Keyspaces need `members`, since they also hold keys. `TRUNCATE` needs `write-table`, as it needs
- * MODIFY in Cassandra. Tables and their indexes need `schema`; user types need it for all tables.
+ * MODIFY in Cassandra. A table, its indexes and its views need `schema` for that table; user types
+ * need it for all tables.
  * @throws as `checkUses`; CASSIO_UNAVAILABLE on a read-only node.
  */
 export function checkSchemaStatement(
@@ -50,7 +51,10 @@ export function checkSchemaStatement(
     refuseSystemKeyspace(name)
     const keyspace = schema.keyspaces.get(name)
     const need = statement.kind === 'truncate' ? 'write-table' : 'schema'
-    let table = statement.kind === 'createIndex' ? statement.table.name : statement.name.name
+    let table = 'table' in statement ? statement.table.name : statement.name.name
+    if (statement.kind === 'alterView' || statement.kind === 'dropView') {
+      table = keyspace?.views.get(table)?.viewOf!.table.name ?? ''
+    }
     if (statement.kind.endsWith('Type')) table = ''
     if (statement.kind === 'dropIndex') {
       const tables = [...(keyspace?.tables.values() ?? [])]
@@ -65,7 +69,8 @@ export function checkSchemaStatement(
 
 /** The statement's kind and subject, such as `DROP TABLE shop.carts`, for errors and the audit. */
 export function describeStatement(statement: SchemaStatement, current: string | undefined): string {
-  const words = statement.kind.replace(/[A-Z]/, ' $&').toUpperCase()
+  const kind = statement.kind.replace('View', 'MaterializedView')
+  const words = kind.replace(/[A-Z]/g, ' $&').toUpperCase()
   if ('keyspace' in statement) return `${words} ${statement.keyspace.slice(0, 256)}`
   const isIndex = statement.kind === 'createIndex'
   const { keyspace = current ?? '', name } = isIndex ? statement.table : statement.name
