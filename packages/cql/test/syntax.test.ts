@@ -116,7 +116,6 @@ describe('CQL syntax', () => {
     ['ALTER ROLE r WITH LOGIN = true', 'cassio users'],
     ['LIST USERS', 'cassio users'],
     ['REVOKE ALL ON k.t FROM r', 'cassio grant'],
-    ['SELECT * FROM t ORDER BY v ANN OF [1]', 'ANN'],
     ["SELECT * FROM t WHERE a LIKE 'x%'", 'LIKE'],
     ['SELECT * FROM t WHERE a IS NOT NULL', 'IS NOT NULL'],
     ["SELECT * FROM t WHERE expr(i, 'x')", 'expr'],

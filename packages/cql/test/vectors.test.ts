@@ -116,7 +116,8 @@ describe('vectors', () => {
   test.each([
     ['CREATE TABLE v.u (k vector<float, 0> PRIMARY KEY)', 'positive dimensions'],
     ['CREATE TABLE v.u (k vector<float, 65537> PRIMARY KEY)', 'at most 65536 dimensions'],
-    ['CREATE INDEX ON v.t (e)', 'does not support indexes on vectors'],
+    ['CREATE INDEX ON v.t (e)', "needs USING 'sai'"],
+    ["CREATE INDEX ON v.t (e) USING 'sai'", 'with float elements'],
     ['DROP TYPE v.p', /used/],
   ])('%s: it is refused', (text, phrase) => {
     const table = 'CREATE TABLE v.t (k int PRIMARY KEY, e vector<p, 2>)'

@@ -2,6 +2,7 @@ import type { ResultValue } from '../common/bytes'
 import type { WriteType } from '../common/errors'
 import type {
   CandidatesRequest,
+  NearestRequest,
   OnlyRow,
   PartitionRead,
   RowPage,
@@ -69,7 +70,7 @@ export interface Execution extends Bindings {
   warn(message: string): void
 }
 
-export type IndexRequest = CandidatesRequest | ViewRequest
+export type IndexRequest = CandidatesRequest | NearestRequest | ViewRequest
 
 /** The indexes that replicas keep. */
 export interface IndexAccess {

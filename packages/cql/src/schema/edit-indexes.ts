@@ -1,34 +1,28 @@
-/** An index stores nothing. It is a name and a permission to filter by its column. */
+import { FeatureLevel } from '@cassiopeia/protocol'
 import { invalid, unsupported } from '../common/errors'
 import { type IndexTarget, quoteName, type SchemaStatement } from '../syntax'
 import { type CqlType, hasElements } from '../types'
 import { hasCounters } from './build-table'
 import { isKeyColumn } from './check-table'
+import { checkIndexLevel, checkOptionsFit, checkOptionValues, hasTextOptions } from './index-options'
 import type { KeyspaceDraft } from './keyspace-draft'
 import { containsType } from './keyspace-types'
 import type { Index } from './model'
 import { mapProperty, propertiesByName, sortedByKey } from './properties'
 import { configError } from './refusals'
-import type { OptionMap, StoredColumn, StoredIndex, StoredTable } from './stored'
+import type { StoredColumn, StoredIndex, StoredTable } from './stored'
 
 type CreateIndex = Extract<SchemaStatement, { kind: 'createIndex' }>
 
 const SAI = /^(sai|(org\.apache\.cassandra\.index\.sai\.)?StorageAttachedIndex)$/i
-/** The options of SAI for text, with the values at which they leave comparisons exact. */
-const EXACT_TEXT: OptionMap = [
-  ['ascii', 'false'],
-  ['case_sensitive', 'true'],
-  ['normalize', 'false'],
-]
 const INDEX_NAME = /^\w{1,222}$/
 
 export function createIndex(
   draft: KeyspaceDraft,
   table: StoredTable,
   statement: CreateIndex,
-  warn: (message: string) => void,
+  { warn, featureLevel }: { warn(message: string): void; featureLevel?: number | undefined },
 ): void {
-  refuseVectors(draft, table, statement)
   const { className, options } = indexClass(statement)
   const named = statement.name?.name
   if (named !== undefined && tableOfIndex(draft, named) !== undefined) {
@@ -42,7 +36,7 @@ export function createIndex(
   if (column === undefined) throw invalid(`Column '${target.column}' doesn't exist`)
   const type = draft.types.resolve(column.type)
   checkIndexed(table, column, type)
-  if (options.length > 0 && isKeyColumn(column)) {
+  if (hasTextOptions(options) && isKeyColumn(column)) {
     throw invalid('Analysis options are not supported on primary key columns')
   }
   const part = indexedPart(target, type)
@@ -61,10 +55,13 @@ export function createIndex(
     throw invalid(`Index ${name} is a duplicate of existing index ${twin.name}`)
   }
   const index = { name, column: column.name, part, className, options }
+  checkOptionsFit(index, type)
+  checkIndexLevel(index, type, featureLevel)
   draft.setTable({ ...table, indexes: [...table.indexes, index] })
+  if (featureLevel === undefined || featureLevel >= FeatureLevel.indexes) return
   warn(
-    `Cassiopeia stores no data for the index ${name}. Queries on ${column.name} are permitted, ` +
-      'and filter the rows: without the partition key, they read the whole table.',
+    `The index ${name} is built once the cluster has feature level ${FeatureLevel.indexes}. ` +
+      `Until then, queries on ${column.name} without the partition key read the whole table.`,
   )
 }
 
@@ -90,22 +87,8 @@ function indexClass(statement: CreateIndex): Pick<StoredIndex, 'className' | 'op
     throw unsupported(`indexes of the class '${className}'`, "Leave the class out, or use 'sai'.")
   }
   const options = given === undefined ? [] : sortedByKey(mapProperty('options', given))
-  for (const [key, value] of options) {
-    const exact = EXACT_TEXT.find(([each]) => each === key)?.[1]
-    if (exact === undefined) throw configError(`The index option '${key}' is not understood`)
-    if (value.toLowerCase() !== exact) {
-      const advice = 'Store a normalized copy of the text in another column.'
-      throw unsupported(`the index option '${key}': '${value}'`, advice)
-    }
-  }
+  checkOptionValues(options)
   return { className, options }
-}
-
-/** This comes before the other checks, which would only stumble over `similarity_function`. */
-function refuseVectors(draft: KeyspaceDraft, table: StoredTable, { targets }: CreateIndex): void {
-  const column = table.columns.find(({ name }) => name === targets[0]?.column)
-  if (column === undefined || draft.types.resolve(column.type).kind !== 'vector') return
-  throw unsupported('indexes on vectors', 'Select similarity_cosine, and rank the rows yourself.')
 }
 
 function checkIndexed(table: StoredTable, column: StoredColumn, type: CqlType): void {

@@ -24,6 +24,8 @@ export interface EditContext {
   readonly stampTimeMs?: number | undefined
   /** The id for a new table, as 32 hexadecimal digits. */
   readonly tableId: string
+  /** The cluster's feature level. Default: the highest. */
+  readonly featureLevel?: number | undefined
   warn(message: string): void
 }
 
@@ -126,7 +128,7 @@ function apply(draft: KeyspaceDraft, statement: TableStatement, context: EditCon
       return { change: 'DROPPED', target: 'TYPE', name }
     case 'createIndex':
       if (table === undefined) return missing('Table')
-      createIndex(draft, table, statement, context.warn)
+      createIndex(draft, table, statement, context)
       return { change: 'UPDATED', target: 'TABLE', name }
     case 'dropIndex': {
       const owner = tableOfIndex(draft, name)

@@ -41,3 +41,4 @@ export {
 export { isSystemKeyspace } from './system-names'
 
 export { batchWindowMs, GRACE_MS_MIN, optionOf, TABLE_OPTION_NAMES } from './table-options'
+export { type SimilarityName, similarityOf } from './index-options'

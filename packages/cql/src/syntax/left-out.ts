@@ -9,10 +9,6 @@ const LEFT_OUT = {
   user: ['managing users in CQL', 'Use `cassio users`.'],
   identity: ['identities in CQL', 'Use `cassio users`.'],
   permission: ['GRANT, REVOKE and LIST PERMISSIONS', 'Use `cassio grant` and `cassio users`.'],
-  ann: [
-    'vector search (ORDER BY ... ANN OF)',
-    'Select similarity_cosine, and rank the rows in your program.',
-  ],
   like: ['LIKE', "For a prefix, use a range such as c >= 'ab' AND c < 'ac'."],
   mask: ['masked columns (MASKED)', 'Keep such columns in a table with grants of its own.'],
   isNotNull: ['IS NOT NULL outside materialized views', 'Skip nulls in your program.'],

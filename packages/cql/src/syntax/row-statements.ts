@@ -2,7 +2,6 @@
 import { invalid } from '../common/errors'
 import { type Cursor, columnName, ifNotExists, tableName } from './cursor'
 import { constant, isColumnAt, isOperandAt, selector, term } from './expressions'
-import { leftOut } from './left-out'
 import { columnPart, conditions, relations } from './relations'
 import type {
   Assignment,
@@ -74,8 +73,8 @@ export function selected(cursor: Cursor): SelectStatement['selection'][number] {
 
 function ordering(cursor: Cursor): Ordering {
   const column = columnName(cursor)
-  if (cursor.acceptPair('ann', 'of')) throw leftOut('ann')
-  return { column, isDescending: !cursor.accept('asc') && cursor.accept('desc') }
+  const ann = cursor.acceptPair('ann', 'of') && { near: term(cursor) }
+  return { column, ...ann, isDescending: !cursor.accept('asc') && cursor.accept('desc') }
 }
 
 function constantOrMarker(cursor: Cursor, form: 'integer' | 'string'): Term {

@@ -126,6 +126,8 @@ export interface SelectStatement {
 export interface Ordering {
   readonly column: string
   readonly isDescending: boolean
+  /** The vector of `ANN OF`. */
+  readonly near?: Term
 }
 
 export interface Using {

@@ -173,10 +173,6 @@ test.each([
   ['create table d.x (a int primary key) with compact storage', 'COMPACT STORAGE'],
   ['alter table d.t with cdc = true', 'change data capture'],
   ["create custom index on d.t (b) using 'org.apache.cassandra.index.sasi.SASIIndex'", 'SASIIndex'],
-  [
-    "create index on d.t (b) using 'sai' with options = {'case_sensitive': false}",
-    'case_sensitive',
-  ],
 ])('schema: %s: is refused by name', (text, name) => {
   const edited = new Edited('create table d.t (a int primary key, b text)')
   expect(() => edited.run(text)).toThrow(new RegExp(`does not support .*${name}`))

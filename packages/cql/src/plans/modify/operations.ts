@@ -1,5 +1,5 @@
 import { type CqlError, invalid } from '../../common/errors'
-import type { Entry } from '../../rows'
+import { checkedPoint, type Entry, scratchPointOf, vectorIndexOn } from '../../rows'
 import type { Column, Table } from '../../schema'
 import type { Assignment, ColumnPart, Term } from '../../syntax'
 import {
@@ -59,7 +59,7 @@ export function prepareAssignment(
     return setElement(number, (bindings) => mapKey(given(bindings)), item)
   }
   if (operation === 'set') {
-    if (type.kind !== 'counter') return setColumn(column, prepare(value))
+    if (type.kind !== 'counter') return setColumn(column, rankable(table, column, prepare(value)))
     throw invalid(
       `Cannot set the value of counter column ${name} (counters can only be ` +
         'incremented/decremented, not set)',
@@ -179,6 +179,17 @@ function mapKey(key: BoundValue): Buffer {
 function listIndex(index: BoundValue): number {
   if (index && index.length > 0) return index.readInt32BE(0)
   throw invalid(`Invalid ${index === undefined ? 'unset' : 'null'} value for list index`)
+}
+
+/** Refuses a vector that the column's index could never find. */
+function rankable(table: Table, column: Column, given: PreparedTerm): PreparedTerm {
+  const space = vectorIndexOn(table, column)?.definition
+  if (space === undefined) return given
+  return (bindings) => {
+    const value = given(bindings)
+    if (value) checkedPoint(space, value, scratchPointOf(space))
+    return value
+  }
 }
 
 function setColumn(column: Column, given: PreparedTerm): Operation {

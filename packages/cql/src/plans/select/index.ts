@@ -9,6 +9,7 @@
  * - `views/view-reader.ts` makes the pages of a materialized view.
  * - `row-collector.ts` filters, groups and counts their rows.
  * - `result-rows.ts` holds the result within its bounds, and sorts it if necessary.
+ * - `nearest-search.ts` finds the `best-rows.ts` for a `nearest-order.ts`, which has no pages.
  * - `paging-state.ts` encodes where the next page begins.
  * - `listed-rows.ts` lets all this run on the rows of a system table.
  */

@@ -4,6 +4,7 @@ import type { SelectStatement, Term } from '../../syntax'
 import { type Bindings, prepareTerm, type TermScope } from '../../terms'
 import { NATIVE } from '../../types'
 import { type RowRestrictions, restrictRows } from '../where'
+import { type NearestOrder, prepareNearest } from './nearest-order'
 import { type Grouping, type Order, prepareGrouping, prepareOrder } from './order-and-groups'
 import { prepareSelection, type Selection } from './selection'
 
@@ -18,6 +19,7 @@ export interface Query {
   readonly isReverse: boolean
   /** Set if the rows of several partitions must be sorted after they are read. */
   readonly sortOrder: Order | undefined
+  readonly nearest: NearestOrder | undefined
   /** Undefined without `GROUP BY`. An aggregate then covers all rows. */
   readonly grouping: Grouping | undefined
   /** Whether a row of the result may stand for several rows of the table. */
@@ -32,7 +34,8 @@ export interface Query {
 export function prepareQuery(statement: SelectStatement, table: Table, scope: TermScope): Query {
   const selection = prepareSelection(statement, table, scope)
   const where = restrictRows(statement, table, scope, selection.hasOnlyStatics)
-  const order = prepareOrder(statement.orderBy, table, where)
+  const nearest = prepareNearest(statement, table, where, scope, selection.isAggregate)
+  const order = nearest ? undefined : prepareOrder(statement.orderBy, table, where)
   const grouping = prepareGrouping(statement.groupBy, table, where, scope)
   const sortOrder = where.hasKeyIn ? order : undefined
   if (statement.isDistinct) {
@@ -50,6 +53,7 @@ export function prepareQuery(statement: SelectStatement, table: Table, scope: Te
     where,
     isReverse: order?.isReverse ?? false,
     sortOrder,
+    nearest,
     grouping,
     isGrouped,
     hasOneRowPerPartition: statement.isDistinct || table.clustering.length === 0,

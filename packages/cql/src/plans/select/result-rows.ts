@@ -28,6 +28,16 @@ function sizeOf(values: readonly ResultValue[]): number {
   return bytes
 }
 
+/** Like `sizeOf`. @throws if the row does not fit into a result beside `otherBytes`. */
+export function checkedSize(values: readonly ResultValue[], otherBytes: number): number {
+  const bytes = sizeOf(values)
+  if (otherBytes + bytes <= RESULT_BYTES_MAX) return bytes
+  throw invalid(
+    `The result is larger than ${RESULT_BYTES_MAX / 2 ** 20} MiB. Set a page size, use LIMIT, ` +
+      'or select fewer columns.',
+  )
+}
+
 /** The native protocol encodes `storedRows`, so only other callers pay for the views of `rows`. */
 class StoredResult implements RowsResult {
   private views: Value[][] | undefined
@@ -115,12 +125,7 @@ export class ResultRows {
   }
 
   private checkedSize(values: readonly ResultValue[]): number {
-    const bytes = sizeOf(values)
-    if ((this.isPaged ? 0 : this.bytes) + bytes <= RESULT_BYTES_MAX) return bytes
-    throw invalid(
-      `The result is larger than ${RESULT_BYTES_MAX / 2 ** 20} MiB. Set a page size, use LIMIT, ` +
-        'or select fewer columns.',
-    )
+    return checkedSize(values, this.isPaged ? 0 : this.bytes)
   }
 
   /** The sort is stable, so equal rows stay in the order of their partitions, as in Cassandra. */

@@ -7,6 +7,8 @@ import { CqlLevel, type Execution, type Plan, type RowsResult, type TableReader 
 import { ALL_ROWS, rangesOf } from '../where/clustering-ranges'
 import { checkPartitionKeys, keysWithin, partitionKeysOf, tokenRangeOf } from '../where/key-values'
 import { IndexedReader } from './indexed-reader'
+import { nearestExecution } from './nearest-order'
+import { readNearest } from './nearest-search'
 import { decodePagingState } from './paging-state'
 import { prepareQuery, type Query, UNLIMITED } from './query'
 import { type Reading, readKeys, readTokens } from './read-pages'
@@ -85,6 +87,7 @@ function execute(
         'this query',
     )
   }
+  if (query.nearest) return executeNearest(query, execution, reader, keys?.[0], isEmpty ? [] : ranges)
   const { pagingState } = execution
   const start = pagingState?.length ? decodePagingState(table, pagingState) : undefined
   if (keys?.length === 1 && start === undefined && returnsOnlyRow(query)) {
@@ -111,6 +114,20 @@ function execute(
     })
   }
   return read(collector, 0)
+}
+
+function executeNearest(
+  query: Query,
+  given: Execution,
+  reader: TableReader,
+  key: Buffer | undefined,
+  ranges: readonly ClusteringRange[],
+): Promise<RowsResult> {
+  const limit = query.limit(given)
+  const execution = nearestExecution(given, limit)
+  const within = key ?? tokenRangeOf(query.where.token, execution)
+  const filteringReader = () => withIndexes(reader, query, execution, UNLIMITED)
+  return readNearest({ query, execution, reader, filteringReader, ranges, within, limit })
 }
 
 function withIndexes(

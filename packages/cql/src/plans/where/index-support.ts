@@ -15,7 +15,7 @@ function isAttached({ className = '' }: Index): boolean {
 }
 
 function serves(index: Index, column: Column, need: string): boolean {
-  if (index.column.number !== column.number) return false
+  if (index.column.number !== column.number || column.type.kind === 'vector') return false
   const { type } = column
   const isComposite = 'isFrozen' in type || type.kind === 'tuple'
   if (need === 'slice') {

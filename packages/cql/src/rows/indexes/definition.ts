@@ -1,8 +1,9 @@
 import { sha256Of } from '@cassiopeia/protocol'
-import type { Column, Index, Table } from '../../schema'
+import { type Column, type Index, similarityOf, type Table } from '../../schema'
 import type { CqlType } from '../../types'
 import type { TableId } from '../row-key'
 import type { Folding } from './terms'
+import type { VectorSpace } from './vectors'
 
 /** Says where the cells of a table have the values of one column. */
 export interface ColumnSource {
@@ -21,6 +22,10 @@ export interface ColumnIndex extends ColumnSource {
   readonly folding?: Folding | undefined
 }
 
+export interface VectorIndex extends ColumnSource, VectorSpace {
+  readonly kind: 'vector'
+}
+
 /**
  * `column` is the view's key column outside the table's key, if it has one. `clustering` is complete.
  * The view's key columns are indexes into the values that `viewKeyOf` takes.
@@ -32,7 +37,7 @@ export interface ViewIndex extends ColumnSource {
 }
 
 /** Plain data, which the catalogue stores as JSON. Equal definitions yield equal postings. */
-export type IndexDefinition = ColumnIndex | ViewIndex
+export type IndexDefinition = ColumnIndex | VectorIndex | ViewIndex
 
 export interface DefinedIndex<Definition = IndexDefinition> {
   readonly name: string
@@ -47,7 +52,7 @@ const defined = new WeakMap<Table, readonly DefinedIndex[]>()
 export function definedIndexes(table: Table): readonly DefinedIndex[] {
   if (!defined.has(table)) {
     const define = (index: Index, at: number) =>
-      named(index.name, columnIndex(table, index, new Map(table.stored.indexes[at]!.options)))
+      named(index.name, indexOf(table, index, new Map(table.stored.indexes[at]!.options)))
     const views = table.views.map((view) => named(view.name, viewIndex(view)))
     defined.set(table, [...table.indexes.map(define), ...views])
   }
@@ -58,6 +63,12 @@ export function definedView(view: Table): DefinedIndex<ViewIndex> {
   const isOwn = ({ name, definition }: DefinedIndex) =>
     definition.kind === 'view' && name === view.name
   return definedIndexes(view.viewOf!.table).find(isOwn) as DefinedIndex<ViewIndex>
+}
+
+export function vectorIndexOn(table: Table, column: Column): DefinedIndex<VectorIndex> | undefined {
+  if (column.type.kind !== 'vector') return undefined
+  const at = table.indexes.findIndex((index) => index.column.number === column.number)
+  return at < 0 ? undefined : (definedIndexes(table)[at] as DefinedIndex<VectorIndex>)
 }
 
 export function idOfIndex(definition: IndexDefinition): string {
@@ -80,6 +91,13 @@ function sourceOf(table: Table, { number, kind, position }: Column): ColumnSourc
     partitionKeyLength: table.partitionKey.length,
     clustering: clustering.map(({ type, isDescending }) => ({ type, isDescending })),
   }
+}
+
+function indexOf(table: Table, index: Index, options: Map<string, string>): IndexDefinition {
+  const { type } = index.column
+  if (type.kind !== 'vector') return columnIndex(table, index, options)
+  const space = { dimensions: type.dimensions, similarity: similarityOf([...options]) }
+  return { kind: 'vector', ...sourceOf(table, index.column), ...space }
 }
 
 function columnIndex(table: Table, index: Index, options: Map<string, string>): ColumnIndex {

@@ -6,6 +6,7 @@
  * - `terms`: the bytes under which a value is found.
  * - `view-terms`: those under which a materialized view finds a row.
  * - `postings`: the entries that one cell adds to an index.
+ * - `vectors`: the postings of vectors, and their scores.
  * - `posting-judge`: the rule by which a posting may be removed.
  * - `candidates`: merges the rows that replicas have found.
  *
@@ -16,4 +17,5 @@ export * from './definition'
 export * from './posting-judge'
 export * from './postings'
 export * from './terms'
+export * from './vectors'
 export * from './view-terms'

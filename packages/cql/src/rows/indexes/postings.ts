@@ -15,6 +15,7 @@ import { ENTRY_CODES } from '../shape'
 import { TOKEN_BYTES, WHOLE_TOKEN_BYTES } from './candidates'
 import type { ColumnIndex, ColumnSource, IndexDefinition, ViewIndex } from './definition'
 import { cutTerm, TERM_BYTES_MAX, termOf, WILDCARD } from './terms'
+import { vectorPostings } from './vectors'
 import { VIEW_ROW_BYTES_MAX, viewKeyOf } from './view-terms'
 
 export interface Posting {
@@ -61,6 +62,10 @@ export function postingsOf(
   if (isOfPartition || row.length > (isView ? VIEW_ROW_BYTES_MAX : limits.rowBytesMax)) row = wholeToken(row)
   try {
     if (isView) return viewPostings(definition, cell, row)
+    if (definition.kind === 'vector') {
+      const values = valuesIn(definition, cell, Infinity)
+      return values.flatMap(({ value }) => vectorPostings(definition, value, row))
+    }
     return columnPostings(definition, limits, cell, row)
   } catch {
     return [{ term: WILDCARD, row }]

@@ -168,6 +168,7 @@ export class Cleaner {
     const stale = await this.staleAmong(index, postings)
     const keys = index.isBuilt ? stale.map((posting) => cellKey(posting, 0)) : []
     await this.pacer.idle(catalogue.writer.put(index.partition, keys, undefined, stamp))
+    index.observer?.onRemoved(keys)
     return stale
   }
 

@@ -89,7 +89,7 @@ export class IndexCalls {
     try {
       const { request } = call
       if (request.kind === 'view') answer = await findViewPostings(lookUp, request)
-      else answer = await findCandidates(lookUp, request)
+      else if (request.kind === 'candidates') answer = await findCandidates(lookUp, request)
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
     }

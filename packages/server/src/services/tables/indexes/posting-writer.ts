@@ -181,6 +181,7 @@ export class PostingWriter implements Postings {
       copyBytes(value, 0, value.length, posting, keyEnd)
       this.store.write(posting, 0, partition, keyHash(posting, CELL_HEADER_BYTES, keyEnd), sink, 0)
       index.bytes += size
+      index.observer?.onPosted(posting, 0)
       if (term === WILDCARD) index.hasWildcards = true
     }
     return postings.length

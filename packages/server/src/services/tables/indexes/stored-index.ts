@@ -1,6 +1,14 @@
 import { type IndexDefinition, idOfIndex, type PostingLimits } from '@cassiopeia/cql'
 import { FIRST_LOCAL_PARTITION, localKeyPrefix } from '@cassiopeia/protocol'
 
+/** Follows the postings of an index. It must not throw. */
+export interface PostingObserver {
+  /** Gets a posting before its commit, which may still fail. It is valid during the call only. */
+  onPosted(cells: Buffer, at: number): void
+  /** Gets keys of postings that are probably gone. A tombstone may lose to a later posting. */
+  onRemoved(keys: readonly Buffer[]): void
+}
+
 /** An index whose postings this node keeps, in the local partition of one slot. */
 export class StoredIndex {
   readonly id: string
@@ -14,6 +22,7 @@ export class StoredIndex {
   bytes = 0
   /** Counts the table's written cells and the new postings, since each may leave a stale one. */
   changes = 0
+  observer: PostingObserver | undefined
 
   constructor(
     readonly slot: number,

@@ -19,7 +19,7 @@ import {
   schemaOf,
   storedSchemaOf,
 } from '@cassiopeia/cql'
-import { CassioError, type ClusterMap, type MapChange } from '@cassiopeia/protocol'
+import { CassioError, type ClusterMap, featureLevelOf, type MapChange } from '@cassiopeia/protocol'
 import { reusedNames } from '../../../cluster/topology/freed-names'
 import { dropsToConfirm } from './columns-added-again'
 import {
@@ -130,10 +130,11 @@ export function decideEdit(map: ClusterMap, edit: SchemaEdit, attempt: EditAttem
 
 function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined {
   const keyspaceIds = keyspaceIdsOf(draft.map)
+  const featureLevel = featureLevelOf(draft.map)
   if ('restore' in edit) {
     const [name] = [...keyspaceIds].find(([, id]) => id === edit.restore.keyspaceId) ?? []
     if (name === undefined) throw invalid('The keyspace was dropped while it was restored.')
-    draft.schema = editForRestore(draft.schema, edit.restore, name)
+    draft.schema = editForRestore(draft.schema, edit.restore, name, featureLevel)
     return undefined
   }
   const { statement, keyspace, wallMs, stampTimeMs, tableId } = edit
@@ -142,7 +143,7 @@ function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined 
     return eventOf(statement, keyspace)
   }
   const context = { keyspaceIds, keyspace, wallMs, stampTimeMs, tableId, warn: draft.warn }
-  const { schema, event } = editSchema(draft.schema, statement, context)
+  const { schema, event } = editSchema(draft.schema, statement, { ...context, featureLevel })
   const mayBreakViews = ['createView', 'alterType', 'dropType'].includes(statement.kind)
   if (event !== undefined && mayBreakViews && haveViews(schema.keyspaces)) {
     const content = encodeSchema(schema.keyspaces)
