@@ -95,7 +95,7 @@ describe('conformance: random CQL statements', () => {
       const node = await openNode()
       const differences: string[] = []
       for (const seed of times(amount(30), (at) => chooseSeed() + at)) {
-        const recorded = await record(cassandra, drawCase(seed, 160))
+        const recorded = await record(cassandra, drawCase(seed, 160, 0.7))
         const inMemory = await replay(await withTypes(memoryServer(true)), recorded)
         const found = inMemory.length > 0 ? inMemory : await replay(node, recorded)
         if (found.length > 0) differences.push(`replay with: ${replayCommand(seed)}`, ...found)

@@ -30,11 +30,13 @@ export interface DrawnTable {
   readonly create: readonly string[]
 }
 
+const FOLDINGS = ["'case_sensitive': 'false'", "'normalize': 'true'", "'ascii': 'true'"]
+
 export function names(columns: readonly DrawnColumn[]): string {
   return columns.map(({ name }) => name).join(', ')
 }
 
-export function drawTable(random: KeyedRandom, name: string): DrawnTable {
+export function drawTable(random: KeyedRandom, name: string, indexedShare = 0.3): DrawnTable {
   const kind = pick(random, [
     'plain',
     'plain',
@@ -67,11 +69,17 @@ export function drawTable(random: KeyedRandom, name: string): DrawnTable {
   const options = order.length === 0 ? '' : ` WITH CLUSTERING ORDER BY (${order.join(', ')})`
   // Indexes on vectors are left out.
   const indexable = columns.filter(({ type }) => type.kind !== 'vector')
-  const indexed = random.chance(0.3) ? indexable.filter(() => random.chance(0.4)) : []
-  const using = random.chance(0.4) ? " USING 'sai'" : ''
+  const indexed = random.chance(indexedShare) ? indexable.filter(() => random.chance(0.5)) : []
+  const using = random.chance(0.5) ? " USING 'sai'" : ''
+  const folds = ({ type }: DrawnColumn) =>
+    using !== '' && /^((list|set)<)?(text|ascii)>?$/.test(typeText(type)) && random.chance(0.6)
+  const indexOptions = (column: DrawnColumn) =>
+    regulars.includes(column) && folds(column) ? ` WITH OPTIONS = {${pick(random, FOLDINGS)}}` : ''
   const create = [
     `CREATE TABLE ${name} (${definitions.join(', ')}, PRIMARY KEY (${key}))${options}`,
-    ...indexed.map((one) => `CREATE INDEX ON ${name} (${indexTarget(random, one)})${using}`),
+    ...indexed.map(
+      (one) => `CREATE INDEX ON ${name} (${indexTarget(random, one)})${using}${indexOptions(one)}`,
+    ),
   ]
   return { name, kind, partitionKey, clustering, statics, regulars, columns, indexed, create }
 }

@@ -155,7 +155,7 @@ function selectsWrongly(table: DrawnTable, select: string, earlier: readonly Ste
   // SAI compares IPv4 with IPv6 addresses in another order than the table and its filters do.
   const slicesAddress = ({ name, type }: DrawnColumn): boolean =>
     type.kind === 'inet' && new RegExp(`${name}\\)? [<>]`).test(where)
-  const hasSai = table.create.at(-1)!.endsWith("'sai'")
+  const hasSai = table.create.at(-1)!.includes("'sai'")
   if (hasSai && table.indexed.some(slicesAddress)) return true
   // SAI finds no element in a frozen collection. Without the index, Cassandra finds it.
   const searchesFrozen = ({ name, type }: DrawnColumn): boolean =>
@@ -174,9 +174,9 @@ function selectsWrongly(table: DrawnTable, select: string, earlier: readonly Ste
   })
 }
 
-export function drawCase(seed: number, stepCount: number): Step[] {
+export function drawCase(seed: number, stepCount: number, indexedShare?: number): Step[] {
   const random = new KeyedRandom(seed, 'cql-random')
-  const table = drawTable(random, `t${seed}`)
+  const table = drawTable(random, `t${seed}`, indexedShare)
   const steps: Step[] = table.create.map((text) => ({ text, kind: 'define' }))
   for (let at = 1; at <= stepCount; at++) {
     const isWrite = random.chance(at < stepCount / 4 ? 0.9 : 0.35)
