@@ -29,6 +29,7 @@ const BENCHMARKS = {
   http: { about: "keys and watches over HTTP, beside etcd's gateway" },
   idle: { about: 'the cost of an idle node, beside Redis' },
   'idle-keyspaces': { about: 'what 63 idle keyspaces add to the processor time of a node' },
+  indexes: { about: "CQL indexes beside Cassandra's SAI, and under steady overwrites" },
   'large-node': { about: 'a node with 20 GB: its start, memory, cold reads and repair' },
   'light-load': { about: '100 and 1,000 calls a second beside etcd or Cassandra, and each pause' },
   'many-nodes': { about: 'founding, idle traffic and failure detection of up to 200 nodes' },

@@ -144,6 +144,20 @@ const besideDeletes = {
   },
 }
 
+const byIndex = {
+  what: 'SELECT of one among 2,000 rows by an index; CQL, 4 at a time, one node',
+  nodes: 1,
+  flags: PERIODIC,
+  async prepare(side) {
+    const connection = await withTable(side, 'k int PRIMARY KEY, v int')
+    await connection.query('CREATE INDEX ON bench.rows (v)')
+    await forEachNumber(0, 2_000, 256, (n) =>
+      connection.query(`INSERT INTO bench.rows (k, v) VALUES (${n}, ${n})`),
+    )
+    return loop(4, () => connection.execute('SELECT k FROM bench.rows WHERE v = 7', []))
+  },
+}
+
 const rowsByKey = {
   what: 'SELECT of 100 B by key; CQL, 256 at a time, one node, sync periodic',
   nodes: 1,
@@ -328,6 +342,7 @@ const WORKLOADS = {
   ]),
   'redis.plain-requests': pipelined('GET', 100, 16),
   'tables.filters': besideDeletes,
+  'tables.indexes': byIndex,
   'tables.row-by-key': rowsByKey,
   'repair.cached-roots': bySdk(
     'a repair of equal replicas, at feature level 1',
