@@ -4,13 +4,14 @@ import {
   type CassioError,
   CELL_HEADER_BYTES,
   CELL_STAMP_AT,
-  CellFlag,
   cellBytes,
+  CellFlag,
   cellKey,
   cellKeyLength,
   cellSize,
   isTombstone,
   keyHash,
+  localPartitionOf,
   reconcile,
   setCellExpiryMs,
   ValueKind,
@@ -56,6 +57,10 @@ export function partitionOf(hash: number): number {
   return Math.floor(hash / 2 ** 32) % PARTITIONS
 }
 
+function partitionOfKey(hash: number, bytes: Uint8Array, from: number, to: number): number {
+  return localPartitionOf(bytes, from, to) ?? partitionOf(hash)
+}
+
 /** A client with promises for writes and return values for reads. It copies all cells. */
 export class TestClient implements WriteSink, ReadSink {
   private readonly waiting = new Map<number, (result: Buffer | undefined | CassioError) => void>()
@@ -69,13 +74,15 @@ export class TestClient implements WriteSink, ReadSink {
   write(cell: Buffer): Promise<Buffer | undefined> {
     const token = this.nextToken
     this.nextToken += 1
-    const hash = keyHash(cell, CELL_HEADER_BYTES, CELL_HEADER_BYTES + cellKeyLength(cell, 0))
+    const keyTo = CELL_HEADER_BYTES + cellKeyLength(cell, 0)
+    const hash = keyHash(cell, CELL_HEADER_BYTES, keyTo)
+    const partition = partitionOfKey(hash, cell, CELL_HEADER_BYTES, keyTo)
     return new Promise((resolve, reject) => {
       this.waiting.set(token, (result) => {
         if (result instanceof Error) reject(result)
         else resolve(result)
       })
-      this.store.write(cell, 0, partitionOf(hash), hash, this, token)
+      this.store.write(cell, 0, partition, hash, this, token)
       // `write` copies the cell before it returns, and calls the sink only later.
       if (!this.waiting.has(token)) throw new Error('the sink was called from inside write')
     })
@@ -86,7 +93,8 @@ export class TestClient implements WriteSink, ReadSink {
     const { bytes, hash } = framed(key)
     this.found = undefined
     this.readFailure = undefined
-    this.store.readSync(bytes, 2, bytes.length - 2, partitionOf(hash), hash, this, READ_TOKEN)
+    const partition = partitionOfKey(hash, bytes, 2, bytes.length - 2)
+    this.store.readSync(bytes, 2, bytes.length - 2, partition, hash, this, READ_TOKEN)
     if (this.readFailure !== undefined) throw this.readFailure
     return this.found
   }
@@ -240,7 +248,7 @@ export function storeOptions(options: TestOptions = {}): StoreOptions {
   return {
     directory: '/data',
     partitions: PARTITIONS,
-    partitionOf,
+    partitionOf: partitionOfKey,
     inlineWriteBytesMax,
     readInPlace,
     onFatal,

@@ -6,5 +6,6 @@ export function sampleKey({ prefix, tables }: KeyKind, keyspaceId = 0): Buffer {
   if (tables === undefined) return inKeyspace(keyspaceId, Buffer.from(prefix + rest, 'latin1'))
   const key = colocatedKey(0, Buffer.from(rest), keyspaceId)
   key.writeUInt32BE(tables[0], COLOCATED_TABLE_AT)
+  key.write(prefix, 'latin1')
   return key
 }

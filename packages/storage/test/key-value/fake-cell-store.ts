@@ -289,6 +289,10 @@ export class FakeCellStore implements CellStore {
     return []
   }
 
+  async damagedLocalPartitions(): Promise<number[]> {
+    return []
+  }
+
   async damagedPartitions(): Promise<number[]> {
     return []
   }
