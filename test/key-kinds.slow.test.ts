@@ -24,7 +24,7 @@ import { unstampedCell } from '../packages/server/test/replication/coordinator/p
 
 /** Tries one key of each row of `KEY_KINDS` against each feature, and compares with the row. */
 
-/** No coordinator can write a local key: `index-status.slow.test.ts` covers these. */
+/** No coordinator can write a local key: `index-upkeep.slow.test.ts` covers these. */
 const KINDS = Object.entries(KEY_KINDS).filter(([name]) => name !== 'local')
 const OPTIONS = { node: { secret: SECRET, smallCollectionBytesMax: 40 } }
 /** An empty record of a transaction. The keys of the other kinds may have any value. */

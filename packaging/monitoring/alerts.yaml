@@ -169,6 +169,13 @@ groups:
           summary: '{{ $labels.node }} is behind with freeing the space of deleted and expired rows'
           description: cassio status says whether a node is down, repair is off, or the load is too high.
 
+      - alert: CassiopeiaIndexBuild
+        expr: max by (node) (cassiopeia_problem_seconds{problem="index-build"}) > 300
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.node }} cannot build an index'
+          description: Its queries are slow or fail. cassio status names the index and the cause.
+
       - alert: CassiopeiaFilesBucket
         expr: max by (node) (cassiopeia_problem_seconds{problem="files"}) > 300
         labels: { severity: warning }

@@ -23,6 +23,10 @@ const SCHEMA = [
   'CREATE TABLE ks.queue (k int, turn int, PRIMARY KEY (k, turn))',
   `CREATE TABLE ks.items (k int PRIMARY KEY, ${COLUMNS.map((name) => `${name} int`)},
     l list<int>, s set<int>, m map<text, int>, replaced set<int>)`,
+  // 0.5.0 accepts indexes, but stores no postings.
+  'CREATE INDEX ON ks.turns (turn)',
+  "CREATE INDEX ON ks.queue (turn) USING 'sai'",
+  'CREATE INDEX ON ks.items (s)',
 ]
 
 async function write(cql: CqlConnection, turn: number): Promise<void> {
@@ -70,11 +74,19 @@ async function expectTurn(cql: CqlConnection, turn: number): Promise<void> {
     expect(await read('items', level)).toEqual([
       { k: 0, ...Object.fromEntries(values), ...collections },
     ])
+    const keysOf = async (where: string) => {
+      const result = await cql.query(`SELECT k FROM ks.${where}`, [], { level })
+      return loadClient().objectsOf(result).map(({ k }) => k).sort()
+    }
+    expect(await keysOf(`turns WHERE turn = ${turn}`)).toEqual(KEYS)
+    expect(await keysOf(`turns WHERE turn = ${turn - 1}`)).toEqual([])
+    expect(await keysOf(`queue WHERE turn >= ${turn}`)).toEqual(KEYS)
+    expect(await keysOf(`items WHERE s CONTAINS ${turn}`)).toEqual([0])
   }
 }
 
 deepTest(
-  'processes: tables of 0.5.0: work through all nodes at each step of an upgrade',
+  'processes: tables and indexes of 0.5.0: work through all nodes at each step of an upgrade',
   async () => {
     const plan = {
       release: '0267ff93',
@@ -108,6 +120,7 @@ deepTest(
     await untilLevel(RELEASE_LEVELS[plan.release])
     const first = await connectCql(cluster.nodes[0]!, cleanup)
     for (const statement of SCHEMA) await first.query(statement)
+    await first.query('INSERT INTO ks.items (k, s) VALUES (99, {-7})')
     first.close()
     await useAllNodes()
     for (const node of cluster.nodes) {
@@ -115,6 +128,13 @@ deepTest(
       await useAllNodes()
     }
     await untilLevel(FEATURE_LEVEL_MAX)
+    await until('all nodes have built the indexes', async () => {
+      const { indexes = [] } = await client.status()
+      return indexes.filter((each) => each.isBuilt && each.membersMissing === 0).length === 3
+    })
+    const last = await connectCql(cluster.nodes[0]!, cleanup)
+    const old = await last.query('SELECT k FROM ks.items WHERE s CONTAINS -7')
+    expect(loadClient().objectsOf(old)).toEqual([{ k: 99 }])
     await useAllNodes()
   },
 )

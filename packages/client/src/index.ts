@@ -59,6 +59,7 @@ export {
   type AccessAnswer,
   type AuditEntry,
   type BackupStatus,
+  type IndexStatus,
   CassioError,
   type Category,
   type ClientProtocol,

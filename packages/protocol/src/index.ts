@@ -199,6 +199,7 @@ export {
   leaseNameFault,
 } from './calls/lease-calls'
 export type { FullMapAnswer, MapParams } from './calls/map-call'
+export type { IndexStatus } from './calls/index-status'
 export { type Problem, type ProblemKind, readProblems } from './calls/problem'
 export type {
   KeyPromise,

@@ -12,6 +12,7 @@ import {
   type RepairStatus,
 } from '@cassiopeia/protocol'
 import { renderDatacenters } from './datacenters'
+import { renderIndexes } from './indexes'
 import { renderKeyspaces } from './keyspaces'
 import { renderMove } from './members'
 import { renderProblems } from './problems'
@@ -29,6 +30,7 @@ export function renderStatus(status: NodeStatus, verbose: boolean, style: Style)
     status.datacenters ? renderDatacenters(status.datacenters, style) : '',
     renderMembers(status, verbose, style),
     status.keyspaces ? renderKeyspaces(status.keyspaces, style) : '',
+    renderIndexes(status, style),
     status.move ? renderMove(status.move) : '',
     renderOldest(status, style),
     (status.backups ?? []).map((backup) => renderBackup(backup, style)).join('\n'),

@@ -1,3 +1,4 @@
+import type { IndexStatus } from '@cassiopeia/protocol'
 import { askJson } from './ask'
 
 export interface TableColumn {
@@ -15,6 +16,7 @@ export interface TableLine {
   /** Estimates. They are absent until the table has been measured. */
   readonly bytes?: number
   readonly partitions?: number
+  readonly indexes?: readonly IndexStatus[]
 }
 
 /** A value as text. A long value has only its beginning, and its size. */

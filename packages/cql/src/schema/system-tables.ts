@@ -32,6 +32,8 @@ const ESTIMATE_COLUMNS = `keyspace_name text, table_name text, range_start text,
 
 const DEFINITIONS: Readonly<Record<string, readonly string[]>> = {
   system: [
+    `"IndexInfo" (table_name text, index_name text, value blob,
+      PRIMARY KEY (table_name, index_name))`,
     `local (key text PRIMARY KEY, ${NODE_COLUMNS}, bootstrapped text, broadcast_address inet,
       broadcast_port int, cluster_name text, cql_version text, gossip_generation int,
       listen_address inet, listen_port int, native_protocol_version text, partitioner text,

@@ -10,6 +10,7 @@ import { pack, unpack } from '../values/message-pack'
 import type { BackupStateMethod, BackupStatus, RestoreStatus } from './backup-state-calls'
 import type { CutMethod } from './cut-calls'
 import type { DatacenterStatus } from './datacenter-status'
+import type { IndexStatus } from './index-status'
 import type { KeyspaceBytes, KeyspaceInfo, KeyspaceMethod } from './keyspace-calls'
 import type { LeaseMethod } from './lease-calls'
 import type { Problem } from './problem'
@@ -123,6 +124,7 @@ export type ControlMethod =
   | 'table-batches'
   | 'table-candidates'
   | 'table-sizes'
+  | 'table-index-states'
   | 'changes'
   | 'poll'
   | RepairMethod
@@ -251,6 +253,8 @@ export interface NodeStatus {
    * The keyspaces; absent while there is only the default one. `bytes` is set only with a quota.
    */
   readonly keyspaces?: readonly KeyspaceInfo[]
+  /** The indexes of CQL tables; absent if there are none. */
+  readonly indexes?: readonly IndexStatus[]
   /** The number of partitions is 2 to this power. */
   readonly partitionBits: number
   /** The founding members that this node has not reached; empty once the cluster has formed. */

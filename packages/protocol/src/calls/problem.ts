@@ -18,6 +18,7 @@ export type ProblemKind =
   | 'restoring'
   | 'reserved-keys'
   | 'sweep-behind'
+  | 'index-build'
 
 /** A problem that an operator should fix, as one node sees it. */
 export interface Problem {

@@ -246,6 +246,7 @@ function connectCluster(
     bucket: () => all().bucket,
     leftovers: () => all().leftovers.findings(),
     tables: (nowMs) => all().tables.service?.findings(nowMs) ?? [],
+    indexes: () => all().tables.service?.indexReports.ofCluster(),
     keyspaceBytes: () => all().keyspaces.service?.sizes.gossiped ?? '',
     keyspaces: () => all().keyspaces.service?.status(),
     memoryUse: () => all().context.budgets.meters.read(),

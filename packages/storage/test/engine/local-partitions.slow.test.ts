@@ -124,7 +124,7 @@ testSeeds('local partitions: writes, drops, merges and power cuts: as a model', 
     await sim.run(async () => {
       const client = await open(node, { ...TINY, proof: NEVER_PROVEN })
       for (const _ of numbers(25)) {
-        const [slot, live] = random.pick([...model])
+        const [slot, live] = [...model][random.below(model.size)]!
         const cells = await (slot === undefined ? client.all() : read(client, slot))
         const found = cells.filter((cell) => !isTombstone(cell, 0)).map((cell) => cellKey(cell, 0))
         expect(found.map(String).sort()).toEqual([...live].map((i) => `${keyOf(slot, i)}`).sort())
@@ -136,7 +136,7 @@ testSeeds('local partitions: writes, drops, merges and power cuts: as a model', 
           await client.store.drop([LOCAL + slot])
           live.clear()
         }
-        const [list, isDelete] = [numbers(20, random.int(150)), random.chance(0.4)]
+        const [list, isDelete] = [numbers(20, random.below(150)), random.chance(0.4)]
         await write(client, slot, list, isDelete)
         for (const i of list) live[isDelete ? 'delete' : 'add'](i)
       }

@@ -71,6 +71,12 @@ export function TableRows(props: { readonly table: TableLine; readonly onBack: (
           About {formatBytes(table.bytes)} in {plural(table.partitions ?? 0, 'partition')}.
         </p>
       )}
+      {table.indexes?.map(({ name, isBuilt, progress, bytes }) => (
+        <p key={name}>
+          The index <code>{name}</code> is {isBuilt ? '' : `${Math.floor(progress * 100)}% `}built,
+          and has about {formatBytes(bytes)} on all nodes together.
+        </p>
+      ))}
       <details>
         <summary>Definition</summary>
         <ScrollBox label="Definition">

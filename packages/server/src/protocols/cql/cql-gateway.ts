@@ -43,7 +43,7 @@ export class CqlGateway implements SessionContext, TablePart {
     this.paged = new PagedLists(node.settings.memory.rows.lists)
     const { time, random } = node.transport
     this.clock = new StatementClock(time, random, node.coordinator.shared.stamper)
-    this.system = new SystemRows(node, addresses, tables.sizes)
+    this.system = new SystemRows(node, addresses, tables)
     this.events = new ClusterEvents(node, () => tables.schema.current, addresses)
     tables.add(this)
   }

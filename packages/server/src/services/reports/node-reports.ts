@@ -5,6 +5,7 @@ import type {
   DatacenterStatus,
   FilesLoad,
   HotKeysReport,
+  IndexStatus,
   KeyspaceBytes,
   KeyspaceInfo,
   MemberTraffic,
@@ -72,6 +73,7 @@ export interface ReportParts {
   readonly leftovers: () => readonly Finding[]
   readonly selfRepair: HealthParts['selfRepair'] & { readonly replicasLeft: number }
   readonly tables: (nowMs: number) => readonly Finding[]
+  readonly indexes: () => Promise<readonly IndexStatus[]> | undefined
   readonly keyspaceBytes: () => KeyspaceBytes
   readonly keyspaces: () => readonly KeyspaceInfo[] | undefined
   readonly memoryUse: () => MetricSources['memoryUse']
@@ -163,10 +165,10 @@ export class NodeReports {
     return problems.filter(({ kind }) => kind === 'reserved-keys').map(({ node }) => node)
   }
 
-  /** The status with the current loads and problems of all live members. */
+  /** The status with the current loads, problems and indexes of all live members. */
   async statusOfAll(): Promise<NodeStatus> {
-    await this.parts.loads.refresh()
-    return this.status()
+    const [indexes = []] = await Promise.all([this.parts.indexes(), this.parts.loads.refresh()])
+    return { ...this.status(), ...(indexes.length > 0 && { indexes }) }
   }
 
   /** The status, without asking other nodes. It has no load for members whose links are idle. */

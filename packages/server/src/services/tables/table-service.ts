@@ -15,6 +15,7 @@ import type { NodeContext } from '../keys/node-context'
 import type { KeyspaceLoader } from '../keyspaces/keyspace-loader'
 import { ConditionService } from './conditions/condition-service'
 import type { CatalogueLoader } from './indexes/catalogue-loader'
+import { IndexReports } from './indexes/index-reports'
 import { IndexService } from './indexes/index-service'
 import { FillingExpiry } from './restore/fillings'
 import { TableRestores } from './restore/table-restores'
@@ -79,6 +80,7 @@ export class TableService {
   readonly schema: SchemaService
   readonly rows: RowStore
   readonly indexes: IndexService
+  readonly indexReports: IndexReports
   readonly restores: TableRestores
   readonly sizes: TableSizes
   /** What plans are executed on. */
@@ -104,6 +106,7 @@ export class TableService {
     this.rows.onHiddenCells = (partition, cells) => sweeper.noteHidden(partition, cells)
     this.restores = new TableRestores({ ...parts, schema: this.schema, rows: this.rows })
     this.sizes = this.add(new TableSizes({ ...parts, schema: () => this.schema.current }))
+    this.indexReports = this.add(new IndexReports(parts, this.indexes))
     this.add(new FillingExpiry({ ...parts, schema: this.schema }))
   }
 

@@ -82,6 +82,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'table-pile': 'peer',
   'table-candidates': 'peer',
   'table-sizes': 'peer',
+  'table-index-states': 'peer',
   page: 'peer',
   'page-by-key': 'peer',
   vote: 'peer',

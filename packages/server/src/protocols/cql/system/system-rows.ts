@@ -13,7 +13,7 @@ import {
 import { type ClusterMap, type ClusterMember, invariant, parseAddress } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
-import type { TableSizes } from '../../../services/tables/sizes/table-sizes'
+import type { TableService } from '../../../services/tables/table-service'
 import type { MemberAddresses } from './member-addresses'
 import { estimatesReader, hasEstimates } from './size-estimates'
 import { hasSameRing, tokensOf } from './token-ring'
@@ -42,14 +42,14 @@ export class SystemRows {
   constructor(
     private readonly node: NodeContext,
     private readonly addresses: MemberAddresses,
-    private readonly sizes: TableSizes,
+    private readonly tables: Pick<TableService, 'sizes' | 'indexes'>,
   ) {}
 
   /** Returns the store on which a `SELECT` of a system table is executed. */
   async storeFor(table: Table, schema: Schema, login: Login): Promise<TableStore> {
     if (table.keyspace === 'system') await this.addresses.refresh(this.node.view.map.members)
     const reader = hasEstimates(table)
-      ? estimatesReader(this.sizes, schema, login)
+      ? estimatesReader(this.tables.sizes, schema, login)
       : listedRowsReader((each) => this.rowsOf(each, schema))
     return {
       readPartition: (read, execution) => reader.readPartition(read, execution),
@@ -72,6 +72,7 @@ export class SystemRows {
     const { view } = this.node
     const own = view.memberAt(view.ownIndex)!
     if (table === 'local') return [this.localFields(own, schema)]
+    if (table === 'IndexInfo') return this.builtIndexes()
     if (table !== 'peers' && table !== 'peers_v2') return []
     const ownPort = parseAddress(own.address).port
     return view.map.members.flatMap((member) => {
@@ -89,6 +90,14 @@ export class SystemRows {
         native_address: ip,
         native_port: port,
       }
+    })
+  }
+
+  /** The indexes that this node has built. As in Cassandra, `table_name` is the keyspace. */
+  private builtIndexes(): Fields[] {
+    return this.tables.indexes.states().flatMap(({ table, name, isBuilt }) => {
+      const isListed = isBuilt && table.indexes.some((index) => index.name === name)
+      return isListed ? { table_name: table.keyspace, index_name: name } : []
     })
   }
 

@@ -60,13 +60,16 @@ export class TableAnswers {
       exchange.login.permissions.mayUseTable('read-table', keyspaceId, name)
     const tables = this.tables.schema.current.tables.filter(mayRead).sort(byNames)
     const sizes = withSizes ? await this.tables.sizes.of(tables) : []
+    const all = withSizes && tables.length > 0 ? await this.tables.indexReports.ofCluster() : []
     // A grant may have been revoked while the nodes measured.
     const lines = tables.flatMap((table, at) => {
       if (!mayRead(table)) return []
       const { keyspace, name } = table
       const size = { bytes: sizes[at]?.bytes, partitions: sizes[at]?.cqlPartitions }
       const definition = definitionText(table)
-      return { keyspace, name, columns: columnsOf(table), definition, ...size }
+      const own = all.filter((index) => index.keyspace === keyspace && index.table === name)
+      const indexes = own.length === 0 ? undefined : own
+      return { keyspace, name, columns: columnsOf(table), definition, ...size, indexes }
     })
     exchange.sendJson(200, { tables: lines })
   }

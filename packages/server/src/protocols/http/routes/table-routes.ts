@@ -24,6 +24,20 @@ const COLUMNS = {
   },
 } as const
 
+const INDEX = {
+  type: 'object',
+  required: ['keyspace', 'table', 'name', 'isBuilt', 'progress', 'bytes', 'membersMissing'],
+  properties: {
+    keyspace: TEXT,
+    table: TEXT,
+    name: TEXT,
+    isBuilt: { type: 'boolean', description: 'On all members that have answered.' },
+    progress: { type: 'number', description: 'The slowest build, from 0 to 1.' },
+    bytes: { type: 'integer', description: 'All copies, without compression. An estimate.' },
+    membersMissing: { type: 'integer', description: 'The members that have not answered.' },
+  },
+} as const
+
 const TABLE = {
   type: 'object',
   required: ['keyspace', 'name', 'columns', 'definition'],
@@ -34,6 +48,7 @@ const TABLE = {
     definition: { ...TEXT, description: 'The CREATE statements of the table and its indexes.' },
     bytes: { type: 'integer', description: 'One copy, without compression. An estimate.' },
     partitions: { type: 'integer', description: 'The different partition keys. An estimate.' },
+    indexes: { type: 'array', items: INDEX, description: 'With `sizes`, if the table has any.' },
   },
 } as const
 
