@@ -27,6 +27,11 @@ const INDEXES = {
   'FULL(f)': 'f = {1}',
 }
 
+/** Short vectors are stored as floats, and long ones as bytes. */
+const DIMENSIONS = [3, 130]
+
+const vectorOf = (k: number, length: number) =>
+  `[${Array.from({ length }, (_, i) => (i + k) % 5)}]`
 const storeOf = (cluster: SimulatedCluster) => cluster.node(0).coordinator.shared.store
 
 /** Leaves postings in a table and in the commit log. */
@@ -38,12 +43,20 @@ async function fill(world: TableWorld): Promise<void> {
   for (const [i, target] of Object.keys(INDEXES).entries()) {
     await world.run(`CREATE INDEX i${i} ON t (${target}) USING 'sai'`)
   }
+  await world.run(
+    'CREATE TABLE u (k int PRIMARY KEY, v int, v3 vector<float, 3>, v130 vector<float, 130>)',
+  )
+  for (const length of DIMENSIONS) await world.run(`CREATE INDEX ON u (v${length}) USING 'sai'`)
+  await world.run(`CREATE MATERIALIZED VIEW by_v AS SELECT k, v FROM u
+    WHERE v IS NOT NULL AND k IS NOT NULL PRIMARY KEY (v, k)`)
   await cluster.advance(2_000)
   for (const k of [1, 2]) {
     // The long list gets the wildcard.
     const [c, list] = k === 1 ? ['c1', [1]] : [LONG, Array(1_025).fill(2)]
     await world.run(`INSERT INTO t (k, p, c, s, n, v, l, m, f)
       VALUES (${k}, ${k}, '${c}', ${k}, -${k}, '${LONG}${k}', [${list}], {'k${k}': ${k}}, {${k}})`)
+    const vectors = DIMENSIONS.map((length) => vectorOf(k, length))
+    await world.run(`INSERT INTO u (k, v, v3, v130) VALUES (${k}, ${k}, ${vectors})`)
     if (k === 1) await cluster.run(storeOf(cluster).flush())
   }
 }
@@ -78,9 +91,14 @@ test('formats: indexes: are written as they were, and serve without a new build'
     expect(await localCells(cluster)).toEqual(written)
     expect(builds).not.toHaveBeenCalled()
     const conditions = Object.values(INDEXES)
-    expect(await world.run('SELECT * FROM system."IndexInfo"')).toHaveLength(conditions.length)
+    expect(await world.run('SELECT * FROM system."IndexInfo"')).toHaveLength(conditions.length + DIMENSIONS.length)
     for (const where of conditions) {
       expect([where, await world.run(`SELECT k FROM t WHERE ${where}`)]).toEqual([where, [{ k: 1 }]])
     }
     expect(await world.run('SELECT k FROM t WHERE l CONTAINS 2')).toEqual([{ k: 2 }])
+    expect(await world.run('SELECT k FROM by_v WHERE v = 2')).toEqual([{ k: 2 }])
+    for (const length of DIMENSIONS) {
+      const nearest = `SELECT k FROM u ORDER BY v${length} ANN OF ${vectorOf(1, length)} LIMIT 1`
+      expect(await world.run(nearest)).toEqual([{ k: 1 }])
+    }
   }))

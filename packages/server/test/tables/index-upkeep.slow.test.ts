@@ -105,7 +105,7 @@ test('local keys: clients and peers cannot use them, and the count of keys omits
     await cluster.run(async () => {
       await client.connect()
       for (const call of [() => client.get(key), () => client.set(key, 1), () => client.del(key)]) {
-        await expect(call()).rejects.toMatchObject({ code: 'CASSIO_INVALID' })
+        await expect(call()).rejects.toMatchObject({ code: 'CASSIO_NO_KEYSPACE' })
       }
       await client.disconnect()
     })

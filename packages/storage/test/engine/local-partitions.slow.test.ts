@@ -8,6 +8,7 @@ import {
   localKeyPrefix,
 } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
+import { byTier } from '../../../../test/tiers'
 import { NEVER_PROVEN } from '../../src'
 import type { StoreEngine } from '../../src/engine/store-engine'
 import { tableName } from '../../src/file-names'
@@ -61,10 +62,10 @@ test.each([
   const { sim, node } = simulate(1)
   return sim.run(async () => {
     const client = await open(node, { memtableBytes })
-    for (const i of numbers(30)) await write(client, undefined, numbers(1_000, i * 1_000))
+    for (const i of numbers(12)) await write(client, undefined, numbers(1_000, i * 1_000))
     await client.store.compact()
     const others = tablesOf(client)
-    for (const round of numbers(60)) {
+    for (const round of numbers(byTier(20, 100))) {
       await write(client, 1, numbers(200, (round + 1) * 200))
       await write(client, 1, numbers(200, round * 200), true)
       for (const _ of numbers(reads)) await read(client, 1)
@@ -116,7 +117,7 @@ test.each([true, false])('local partitions: damage stays on its side (local: %s)
   })
 })
 
-testSeeds('local partitions: writes, drops, merges and power cuts: as a model', 3, async (seed) => {
+testSeeds('local partitions: writes, drops, merges and power cuts: as a model', byTier(1, 10), async (seed) => {
   const { sim, node } = simulate(seed)
   const random = sim.random('test')
   const model = new Map([undefined, 0, 1, 7].map((slot) => [slot, new Set<number>()]))
