@@ -30,8 +30,7 @@ const INDEXES = {
 /** Short vectors are stored as floats, and long ones as bytes. */
 const DIMENSIONS = [3, 130]
 
-const vectorOf = (k: number, length: number) =>
-  `[${Array.from({ length }, (_, i) => (i + k) % 5)}]`
+const vectorOf = (k: number, length: number) => `[${Array.from({ length }, (_, i) => (i + k) % 5)}]`
 const storeOf = (cluster: SimulatedCluster) => cluster.node(0).coordinator.shared.store
 
 /** Leaves postings in a table and in the commit log. */
@@ -91,9 +90,14 @@ test('formats: indexes: are written as they were, and serve without a new build'
     expect(await localCells(cluster)).toEqual(written)
     expect(builds).not.toHaveBeenCalled()
     const conditions = Object.values(INDEXES)
-    expect(await world.run('SELECT * FROM system."IndexInfo"')).toHaveLength(conditions.length + DIMENSIONS.length)
+    expect(await world.run('SELECT * FROM system."IndexInfo"')).toHaveLength(
+      conditions.length + DIMENSIONS.length,
+    )
     for (const where of conditions) {
-      expect([where, await world.run(`SELECT k FROM t WHERE ${where}`)]).toEqual([where, [{ k: 1 }]])
+      expect([where, await world.run(`SELECT k FROM t WHERE ${where}`)]).toEqual([
+        where,
+        [{ k: 1 }],
+      ])
     }
     expect(await world.run('SELECT k FROM t WHERE l CONTAINS 2')).toEqual([{ k: 2 }])
     expect(await world.run('SELECT k FROM by_v WHERE v = 2')).toEqual([{ k: 2 }])

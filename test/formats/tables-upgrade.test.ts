@@ -76,7 +76,10 @@ async function expectTurn(cql: CqlConnection, turn: number): Promise<void> {
     ])
     const keysOf = async (where: string) => {
       const result = await cql.query(`SELECT k FROM ks.${where}`, [], { level })
-      return loadClient().objectsOf(result).map(({ k }) => k).sort()
+      return loadClient()
+        .objectsOf(result)
+        .map(({ k }) => k)
+        .sort()
     }
     expect(await keysOf(`turns WHERE turn = ${turn}`)).toEqual(KEYS)
     expect(await keysOf(`turns WHERE turn = ${turn - 1}`)).toEqual([])

@@ -176,6 +176,7 @@ export {
 } from './calls/cut-calls'
 export type { DatacenterStatus } from './calls/datacenter-status'
 export type * from './calls/diagnostic-calls'
+export type { IndexStatus } from './calls/index-status'
 export * from './calls/items-call'
 export * from './calls/keyspace-calls'
 export {
@@ -199,7 +200,6 @@ export {
   leaseNameFault,
 } from './calls/lease-calls'
 export type { FullMapAnswer, MapParams } from './calls/map-call'
-export type { IndexStatus } from './calls/index-status'
 export { type Problem, type ProblemKind, readProblems } from './calls/problem'
 export type {
   KeyPromise,

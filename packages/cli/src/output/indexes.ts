@@ -16,12 +16,20 @@ export function renderIndexes(
   style: Style,
 ): string {
   const stateOf = ({ isBuilt, progress, membersMissing }: IndexStatus) => {
-    if (featureLevel < FeatureLevel.indexes) return `waits for feature level ${FeatureLevel.indexes}`
+    if (featureLevel < FeatureLevel.indexes)
+      return `waits for feature level ${FeatureLevel.indexes}`
     const state = isBuilt ? 'built' : style.yellow(`building, ${Math.floor(progress * 100)}%`)
-    return membersMissing === 0 ? state : `${state}; no answer from ${membersMissing} of the members`
+    return membersMissing === 0
+      ? state
+      : `${state}; no answer from ${membersMissing} of the members`
   }
   const rows = indexes.map((index) => {
-    return [index.name, `${index.keyspace}.${index.table}`, formatBytes(index.bytes), stateOf(index)]
+    return [
+      index.name,
+      `${index.keyspace}.${index.table}`,
+      formatBytes(index.bytes),
+      stateOf(index),
+    ]
   })
   return rows.length === 0 ? '' : renderTable(COLUMNS, rows, style)
 }

@@ -28,7 +28,11 @@ async function insertRows({ cluster, session }: TableWorld, count: number): Prom
 test('tables by HTTP: pages, partition keys and long values; a user sees what is granted', () => {
   const carts = `CREATE TABLE "Carts" (user text, shop int, item int, note text,
     tags map<text, frozen<list<int>>>, PRIMARY KEY ((user, shop), item))`
-  const options = { nodes: 1, schema: [TABLE, carts, 'CREATE INDEX by_v ON t (v)'], node: { secret: SECRET } }
+  const options = {
+    nodes: 1,
+    schema: [TABLE, carts, 'CREATE INDEX by_v ON t (v)'],
+    node: { secret: SECRET },
+  }
   return withTables(options, async (world, cluster) => {
     const get = (path: string, headers: Headers = ROOT) => ask(cluster, 'GET', path, { headers })
     const post = (path: string, body: object) =>

@@ -59,19 +59,21 @@ test('indexes: status and IndexInfo follow a build, which fails at first', () =>
     expect(rest!.bytes).toBeLessThan(whole.indexes![0]!.bytes)
   }))
 
-test.each([false, true])('indexes: the only node has a bad table of postings (gone: %s)', (isGone) =>
-  withTables(INDEXED, async (world, cluster) => {
-    const store = () => partsOf(cluster, 0).store as StoreEngine
-    await cluster.advance(1_000)
-    await cluster.run(store().compact())
-    const { tables } = store().parts
-    const path = tables.pathOf(tables.state.tables.find(isLocalTable)!.info.number)
-    cluster.kill(0)
-    if (isGone) cluster.machine(0).disk.unlink(path)
-    else cluster.machine(0).disk.flipBit(path, 800)
-    await expectRebuild(world)
-    expect(await cluster.run(store().damagedLocalPartitions())).toEqual([])
-  }),
+test.each([false, true])(
+  'indexes: the only node has a bad table of postings (gone: %s)',
+  (isGone) =>
+    withTables(INDEXED, async (world, cluster) => {
+      const store = () => partsOf(cluster, 0).store as StoreEngine
+      await cluster.advance(1_000)
+      await cluster.run(store().compact())
+      const { tables } = store().parts
+      const path = tables.pathOf(tables.state.tables.find(isLocalTable)!.info.number)
+      cluster.kill(0)
+      if (isGone) cluster.machine(0).disk.unlink(path)
+      else cluster.machine(0).disk.flipBit(path, 800)
+      await expectRebuild(world)
+      expect(await cluster.run(store().damagedLocalPartitions())).toEqual([])
+    }),
 )
 
 test('indexes: a node accepts damage: it builds them again', () =>

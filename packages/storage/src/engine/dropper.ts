@@ -1,7 +1,7 @@
-import { isLocalTable } from '../table/table-info'
-import { FIRST_LOCAL_PARTITION, isLocalPartition, LOCAL_SLOTS } from '@cassiopeia/protocol'
 import { systemCode } from '@cassiopeia/env'
+import { FIRST_LOCAL_PARTITION, isLocalPartition, LOCAL_SLOTS } from '@cassiopeia/protocol'
 import { type CellStore, Visit } from '../store'
+import { isLocalTable } from '../table/table-info'
 import type { CellCache } from './read/cell-cache'
 import type { TableSet } from './versions/table-set'
 

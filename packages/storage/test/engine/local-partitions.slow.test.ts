@@ -32,7 +32,9 @@ const read = ({ store }: TestClient, slot: number, withTombstones = false) =>
 let ms = 0
 function write(client: TestClient, slot: number | undefined, list: number[], tombstone = false) {
   ms += 1
-  return Promise.all(list.map((i) => client.write(makeCell({ key: keyOf(slot, i), ms, tombstone }))))
+  return Promise.all(
+    list.map((i) => client.write(makeCell({ key: keyOf(slot, i), ms, tombstone }))),
+  )
 }
 
 test('local partitions: screens, observers, counts and the purge times leave them out', () => {
@@ -112,37 +114,46 @@ test.each([true, false])('local partitions: damage stays on its side (local: %s)
     }
     for (const partition of damaged) await store.drop([partition])
     await sim.sleep(1_000)
-    expect([await store.damagedLocalPartitions(), localCells(client)]).toEqual([[], isLocal ? 0 : 6])
+    expect([await store.damagedLocalPartitions(), localCells(client)]).toEqual([
+      [],
+      isLocal ? 0 : 6,
+    ])
     await store.close()
   })
 })
 
-testSeeds('local partitions: writes, drops, merges and power cuts: as a model', byTier(1, 10), async (seed) => {
-  const { sim, node } = simulate(seed)
-  const random = sim.random('test')
-  const model = new Map([undefined, 0, 1, 7].map((slot) => [slot, new Set<number>()]))
-  for (const _ of numbers(12)) {
-    await sim.run(async () => {
-      const client = await open(node, { ...TINY, proof: NEVER_PROVEN })
-      for (const _ of numbers(25)) {
-        const [slot, live] = [...model][random.below(model.size)]!
-        const cells = await (slot === undefined ? client.all() : read(client, slot))
-        const found = cells.filter((cell) => !isTombstone(cell, 0)).map((cell) => cellKey(cell, 0))
-        expect(found.map(String).sort()).toEqual([...live].map((i) => `${keyOf(slot, i)}`).sort())
-        for (const table of tablesOf(client)) {
-          expect(isLocalPartition(table.info.last.partition)).toBe(isLocalTable(table))
+testSeeds(
+  'local partitions: writes, drops, merges and power cuts: as a model',
+  byTier(1, 10),
+  async (seed) => {
+    const { sim, node } = simulate(seed)
+    const random = sim.random('test')
+    const model = new Map([undefined, 0, 1, 7].map((slot) => [slot, new Set<number>()]))
+    for (const _ of numbers(12)) {
+      await sim.run(async () => {
+        const client = await open(node, { ...TINY, proof: NEVER_PROVEN })
+        for (const _ of numbers(25)) {
+          const [slot, live] = [...model][random.below(model.size)]!
+          const cells = await (slot === undefined ? client.all() : read(client, slot))
+          const found = cells
+            .filter((cell) => !isTombstone(cell, 0))
+            .map((cell) => cellKey(cell, 0))
+          expect(found.map(String).sort()).toEqual([...live].map((i) => `${keyOf(slot, i)}`).sort())
+          for (const table of tablesOf(client)) {
+            expect(isLocalPartition(table.info.last.partition)).toBe(isLocalTable(table))
+          }
+          if (random.chance(0.03)) await client.store.compact()
+          if (slot !== undefined && random.chance(0.05)) {
+            await client.store.drop([LOCAL + slot])
+            live.clear()
+          }
+          const [list, isDelete] = [numbers(20, random.below(150)), random.chance(0.4)]
+          await write(client, slot, list, isDelete)
+          for (const i of list) live[isDelete ? 'delete' : 'add'](i)
         }
-        if (random.chance(0.03)) await client.store.compact()
-        if (slot !== undefined && random.chance(0.05)) {
-          await client.store.drop([LOCAL + slot])
-          live.clear()
-        }
-        const [list, isDelete] = [numbers(20, random.below(150)), random.chance(0.4)]
-        await write(client, slot, list, isDelete)
-        for (const i of list) live[isDelete ? 'delete' : 'add'](i)
-      }
-    })
-    node.powerCut()
-    node.restart()
-  }
-})
+      })
+      node.powerCut()
+      node.restart()
+    }
+  },
+)

@@ -214,7 +214,10 @@ export class Compactor {
       const passed = { passed: parts.passed.count, passedLocal: parts.passedLocal.count }
       const compaction =
         request === undefined
-          ? nextCompaction({ ...parts, mover, tried }, { isQuiet: this.timer.takeQuiet(), ...passed })
+          ? nextCompaction(
+              { ...parts, mover, tried },
+              { isQuiet: this.timer.takeQuiet(), ...passed },
+            )
           : fullCompaction({ ...parts, mover }, request.type, request.moved)
       let isAnswered = request !== undefined
       try {

@@ -1,5 +1,5 @@
-import { isLocalPartition } from '@cassiopeia/protocol'
 import type { Clock, Timers } from '@cassiopeia/env'
+import { isLocalPartition } from '@cassiopeia/protocol'
 import type { PassedTombstones } from '../../delete-log/passed-tombstones'
 import type { Memtable } from '../../memtable/memtable'
 import { SORTED_PER_STEP, UNSORTED_SLOTS_MAX } from '../../memtable/sorted-slots'

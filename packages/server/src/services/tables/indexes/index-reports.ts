@@ -58,7 +58,8 @@ export class IndexReports {
     if (failing === undefined || nowMs < this.failingSinceMs! + FAILING_MS) return []
     const { table, name, problem } = failing
     const message = `the index ${table.keyspace}.${name} cannot be built: ${problem}`
-    const advice = 'Its queries are slow or fail meanwhile. Remove the cause; the node keeps trying.'
+    const advice =
+      'Its queries are slow or fail meanwhile. Remove the cause; the node keeps trying.'
     return [{ kind: 'index-build', node: this.parts.node.settings.advertise, message, advice }]
   }
 
