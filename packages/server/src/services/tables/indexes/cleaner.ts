@@ -12,14 +12,17 @@ import {
 import { tuningOf } from '@cassiopeia/env'
 import { partitionOfKey } from '@cassiopeia/placement'
 import { afterPrefix, cellKey, cellSize, copyOf, totalLength } from '@cassiopeia/protocol'
-import { Pacer, SEARCH_SHARE } from '../sweep/pacer'
+import { Pacer, WORK_SHARE } from '../sweep/pacer'
 import type { IndexParts } from './index-parts'
 import type { StoredIndex } from './stored-index'
 import { type Pace, rowOfPosting, type Span, termOfPosting, walk, walkPage } from './walk'
 
 /** This many postings of each page are checked. If a quarter of them are stale, all are checked. */
 const SAMPLES = 8
-/** A pass begins after this many changes for each posting that the last pass has kept. */
+/**
+ * A pass begins after this many changes for each posting that the last pass has kept; after one for
+ * each if none was stale, as in a table that only grows.
+ */
 const CHANGES_SHARE = 1 / 4
 /** The time between the passes of an index with many changes, and with a few or with moves. */
 const BUSY_PAUSE_MS = 5_000
@@ -46,6 +49,7 @@ interface Pass {
   readonly epoch: number
   keptPostings: number
   keptBytes: number
+  foundStale?: true
   endedMs: number
 }
 
@@ -67,7 +71,7 @@ export class Cleaner {
   private readonly tasks = new Map<StoredIndex | string, Task>()
   private suspects: Task[] = []
   private readonly pacer: Pacer
-  private share = SEARCH_SHARE
+  private share = WORK_SHARE
   private spent = 0
   private running: Promise<void> | undefined
 
@@ -112,7 +116,8 @@ export class Cleaner {
     if (last === undefined) return true
     const changes = index.changes - last.changes
     const pauseMs = tuningOf(this.parts.ports).threshold('indexes.pause-ms', BUSY_PAUSE_MS, 100)
-    const pauses = changes > last.keptPostings * CHANGES_SHARE ? 1 : CALM_PAUSES
+    const pauses =
+      changes > last.keptPostings * (last.foundStale ? CHANGES_SHARE : 1) ? 1 : CALM_PAUSES
     return (changes > 0 || epoch !== last.epoch) && nowMs >= last.endedMs + pauses * pauseMs
   }
 
@@ -145,13 +150,14 @@ export class Cleaner {
     const sample = page.filter((_, at) => at % stride === offset)
     let stale = await this.staleAmong(index, sample)
     const isDirty = 4 * stale.length >= sample.length
-    this.share = isDirty ? CLEANING_SHARE : SEARCH_SHARE
+    this.share = isDirty ? CLEANING_SHARE : WORK_SHARE
     if (stale.length > 0) {
       if (local.indexedIngestions > 0) return undefined
       stale = await this.remove(index, isDirty ? page : stale)
     }
     task.span = rest ?? task.span
     if (pass === undefined) return rest !== undefined && isDirty
+    if (stale.length > 0) pass.foundStale = true
     pass.keptPostings += page.length - stale.length
     pass.keptBytes += totalLength(page) - totalLength(stale)
     if (rest !== undefined) return true
