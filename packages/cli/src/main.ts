@@ -1,3 +1,4 @@
+import { lowerProcessPriority } from '@cassiopeia/env'
 import type { CommanderError } from 'commander'
 import { withCommandFirst } from './commands/login-options'
 import type { Io } from './process/io'
@@ -35,6 +36,8 @@ const COMMAND_LINE: CommandLine = { makeProgram, hintFor, arrange: withCommandFi
 
 /** Called by `bin/cassio.js`. */
 export function runProcess(): Promise<void> {
+  // A backup often shares its machine with a node.
+  if (withCommandFirst(process.argv.slice(2))[0] === 'backup') lowerProcessPriority()
   return runThisProcess(COMMAND_LINE)
 }
 

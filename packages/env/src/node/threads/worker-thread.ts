@@ -2,7 +2,6 @@
  * The first module of each thread of `ThreadWorkers`. It loads the module of a `WorkerEntry` and
  * runs its jobs. An error outside a job ends the thread, which `ThreadWorkers` notices.
  */
-import { setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { canceledError, describeError } from '../../jobs/job-errors'
 import { silentLogger } from '../../ports/logger'
@@ -12,33 +11,18 @@ import { NodeDisk } from '../disk/node-disk'
 import { NodeClock } from '../node-clock'
 import { NodeTimers } from '../node-timers'
 import { idleCollector } from '../v8/collect-idle-workers'
+import { lowerThreadPriority } from './priority'
 import type { ThreadData, ThreadMessage, ThreadReply, ThreadRequest } from './thread-messages'
 
 if (parentPort === null) throw new Error('worker-thread is only for threads of ThreadWorkers')
 const port = parentPort
-/**
- * At this nice level a thread gets about a third of a normal thread's processor time. With less
- * time, memtable flushes would be too slow on a busy machine, and writes would wait for them.
- */
-const NICE = 5
 const { module: path, name, cancelledId } = workerData as ThreadData
 const main = loadBuiltIn(path)[name] as WorkerMain
 if (typeof main !== 'function') throw new TypeError(`${path} exports no function '${name}'`)
 
-lowerPriority()
+lowerThreadPriority()
 const disk = new NodeDisk(silentLogger, false)
 const ports = { disk, clock: new NodeClock(), timers: new NodeTimers() }
-
-/** Lowers the priority of this thread, so that the main thread goes first. */
-function lowerPriority(): void {
-  // On other systems the call would affect the whole process.
-  if (process.platform !== 'linux') return
-  try {
-    setPriority(NICE)
-  } catch {
-    // Without permission the thread keeps normal priority.
-  }
-}
 
 class ThreadContext implements WorkerContext {
   readonly disk = ports.disk
