@@ -40,9 +40,11 @@ module.exports = {
     const firstGet = (each, i) => respRequestTo(hosts[i], each, 'GET', 'first')
     const firstGets = () => Promise.all(ports.map(firstGet))
     const largest = maxValue === undefined ? '' : `, values up to ${maxValue}`
+    const memory = settings?.['memory-bytes-max']
+    const store = memory === undefined ? '' : `, ${memory} for the store`
     return running(children, firstGets, {
       version: require(join(checkout, 'packages/cli/package.json')).version,
-      settings: `${SYNC[sync]}, RF ${Math.min(nodes, 3)}${largest}, otherwise defaults`,
+      settings: `${SYNC[sync]}, RF ${Math.min(nodes, 3)}${largest}${store}, otherwise defaults`,
       addresses: members,
     })
   },

@@ -3,12 +3,15 @@
  * half sets and half gets of 100 bytes at QUORUM, on 20,000 keys, with default settings.
  *
  *   npm run bench -- light-load [--cql] [--minutes 11] [--rates 100,1000] [--seconds 15]
- *     [--checkout OTHER_VERSION] [--small] [--out bench/results/light-load] [--json]
+ *     [--checkout OTHER_VERSION] [--store-memory 16MiB] [--small]
+ *     [--out bench/results/light-load] [--json]
  *
  * Three nodes run beside three of etcd; with --cql, one beside one of Cassandra. --checkout takes
  * the peer's place. All systems stay up and take turns, also with bench/ceiling, which shows the
  * machine's own pauses. Our turns are twice as long, so that they meet more background work. Each
  * round ends with a turn without calls. It needs Linux; --small needs no peer.
+ *
+ * By default the keys fit into a memtable. A small --store-memory causes flushes and merges.
  */
 // @ts-check
 const { fork } = require('node:child_process')
@@ -38,6 +41,7 @@ const flags = readFlags({
   seconds: { type: 'string', default: '15' },
   rates: { type: 'string' },
   checkout: { type: 'string' },
+  'store-memory': { type: 'string' },
 })
 const rates = String(flags.rates ?? (flags.cql ? 100 : '100,1000'))
   .split(',')
@@ -52,7 +56,10 @@ function systems() {
     ...{ ...common, name, peer: cassio, client: flags.cql ? 'cassandra' : 'cassio' },
     checkout: resolve(path),
     nodeFlags: ['--require', join(__dirname, 'recorder.js')],
-    ...(flags.cql && { settings: { datacenter: 'datacenter1' } }),
+    settings: {
+      ...(flags.cql && { datacenter: 'datacenter1' }),
+      ...(flags['store-memory'] && { 'memory-bytes-max': flags['store-memory'] }),
+    },
   })
   const peer = flags.cql
     ? { ...common, name: 'Cassandra', peer: cassandra, client: 'cassandra', window: 1 }
