@@ -288,12 +288,11 @@ export class Stamper {
     this.continueFrom(toMs)
   }
 
-  isTooFarAhead(stamps: Buffer, at: number): boolean {
-    const isFar = () => this.clock.isTooFarAhead(stamps, at, this.timeAt(this.ports.clock.wallMs()))
-    if (!isFar()) return false
+  isTooFarAhead(stamps: Buffer, at: number, wallMs = this.ports.clock.wallMs()): boolean {
+    if (!this.clock.isTooFarAhead(stamps, at, this.timeAt(wallMs))) return false
     // The wall clock may have been set back just now.
     this.compareClocks()
-    return isFar()
+    return this.clock.isTooFarAhead(stamps, at, this.timeAt(this.ports.clock.wallMs()))
   }
 
   /**

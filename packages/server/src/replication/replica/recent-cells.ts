@@ -13,6 +13,7 @@ import {
   type Moment,
   momentOf,
   type Offset,
+  readUint32,
   STAMP_BYTES,
   type StampText,
   stampText,
@@ -91,6 +92,7 @@ export class RecentCells implements WriteSink {
   /** Entries are numbered from 1. The ring holds the last `capacity` of them. */
   private last = 0
   private readonly stamps: Buffer
+  private readonly stampWords: DataView
   private readonly rounds: Buffer
   private readonly marks: Uint8Array
   private readonly hashes: Float64Array
@@ -100,6 +102,7 @@ export class RecentCells implements WriteSink {
   private readonly mask: number
   /** The highest stamp of any cell that the replica has taken, and that is not in the ring. */
   private readonly forgotten = Buffer.alloc(STAMP_BYTES)
+  private readonly forgottenWords = wordsOf(this.forgotten)
   /** The writes that the store has not answered, by the token that it was given. */
   private readonly sinks: (ReplicaSink | undefined)[] = []
   private readonly tokens: CallToken[] = []
@@ -111,6 +114,7 @@ export class RecentCells implements WriteSink {
     const capacity = 2 ** Math.ceil(Math.log2(Math.max(cellsMax, CELLS_PER_BUCKET)))
     this.mask = capacity - 1
     this.stamps = Buffer.alloc(capacity * STAMP_BYTES)
+    this.stampWords = wordsOf(this.stamps)
     this.rounds = Buffer.alloc(capacity * ROUND_BYTES)
     this.marks = new Uint8Array(capacity)
     this.hashes = new Float64Array(capacity)
@@ -135,9 +139,7 @@ export class RecentCells implements WriteSink {
   ): void {
     this.last += 1
     const index = this.last & this.mask
-    const stampAt = at + CELL_STAMP_AT
-    this.forget(this.stamps, index * STAMP_BYTES)
-    copyBytes(cell, stampAt, stampAt + STAMP_BYTES, this.stamps, index * STAMP_BYTES)
+    this.replaceStamp(index * STAMP_BYTES, cell, at + CELL_STAMP_AT)
     const bucket = hash & (this.buckets.length - 1)
     this.hashes[index] = hash
     this.previous[index] = this.buckets[bucket]!
@@ -152,6 +154,18 @@ export class RecentCells implements WriteSink {
       marks |= Mark.serial | (parent === undefined ? 0 : Mark.hasParent)
     } else if (mode !== WriteMode.hint && !hasGivenStamp(cell, at)) marks |= Mark.asks
     this.marks[index] = marks
+  }
+
+  /** Forgets the ring's stamp at `ringAt`, and stores another. Words are faster than bytes. */
+  private replaceStamp(ringAt: Offset, source: Buffer, at: Offset): void {
+    const { stampWords, forgottenWords } = this
+    let order = 0
+    for (let i = 0; i < STAMP_BYTES; i += 4) {
+      const word = stampWords.getUint32(ringAt + i)
+      if (order === 0) order = word - forgottenWords.getUint32(i)
+      if (order > 0) forgottenWords.setUint32(i, word)
+      stampWords.setUint32(ringAt + i, readUint32(source, at + i))
+    }
   }
 
   /**
@@ -272,4 +286,8 @@ export class RecentCells implements WriteSink {
     this.free.push(own)
     return sink
   }
+}
+
+function wordsOf(bytes: Buffer): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 }

@@ -82,6 +82,8 @@ export class RepairCutoffs {
   /** @param stamps The cell's stamp begins at `stamps[at]`. */
   verdictOn(partition: number, mode: WriteMode, stamps: Buffer, at: number): CutoffVerdict {
     const ms = stampMs(stamps, at)
+    // Most writes need not load their partition's cutoff, which is rarely in the processor's cache.
+    if (ms > this.highestMs) return CutoffVerdict.free
     // A client may use the stamp 0. Without a repair cutoff such a write must pass.
     const repairCutoffMs = this.repairCutoffMs[partition]!
     if (ms > repairCutoffMs || repairCutoffMs === 0) return CutoffVerdict.free

@@ -93,7 +93,7 @@ export class ReplicaService implements WriteSink, ReadSink {
     if (refusal !== undefined) {
       if (this.holdsEarly(link, buffer, from, to, this.onWriteRequest)) return
       this.refuse(link, MessageType.WRITE_ACK, buffer, from, to, refusal)
-    } else if (this.stamper.isTooFarAhead(buffer, cellAt + CELL_STAMP_AT)) {
+    } else if (this.stamper.isTooFarAhead(buffer, cellAt + CELL_STAMP_AT, this.time.wallMs)) {
       this.refuse(link, MessageType.WRITE_ACK, buffer, from, to, ReplicaOutcome.stampAhead)
     } else {
       this.stamper.observe(buffer, cellAt + CELL_STAMP_AT)

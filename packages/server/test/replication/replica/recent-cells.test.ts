@@ -64,3 +64,12 @@ test('recent cells: the ring has dropped the cell: disputed, and reported as for
   expect([cells.length, isRemembered, isClosed]).toEqual([2, true, true])
   expect(recent.report(1, stampAt(10), stampAt(13)).isClosed).toBe(false)
 })
+
+test('recent cells: stamps leave the ring out of order: exactly the highest is the limit', () => {
+  const { write, recent } = replica()
+  // Each of these times lies in two words of its stamp.
+  for (const ms of [0x1_0009, 0x2_0003, 0x2_0005, 0x1_ffff, 0x2_0004]) write(ms)
+  for (let i = 0; i < 8; i += 1) write(1)
+  const isRemembered = (ms: number) => recent.report(2, stampAt(ms), stampAt(ms)).isRemembered
+  expect([0x2_0005, 0x2_0006].map(isRemembered)).toEqual([false, true])
+})
