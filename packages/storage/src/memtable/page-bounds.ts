@@ -1,4 +1,11 @@
-import { CELL_HEADER_BYTES, cellKeyLength, compareKeyOf } from '@cassiopeia/protocol'
+import {
+  CELL_HEADER_BYTES,
+  cellKeyLength,
+  compareKeyOf,
+  compareRanges,
+  LOCAL_KEY_PREFIX,
+  localPartitionOf,
+} from '@cassiopeia/protocol'
 import { PrefixFilter } from '../table/filters/prefix-filter'
 import { commonPrefix } from './key-bytes'
 import { type Memtable, PAGE_BITS } from './memtable'
@@ -18,7 +25,7 @@ export class PageBounds {
   /** For each page, the slot with the lowest key; undefined until the page is computed. */
   private readonly lowest: number[] = []
   private readonly highest: number[] = []
-  /** One filter for the keys of all pages whose bounds are computed. */
+  /** One filter for the keys of all pages whose bounds are computed, except the many local ones. */
   private prefixFilter: PrefixFilter | undefined
 
   constructor(private readonly memtable: Memtable) {}
@@ -32,7 +39,10 @@ export class PageBounds {
     if (this.lowest[page] === undefined) this.compute(page)
     if (this.compareTo(this.highest[page]!, lower) < 0) return false
     if (upper !== undefined && this.compareTo(this.lowest[page]!, upper) >= 0) return false
-    return this.prefixFilter!.mayHave(lower, upper, commonPrefix(lower, upper))
+    const prefix = commonPrefix(lower, upper)
+    const length = Math.min(prefix.length, LOCAL_KEY_PREFIX.length)
+    const mayBeLocal = compareRanges(prefix, 0, length, LOCAL_KEY_PREFIX, 0, length) === 0
+    return mayBeLocal || this.prefixFilter!.mayHave(lower, upper, prefix)
   }
 
   private compute(page: number): void {
@@ -42,7 +52,8 @@ export class PageBounds {
     for (let slot = first; slot < first + PAGE_SLOTS; slot += 1) {
       const cell = memtable.cellOf(slot)
       const at = memtable.offsetOf(slot) + CELL_HEADER_BYTES
-      this.prefixFilter.add(cell, at, at + cellKeyLength(cell, at - CELL_HEADER_BYTES))
+      const end = at + cellKeyLength(cell, at - CELL_HEADER_BYTES)
+      if (localPartitionOf(cell, at, end) === undefined) this.prefixFilter.add(cell, at, end)
     }
     let lowest = first
     let highest = first

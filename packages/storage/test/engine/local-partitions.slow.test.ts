@@ -157,3 +157,17 @@ testSeeds(
     }
   },
 )
+
+test('local partitions: deletes in the order of keys do not slow writes down', () => {
+  const { sim, node } = simulate(1)
+  return sim.run(async () => {
+    const client = await open(node)
+    await write(client, 1, numbers(500))
+    for (const i of numbers(20)) {
+      await client.store.flush()
+      await write(client, 1, [i], true)
+    }
+    expect((client.store as StoreEngine).parts.tables.backlog.runs).toBeLessThan(5)
+    await client.store.close()
+  })
+})

@@ -1,6 +1,7 @@
 import { forEachLimited, isDiskFull, type Logger, messageOf, systemCode } from '@cassiopeia/env'
 import { featureLevelOf } from '@cassiopeia/protocol'
 import { bottomOf, plainBytesOf, type SizedRun, weightOf } from '../../compaction/sizes'
+import { groupDisjoint } from '../../compaction/tiers'
 import { tableName, tableNumberOf, valueFileNumberOf } from '../../file-names'
 import { removeIfThere } from '../../file-operations'
 import type { TableDamage, TableRef } from '../../jobs/job'
@@ -18,7 +19,7 @@ import type { Backlog } from '../write/throttle'
 import { DamageMap } from './damage-map'
 import type { FileCache } from './file-cache'
 import { ValueFiles } from './value-files'
-import { Version } from './version'
+import { type LiveTable, Version } from './version'
 
 export interface TableSetParts {
   readonly directory: string
@@ -365,17 +366,19 @@ export class TableSet {
   /** Computes the backlog. Leaves out damaged runs, since they are not merged. */
   private backlogNow(): Backlog {
     const data: SizedRun[] = []
-    let count = 0
+    const deletes: LiveTable['entry'][] = []
     for (const { kind, tables } of this.version.runs) {
       if (tables.some(({ entry }) => this.damage.tables.has(entry.info.number))) continue
-      count += 1
-      if (kind === TableKind.data) data.push({ tables: tables.map(({ entry }) => entry) })
+      const entries = tables.map(({ entry }) => entry)
+      if (kind === TableKind.data) data.push({ tables: entries })
+      else deletes.push(...entries)
     }
     const bottom = bottomOf(data)
     const upper = data.filter((run) => run !== bottom)
     const bottomBytes = bottom === undefined ? 0 : weightOf(bottom, upper)
     const upperBytes = upper.reduce((sum, run) => sum + plainBytesOf(run), 0)
-    return { runs: count, bottomBytes, upperBytes }
+    // Deletes in the order of keys leave disjoint tables, which the picker has no reason to merge.
+    return { runs: data.length + groupDisjoint(deletes).length, bottomBytes, upperBytes }
   }
 
   private versionOf({ tables, drops, valueFiles }: ManifestState): Version {
