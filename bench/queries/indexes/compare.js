@@ -3,7 +3,7 @@ const assert = require('node:assert/strict')
 const { setTimeout: pause } = require('node:timers/promises')
 const { forEachNumber } = require('../../common/cql-nodes')
 const { number, table } = require('../../common/markdown')
-const { allowsRatio, warmUp, warmUpText } = require('../../common/warm-up')
+const { allowsRatio, hasStoppedFalling, warmUp, warmUpText } = require('../../common/warm-up')
 const { int } = require('./side')
 
 /** @typedef {import('./side').Side} Side */
@@ -46,7 +46,7 @@ async function load(/** @type {Side} */ { connection, micros }, /** @type {numbe
   const parts = []
   for (let from = 0; from < rows; from += rows / PARTS) {
     const before = micros()
-    await forEachNumber(from, from + rows / PARTS, 128, (/** @type {number} */ id) =>
+    await forEachNumber(from, from + rows / PARTS, 32, (/** @type {number} */ id) =>
       connection.execute(INSERT, [int(id), emailOf(id), teamOf(id), int(id), BODY]),
     )
     for (let last = 0; parts.length === PARTS - 1 && micros() - last > CALM_SHARE * 2e6; ) {
@@ -94,13 +94,14 @@ async function compare(sides, rows, seconds) {
     }
   }
   const isFair = allowsRatio(records[1]?.warmth, seconds)
+  const hasWarmInserts = hasStoppedFalling(records[1]?.parts ?? [])
   const columns = records.map(({ micros }) => micros)
   const lines = ['insert with three indexes', ...Object.keys(QUERIES)].map((name, at) => {
     const micros = columns.map((column) => Number(column[at]))
     return [
       name,
       ...micros.map(number),
-      isFair ? number(Number(micros[0]) / Number(micros[1])) : '–',
+      isFair && (at > 0 || hasWarmInserts) ? number(Number(micros[0]) / Number(micros[1])) : '–',
     ]
   })
   const notes = records.map(

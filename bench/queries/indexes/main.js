@@ -4,7 +4,7 @@
  *
  *   npm run bench -- indexes [--rows 1000000] [--seconds 15] [--alone] [--small]
  *     [--out bench/results/indexes] [--json]
- *   npm run bench -- indexes --churn 30 [--rows 100000] [--rate 2000]
+ *   npm run bench -- indexes --churn 30 [--rows 100000] [--rate 1000]
  *
  * --churn: for this many minutes, our node alone has an indexed status column overwritten. Its disk
  * use and the time of queries should stay flat. It needs Linux; --small and --alone need no peer.
@@ -25,7 +25,7 @@ const flags = readFlags({
   rows: { type: 'string' },
   seconds: { type: 'string', default: '15' },
   churn: { type: 'string' },
-  rate: { type: 'string', default: '2000' },
+  rate: { type: 'string', default: '1000' },
   alone: { type: 'boolean', default: false },
   small: { type: 'boolean', default: false },
 })
