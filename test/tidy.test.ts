@@ -77,7 +77,7 @@ const SERVER_LAYERS = {
   replication: [
     ...['replica', 'hints', 'tails', 'repair', 'headers'],
     ...within('paxos', ['operations', 'common', 'steps', 'proposer', 'home', 'acceptor']),
-    ...['transactions', 'coordinator', 'streaming', 'watch'],
+    ...['transactions', 'coordinator', 'coordinator/scans', 'streaming', 'watch'],
   ],
   services: [
     'reports',

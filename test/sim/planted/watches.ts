@@ -1,6 +1,6 @@
 import { ConsistencyLevel } from '../../../packages/protocol/src'
-import { frontierOf } from '../../../packages/server/src/replication/coordinator/page-merge'
-import { Scanner } from '../../../packages/server/src/replication/coordinator/scanner'
+import { frontierOf } from '../../../packages/server/src/replication/coordinator/scans/page-merge'
+import { Scanner } from '../../../packages/server/src/replication/coordinator/scans/scanner'
 import { FeedScope } from '../../../packages/server/src/replication/watch/feed-scope'
 import { KeyVersions } from '../../../packages/server/src/replication/watch/key-versions'
 import { Watches } from '../../../packages/server/src/replication/watch/watches'

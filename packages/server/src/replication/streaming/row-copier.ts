@@ -10,7 +10,7 @@ import {
 } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../base/common/shortcuts'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { parsePageAnswer } from '../coordinator/scan-messages'
+import { parsePageAnswer } from '../coordinator/scans/scan-messages'
 import { PAGE_CELLS_MAX } from '../replica/page-reader'
 import { cqlPartitionEnd } from '../replica/whole-rule'
 import type { MoverPorts } from './mover-ports'

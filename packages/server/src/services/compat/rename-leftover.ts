@@ -16,7 +16,7 @@ import {
 import type { CellStore } from '@cassiopeia/storage'
 import type { PeerCalls } from '../../base/transport/peer-calls'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { parsePageAnswer } from '../../replication/coordinator/scan-messages'
+import { parsePageAnswer } from '../../replication/coordinator/scans/scan-messages'
 import type { RepairService } from '../../replication/repair/repair-service'
 import { readPage } from '../../replication/replica/page-reader'
 import type { KeyService } from '../keys/key-service'

@@ -1,5 +1,5 @@
 import { CassioError, cellBytes, cellKey, unpackCells, writeCell } from '@cassiopeia/protocol'
-import { parsePageAnswer } from '../../../src/replication/coordinator/scan-messages'
+import { parsePageAnswer } from '../../../src/replication/coordinator/scans/scan-messages'
 import { unpackPage } from '../../../src/replication/replica/page-reader'
 
 function cellOf(key: string): Buffer {

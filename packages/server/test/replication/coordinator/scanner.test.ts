@@ -9,7 +9,7 @@ import {
   type PackedScanPage,
   stampText,
 } from '@cassiopeia/protocol'
-import { Scanner } from '../../../src/replication/coordinator/scanner'
+import { Scanner } from '../../../src/replication/coordinator/scans/scanner'
 
 /** Scans one partition at QUORUM with RF 3. Each holder refuses with the code that `refusalOf` gives. */
 function scanRefused(holders: number[], refusalOf: (peer: number) => ErrorCode) {

@@ -32,7 +32,7 @@ import type {
   ColocatedPage,
   ColocatedRange,
   Scanner,
-} from '../../../replication/coordinator/scanner'
+} from '../../../replication/coordinator/scans/scanner'
 import type { SliceAnswer } from '../../../replication/replica/slice'
 import { SLICE_BYTES_MAX, SLICE_KEYS_MAX } from '../../../replication/replica/slice-format'
 import { MAP_WAIT_MS, type NodeContext } from '../../keys/node-context'

@@ -10,10 +10,10 @@ import {
   downCause,
   quorumOf,
   type Row,
-} from '../../cluster/topology/cluster-view'
-import { describeLack, seatsAmong } from '../../cluster/topology/row-levels'
-import { type AnsweredPartition, needsNext } from './confirm-next'
-import { chooseNearest } from './read-replicas'
+} from '../../../cluster/topology/cluster-view'
+import { describeLack, seatsAmong } from '../../../cluster/topology/row-levels'
+import { type AnsweredPartition, needsNext } from '../confirm-next'
+import { chooseNearest } from '../read-replicas'
 
 /**
  * Chooses which members to ask for which partitions. Each partition gets as many live replicas as

@@ -13,7 +13,7 @@ import {
   type ScanParams,
   spanOf,
 } from '@cassiopeia/protocol'
-import { PAGE_CELLS_MAX } from '../replica/page-reader'
+import { PAGE_CELLS_MAX } from '../../replica/page-reader'
 
 /** Checks a client's request. @throws CassioError CASSIO_INVALID. */
 export function parseScanParams(params: unknown, partitions: number): ScanParams {

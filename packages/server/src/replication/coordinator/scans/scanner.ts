@@ -22,10 +22,15 @@ import {
   wantsHiddenKeys,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import type { PeerCalls } from '../../base/transport/peer-calls'
-import type { ClusterView } from '../../cluster/topology/cluster-view'
-import { avoidsHome, isLinearizable, isWeak, leavesHome } from '../../cluster/topology/row-levels'
-import type { WeakKeeper } from '../replica/local-replica'
+import type { PeerCalls } from '../../../base/transport/peer-calls'
+import type { ClusterView } from '../../../cluster/topology/cluster-view'
+import {
+  avoidsHome,
+  isLinearizable,
+  isWeak,
+  leavesHome,
+} from '../../../cluster/topology/row-levels'
+import type { WeakKeeper } from '../../replica/local-replica'
 import {
   PAGE_BYTES_MAX,
   PAGE_CELLS_MAX,
@@ -34,11 +39,11 @@ import {
   readPageByKey,
   settlePage,
   TABLE_PAGES_MAX,
-} from '../replica/page-reader'
-import { covers } from '../replica/read-cell'
-import { isWeakCell } from '../replica/weak-writes'
+} from '../../replica/page-reader'
+import { covers } from '../../replica/read-cell'
+import { isWeakCell } from '../../replica/weak-writes'
+import { confirmNext } from '../confirm-next'
 import { assignReplicas } from './assign-replicas'
-import { confirmNext } from './confirm-next'
 import {
   findDisputedPartitions,
   findHiddenWrites,
