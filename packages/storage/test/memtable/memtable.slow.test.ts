@@ -152,7 +152,7 @@ describe('memtable', () => {
     expect(memtable.firstLink(70_000)).toBe(1)
     expect(memtable.firstLink(69_999)).toBe(0)
     expect(memtable.firstLink(2 ** 23)).toBe(0)
-    expect(() => memtable.apply(8, 2 ** 24, arena.tailChunk, offset)).toThrow(/below/)
+    expect(() => memtable.apply(8, 2 ** 25, arena.tailChunk, offset)).toThrow(/exists/)
   })
 })
 
