@@ -66,6 +66,7 @@ const BENCHMARKS = {
   tls: { about: 'requests and connections with and without TLS' },
   transfer: { about: 'export and import' },
   values: { about: 'large values, in nodes and in the storage engine' },
+  vectors: { about: 'recall and processor time of vector search, beside Cassandra' },
   versions: { about: 'processor time of a request, beside another version' },
   ycsb: { about: "YCSB's workloads A, B and C with more data than memory, beside Kvrocks" },
   'ycsb-cql': { about: "go-ycsb's workloads A, B and C, and YCSB's scans, beside Cassandra" },

@@ -93,7 +93,16 @@ const SERVER_LAYERS = {
     'cuts',
     'sql/thread',
     'sql',
-    ...within('tables', ['schema', 'rows', 'conditions', 'restore', 'sizes', 'sweep']),
+    ...within('tables', [
+      'schema',
+      'rows',
+      'conditions',
+      'restore',
+      'sizes',
+      'sweep',
+      'indexes',
+      'indexes/vectors',
+    ]),
   ],
   protocols: [
     'native',

@@ -51,9 +51,9 @@ module.exports = {
     return existsSync(ARCHIVES) ? undefined : 'bench/peers/install.sh'
   },
 
-  /** Callers may give `hosts`, a `port`, further `settings` of cassandra.yaml, and `javaOptions`. */
+  /** Callers may give `hosts`, `port`, `heap`, `settings` of cassandra.yaml, and `javaOptions`. */
   async start({ nodes, directory, cpus, port, settings, ...given }) {
-    const { javaOptions = ['-XX:+UseG1GC'] } = given
+    const { javaOptions = ['-XX:+UseG1GC'], heap = HEAP } = given
     const hosts = given.hosts ?? Array.from({ length: nodes }, (_, i) => `127.0.0.${i + 1}`)
     const logging = join(directory, 'logback.xml')
     writeFileSync(logging, LOGGING)
@@ -76,7 +76,7 @@ module.exports = {
         `cassandra-${i}`,
         'java',
         [
-          ...[`-Xms${HEAP}`, `-Xmx${HEAP}`, ...javaOptions, '-Xss256k', ...ACCESS],
+          ...[`-Xms${heap}`, `-Xmx${heap}`, ...javaOptions, '-Xss256k', ...ACCESS],
           ...Object.entries(properties).map(([name, value]) => `-D${name}=${value}`),
           ...['-cp', join(ARCHIVES, '*'), 'org.apache.cassandra.service.CassandraDaemon'],
         ],
@@ -86,7 +86,7 @@ module.exports = {
     const addresses = hosts.map((host) => `${host}:${clientPort}`)
     return running(children, () => createTable(addresses), {
       version: VERSION,
-      settings: `commit log periodic (10 s), RF ${Math.min(nodes, 3)}, heap ${HEAP}, otherwise defaults`,
+      settings: `commit log periodic (10 s), RF ${Math.min(nodes, 3)}, heap ${heap}, otherwise defaults`,
       addresses,
     })
   },

@@ -298,3 +298,14 @@ deepTest("benchmarks: the SDK's cost, small: each turn has a figure for both pro
   const ofCommand = (command: string) => Array(3).fill({ command, turns })
   expect(rows).toMatchObject([...ofCommand('get'), ...ofCommand('set')])
 })
+
+deepTest(
+  'benchmarks: vectors, small: the nearest rows are found with each filter',
+  () => {
+    const { systems } = JSON.parse(run('bench/queries/vectors.js', '--small', '--json')) as {
+      systems: { recalls: number[] }[]
+    }
+    expect(Math.min(...systems[0]!.recalls)).toBeGreaterThan(0.9)
+  },
+  TIMEOUT_MS,
+)

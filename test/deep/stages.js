@@ -142,7 +142,7 @@ const cqlOutside = {
   jobs: () =>
     [
       ...['gocql', 'jaeger', 'drivers', 'dsbulk --restore'],
-      ...['temporal-persistence', 'temporal-server', 'mappers'],
+      ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores'],
     ].map((name) => {
       const [runner, ...flags] = name.split(' ')
       return { name, command: () => ({ args: [`test/deep/cql/${runner}.js`, ...flags] }) }

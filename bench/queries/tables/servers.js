@@ -52,7 +52,7 @@ async function withTableServers(flags, nodes, more, use) {
     const lack = await peer.unavailable()
     if (lack !== undefined) throw new Error(`${name} is not available: ${lack}`)
     const settings = { ...(peer === cassio && OUR_SETTINGS), ...more[name] }
-    const options = { sync: 'periodic', settings, port: PORT }
+    const options = { sync: 'periodic', settings, port: PORT, heap: flags.heap }
     const hosts = await freeHosts(nodes)
     wanted.push({ name, peer, nodes, hosts, checkout: flags.repository, ...options })
   }
@@ -86,10 +86,10 @@ async function connect(server, all) {
   let next = 0
   // Like most drivers, this client sends timestamps, and keeps the metadata of results.
   let timestamp = 0n
-  server.execute = (text, values) => {
+  server.execute = (text, values, level = CqlLevel.QUORUM) => {
     const now = BigInt(Date.now() * 1_000)
     timestamp = now > timestamp ? now : timestamp + 1n
-    const statement = { timestamp, skipsMetadata: true, pageSize: 5_000 }
+    const statement = { level, timestamp, skipsMetadata: true, pageSize: 5_000 }
     return own[next++ % own.length].execute(text, values, statement)
   }
   server.createTable = async (definition) => {

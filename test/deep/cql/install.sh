@@ -17,9 +17,11 @@ java_driver=4.19.4
 spring_data=5.2.0
 cqlsh=6.2.2
 express_cassandra=2.9.1
+langchain=0.4.2
 
 python_driver=3.30.1 # installed with cqlsh
 node_driver=4.10.0   # installed with express-cassandra
+llama_index=0.6.0    # its store for Cassandra, installed with LangChain
 
 here=$(cd "$(dirname "$0")" && pwd)
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/cassiopeia/cql-outside"
@@ -107,7 +109,14 @@ install_express_cassandra() {
     "cassandra-driver@$node_driver" "express-cassandra@$express_cassandra"
 }
 
-all='gocql jaeger temporal ycsb dsbulk java_driver spring_data cqlsh express_cassandra'
+# Both stores use the Python library cassio, which is no part of Cassiopeia.
+install_langchain() {
+  python3 -m venv .
+  bin/pip install --quiet --no-compile "langchain-community==$langchain" cassio==0.1.10 \
+    "llama-index-vector-stores-cassandra==$llama_index" "cassandra-driver==$python_driver"
+}
+
+all='gocql jaeger temporal ycsb dsbulk java_driver spring_data cqlsh express_cassandra langchain'
 for name in ${*:-$all}; do
   case " $all " in
     *" $name "*) ;;

@@ -4,7 +4,12 @@ import { type IndexTarget, quoteName, type SchemaStatement } from '../syntax'
 import { type CqlType, hasElements } from '../types'
 import { hasCounters } from './build-table'
 import { isKeyColumn } from './check-table'
-import { checkIndexLevel, checkOptionsFit, checkOptionValues, hasTextOptions } from './index-options'
+import {
+  checkIndexLevel,
+  checkOptionsFit,
+  checkOptionValues,
+  hasTextOptions,
+} from './index-options'
 import type { KeyspaceDraft } from './keyspace-draft'
 import { containsType } from './keyspace-types'
 import type { Index } from './model'

@@ -96,7 +96,12 @@ export class BestRows {
     execution.work?.countBytes(bytes)
     // A view would keep its whole page of the store in memory.
     const values = stored.map((value) => value && Buffer.from(viewOf(value)!))
-    rows.splice(rows.findLastIndex((row) => row.score >= score) + 1, 0, { id, score, values, bytes })
+    rows.splice(rows.findLastIndex((row) => row.score >= score) + 1, 0, {
+      id,
+      score,
+      values,
+      bytes,
+    })
     this.ids.add(id)
     this.bytes += bytes
   }

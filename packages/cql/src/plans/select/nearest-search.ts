@@ -56,8 +56,9 @@ export async function readNearest(reading: NearestReading): Promise<RowsResult> 
  * 1. With a partition key, read some of the partition's rows. If they end, the result is exact.
  * 2. Ask the replicas for a few more candidates than the `LIMIT`.
  * 3. Read the candidates, the best first, while they may still enter the result.
- * 4. If a row that a replica has left out may enter it too, repeat with four times as many.
- * 5. Beyond `COUNT_MAX`, or if the index is not built, read all rows that the filter may pass.
+ * 4. If a row that a replica has left out may enter it too, repeat with four times as many, or
+ *    from `COUNT_MAX` on with the next ones.
+ * 5. If matches are scarce, or the index is not built, read all rows that the filter may pass.
  */
 class NearestSearch {
   private readonly vector: Buffer
@@ -96,22 +97,28 @@ class NearestSearch {
         ? reader.readTokens(read, execution)
         : reader.readPartition({ ...read, partitionKey: key, isReverse: false }, execution),
     )
-    for (let wanted = limit + 2 + (limit >> 2); wanted < 4 * COUNT_MAX; wanted *= 4) {
-      const count = Math.min(wanted, COUNT_MAX)
+    let below: number | null = null
+    for (let count = limit + 2 + (limit >> 2); ; count = Math.min(4 * count, COUNT_MAX)) {
       if (key !== undefined && !(await readOn(ROWS_PER_CANDIDATE * count))) return
-      const lists = await this.ask(count)
+      const lists = await this.ask(count, below)
       if (lists === undefined) break
       await this.readBest(lists.flat())
       const lasts = lists.filter(({ length }) => length >= count).map((list) => list.at(-1)!)
       const { floor } = this.best
+      // `below` may have skipped rows with equal scores.
+      if (below !== null && lasts.length === 0) break
       if (lasts.every(([, lower, upper]) => floor >= (count < TIES_FROM ? upper : lower))) return
+      if (count === COUNT_MAX) below = Math.max(...lasts.map(([, , upper]) => upper))
       execution.onProgress?.()
     }
     while (await readOn(PAGE_ROWS)) execution.onProgress?.()
   }
 
-  /** Step 2. @returns undefined if the index is not built. */
-  private async ask(count: number): Promise<(readonly Neighbour[])[] | undefined> {
+  /** Step 2. @returns undefined if the replicas cannot help. */
+  private async ask(
+    count: number,
+    below: number | null,
+  ): Promise<(readonly Neighbour[])[] | undefined> {
     const { query, execution, reader } = this.reading
     const { tokens, vector } = this
     const topOf = (token: bigint) => Number(token >> 32n) + 2 ** 31
@@ -121,14 +128,15 @@ class NearestSearch {
         index: query.nearest!.index.id,
         vector,
         count,
+        below,
         predicates: query.where.predicates.map(({ bind }) => bind(execution)),
         tokens: [topOf(tokens.lowest), topOf(tokens.highest)],
         isRepeat: this.seen.size > 0,
         waits,
       }
       const lists = await reader.indexes.ask<NearestAnswer>(query.table, tokens, request, execution)
-      if (lists?.every((list) => list !== 'loading')) return lists
-      if (lists === undefined && waits) break
+      if (lists?.every((list) => typeof list !== 'string')) return lists
+      if (lists === undefined ? waits : lists.includes('scarce')) break
       execution.onProgress?.()
     }
     return undefined

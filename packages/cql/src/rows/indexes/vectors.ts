@@ -2,7 +2,9 @@
  * The postings of a vector index, and the scores by which vectors are ranked.
  *
  *   term:  01 | u32 a hash of the vector
- *   value: f32 unit | for each dimension an i8 in that unit; below `BYTES_FROM` an f32 instead
+ *   value: f32 unit | for each dimension an i8 in that unit
+ *
+ * Below `BYTES_FROM` dimensions, or if the unit is negative, the value has an f32 for each instead.
  *
  * A *point* is a vector in doubles. Under the cosine it has the length 1, so that the Euclidean
  * distance gives the same order. A *score* is the dot product, or else minus half the squared
@@ -11,6 +13,8 @@
 import { invalid } from '../../common/errors'
 import type { SimilarityName } from '../../schema'
 import type { Predicate } from './candidates'
+
+const { abs, floor, imul } = Math
 
 export const VECTOR_TERM_TAG = 1
 export const VECTOR_TERM_BYTES = 5
@@ -32,6 +36,8 @@ export interface NearestRequest {
   readonly index: string
   readonly vector: Buffer
   readonly count: number
+  /** If set, only candidates whose upper bounds are lower. */
+  readonly below: number | null
   readonly predicates: readonly Predicate[]
   /** The first four bytes of the lowest and the highest row. */
   readonly tokens: readonly [number, number]
@@ -41,10 +47,13 @@ export interface NearestRequest {
   readonly waits: boolean
 }
 
-/** A candidate, and the bounds within which its score probably lies. */
+/** A candidate, a nearly certain lower bound of its score, and a likely upper one. */
 export type Neighbour = readonly [row: string, lower: number, upper: number]
-/** By falling upper bounds. Fewer than `count` are all that the replica has. */
-export type NearestAnswer = readonly Neighbour[] | 'loading'
+/**
+ * By falling upper bounds. Fewer than `count` are all that the replica has. 'scarce' means that the
+ * nearest vectors have too few matches, so the coordinator should read the matching rows.
+ */
+export type NearestAnswer = readonly Neighbour[] | 'loading' | 'scarce'
 
 /** Fills `point` from a serialized vector. @returns false if the vector cannot be ranked. */
 export function readPoint(space: VectorSpace, vector: Buffer, point: Float64Array): boolean {
@@ -53,7 +62,7 @@ export function readPoint(space: VectorSpace, vector: Buffer, point: Float64Arra
   let squares = 0
   for (let at = 0; at < point.length; at++) {
     const element = floats.getFloat32(4 * at)
-    if (!(Math.abs(element) <= ELEMENT_MAX)) return false
+    if (!(abs(element) <= ELEMENT_MAX)) return false
     point[at] = element
     squares += element * element
   }
@@ -97,7 +106,12 @@ export function scoreOf({ similarity }: VectorSpace, a: Float64Array, b: Float64
 }
 
 /** Returns how far the score of a posting's point probably lies from that of its vector. */
-export function marginOf(space: VectorSpace, queryLength: number, score: number, unit: number): number {
+export function marginOf(
+  space: VectorSpace,
+  queryLength: number,
+  score: number,
+  unit: number,
+): number {
   const lever = space.similarity === 'dot_product' ? queryLength : Math.sqrt(-2 * score)
   const bias = space.similarity === 'dot_product' ? 0 : (unit * space.dimensions) / 16
   return unit * (ROUNDING * lever + bias)
@@ -125,31 +139,41 @@ export function vectorPostings(
   let hash = 0
   const words = new DataView(vector.buffer, vector.byteOffset, vector.length)
   for (let at = 0; at < length; at++) {
-    if (Math.abs(point[at]!) > largest) largest = Math.abs(point[at]!)
-    hash = Math.imul(hash ^ words.getInt32(4 * at), 0x9e3779b1)
-    hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
+    if (abs(point[at]!) > largest) largest = abs(point[at]!)
+    hash = imul(hash ^ words.getInt32(4 * at), 0x9e3779b1)
+    hash = imul(hash ^ (hash >>> 16), 0x85ebca6b)
     hash ^= hash >>> 13
   }
   const term = Buffer.allocUnsafe(VECTOR_TERM_BYTES)
   term[0] = VECTOR_TERM_TAG
   term.writeInt32BE(hash, 1)
-  const hasBytes = length >= BYTES_FROM
+  const hasBytes = length >= BYTES_FROM && !isFinerThan(largest / 127, point)
   const unit = Math.fround(largest / (hasBytes ? 127 : 2 ** 22))
   const value = Buffer.allocUnsafe(4 + (hasBytes ? 1 : 4) * length)
-  value.writeFloatBE(unit)
+  value.writeFloatBE(hasBytes || length < BYTES_FROM ? unit : -unit)
   for (let at = 0; at < length; at++) {
-    if (hasBytes) value[4 + at] = Math.floor(point[at]! / unit + 0.5)
+    if (hasBytes) value[4 + at] = floor(point[at]! / unit + 0.5)
     else value.writeFloatBE(point[at]!, 4 + 4 * at)
   }
   return [{ term, row, value }]
+}
+
+/** Whether most elements differ by less than a unit, as beside a huge offset or a huge element. */
+function isFinerThan(unit: number, point: Float64Array): boolean {
+  let votes = 0
+  for (let at = 1; at < point.length; at++) {
+    const difference = abs(point[at]! - point[at - 1]!)
+    if (difference > 0) votes += difference < unit ? 1 : -1
+  }
+  return votes > 0
 }
 
 /** Fills `point` from the value of a posting at `bytes[from]`, and returns the value's unit. */
 export function readPostedPoint(bytes: Buffer, from: number, point: Float64Array): number {
   const unit = bytes.readFloatBE(from)
   const { length } = point
-  if (length >= BYTES_FROM) {
+  if (length >= BYTES_FROM && unit > 0) {
     for (let at = 0; at < length; at++) point[at] = ((bytes[from + 4 + at]! << 24) >> 24) * unit
   } else for (let at = 0; at < length; at++) point[at] = bytes.readFloatBE(from + 4 + 4 * at)
-  return unit
+  return abs(unit)
 }

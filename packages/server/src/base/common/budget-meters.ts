@@ -18,8 +18,10 @@ export class BudgetMeters {
   /** Returns the bytes in use, by the budget's name. */
   read(): Record<string, number> {
     const names = Object.keys(this.plan.limits) as BudgetName[]
-    return Object.fromEntries(
-      names.map((name) => [name, sumOf(this.parts, (meters) => meters[name]?.() ?? 0)]),
-    )
+    return Object.fromEntries(names.map((name) => [name, this.usedBy(name)]))
+  }
+
+  usedBy(name: BudgetName): number {
+    return sumOf(this.parts, (meters) => meters[name]?.() ?? 0)
   }
 }

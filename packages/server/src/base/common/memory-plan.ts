@@ -177,6 +177,8 @@ const STORE_SHARE = 1 / 4
 const STORE_SHARE_MAX = 1 / 2
 /** The highest `memoryBytesMax`. */
 const STORE_BYTES_MAX = 65_536 * MIB
+/** The kernel of vector search has addresses of 32 bits. */
+const VECTOR_BYTES_MAX = 2_048 * MIB
 
 export function planMemory(options: MemoryOptions, limit: MemoryLimit): MemoryPlan {
   const source = options.totalMemoryBytes === undefined ? limit.source : 'option'
@@ -272,6 +274,15 @@ function grow(budgets: readonly Entry[], sizes: Sizes, spareBytes: number): numb
 function rowBudgets(totalBytes: number): RowBudgets {
   const eighth = Math.floor((programBytes(totalBytes) - PROGRAM_BYTES) / 8)
   return { selects: 4 * eighth, rounds: eighth, lists: eighth, trimmed: 2 * eighth }
+}
+
+/**
+ * Returns the memory for vector search while SQL has no tables. It borrows SQL's budget, and what
+ * no budget needs. A share of its own would shrink the budgets of nodes without any vector.
+ */
+export function vectorBytesOf({ totalBytes, shares }: MemoryPlan): number {
+  const spareBytes = totalBytes - sumOf(Object.values(shares), (bytes) => bytes)
+  return Math.floor(Math.min(VECTOR_BYTES_MAX, shares.sqlTables + Math.max(0, spareBytes)))
 }
 
 function programBytes(totalBytes: number): number {

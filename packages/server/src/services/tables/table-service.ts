@@ -15,6 +15,7 @@ import type { NodeContext } from '../keys/node-context'
 import type { KeyspaceLoader } from '../keyspaces/keyspace-loader'
 import { ConditionService } from './conditions/condition-service'
 import type { CatalogueLoader } from './indexes/catalogue-loader'
+import type { IndexParts } from './indexes/index-parts'
 import { IndexReports } from './indexes/index-reports'
 import { IndexService } from './indexes/index-service'
 import { FillingExpiry } from './restore/fillings'
@@ -95,7 +96,7 @@ export class TableService {
     parts.local.readFiltered = (slice, bytesMax) => this.rows.filtered.read(slice, bytesMax)
     const conditionParts = { ...parts, rows: this.rows, schema: () => this.schema.current }
     const indexParts = { catalogue: parts.catalogue.load(), turns: this.rows.sources }
-    this.indexes = this.add(new IndexService({ ...conditionParts, ...indexParts }))
+    this.indexes = this.add(new IndexService({ ...conditionParts, ...indexParts }, newVectorSearch))
     const conditions = this.add(new ConditionService(conditionParts, this.indexes))
     this.store = conditions
     const finishedMs = () => this.rows.batches.finishedMs
@@ -163,4 +164,9 @@ function sweepPartsOf(
         reason: message,
       }),
   }
+}
+
+function newVectorSearch(parts: IndexParts) {
+  type Loaded = typeof import('./indexes/vectors/vector-search')
+  return new (require('./indexes/vectors/vector-search') as Loaded).VectorSearch(parts)
 }

@@ -40,6 +40,8 @@ interface Task {
   span: Span
   /** Undefined for the span of a look-up. */
   readonly pass?: Pass
+  /** If set, these postings are checked instead of the span. */
+  readonly postings?: Buffer[]
 }
 
 /** A walk over all postings of an index. The first three fields tell how things were at its start. */
@@ -83,6 +85,12 @@ export class Cleaner {
   suspect(index: StoredIndex, { partition, lower, upper }: Span): void {
     if (this.suspects.length >= SUSPECTS_MAX) return
     this.suspects.push({ index, span: { partition, lower, upper } })
+  }
+
+  /** Notes scattered postings, many of which may be stale. */
+  suspectPostings(index: StoredIndex, postings: Buffer[]): void {
+    const span = { partition: index.partition, lower: cellKey(postings.at(-1)!, 0) }
+    if (this.suspects.length < SUSPECTS_MAX) this.suspects.push({ index, span, postings })
   }
 
   tick(nowMs: number): void {
@@ -139,11 +147,13 @@ export class Cleaner {
   private async cleanPage(task: Task): Promise<boolean | undefined> {
     const { store, local, ports, node } = this.parts
     const { index, pass } = task
-    const page: Buffer[] = []
-    const { rest, keys } = await walkPage(store, task.span, (cells, at) => {
-      page.push(copyOf(cells, at, at + cellSize(cells, at)))
-      return true
-    })
+    const page = task.postings ?? []
+    const { rest, keys } = task.postings
+      ? { rest: undefined, keys: 0 }
+      : await walkPage(store, task.span, (cells, at) => {
+          page.push(copyOf(cells, at, at + cellSize(cells, at)))
+          return true
+        })
     await this.pace(keys)
     const stride = Math.ceil(page.length / SAMPLES)
     const offset = Math.floor(ports.random.unit() * stride)

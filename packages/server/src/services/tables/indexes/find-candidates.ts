@@ -38,10 +38,9 @@ export async function findCandidates(
 async function candidatesOf(
   lookUp: LookUp,
   index: StoredIndex,
-  { lower, upper }: Predicate,
+  predicate: Predicate,
   { from, to, budget, predicates }: CandidatesRequest,
 ): Promise<Candidates | null> {
-  const { termBytesMax } = index.limits
   const rowsMax = Math.min(budget, Math.ceil(CANDIDATES_MAX / predicates.length))
   const found = new FirstRows(from, to, rowsMax)
   const spansOf = (term: Buffer) => {
@@ -53,18 +52,13 @@ async function candidatesOf(
     const { whole } = found
     return [...(whole < from ? [between(whole, whole + BEHIND_SUFFIX)] : []), between(from, to)]
   }
-  /** A term that may have been cut stands for values on both sides of its bound. */
-  const keyOf = ({ term, isInclusive }: TermBound, isUpper: boolean): Buffer => {
-    const key = index.keyOf(cutTerm(term, termBytesMax))
-    return (isInclusive || term.length >= termBytesMax) === isUpper ? afterPrefix(key)! : key
-  }
   const spans = index.hasWildcards ? spansOf(WILDCARD) : []
-  if (lower?.isInclusive && upper?.isInclusive && lower.term.equals(upper.term)) {
-    spans.push(...spansOf(cutTerm(lower.term, termBytesMax)))
+  const term = onlyTermOf(index, predicate)
+  if (term !== undefined) {
+    spans.push(...spansOf(term))
   } else {
     spans.push({
-      lower: lower ? keyOf(lower, false) : afterPrefix(index.keyOf(WILDCARD))!,
-      upper: upper ? keyOf(upper, true) : afterPrefix(index.prefix)!,
+      ...spanOfRange(index, predicate),
       visit: (cells, at) => {
         found.add(rowOfPosting(cells, at))
         return true
@@ -73,6 +67,28 @@ async function candidatesOf(
     })
   }
   return (await lookUp.walk(index, spans, budget + 1)) ? found.finish() : null
+}
+
+/** Returns the term of an equality as the index stores it; undefined for a range. */
+export function onlyTermOf(index: StoredIndex, { lower, upper }: Predicate): Buffer | undefined {
+  const isEquality = lower?.isInclusive && upper?.isInclusive && lower.term.equals(upper.term)
+  return isEquality ? cutTerm(lower.term, index.limits.termBytesMax) : undefined
+}
+
+export function spanOfRange(
+  index: StoredIndex,
+  { lower, upper }: Predicate,
+): { lower: Buffer; upper: Buffer } {
+  const { termBytesMax } = index.limits
+  /** A term that may have been cut stands for values on both sides of its bound. */
+  const keyOf = ({ term, isInclusive }: TermBound, isUpper: boolean): Buffer => {
+    const key = index.keyOf(cutTerm(term, termBytesMax))
+    return (isInclusive || term.length >= termBytesMax) === isUpper ? afterPrefix(key)! : key
+  }
+  return {
+    lower: lower ? keyOf(lower, false) : afterPrefix(index.keyOf(WILDCARD))!,
+    upper: upper ? keyOf(upper, true) : afterPrefix(index.prefix)!,
+  }
 }
 
 /** Keeps the lowest candidates within two bounds. */

@@ -1,4 +1,4 @@
-import type { IndexAccess, IndexRequest, Table } from '@cassiopeia/cql'
+import type { IndexAccess, IndexRequest, NearestRequest, Table } from '@cassiopeia/cql'
 import { BoundedMap, CassioError, type ConsistencyCode, keyspaceNumber } from '@cassiopeia/protocol'
 import type { ClusterView } from '../../../cluster/topology/cluster-view'
 import { checkReplicas } from '../../../cluster/topology/peer-interface'
@@ -28,6 +28,13 @@ export interface IndexCall {
   readonly request: IndexRequest
 }
 
+/** See `VectorSearch`. */
+export interface NearestFinder {
+  find(lookUp: LookUp, request: NearestRequest): Promise<unknown>
+  tick(): void
+  close(): Promise<void>
+}
+
 interface Choice {
   readonly view: ClusterView
   readonly untilMs: number
@@ -48,6 +55,7 @@ export class IndexCalls {
   constructor(
     private readonly parts: IndexParts,
     private readonly cleaner: Cleaner,
+    private readonly vectors: () => NearestFinder,
   ) {}
 
   /** See `IndexAccess.ask`. */
@@ -89,7 +97,8 @@ export class IndexCalls {
     try {
       const { request } = call
       if (request.kind === 'view') answer = await findViewPostings(lookUp, request)
-      else if (request.kind === 'candidates') answer = await findCandidates(lookUp, request)
+      else if (request.kind === 'nearest') answer = await this.vectors().find(lookUp, request)
+      else answer = await findCandidates(lookUp, request)
     } catch (error) {
       if ((error as CassioError).code !== 'CASSIO_CORRUPT') throw error
     }

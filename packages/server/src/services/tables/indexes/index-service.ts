@@ -4,7 +4,7 @@ import { FeatureLevel, featureLevelOf } from '@cassiopeia/protocol'
 import { usesShortcut } from '../../../base/common/shortcuts'
 import { Builder } from './builder'
 import { Cleaner } from './cleaner'
-import { INDEX_METHOD, type IndexCall, IndexCalls } from './index-calls'
+import { INDEX_METHOD, type IndexCall, IndexCalls, type NearestFinder } from './index-calls'
 import type { IndexParts } from './index-parts'
 import { whenBuilt } from './view-postings'
 
@@ -31,6 +31,7 @@ export interface IndexState {
  * - `Builder` makes the catalogue match the schema.
  * - `Cleaner` removes stale postings.
  * - `IndexCalls` sends a query's requests to the replicas, which answer through a `LookUp`.
+ * - `VectorSearch` answers the requests for nearest vectors.
  *
  * @see docs/internals/indexes.md
  */
@@ -40,13 +41,17 @@ export class IndexService implements IndexAccess {
   private readonly builder: Builder
   private readonly cleaner: Cleaner
   private readonly calls: IndexCalls
+  private vectors: NearestFinder | undefined
 
-  constructor(readonly parts: IndexParts) {
+  constructor(
+    readonly parts: IndexParts,
+    private readonly newVectors: (parts: IndexParts) => NearestFinder,
+  ) {
     this.firstBudget = tuningOf(parts.ports).threshold('indexes.budget', FIRST_BUDGET, 1)
     this.servesFilters = usesShortcut(parts.ports, 'tables.indexes')
     this.builder = new Builder(parts)
     this.cleaner = new Cleaner(parts)
-    this.calls = new IndexCalls(parts, this.cleaner)
+    this.calls = new IndexCalls(parts, this.cleaner, () => this.loadVectors())
   }
 
   ask<Answer>(...asked: Parameters<IndexAccess['ask']>): Promise<Answer[] | undefined> {
@@ -76,6 +81,10 @@ export class IndexService implements IndexAccess {
     if (!this.isEnabled) return
     this.builder.wake()
     this.cleaner.tick(nowMs)
+    for (const { definition } of this.parts.catalogue.indexes.values()) {
+      if (definition.kind === 'vector') this.loadVectors()
+    }
+    this.vectors?.tick()
   }
 
   answerPeer(
@@ -88,7 +97,12 @@ export class IndexService implements IndexAccess {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.builder.close(), this.cleaner.close()])
+    await Promise.all([this.builder.close(), this.cleaner.close(), this.vectors?.close()])
+  }
+
+  private loadVectors(): NearestFinder {
+    this.vectors ??= this.newVectors(this.parts)
+    return this.vectors
   }
 
   private get isEnabled(): boolean {

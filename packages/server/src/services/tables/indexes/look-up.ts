@@ -15,7 +15,7 @@ export class LookUp {
   /** @param bitmap One bit for each partition of the keyspace that this replica answers for. */
   constructor(
     readonly parts: IndexParts,
-    private readonly cleaner: Cleaner,
+    readonly cleaner: Cleaner,
     private readonly bitmap: Uint8Array,
     private readonly deadlineMs: number,
   ) {}
@@ -41,7 +41,11 @@ export class LookUp {
    */
   async walk(
     index: StoredIndex,
-    spans: readonly (Pick<Span, 'upper' | 'reverse'> & { lower: Buffer; visit: Visitor; budget?: number })[],
+    spans: readonly (Pick<Span, 'upper' | 'reverse'> & {
+      lower: Buffer
+      visit: Visitor
+      budget?: number
+    })[],
     expected?: number,
   ): Promise<boolean> {
     const { store } = this.parts
