@@ -66,7 +66,7 @@ export class IndexedReader implements TableReader {
 
   constructor(
     private readonly reader: TableReader,
-    private readonly indexes: IndexAccess,
+    readonly indexes: IndexAccess,
     prepared: readonly PreparedPredicate[],
     private readonly execution: Execution,
     limit: number,

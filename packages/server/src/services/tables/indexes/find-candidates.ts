@@ -52,7 +52,7 @@ async function candidatesOf(
     const { whole } = found
     return [...(whole < from ? [between(whole, whole + BEHIND_SUFFIX)] : []), between(from, to)]
   }
-  const spans = index.hasWildcards ? spansOf(WILDCARD) : []
+  const spans: Parameters<LookUp['walk']>[1][number][] = index.hasWildcards ? spansOf(WILDCARD) : []
   const term = onlyTermOf(index, predicate)
   if (term !== undefined) {
     spans.push(...spansOf(term))
