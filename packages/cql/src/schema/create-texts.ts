@@ -60,7 +60,11 @@ export function viewText(view: Table, withInternals: boolean): string {
   return `${lines.join('\n    ')}\n ${withText(view, options, withInternals)};`
 }
 
-function withText({ clustering, stored }: Table, options: string[], withInternals: boolean): string {
+function withText(
+  { clustering, stored }: Table,
+  options: string[],
+  withInternals: boolean,
+): string {
   const order = clustering.map(
     (column) => `${quoteName(column.name)} ${column.isDescending ? 'DESC' : 'ASC'}`,
   )

@@ -63,7 +63,8 @@ export function editForRestore(
     draft.keyspace = { ...draft.keyspace, isByDatacenter, isDurable }
   }
   adoptTypes(draft, source.types)
-  for (const table of source.tables.flatMap(withViews)) checkPartitionKey(draft, table, source.types)
+  for (const table of source.tables.flatMap(withViews))
+    checkPartitionKey(draft, table, source.types)
   for (const table of source.tables) {
     for (const index of table.indexes) {
       const column = table.columns.find(({ name }) => name === index.column)
@@ -134,9 +135,7 @@ function endFill(draft: KeyspaceDraft, number: number, action: 'switch' | 'aband
   const table = tables.find(({ filling }) => filling?.number === number)
   if (table !== undefined) {
     draft.setTable(
-      action === 'switch'
-        ? withFreeNames(draft, table.filling!)
-        : { ...table, filling: undefined },
+      action === 'switch' ? withFreeNames(draft, table.filling!) : { ...table, filling: undefined },
     )
   } else if (action === 'switch' && !tables.some((each) => each.number === number)) {
     throw invalid('A table was dropped, or another restore has begun, while it was restored.')

@@ -60,16 +60,18 @@ export function dropType(draft: KeyspaceDraft, { name }: StoredUserType): void {
 
 /** With another field, the same key would have two serialized forms, and so two tokens. */
 export function refuseInPartitionKey(draft: KeyspaceDraft, name: string): void {
-  const tables = draft.allTables.flatMap(withViews).filter(({ columns }) =>
-    columns.some(
-      ({ kind, type }) =>
-        kind === 'partition' &&
-        containsType(
-          draft.types.resolve(type),
-          (each) => each.kind === 'user' && each.name === name,
-        ),
-    ),
-  )
+  const tables = draft.allTables
+    .flatMap(withViews)
+    .filter(({ columns }) =>
+      columns.some(
+        ({ kind, type }) =>
+          kind === 'partition' &&
+          containsType(
+            draft.types.resolve(type),
+            (each) => each.kind === 'user' && each.name === name,
+          ),
+      ),
+    )
   if (tables.length === 0) return
   throw invalid(
     `Cannot add new field to user type ${name} as the type is being used in partition key by the ` +

@@ -91,7 +91,8 @@ function viewColumns(
   })
   const left = new Set(named.length > 0 ? named : table.columns)
   for (const { name, kind } of left) {
-    if (kind === 'static') throw invalid(`A materialized view cannot have the static column ${name}`)
+    if (kind === 'static')
+      throw invalid(`A materialized view cannot have the static column ${name}`)
   }
   const key = [...partitionKey, ...clustering].map(columnOf)
   for (const column of key) {

@@ -16,6 +16,7 @@ export {
   type TableStatement,
 } from './edit-schema'
 export { schemaBytesOf, schemaFromStatements } from './from-statements'
+export { type SimilarityName, similarityOf } from './index-options'
 export {
   datacentersOf,
   type KeyspaceOptions,
@@ -39,6 +40,4 @@ export {
   storedSchemaOf,
 } from './stored'
 export { isSystemKeyspace } from './system-names'
-
 export { batchWindowMs, GRACE_MS_MIN, optionOf, TABLE_OPTION_NAMES } from './table-options'
-export { type SimilarityName, similarityOf } from './index-options'

@@ -257,7 +257,8 @@ function unpackView(packed: PackedView): StoredView {
 }
 
 function unpackTable(packed: PackedTable): StoredTable {
-  const [name, id, number, columns, options, indexes, dropped, filling, batchesFromMs, views] = packed
+  const [name, id, number, columns, options, indexes, dropped, filling, batchesFromMs, views] =
+    packed
   return {
     name,
     id: Buffer.from(id).toString('hex'),

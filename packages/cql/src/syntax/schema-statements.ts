@@ -65,7 +65,8 @@ export function alter(cursor: Cursor): SchemaStatement {
     cursor.expect('with')
     return { kind: 'alterView', isOptional, name, properties: properties(cursor) }
   }
-  if (!cursor.accept('type')) throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or MATERIALIZED VIEW')
+  if (!cursor.accept('type'))
+    throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or MATERIALIZED VIEW')
   const isOptional = ifExists(cursor)
   const name = userTypeName(cursor)
   return { kind: 'alterType', isOptional, name, alteration: typeAlteration(cursor) }

@@ -42,5 +42,7 @@ export function whereText(relations: readonly ViewRelation[]): string {
 function spaced(tokens: readonly string[]): string {
   const touches = (before: string, token: string) =>
     '([{'.includes(before) || ')]},:'.includes(token) || (token === '(' && /^\w/.test(before))
-  return tokens.map((each, at) => (touches(tokens[at - 1] ?? '(', each) ? each : ` ${each}`)).join('')
+  return tokens
+    .map((each, at) => (touches(tokens[at - 1] ?? '(', each) ? each : ` ${each}`))
+    .join('')
 }

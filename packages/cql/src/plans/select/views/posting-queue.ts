@@ -75,7 +75,11 @@ export function boundPast(prefix: string, isReverse: boolean): string {
 }
 
 /** Returns what is left of some spans when a read has reached a bound. */
-export function spansFrom(spans: readonly TextSpan[], bound: string, isReverse: boolean): TextSpan[] {
+export function spansFrom(
+  spans: readonly TextSpan[],
+  bound: string,
+  isReverse: boolean,
+): TextSpan[] {
   const clip = ([lower, upper]: TextSpan): TextSpan =>
     isReverse ? [lower, bound < upper ? bound : upper] : [bound > lower ? bound : lower, upper]
   return spans.map(clip).filter(([lower, upper]) => lower < upper)

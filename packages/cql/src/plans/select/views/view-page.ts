@@ -80,7 +80,7 @@ export class ViewPage {
     // From here on, the plan counts what it keeps of the page.
     this.memory?.charge(-bytes)
     const open = mayHaveMore || this.isFull ? partitions.at(-1) : undefined
-    const next = open?.rows.at(-1)!.cursor
+    const next = open?.rows.at(-1)?.cursor
     return { partitions, next, openPartitionKey: open?.partitionKey, hiddenCells: 0, bytes }
   }
 }

@@ -53,7 +53,7 @@ export function checkSchemaStatement(
     const need = statement.kind === 'truncate' ? 'write-table' : 'schema'
     let table = 'table' in statement ? statement.table.name : statement.name.name
     if (statement.kind === 'alterView' || statement.kind === 'dropView') {
-      table = keyspace?.views.get(table)?.viewOf!.table.name ?? ''
+      table = keyspace?.views.get(table)?.viewOf?.table.name ?? ''
     }
     if (statement.kind.endsWith('Type')) table = ''
     if (statement.kind === 'dropIndex') {
