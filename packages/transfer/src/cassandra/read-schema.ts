@@ -27,8 +27,11 @@ export interface FoundTable {
   readonly columns: readonly FoundColumn[]
   readonly indexes: readonly FoundIndex[]
   readonly triggers: readonly string[]
-  readonly views: readonly string[]
+  readonly views: readonly FoundView[]
 }
+
+/** Its `row` is that in `system_schema.views`. */
+export type FoundView = Pick<FoundTable, 'name' | 'row' | 'columns'>
 
 export interface FoundType {
   readonly name: string
@@ -70,23 +73,30 @@ export async function readKeyspace(
     rows.filter((row) => row[field] === table)
   const [columns, indexes] = [await read('columns'), await read('indexes')]
   const [triggers, views] = [await read('triggers'), await read('views')]
+  const columnsOf = (table: unknown) => {
+    const masked = ofTable(masks, table).map((mask) => mask.column_name)
+    return ofTable(columns, table)
+      .map((column) => columnOf(column, masked.includes(column.column_name)))
+      .sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || a.position - b.position)
+  }
   const tables = (await read('tables')).map((row): FoundTable => {
     const table = row.table_name as string
-    const masked = ofTable(masks, table).map((mask) => mask.column_name)
     return {
       name: table,
       flags: [...((row.flags ?? []) as string[])],
       row,
-      columns: ofTable(columns, table)
-        .map((column) => columnOf(column, masked.includes(column.column_name)))
-        .sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind) || a.position - b.position),
+      columns: columnsOf(table),
       indexes: ofTable(indexes, table).map((index) => ({
         name: index.index_name as string,
         isCustom: index.kind === 'CUSTOM',
         options: index.options as Map<string, string>,
       })),
       triggers: ofTable(triggers, table).map((trigger) => trigger.trigger_name as string),
-      views: ofTable(views, table, 'base_table_name').map((view) => view.view_name as string),
+      views: ofTable(views, table, 'base_table_name').map((view) => ({
+        name: view.view_name as string,
+        row: view,
+        columns: columnsOf(view.view_name),
+      })),
     }
   })
   const functions = [...(await read('functions')), ...(await read('aggregates'))]

@@ -5,6 +5,7 @@
  */
 import {
   CqlError,
+  checkViewFilters,
   parseType,
   quoteName,
   quoteString,
@@ -13,12 +14,19 @@ import {
   type TypeSyntax,
 } from '@cassiopeia/cql'
 import type { Gap } from './gaps'
-import type { FoundColumn, FoundIndex, FoundKeyspace, FoundTable, FoundType } from './read-schema'
+import type {
+  FoundColumn,
+  FoundIndex,
+  FoundKeyspace,
+  FoundTable,
+  FoundType,
+  FoundView,
+} from './read-schema'
 
 export interface TranslatedTable {
   readonly name: string
   readonly columns: readonly FoundColumn[]
-  /** `CREATE TABLE`, and then its indexes. */
+  /** `CREATE TABLE`, and then its indexes and views. */
   readonly statements: readonly string[]
   /** Compact tables have no row markers: a row ends with its last value. */
   readonly isCompact: boolean
@@ -39,9 +47,6 @@ export class SchemaTranslator {
   /** @returns undefined if the table cannot be copied at all. */
   translate(table: FoundTable): TranslatedTable | undefined {
     const { name, flags } = table
-    for (const view of table.views) {
-      this.lack('views', `materialized view ${view} of ${name}`, 'is left out')
-    }
     for (const trigger of table.triggers) {
       this.lack('triggers', `trigger ${trigger} of ${name}`, 'is left out')
     }
@@ -69,13 +74,18 @@ export class SchemaTranslator {
     const create = this.tableText(table, columns)
     const refusal = refusalOf([...this.types.values(), create])
     if (refusal !== undefined) return this.lack('types', `table ${name}`, `is left out: ${refusal}`)
-    const indexes = table.indexes.flatMap((index) => {
-      const text = indexText(index, this.nameOf(name))
+    const attempt = (kind: Gap['kind'], subject: string, text: string) => {
       const why = refusalOf([...this.types.values(), create, text])
       if (why === undefined) return text
-      return this.lack('indexes', `index ${index.name} of ${name}`, `is left out: ${why}`) ?? []
-    })
-    return { name, columns, statements: [create, ...indexes], isCompact }
+      return this.lack(kind, `${subject} of ${name}`, `is left out: ${why}`) ?? []
+    }
+    const indexes = table.indexes.flatMap((index) =>
+      attempt('indexes', `index ${index.name}`, indexText(index, this.nameOf(name))),
+    )
+    const views = table.views.flatMap((view) =>
+      attempt('views', `materialized view ${view.name}`, this.viewText(view, name)),
+    )
+    return { name, columns, statements: [create, ...indexes, ...views], isCompact }
   }
 
   /** Adds a user type that perhaps no table uses. */
@@ -109,25 +119,38 @@ export class SchemaTranslator {
   }
 
   private tableText(table: FoundTable, columns: readonly FoundColumn[]): string {
-    const ofKind = (kind: FoundColumn['kind']) => columns.filter((column) => column.kind === kind)
-    const namesOf = (kind: FoundColumn['kind']) => ofKind(kind).map(({ name }) => quoteName(name))
     const definitions = columns.map(
       ({ name, type, kind }) => `${quoteName(name)} ${type}${kind === 'static' ? ' STATIC' : ''}`,
     )
+    const [key, clauses] = this.keyAndClauses({ ...table, columns })
+    const name = this.nameOf(table.name)
+    return `CREATE TABLE IF NOT EXISTS ${name} (${definitions.join(', ')}, ${key})${clauses}`
+  }
+
+  private viewText({ name, row, columns }: FoundView, table: string): string {
+    const names = row.include_all_columns ? ['*'] : columns.map((column) => quoteName(column.name))
+    // Views of Cassandra 3 may have a default TTL, which has no effect.
+    const options = { ...row, default_time_to_live: undefined }
+    const [key, clauses] = this.keyAndClauses({ name, row: options, columns })
+    return (
+      `CREATE MATERIALIZED VIEW IF NOT EXISTS ${this.nameOf(name)} AS SELECT ${names.join(', ')} ` +
+      `FROM ${this.nameOf(table)} WHERE ${row.where_clause} ${key}${clauses}`
+    )
+  }
+
+  private keyAndClauses(table: FoundTable | FoundView): [key: string, clauses: string] {
+    const ofKind = (kind: FoundColumn['kind']) => table.columns.filter((each) => each.kind === kind)
+    const namesOf = (kind: FoundColumn['kind']) => ofKind(kind).map(({ name }) => quoteName(name))
     const key = [`(${namesOf('partition_key').join(', ')})`, ...namesOf('clustering')].join(', ')
     const order = ofKind('clustering').map(
       ({ name, isDescending }) => `${quoteName(name)} ${isDescending ? 'DESC' : 'ASC'}`,
     )
     const clauses = this.optionClauses(table)
     if (order.length > 0) clauses.unshift(`CLUSTERING ORDER BY (${order.join(', ')})`)
-    return (
-      `CREATE TABLE IF NOT EXISTS ${this.nameOf(table.name)} ` +
-      `(${definitions.join(', ')}, PRIMARY KEY (${key}))` +
-      (clauses.length > 0 ? ` WITH ${clauses.join(' AND ')}` : '')
-    )
+    return [`PRIMARY KEY (${key})`, clauses.length > 0 ? ` WITH ${clauses.join(' AND ')}` : '']
   }
 
-  private optionClauses({ name: table, row }: FoundTable): string[] {
+  private optionClauses({ name: table, row }: FoundTable | FoundView): string[] {
     return TABLE_OPTION_NAMES.flatMap((name) => {
       const value = row[name] ?? undefined
       if (value === undefined || name === 'extensions') return []
@@ -185,7 +208,8 @@ function indexText({ name, isCustom, options }: FoundIndex, table: string): stri
 /** Returns why a node would refuse the statements, or undefined. */
 function refusalOf(statements: readonly string[]): string | undefined {
   try {
-    schemaFromStatements(statements)
+    const schema = schemaFromStatements(statements)
+    for (const { keyspace } of schema.tables) checkViewFilters(schema, keyspace)
     return undefined
   } catch (error) {
     if (error instanceof CqlError) return error.message

@@ -16,9 +16,12 @@ const TYPES = [{ name: 'odd', fields: [['v', "'x.Y'"]] as const }]
 
 test.each<[string, Partial<FoundTable>, string[], string | undefined]>([
   [
-    'views and triggers',
-    { views: ['v'], triggers: ['g'] },
-    ['views', 'triggers'],
+    'a view with a function of its own, and triggers',
+    {
+      views: [{ name: 'v', columns: [KEY], row: { where_clause: 'k = ks.f(1)' } }],
+      triggers: ['g'],
+    },
+    ['triggers', 'views'],
     'k int, v text,',
   ],
   [
@@ -28,10 +31,10 @@ test.each<[string, Partial<FoundTable>, string[], string | undefined]>([
     '(k int, P',
   ],
   [
-    'a vector with an index',
+    'a vector with a custom index',
     {
       columns: [KEY, column('v', 'vector<float, 2>')],
-      indexes: [{ name: 'i', isCustom: true, options: new Map([...SASI, ['class_name', 'sai']]) }],
+      indexes: [{ name: 'i', isCustom: true, options: SASI }],
     },
     ['indexes'],
     'v vector<float, 2>,',
