@@ -138,7 +138,11 @@ function printsMoreDigits(ours: Answer, cassandras: Answer): boolean {
 }
 
 /** Whether Cassandra may return wrong rows for a `SELECT` that follows these steps. */
-function selectsWrongly(table: DrawnTable, select: string, earlier: readonly Step[]): boolean {
+export function selectsWrongly(
+  table: DrawnTable,
+  select: string,
+  earlier: readonly Step[],
+): boolean {
   const where = select.split(' WHERE ')[1] ?? ''
   // Cassandra sorts these rows by their JSON, which it takes for a value of the ordering column.
   const hasKeyIn = table.partitionKey.some(({ name }) => where.includes(`${name} IN `))
@@ -192,9 +196,7 @@ export function drawCase(seed: number, stepCount: number, indexedShare?: number)
     const step: Step = {
       text,
       kind: isWrite ? 'write' : 'select',
-      values: values.map((value) =>
-        value === undefined ? 'unset' : (value?.toString('hex') ?? null),
-      ),
+      values: values.map(hexOf),
       isPrepared: random.chance(0.6),
       pageSize: canPage ? pick(random, [0, 0, 1, 2, 3, 5, 100]) : 0,
       timestamp: at,
@@ -204,6 +206,11 @@ export function drawCase(seed: number, stepCount: number, indexedShare?: number)
     if (at % 10 === 0) steps.push({ text: `SELECT * FROM ${table.name}`, kind: 'select' })
   }
   return steps
+}
+
+/** Returns a bound value as a `Step` has it. */
+export function hexOf(value: Value | undefined): string | null {
+  return value === undefined ? 'unset' : (value?.toString('hex') ?? null)
 }
 
 /** Frames do not say what is frozen. */

@@ -79,3 +79,23 @@ test('tables: two restores of one table begin together: it gets the rows of one 
 
     expect(await run('SELECT k FROM shop.t')).toHaveLength(1)
   }))
+
+test('tables: a table has a view: it returns too, under another name if its own is taken', () =>
+  withShop(async (site, run) => {
+    await run(
+      'CREATE TABLE shop.t (k int PRIMARY KEY, v int)',
+      `CREATE MATERIALIZED VIEW shop.m AS SELECT * FROM shop.t
+        WHERE k > 0 AND v IS NOT NULL PRIMARY KEY (v, k)`,
+      'UPDATE shop.t SET v = 7 WHERE k IN (0, 1)',
+    )
+    await site.backUp()
+    await run('UPDATE shop.t SET v = 8 WHERE k IN (1, 2)')
+    await site.restore(TABLE)
+    expect(await run('SELECT * FROM shop.m')).toEqual([{ v: 7, k: 1 }])
+
+    await run('DROP MATERIALIZED VIEW shop.m', 'DROP TABLE shop.t')
+    await run('CREATE TABLE shop.m (k int PRIMARY KEY)')
+    await site.restore(TABLE)
+    const [view] = await run('SELECT view_name FROM system_schema.views')
+    expect(await run(`SELECT * FROM shop.${view!.view_name}`)).toEqual([{ v: 7, k: 1 }])
+  }))

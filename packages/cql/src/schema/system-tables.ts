@@ -34,6 +34,8 @@ const DEFINITIONS: Readonly<Record<string, readonly string[]>> = {
   system: [
     `"IndexInfo" (table_name text, index_name text, value blob,
       PRIMARY KEY (table_name, index_name))`,
+    `built_views (keyspace_name text, view_name text, status_replicated boolean,
+      PRIMARY KEY (keyspace_name, view_name))`,
     `local (key text PRIMARY KEY, ${NODE_COLUMNS}, bootstrapped text, broadcast_address inet,
       broadcast_port int, cluster_name text, cql_version text, gossip_generation int,
       listen_address inet, listen_port int, native_protocol_version text, partitioner text,

@@ -86,7 +86,10 @@ export class ViewReader implements TableReader {
 
   async readTokens(read: TokenRead): Promise<RowPage> {
     const termOf = (token: bigint) => VIEW_TAG + textOfToken(token)
-    const span = [termOf(read.lowest), behind(termOf(read.highest))] as const
+    // An empty key, which only a view can have, has the lowest token. Tools scan the ring from above
+    // that token, and Cassandra shows them the key.
+    const lowest = read.lowest - 1n === ALL_TOKENS.lowest ? ALL_TOKENS.lowest : read.lowest
+    const span = [termOf(lowest), behind(termOf(read.highest))] as const
     const passed = this.passedBy(read, read.skipsPartition)
     return this.page({ ...read, isReverse: false }, [span], passed)
   }

@@ -28,7 +28,7 @@ const TOKEN_SET: SetType = { kind: 'set', element: NATIVE.text, isFrozen: false 
 const ANY_ADDRESS = Buffer.alloc(4)
 
 /** The values of a row by the names of its columns. A Buffer is serialized already. */
-type Fields = Readonly<Record<string, string | number | Buffer | undefined>>
+type Fields = Readonly<Record<string, string | number | boolean | Buffer | undefined>>
 
 /** Drivers refuse a node whose cluster has another name, so the name has a part of the id. */
 export function clusterNameOf({ clusterId }: ClusterMap): string {
@@ -73,6 +73,7 @@ export class SystemRows {
     const own = view.memberAt(view.ownIndex)!
     if (table === 'local') return [this.localFields(own, schema)]
     if (table === 'IndexInfo') return this.builtIndexes()
+    if (table === 'built_views') return this.builtViews()
     if (table !== 'peers' && table !== 'peers_v2') return []
     const ownPort = parseAddress(own.address).port
     return view.map.members.flatMap((member) => {
@@ -95,9 +96,16 @@ export class SystemRows {
 
   /** The indexes that this node has built. As in Cassandra, `table_name` is the keyspace. */
   private builtIndexes(): Fields[] {
-    return this.tables.indexes.states().flatMap(({ table, name, isBuilt }) => {
-      const isListed = isBuilt && table.indexes.some((index) => index.name === name)
+    return this.tables.indexes.states().flatMap(({ table, name, isBuilt, isView }) => {
+      const isListed = isBuilt && !isView
       return isListed ? { table_name: table.keyspace, index_name: name } : []
+    })
+  }
+
+  private builtViews(): Fields[] {
+    return this.tables.indexes.states().flatMap(({ table, name, isBuilt, isView }) => {
+      const fields = { keyspace_name: table.keyspace, view_name: name, status_replicated: true }
+      return isBuilt && isView ? fields : []
     })
   }
 

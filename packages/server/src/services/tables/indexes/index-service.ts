@@ -15,6 +15,8 @@ const FIRST_BUDGET = 128
 export interface IndexState {
   readonly table: Table
   readonly name: string
+  /** A materialized view may have the name of an index. */
+  readonly isView: boolean
   readonly isBuilt: boolean
   /** From 0 to 1. */
   readonly progress: number
@@ -64,11 +66,13 @@ export class IndexService implements IndexAccess {
   states(): IndexState[] {
     const { builder, parts } = this
     return parts.schema().tables.flatMap((table) =>
-      definedIndexes(table).map(({ name, id }) => {
+      definedIndexes(table).map(({ name, id, definition }) => {
         const index = parts.catalogue.indexes.get(id)
         const { isBuilt = false, bytes = 0 } = index ?? {}
         const progress = index === undefined ? 0 : builder.progressOf(index)
-        return { table, name, isBuilt, progress, bytes, problem: builder.failures.get(id)?.reason }
+        const problem = builder.failures.get(id)?.reason
+        const isView = definition.kind === 'view'
+        return { table, name, isView, isBuilt, progress, bytes, problem }
       }),
     )
   }

@@ -1,0 +1,52 @@
+/** The schema and the postings of materialized views, as feature level 8 writes them. */
+import { decodeSchema, encodeSchema } from '@cassiopeia/cql'
+import { unpack } from '@cassiopeia/protocol'
+import { Catalogue } from '../../packages/server/src/services/tables/indexes/catalogue'
+import { withTables } from '../../packages/server/test/tables/cluster'
+import { type FrozenFiles, filesOf, frozen, putFiles } from './frozen'
+
+const OPTIONS = { nodes: 1, seed: 'formats', node: { segmentBytes: 4_096 } }
+const LONG = 'x'.repeat(300)
+const SCHEMA = [
+  'CREATE TABLE t (k text, c int, v text, w int, PRIMARY KEY (k, c))',
+  `CREATE MATERIALIZED VIEW m AS SELECT v, c, k, w FROM t
+    WHERE v IS NOT NULL AND k IS NOT NULL AND (c) > (1) PRIMARY KEY (v, c, k)
+    WITH CLUSTERING ORDER BY (c DESC, k ASC) AND comment = 'frozen'`,
+  ...['a', LONG].map((v) => `UPDATE t SET v = '${v}', w = 7 WHERE k = '${v}' AND c IN (1, 2, 3)`),
+  'SELECT * FROM m',
+]
+
+async function make(): Promise<FrozenFiles> {
+  let files: FrozenFiles = {}
+  await withTables({ ...OPTIONS, schema: SCHEMA }, async (_, cluster) => {
+    await cluster.advance(2_000)
+    files = filesOf(cluster.machine(0))
+  })
+  return files
+}
+
+afterEach(() => jest.restoreAllMocks())
+
+test('formats: views: answer without a new build, and only they need format 2', async () => {
+  const files = await frozen('views-1', make)
+  await withTables(OPTIONS, async (world, cluster) => {
+    const added = jest.spyOn(Catalogue.prototype, 'add')
+    cluster.kill(0)
+    await cluster.advance(60_000)
+    cluster.machine(0).disk.wipe()
+    putFiles(cluster.machine(0), files)
+    await cluster.run(cluster.restart(0))
+    for (const v of ['a', LONG]) {
+      const rows = await world.run('SELECT * FROM m WHERE v = ?', [v], { isIdempotent: true })
+      expect(rows).toEqual([3, 2].map((c) => ({ v, c, k: v, w: 7 })))
+    }
+    expect(added).not.toHaveBeenCalled()
+
+    // biome-ignore lint/complexity/useLiteralKeys: the field is private
+    const content = () => cluster.node(0)['services'].membership.view!.map.cqlSchema!.content
+    expect(encodeSchema(decodeSchema(content()))).toEqual(content())
+    expect(unpack(content())).toEqual([2, expect.anything()])
+    await world.run('DROP MATERIALIZED VIEW m')
+    expect(unpack(content())).toEqual([1, expect.anything()])
+  })
+})
