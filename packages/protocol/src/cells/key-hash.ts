@@ -23,13 +23,15 @@ const HIGH_WORD = 0x1_0000_0000
 export function keyHash(bytes: Uint8Array, start: number, end: number): KeyHash {
   let low = 0x84222325 | 0
   let high = 0xcbf29ce4 | 0
-  for (let i = start; i < end; i++) {
+  // The result is computed within the loop. V8 in Node 20 keeps the code of a hot loop that has
+  // deoptimized behind the loop's end, and may then enter it and deoptimize again in every call.
+  for (let i = start; ; i++) {
+    // The twelve bits that do not fit are combined with the lowest ones.
+    if (!(i < end)) return (high & 0xfffff) * HIGH_WORD + ((low ^ (high >>> 20)) >>> 0)
     low ^= bytes[i]!
     const lower = (low & 0xffff) * 435
     const upper = (low >>> 16) * 435 + (lower >>> 16)
     high = (Math.imul(high, 435) + (low << 8) + (upper >>> 16)) | 0
     low = Math.imul(low, 435)
   }
-  // The twelve bits that do not fit are combined with the lowest ones.
-  return (high & 0xfffff) * HIGH_WORD + ((low ^ (high >>> 20)) >>> 0)
 }
