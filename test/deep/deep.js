@@ -41,7 +41,7 @@ An area is a package (storage), a folder of test (formats), the start of a test 
   worlds      the gate's simulated tests, with other latencies and node ids than their seeds give
   faults      the storage engine fails at every I/O call, and every bit of its files is flipped
   planted     each planted bug must be found
-  simulate, members, atomic, transactions, protocols, everything
+  simulate, members, atomic, transactions, protocols, everything, tables, indexes, programs
               simulated clusters of each kind, with new seeds
   datacenters, or one of datacenters-members, datacenters-atomic, ...
               the same with datacenters and keyspaces

@@ -13,7 +13,7 @@ const { V8_FLAGS } = require('../jest/v8-flags')
 const { ROOT, simulatedFolders, testFilesThatImport } = require('./test-files')
 
 /** The kinds of simulated runs that have a flag. */
-const KINDS = ['members', 'atomic', 'transactions', 'protocols', 'everything', 'tables']
+const KINDS = ['members', 'atomic', 'transactions', 'protocols', 'everything', 'tables', 'indexes']
 /** A pass simulates each kind in this many jobs, each of which begins seeds for a minute. */
 const JOBS_PER_KIND = 5
 /** A pass tries the planted bugs in this many parts, each of which takes a few minutes. */

@@ -81,7 +81,7 @@ export const SITE_CHANGES = Object.freeze([
 export type SiteChange = (typeof SITE_CHANGES)[number]
 
 /** Faults of runs with CQL tables: see `tables/draw-tables.ts`. */
-export type TableFaultKind = 'ambush' | 'clientClocks' | 'stampLead'
+export type TableFaultKind = 'ambush' | 'clientClocks' | 'stampLead' | 'indexDamage'
 
 export type FaultKind =
   | (typeof FAULT_KINDS)[number]

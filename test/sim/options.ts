@@ -3,6 +3,7 @@ import {
   ATOMIC_SEEDS,
   DATACENTER_SEEDS,
   EVERYTHING_SEEDS,
+  INDEX_SEEDS,
   MEMBER_SEEDS,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
@@ -62,6 +63,7 @@ Which runs
                    ${Object.keys(WORKLOADS).join(', ')}
   --everything     runs with all of these and all workloads at once, from ${EVERYTHING_SEEDS} on
   --tables         runs with clients of CQL, from ${TABLE_SEEDS} on
+  --indexes        runs with CQL indexes and views, from ${INDEX_SEEDS} on
   --datacenters    runs of any of these kinds with two or three datacenters, and keyspaces:
                    ${DATACENTER_SEEDS} is added to their seeds
   --programs       runs that mix all kinds of calls on a few keys, judged as programs see them,
@@ -152,6 +154,7 @@ function parse(argv: readonly string[]) {
         everything: { type: 'boolean' },
         programs: { type: 'boolean' },
         tables: { type: 'boolean' },
+        indexes: { type: 'boolean' },
         datacenters: { type: 'boolean' },
         workload: { type: 'string' },
         nodes: { type: 'string' },
@@ -176,6 +179,7 @@ function parse(argv: readonly string[]) {
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
   if (values.programs === true) return PROGRAM_SEEDS
+  if (values.indexes === true) return INDEX_SEEDS
   if (values.tables === true) return TABLE_SEEDS
   if (everything === true) return EVERYTHING_SEEDS
   if (protocols === true || workload !== undefined) return PROTOCOL_SEEDS

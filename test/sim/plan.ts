@@ -13,6 +13,7 @@ import { withPrograms } from './programs/draw-programs'
 import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
 import { type PlannedTables, withTables } from './tables/draw-tables'
+import { withIndexes } from './tables/indexes/draw-indexes'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
 
 export type Level = ConsistencyLevel
@@ -109,6 +110,8 @@ export interface Plan {
   readonly buggify: boolean
   /** Whether the seed lowers thresholds and switches shortcuts off. Absent: it does not. */
   readonly isTuned?: boolean
+  /** These thresholds are set by name, whether the run is tuned or not. */
+  readonly thresholds?: Readonly<Record<string, number>>
   /** Clients of all protocols, besides those of `operations`. */
   readonly workloads?: PlannedWorkloads
   /** Absent: the run has no CQL tables. */
@@ -164,6 +167,9 @@ export const TABLE_SEEDS: number = 60_000_000_000
 /** Seeds from here on are of runs that are judged as programs see them: see `programs/`. */
 export const PROGRAM_SEEDS: number = 70_000_000_000
 
+/** Seeds from here on are of runs with indexes and views; in every third, members change. */
+export const INDEX_SEEDS: number = 80_000_000_000
+
 /** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
 export const DATACENTER_SEEDS: number = 100_000_000_000
 
@@ -181,6 +187,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 
 function makePlanOfKind(seed: number): Plan {
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
+  if (seed >= INDEX_SEEDS) return withIndexes(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= PROGRAM_SEEDS) return withPrograms(makeBasePlan(seed, seed % 2 === 1))
   if (seed >= TABLE_SEEDS) return withTables(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= EVERYTHING_SEEDS) return withEverything(makeBasePlan(seed, seed % 4 > 0))
@@ -198,7 +205,8 @@ function makePlanWithDatacenters(seed: number): Plan {
   const kind = seed - DATACENTER_SEEDS
   if (kind >= TABLE_SEEDS) {
     const hasChanges = kind % 3 === 2
-    return withTables(makeDatacenterPlan(seed, { hasChanges, loss: 'loseSpareSite' }))
+    const plan = makeDatacenterPlan(seed, { hasChanges, loss: 'loseSpareSite' })
+    return kind >= INDEX_SEEDS ? withIndexes(plan) : withTables(plan)
   }
   if (kind >= EVERYTHING_SEEDS) {
     return withEverything(withLevels(makeDatacenterPlan(seed, { hasChanges: seed % 4 > 0 })))

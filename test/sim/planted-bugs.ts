@@ -19,6 +19,7 @@ import { FILE_BUGS } from './planted/files'
 import { GENERATION_BUGS } from './planted/generations'
 import { GOSSIP_BUGS } from './planted/gossip'
 import { HOME_BUGS } from './planted/home'
+import { INDEX_BUGS } from './planted/indexes'
 import { KEYSPACE_BUGS } from './planted/keyspaces'
 import { LEASE_BUGS } from './planted/leases'
 import { LEVEL_BUGS } from './planted/levels'
@@ -74,4 +75,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TABLE_FILTER_BUGS,
   ...TABLE_SWEEP_BUGS,
   ...ISOLATION_BUGS,
+  ...INDEX_BUGS,
 ]

@@ -39,10 +39,10 @@ interface ClusterInside {
 
 /** Starts the cluster of a run. */
 export function startFounders(plan: Plan): Promise<SimulatedCluster> {
-  const { nodes, seed, sites } = plan
+  const { nodes, seed, sites, thresholds } = plan
   const node = plan.mood === 'members' || sites ? foundingOptions(plan) : plan.node
-  const drawn = plan.sites === undefined ? 'drawn' : { drawnAtLeast: LONG_LINK_MINIMUMS }
-  const tuning = plan.isTuned === true ? drawn : undefined
+  const drawn = { drawnAtLeast: sites ? LONG_LINK_MINIMUMS : {}, except: thresholds ?? {} }
+  const tuning = plan.isTuned === true ? drawn : thresholds
   if (sites === undefined) return startCluster({ simulated: true, nodes, seed, node, tuning })
   // `startCluster` would copy the options, and give all nodes the same rack.
   const layout = { options: node, datacenters: datacentersOfNodes(sites).slice(0, nodes) }

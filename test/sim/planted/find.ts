@@ -3,6 +3,7 @@ import {
   ATOMIC_SEEDS,
   DATACENTER_SEEDS,
   hasWorkload,
+  INDEX_SEEDS,
   MEMBER_SEEDS,
   makePlan,
   type Plan,
@@ -22,6 +23,7 @@ const FIRST_SEEDS = {
   atomic: ATOMIC_SEEDS,
   transactions: TRANSACTION_SEEDS,
   tables: TABLE_SEEDS,
+  indexes: INDEX_SEEDS,
   programs: PROGRAM_SEEDS,
 }
 /** Not the seeds of the swarm. */

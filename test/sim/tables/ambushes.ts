@@ -2,9 +2,11 @@ import { isBatchRecordKey } from '@cassiopeia/cql'
 import { sleep } from '@cassiopeia/env'
 import { cellKey } from '@cassiopeia/protocol'
 import type { Node } from '@cassiopeia/server'
-import { type Direction, nodeName } from '../faults'
+import { type Direction, type FaultAction, nodeName } from '../faults'
 import { repairStateOf, storeOf } from '../node-gauges'
 import type { AmbushStep, PlannedAmbush } from './draw-tables'
+import { watchIndexes } from './indexes/watch-indexes'
+import { type Inside, wrap } from './inside'
 import type { Stage } from './stage'
 
 const LOOK_EVERY_MS = 100
@@ -15,9 +17,6 @@ const STORED_MS = 50
 const STRANDED_MS = 1_500
 /** Merges are this many times rarer after the faults, because a run may then wait for minutes. */
 const CALM_MERGE_FACTOR = 10
-
-// biome-ignore lint/suspicious/noExplicitAny: the private parts of a node, and their methods
-type Inside = any
 
 /**
  * Watches the steps of tables on every node. It counts the rare ones as probes, and loses a node
@@ -31,6 +30,7 @@ type Inside = any
  * | `record`, `mutations` | when it writes the record of a logged batch, and then the rows |
  * | `comparison` | when it has raised the cutoff of a partition with rows |
  * | `sweep` | when it writes the changes of a sweep |
+ * | `index-…` | see `watchIndexes` |
  */
 export class Ambushes {
   private readonly watched = new WeakSet<object>()
@@ -106,6 +106,7 @@ export class Ambushes {
     probe(headers, 'replace', 'headersOvertaken', (version) => version === undefined)
     probe(batches, 'replay', 'batchesReplayed')
     const lose = (step: AmbushStep, original: () => unknown) => this.lose(index, step, original)
+    if (stage.tables.workloads.includes('indexes')) watchIndexes(stage, service.indexes, lose)
     wrap(headers, 'complete', (original) => lose('completion', original))
     wrap(headers, 'replace', (original) => lose('header', original))
     wrap(headers, 'write', async (original) => {
@@ -137,9 +138,13 @@ export class Ambushes {
     const { forMs, how } = this.armed.splice(at, 1)[0]!
     const { world, plan, random } = scene
     this.stage.count(`cql lostAt ${step}`)
-    if (how === 'paused') {
-      world.inflict({ kind: 'ambush', atMs: 0, forMs, action: { type: 'pause', node } })
-      return sleep(world.cluster.machine(node).ports.timers, 1).then(original)
+    const after = (ms: number) => sleep(world.cluster.machine(node).ports.timers, ms).then(original)
+    if (how === 'stalled') return after(forMs)
+    if (how === 'paused' || how === 'full') {
+      const action: FaultAction =
+        how === 'full' ? { type: 'diskFull', node, roomBytes: 0 } : { type: 'pause', node }
+      world.inflict({ kind: 'ambush', atMs: 0, forMs, action })
+      return after(1)
     }
     const isBegun = how !== 'before'
     const drawnMs = isBegun ? random.between(0, BEGUN_MS + 2 * (plan.sites?.latencyMs ?? 0)) : 0
@@ -169,15 +174,4 @@ export class Ambushes {
     }
     return new Promise(() => {})
   }
-}
-
-/** Replaces a method of one object. The replacement gets a function that makes the same call. */
-function wrap(
-  on: Inside,
-  name: string,
-  around: (original: () => Inside, ...args: Inside[]) => unknown,
-): void {
-  const method = on[name]
-  if (typeof method !== 'function') throw new Error(`there is no method ${name} to watch`)
-  on[name] = (...args: unknown[]) => around(() => method.apply(on, args), ...args)
 }

@@ -45,6 +45,8 @@ export interface CallOptions {
   readonly timestamp?: bigint
   /** Whether the statement may name a table or column that does not exist. */
   readonly mayBeInvalid?: boolean
+  /** Whether it may be refused even without faults, as a view is until it is built. */
+  readonly mayBeUnavailable?: boolean
 }
 
 /** After these errors a statement has had no effect, so drivers repeat it. */
@@ -200,11 +202,16 @@ export class CqlClient {
     } while (pages.at(-1)!.pagingState !== undefined)
   }
 
-  private outcomeOf(error: unknown, text: string, { mayBeInvalid }: CallOptions): Outcome {
+  private outcomeOf(
+    error: unknown,
+    text: string,
+    { mayBeInvalid, mayBeUnavailable }: CallOptions,
+  ): Outcome {
     const { scene } = this.stage
     const isAnswer = error instanceof CqlError
     if (!isAnswer && !(error instanceof loadClient().CqlConnectionError)) throw error
     if (isAnswer && error.code === CqlErrorCode.invalid && mayBeInvalid) return 'fail'
+    if (isAnswer && error.code === CqlErrorCode.unavailable && mayBeUnavailable) return 'fail'
     if (scene.isCalm) scene.wrong('calm', `${text}: ${error.message}`)
     if (!isAnswer) return error.wasSent ? 'unknown' : 'fail'
     if (NOT_APPLIED.includes(error.code)) return 'fail'

@@ -15,6 +15,16 @@ export type TableWorkloadName =
   | 'schemas'
   | 'sums'
   | 'postings'
+  | 'indexes'
+
+const INDEX_STEPS = [
+  'index-catalogue',
+  'index-drop',
+  'index-build',
+  'index-cleaning',
+  'index-ingestion',
+  'index-look-up',
+] as const
 
 /** The steps at which an ambush stops a node: see `ambushes.ts`. */
 export type AmbushStep =
@@ -26,6 +36,7 @@ export type AmbushStep =
   | 'mutations'
   | 'comparison'
   | 'sweep'
+  | (typeof INDEX_STEPS)[number]
 
 /** From `atMs` on, the first node that reaches the step is lost for `forMs`. */
 export interface PlannedAmbush {
@@ -37,8 +48,9 @@ export interface PlannedAmbush {
    * Or it is paused, and makes the step afterwards, when another node may have taken over.
    * In a `blackout`, all nodes die within the step. A `stranded` node dies when only its own store
    * has the step's cells; it returns for some seconds, and is then replaced.
+   * At a step of indexes, the disk may also be `full`, or that step alone is `stalled`.
    */
-  readonly how: 'before' | 'within' | 'paused' | 'blackout' | 'stranded'
+  readonly how: 'before' | 'within' | 'paused' | 'blackout' | 'stranded' | 'full' | 'stalled'
 }
 
 export interface PlannedTables {
@@ -60,6 +72,8 @@ export interface PlannedTables {
   readonly mergeEveryMs?: number
   /** When a backup begins, which is restored in the end. Absent: the run has none. */
   readonly backupAtMs?: number
+  /** When an SSTable of postings is damaged. Absent: never. */
+  readonly damagesAtMs?: readonly number[]
 }
 
 /** Some workloads are listed several times, because they have more to find. */
@@ -77,6 +91,7 @@ const STEPS: Readonly<Record<TableWorkloadName, readonly AmbushStep[]>> = {
   schemas: ['sweep'],
   sums: ['cells', 'mutations', 'comparison', 'sweep'],
   postings: ['cells', 'mutations'],
+  indexes: [...INDEX_STEPS, 'index-catalogue', 'mutations'],
 }
 /** This share of the runs checks that statements stay whole, with one of these sets of workloads. */
 const WHOLE_SHARE = 0.25
@@ -118,11 +133,13 @@ const CHAOS_MS_MAX = 12_000
 const MIB = 1024 * 1024
 
 /** The plan's cluster and faults, under clients of CQL and with the faults of tables. */
-export function withTables(base: Plan): Plan {
+export function withTables(
+  base: Plan,
+  workloads: readonly TableWorkloadName[] = tableWorkloadsOf(base.seed),
+): Plan {
   const { earlierFounder: _, ...plan } = base
   const random = new KeyedRandom(plan.seed, 'plan:tables')
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)]!
-  const workloads = tableWorkloadsOf(plan.seed)
   const workers = Math.round(random.between(...WORKERS))
   const pauseMs = Math.round(PAUSE_MS.min * (PAUSE_MS.max / PAUSE_MS.min) ** random.unit())
   const chaosMs = Math.min(plan.chaosMs, CHAOS_MS_MAX)

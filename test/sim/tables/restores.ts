@@ -16,11 +16,13 @@ const KEY = Buffer.alloc(32, 'k')
 const RETRY_MS = 1_000
 /** A restore stalls for this long, so that the sweep meets the tables that it fills. */
 const STALL_MS = 7_000
+const AWAY_MS = 1_500
 
 /** Takes one backup among the faults, and later replaces the tables by those of the backup. */
 export class Restores {
   private readonly repository: Repository
   private taken: Span | undefined
+  private away: Promise<void> | undefined
 
   constructor(private readonly stage: Stage) {
     const { random } = stage.scene.portsOf(0)
@@ -57,6 +59,7 @@ export class Restores {
       restore(client, source, { ports, scratch, confirm: async () => true }),
     )
     await source.close()
+    if (this.away !== undefined) await this.away
     if (error !== undefined) scene.wrong('restore-fails', error)
     this.stage.count('cql restores')
     return error === undefined ? this.taken : undefined
@@ -64,10 +67,25 @@ export class Restores {
 
   private stalling(point: SavedPoint): SavedPoint {
     const { scene } = this.stage
+    const interrupt = () => this.interrupt()
     async function* cells(options?: Parameters<SavedPoint['cells']>[0]): AsyncGenerator<CellPage> {
+      interrupt()
       yield* point.cells(options)
       if (scene.random.chance(0.3)) await scene.sleep(STALL_MS)
     }
     return { ...point, cells }
+  }
+
+  /** In runs with indexes, a node may be away while the tables are filled. */
+  private interrupt(): void {
+    const { scene, tables, serving } = this.stage
+    const { lives, simulation } = scene.world
+    if (!tables.workloads.includes('indexes') || scene.isCalm || this.away !== undefined) return
+    if (serving.length < 3 || scene.random.chance(0.5)) return
+    const node = scene.pick(serving)
+    simulation.at(scene.nowMs, () => lives.bury(node))
+    simulation.at(scene.nowMs + AWAY_MS, () => lives.revive(node))
+    this.away = scene.sleep(AWAY_MS + STALL_MS)
+    this.stage.count('cql restoresInterrupted')
   }
 }

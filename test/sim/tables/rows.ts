@@ -20,7 +20,7 @@ const PAGE_SIZES = [1, 2, 3, 100]
 /** Explicit timestamps are up to this far from the client's clock. */
 const FAR_MS = 20_000
 /** The shortest grace period, less twice the distance of a recent stamp from the right time. */
-const SPENT_AFTER_MS = 60_000 - 2 * (5_000 + FAR_CLOCKS_MS)
+export const SPENT_AFTER_MS: number = 60_000 - 2 * (5_000 + FAR_CLOCKS_MS)
 /** A node reads its clock once for each turn, and a clock may drift. */
 const CLOCK_ERROR_MS = 300
 

@@ -12,12 +12,20 @@ import type { PlannedTables } from './draw-tables'
 
 /** Clients that use tables of their own, and judge the answers. */
 export interface TableWorkload {
-  /** The text behind `CREATE TABLE name`, by name. Each table has the partition key `p int`. */
+  /** The text behind `CREATE TABLE name`, by name. Each partition key begins with `p int`. */
   readonly tables: Readonly<Record<string, string>>
+  /** The same for `CREATE TYPE`. */
+  readonly types?: Readonly<Record<string, string>>
+  /** Runs once the tables exist. */
+  begin?(client: CqlClient): Promise<void>
+  /** Runs when the faults begin. */
+  arm?(): void
   /** Makes one call, or a few. Several clients do so at the same time. */
   step(client: CqlClient): Promise<void>
   /** Reads everything, while no client makes a step. */
   look(client: CqlClient): Promise<void>
+  /** Runs when the clients have made their last steps, and again after a restore. */
+  end?(client: CqlClient): Promise<void>
   /** Judges all calls. */
   judge(): void
 }

@@ -15,6 +15,7 @@ import { batches } from './batches'
 import { conditions } from './conditions'
 import { counters } from './counters'
 import { CqlClient } from './cql-client'
+import { indexes } from './indexes/workload'
 import { Leftovers } from './leftovers'
 import { postings } from './postings'
 import { Restores } from './restores'
@@ -24,7 +25,7 @@ import { Stage, type TableWorkload } from './stage'
 import { sums } from './sums'
 import { turns } from './turns'
 
-const WORKLOADS = { rows, conditions, turns, counters, batches, schemas, sums, postings }
+const WORKLOADS = { rows, conditions, turns, counters, batches, schemas, sums, postings, indexes }
 /** The steps of each worker before and after the faults. */
 const CALM_STEPS = 12
 /** The shortest grace period is a minute. */
@@ -63,10 +64,14 @@ export class TableRun implements Workload {
       stage.keyspace = 'own'
       client.close()
     }
+    for (const [name, fields] of this.workloads.flatMap((it) => Object.entries(it.types ?? {}))) {
+      await client.persist(`CREATE TYPE IF NOT EXISTS ${name} ${fields}`)
+    }
     for (const [name, definition] of this.workloads.flatMap((it) => Object.entries(it.tables))) {
       await client.persist(`CREATE TABLE IF NOT EXISTS ${name} ${definition}`)
     }
     this.ambushes.watch()
+    for (const workload of this.workloads) await workload.begin?.(client)
     const { compareEveryMs } = stage.tables
     if (compareEveryMs !== undefined) this.ambushes.compare(compareEveryMs)
     if (!stage.tables.isAged) return
@@ -76,7 +81,7 @@ export class TableRun implements Workload {
 
   async work(worker: number): Promise<void> {
     const { scene, stage } = this
-    if (worker === 0) this.ambushes.arm()
+    if (worker === 0) for (const each of [this.ambushes, ...this.workloads]) each.arm?.()
     stage.isChaotic = true
     const { backupAtMs } = stage.tables
     const backup = worker === 0 && backupAtMs !== undefined && this.restores.backUp(backupAtMs)
@@ -96,8 +101,12 @@ export class TableRun implements Workload {
     if (isSwept) await leftovers.checkHiddenValues()
     await this.stepCalmly()
     for (const workload of workloads) await workload.look(client)
+    for (const workload of workloads) await workload.end?.(client)
     client.restored = await this.restores.restore()
-    if (client.restored !== undefined) for (const each of workloads) await each.look(client)
+    for (const workload of client.restored === undefined ? [] : workloads) {
+      await workload.look(client)
+      await workload.end?.(client)
+    }
     for (const workload of workloads) workload.judge()
     if (isSwept && stage.tables.isEmptied) await leftovers.checkEmptied()
     this.ambushes.close()

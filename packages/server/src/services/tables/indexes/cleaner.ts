@@ -155,7 +155,11 @@ export class Cleaner {
           return true
         })
     await this.pace(keys)
-    const stride = Math.ceil(page.length / SAMPLES)
+    const stride = tuningOf(ports).threshold(
+      'indexes.stride',
+      Math.ceil(page.length / SAMPLES) || 1,
+      1,
+    )
     const offset = Math.floor(ports.random.unit() * stride)
     const sample = page.filter((_, at) => at % stride === offset)
     let stale = await this.staleAmong(index, sample)
