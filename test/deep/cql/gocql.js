@@ -23,7 +23,6 @@ const REASONS = Object.fromEntries(
       ...['TestAggregateMetadata', 'TestFunctionMetadata', 'TestKeyspaceMetadata'],
       ...['TestSchemaEvents', 'TestUDF'],
     ],
-    'materialized views': ['TestMaterializedViewMetadata'],
     'a server that reports version 5.0, or the test skips itself': [
       'TestSliceMapMapScanVectorTypes',
     ],
