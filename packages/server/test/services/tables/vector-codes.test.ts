@@ -31,7 +31,8 @@ test.each([1, 127, 128, 300, 8_192])(
       const query = pointOf(slots[5]!)
       for (const slot of slots) coder.write(memory, page, slot, pointOf(slot))
       const coded = coder.prepare(query)
-      const scores = memory.score(coded, page)
+      memory.score(coded, page, 0, coder.slots)
+      const { scores } = memory
       const tolerance = dotOf(query, query) * (dimensions < 128 ? 1e-4 : 4 / Math.sqrt(dimensions))
       for (const slot of slots) {
         const error = scores[slot]! + coded.shift - scoreOf(space, query, pointOf(slot))

@@ -2,12 +2,15 @@ import { KERNEL_BASE64 } from './kernel-binary'
 
 /** A page of WebAssembly's memory. The first has the query, and the second the scores. */
 export const PAGE_BYTES = 65_536
+/** The list of `pick` lies behind the largest query. */
+const PICKED_AT = PAGE_BYTES / 2
 /** Each growth makes the engine consider a garbage collection, so the memory grows in steps. */
 const GROWTH_PAGES = 64
 
 /** See `kernel.wat`. */
 export interface Kernel {
   readonly memory: { readonly buffer: ArrayBuffer; grow(pages: number): number }
+  pick(...parameters: number[]): number
   scoreSigns(...parameters: number[]): void
   scoreFloats(...parameters: number[]): void
 }
@@ -23,7 +26,10 @@ export interface CodedQuery {
   readonly bytes: Uint8Array
   /** The kernel's scores lack this summand. */
   readonly shift: number
-  run(kernel: Kernel, page: number, out: number): void
+  /** The codes of a block are scored together. */
+  readonly blockSlots: number
+  readonly blockBytes: number
+  run(kernel: Kernel, at: number, end: number, out: number): void
 }
 
 /**
@@ -31,9 +37,11 @@ export interface CodedQuery {
  * indexes reuse each other's pages, and the whole instance is given up with the last page.
  */
 export class CodeMemory {
-  /** Views of the whole memory. `allocate` replaces them. */
+  /** Views of the memory. `allocate` replaces them. */
   bytes: Uint8Array = new Uint8Array(0)
   floats: Float32Array = new Float32Array(0)
+  scores: Float32Array = new Float32Array(0)
+  picked: Uint16Array = new Uint16Array(0)
   /** What the indexes hold. They add their memory beside the pages, which may exceed the budget. */
   usedBytes = 0
   private kernel: Kernel | undefined
@@ -75,12 +83,19 @@ export class CodeMemory {
     this.view(new ArrayBuffer(0))
   }
 
-  /** Scores the codes of a page. The result is valid until the next call of any method. */
-  score(query: CodedQuery, page: number): Float32Array {
+  /** Scores the slots of a page from `from` to below `to`. Their results are in `scores`. */
+  score(query: CodedQuery, page: number, from: number, to: number): void {
     if (this.query !== query) this.bytes.set(query.bytes)
     this.query = query
-    query.run(this.kernel!, page, PAGE_BYTES)
-    return this.floats.subarray(PAGE_BYTES / 4)
+    const { blockSlots, blockBytes } = query
+    const first = Math.floor(from / blockSlots)
+    const end = page + Math.ceil(to / blockSlots) * blockBytes
+    query.run(this.kernel!, page + first * blockBytes, end, PAGE_BYTES + 4 * first * blockSlots)
+  }
+
+  /** Lists in `picked` the slots whose scores are not below `floor`, and returns their number. */
+  pick(slots: number, floor: number): number {
+    return (this.kernel!.pick(PAGE_BYTES, slots, floor, PICKED_AT) - PICKED_AT) / 2
   }
 
   /** This fails if the address space is limited, or the processor has no SIMD. */
@@ -99,5 +114,7 @@ export class CodeMemory {
   private view(buffer: ArrayBuffer): void {
     this.bytes = new Uint8Array(buffer)
     this.floats = new Float32Array(buffer)
+    this.scores = this.floats.subarray(PAGE_BYTES / 4)
+    this.picked = new Uint16Array(buffer).subarray(PICKED_AT / 2)
   }
 }

@@ -25,6 +25,8 @@ interface Chunk {
 }
 
 export interface RowSieve {
+  /** Set if few rows are admitted: a bitmap of the lowest 16 bits of their tokens. */
+  readonly fewTokens?: Int32Array | undefined
   /** @param token The first four bytes of the row, as a signed integer. */
   admits(token: number, rowHash: number): boolean
 }
@@ -109,19 +111,25 @@ export class CodeTable {
   }
 
   /** Offers the slots of the nth page to `top`, with the kernel's scores. */
-  scan(nth: number, query: CodedQuery, sieve: RowSieve, top: TopScores<number>): void {
+  scan(nth: number, query: CodedQuery, sieve: RowSieve, top: TopScores): void {
     const { page, fields, rows, stride } = this.chunks[nth]!
     const { slots } = this.coder
-    const scores = this.memory.score(query, page)
-    let { floor } = top
-    for (let at = 0; at < slots; at++) {
-      const score = scores[at]!
-      if (score < floor) continue
+    const { memory } = this
+    const { scores, picked } = memory
+    const { fewTokens } = sieve
+    if (fewTokens === undefined) memory.score(query, page, 0, slots)
+    const count = fewTokens
+      ? pickByTokens(fields, fewTokens, picked)
+      : memory.pick(slots, top.floor)
+    for (let each = 0; each < count; each++) {
+      const at = picked[each]!
       if (!sieve.admits(fields[FIELDS * at + TOKEN]!, fields[FIELDS * at + ROW_HASH]!)) continue
       if (!rows[at * stride]) continue
+      if (fewTokens !== undefined) memory.score(query, page, at, at + 1)
+      const score = scores[at]!
+      if (score < top.floor) continue
       // If a float has overflowed, the posting decides.
       top.add(nth * slots + at, score > -Infinity ? score : Infinity)
-      floor = top.floor
     }
   }
 
@@ -211,4 +219,14 @@ export class CodeTable {
   private set(slot: number, field: number, value: number): void {
     this.chunkOf(slot)!.fields[FIELDS * (slot % this.coder.slots) + field] = value
   }
+}
+
+/** Like `CodeMemory.pick`, for `RowSieve.fewTokens`. */
+function pickByTokens(fields: Int32Array, bitmap: Int32Array, picked: Uint16Array): number {
+  let count = 0
+  for (let at = 0, slots = fields.length / FIELDS; at < slots; at++) {
+    const token = fields[FIELDS * at + TOKEN]!
+    if ((bitmap[(token & 0xffff) >> 5]! & (1 << token)) !== 0) picked[count++] = at
+  }
+  return count
 }

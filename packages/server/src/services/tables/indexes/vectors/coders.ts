@@ -47,9 +47,9 @@ class FloatCoder implements Coder {
   prepare(query: Float64Array): CodedQuery {
     const bytes = new Uint8Array(new Float32Array(query).buffer)
     const isDot = Number(this.space.similarity === 'dot_product')
-    const run: CodedQuery['run'] = (kernel, page, out) =>
-      kernel.scoreFloats(page, page + this.slots * bytes.length, out, bytes.length, isDot)
-    return { bytes, shift: 0, run }
+    const run: CodedQuery['run'] = (kernel, at, end, out) =>
+      kernel.scoreFloats(at, end, out, bytes.length, isDot)
+    return { bytes, shift: 0, blockSlots: 4, blockBytes: 4 * bytes.length, run }
   }
 }
 
@@ -132,10 +132,16 @@ class SignCoder implements Coder {
     const bytes = new Uint8Array(sums.length)
     for (let at = 0; at < sums.length; at++) bytes[at] = (sums[at]! + highest) / step + 0.5
     const base = CONFIDENCE * DEVIATION * Math.sqrt(squares) - tables * highest
-    const pageBytes = (this.slots / 16) * this.blockBytes
-    const run: CodedQuery['run'] = (kernel, page, out) =>
-      kernel.scoreSigns(page, page + pageBytes, out, bytes.length, step, base, weight)
-    return { bytes, shift: isDot ? dotOf(query, centre) : -squares / 2, run }
+    const { blockBytes } = this
+    const run: CodedQuery['run'] = (kernel, at, end, out) =>
+      kernel.scoreSigns(at, end, out, bytes.length, step, base, weight)
+    return {
+      bytes,
+      shift: isDot ? dotOf(query, centre) : -squares / 2,
+      blockSlots: 16,
+      blockBytes,
+      run,
+    }
   }
 
   /**

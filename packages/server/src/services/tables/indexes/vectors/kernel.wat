@@ -1,8 +1,27 @@
-;; The inner loops of vector search. Each function scores the blocks of codes from $at to $end, of
+;; The inner loops of vector search. A scorer takes the blocks of codes from $at to $end, of
 ;; which there is at least one, and writes one f32 for each code to $out. `coders.ts` has the layouts.
 ;; After a change, run `node scripts/vector-kernel.js`.
 (module
   (memory (export "memory") 2)
+
+  ;; Lists as u16 from $out on the numbers of the first $count scores that are not below $floor.
+  ;; $count is a multiple of 4. Returns the end of the list.
+  (func (export "pick") (param $at i32) (param $count i32) (param $floor f32) (param $out i32)
+    (result i32)
+    (local $slot i32) (local $hits i32)
+    (loop $fours
+      (i32x4.bitmask (f32x4.lt (v128.load (local.get $at)) (f32x4.splat (local.get $floor))))
+      (if (local.tee $hits (i32.xor (i32.const 15)))
+        (then
+          (loop $each
+            (i32.store16 (local.get $out) (i32.add (local.get $slot) (i32.ctz (local.get $hits))))
+            (local.set $out (i32.add (local.get $out) (i32.const 2)))
+            (i32.and (local.get $hits) (i32.sub (local.get $hits) (i32.const 1)))
+            (br_if $each (local.tee $hits)))))
+      (local.set $at (i32.add (local.get $at) (i32.const 16)))
+      (local.tee $slot (i32.add (local.get $slot) (i32.const 4)))
+      (br_if $fours (i32.lt_u (local.get $count))))
+    (local.get $out))
 
   ;; The query lies from address 0 to $queryEnd. It has a table of 16 bytes for each half of a code's
   ;; byte. No entry exceeds 63, so four of them add up within a byte.

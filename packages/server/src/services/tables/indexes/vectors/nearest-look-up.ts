@@ -27,7 +27,7 @@ const RANKED_MAX = 16_384
 /** The postings that are read at the same time. */
 const BATCH = 16
 /** The probes for one wanted row of each match cost about as much as walking this many postings. */
-const PROBE_POSTINGS = 24
+const PROBE_POSTINGS = 16
 /** The work for a page of codes, and for reading a posting by its key, in cells of a walk. */
 const PAGE_CELLS = 16
 const READ_CELLS = 8
@@ -47,7 +47,8 @@ export class NearestLookUp {
   private readonly space: VectorIndex
   private readonly query: Float64Array
   private readonly queryLength: number
-  private readonly best: TopScores<Neighbour>
+  private readonly best: TopScores
+  private readonly neighbours: Neighbour[] = []
   /** The highest score with which each row has entered `best`. */
   private readonly entered = new Map<string, number>()
   private readonly tried = new Set<number>()
@@ -82,7 +83,7 @@ export class NearestLookUp {
       await lookUp.walk(index, [{ lower: keyOfHash(index, covered), upper: undefined, visit }])
     }
     if (this.suspects.length > 0) lookUp.cleaner.suspectPostings(index, this.suspects)
-    return this.best.finish().items
+    return Array.from(this.best.finish().items, (at) => this.neighbours[at]!)
   }
 
   /** Steps 1 and 2. @returns false if the widest scan has not found enough rows. */
@@ -94,12 +95,17 @@ export class NearestLookUp {
       const isLast = CODES_PER_ROW * rows >= WIDTH_MAX
       // A set of m rows costs m, and probes cost PROBE_POSTINGS * rows * size / m.
       await filter.collect(isLast ? SET_ROWS_MAX : Math.sqrt(PROBE_POSTINGS * rows * table.size))
+      filter.chooseFewTokens(table.size)
       const rarity = filter.probes.reduce(
         (all, { postings }) => all * Math.max(1, table.size / (postings + 1)),
         1,
       )
-      const width = Math.min(Math.ceil(CODES_PER_ROW * rows * rarity), WIDTH_MAX, table.size + 1)
-      const top = new TopScores<number>(width)
+      const width = Math.min(
+        Math.ceil(CODES_PER_ROW * rows * Math.max(1, rarity / 2)),
+        WIDTH_MAX,
+        table.size + 1,
+      )
+      const top = new TopScores(width)
       for (let page = 0; page < table.pages; page++) {
         table.scan(page, query, filter, top)
         const pause = lookUp.pace(PAGE_CELLS)
@@ -110,14 +116,14 @@ export class NearestLookUp {
         const { floor } = this.best
         if (scores[at]! + query.shift <= floor) return true
         if (this.ranked >= RANKED_MAX && floor > -Infinity) return true
-        await this.trySlots(codes, items.slice(at, at + BATCH))
+        await this.trySlots(codes, items.subarray(at, at + BATCH))
       }
       if (items.length < width) return true
       if (isLast) return this.best.floor > -Infinity
     }
   }
 
-  private async trySlots(codes: LoadedCodes, slots: readonly number[]): Promise<void> {
+  private async trySlots(codes: LoadedCodes, slots: Int32Array): Promise<void> {
     const { lookUp, tried } = this
     const fresh: Buffer[] = []
     for (const slot of slots) {
@@ -149,6 +155,6 @@ export class NearestLookUp {
     const row = rowOfPosting(cells, at)
     if (upper <= (this.entered.get(row) ?? -Infinity)) return
     this.entered.set(row, upper)
-    best.add([row, score - 3 * margin, upper], upper)
+    best.add(this.neighbours.push([row, score - 3 * margin, upper]) - 1, upper)
   }
 }

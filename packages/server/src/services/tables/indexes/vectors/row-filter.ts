@@ -1,4 +1,5 @@
 import {
+  hasElements,
   type NearestRequest,
   type Predicate,
   TOKEN_BYTES,
@@ -28,11 +29,13 @@ export interface SetBudget {
 
 /** The hashes of some rows, and some whole tokens. */
 class RowSet implements RowSieve {
-  private readonly tokenBits = new Int32Array(BITS / 32)
-  private readonly members = new Set<number>()
+  readonly tokenBits = new Int32Array(BITS / 32)
+  readonly members = new Set<number>()
+  hasTokens = false
 
   add(token: number, rowHash: number): void {
     this.tokenBits[(token & (BITS - 1)) >> 5]! |= 1 << token
+    this.hasTokens ||= rowHash === 0
     this.members.add(rowHash || token)
   }
 
@@ -46,6 +49,8 @@ interface Probe {
   readonly index: StoredIndex
   /** The beginnings of the keys of a term's postings, and of the wildcard's. */
   readonly starts: readonly Buffer[]
+  /** Whether a posting may name the whole token of a row with a short key. */
+  readonly namesTokens: boolean
   /** About how many postings the term has. */
   readonly postings: number
 }
@@ -60,6 +65,7 @@ interface Probe {
  */
 export class RowFilter implements RowSieve {
   probes: Probe[] = []
+  fewTokens: Int32Array | undefined
   private readonly sets: RowSet[] = []
   private readonly pending: Set<Predicate>
   private readonly lowest: number
@@ -96,6 +102,12 @@ export class RowFilter implements RowSieve {
     return unsigned >= this.lowest && unsigned <= this.highest && this.lookUp.covers(unsigned)
   }
 
+  /** A block has 16 codes, so scoring only those of a set pays if the set is far smaller. */
+  chooseFewTokens(codes: number): void {
+    const isFew = ({ members, hasTokens }: RowSet) => !hasTokens && 32 * members.size < codes
+    this.fewTokens = this.sets.find(isFew)?.tokenBits
+  }
+
   close(): void {
     this.hold(-this.heldRows)
   }
@@ -103,13 +115,16 @@ export class RowFilter implements RowSieve {
   /** Returns those keys of vectors' postings whose rows pass all probes. */
   async probe(given: Buffer[]): Promise<Buffer[]> {
     let keys = given
-    for (const { index, starts } of this.probes) {
+    for (const { index, starts, namesTokens } of this.probes) {
+      const isLong = (key: Buffer) => key.length - ROW_AT > index.limits.rowBytesMax
+      const forms = namesTokens || keys.some(isLong) ? [false, true] : [false]
       const sought: Buffer[] = []
       for (const key of keys) {
-        for (const start of starts) sought.push(keyOf(start, key, false), keyOf(start, key, true))
+        for (const start of starts)
+          for (const isWhole of forms) sought.push(keyOf(start, key, isWhole))
       }
       const found = await readPostings(this.lookUp.parts.store, index, sought)
-      const each = 2 * starts.length
+      const each = forms.length * starts.length
       keys = keys.filter(
         (key, at) =>
           key.length === ROW_AT + WHOLE_TOKEN_BYTES + 1 ||
@@ -156,9 +171,15 @@ export class RowFilter implements RowSieve {
       ...starts.map((at) => ({ lower: bound(at, lowest), upper: afterPrefix(bound(at, highest)) })),
       ...(term ? [] : [spanOfRange(index, predicate)]),
     ].map((span) => ({ ...span, visit, budget: term ? 2 * budget : budget }))
-    if ((await lookUp.walk(index, spans, 2 * ESTIMATE_POSTINGS)) && postings <= budget) return set
+    if ((await lookUp.walk(index, spans, term && 2 * ESTIMATE_POSTINGS)) && postings <= budget)
+      return set
     this.hold(-count)
-    if (term) this.probes.push({ index, starts, postings: Math.max(postings, budget) })
+    const { table, column } = index.definition
+    const { columns = [] } =
+      lookUp.parts.schema().tables.find((one) => one.number === table.number) ?? {}
+    const type = columns.find(({ number }) => number === column.number)?.type
+    const namesTokens = column.kind !== 'regular' || type === undefined || hasElements(type)
+    if (term) this.probes.push({ index, starts, namesTokens, postings: Math.max(postings, budget) })
     return undefined
   }
 }
