@@ -10,7 +10,7 @@
  * among the rows. Vectors beyond 100,000 or 384 dimensions are derived; the report says how.
  */
 const { tmpdir } = require('node:os')
-const { CqlLevel } = require('../../packages/cql')
+const { CqlErrorCode, CqlLevel } = require('../../packages/cql')
 const { forEachNumber } = require('../common/cql-nodes')
 const { describeMachine } = require('../common/machine')
 const { number, spreadText, table } = require('../common/markdown')
@@ -61,16 +61,21 @@ async function fill(server) {
   const options = `WITH OPTIONS = {'similarity_function': '${similarity}'}`
   await server.execute(`CREATE INDEX ON ${TABLE} (v) USING 'sai' ${options}`, [])
   await server.execute(`CREATE INDEX ON ${TABLE} (band) USING 'sai'`, [])
+  const text = `INSERT INTO ${TABLE} (id, band, v) VALUES (?, ?, ?)`
+  let failures = 0
   const insert = (row) => {
     const values = [Int32Array.of(row), Int32Array.of(bandOf(row)), data.vectorOf(row)]
-    return server.execute(
-      `INSERT INTO ${TABLE} (id, band, v) VALUES (?, ?, ?)`,
-      values.map(bytesOf),
-    )
+    return server.execute(text, values.map(bytesOf)).catch((error) => {
+      const mayRepeat = server.name === 'cassandra' && error.code === CqlErrorCode.writeFailure
+      if (!mayRepeat || ++failures > count / 10) throw error
+      return insert(row)
+    })
   }
-  const turn = () => forEachNumber(0, count, 32, insert).then(() => ({ count }))
+  const turn = () => forEachNumber(0, count, 8, insert).then(() => ({ count }))
   const [{ micros }] = await takeTurns([{ pids: server.pids, turn }], { rounds: 1 })
-  console.error(`${server.name} is filled: ${number(micros[0])} µs for an insert`)
+  console.error(
+    `${server.name} is filled: ${number(micros[0])} µs for an insert, ${failures} repeated`,
+  )
   return micros[0]
 }
 

@@ -16,6 +16,8 @@ import { hashOfRow, ROW_AT, readPostings } from './posting-keys'
 
 /** The tokens of this many postings of a term tell about how many there are in all. */
 const ESTIMATE_POSTINGS = 64
+/** A range cannot be probed. Walking this many postings costs about as much as further requests. */
+const RANGE_POSTINGS = 12_288
 /** A `RowSet` has a bitmap of this size, which refuses most rows faster than its set does. */
 const BITS = 2 ** 16
 
@@ -87,7 +89,9 @@ export class RowFilter implements RowSieve {
     this.probes = []
     for (const predicate of this.pending) {
       const index = this.lookUp.index(predicate.index)
-      const set = index && (await this.setOf(index, predicate, Math.min(budget, SET_ROWS_MAX)))
+      const least = index && !onlyTermOf(index, predicate) ? RANGE_POSTINGS : 0
+      const most = Math.min(Math.max(budget, least), SET_ROWS_MAX)
+      const set = index && (await this.setOf(index, predicate, most))
       if (set === undefined) continue
       this.sets.push(set)
       this.pending.delete(predicate)
