@@ -9,8 +9,8 @@
  * Recall is the share of the ten nearest rows that the first --checked queries return. No query is
  * among the rows. Vectors beyond 100,000 or 384 dimensions are derived; the report says how.
  */
-const { tmpdir } = require('node:os')
-const { CqlErrorCode, CqlLevel } = require('../../packages/cql')
+const { availableParallelism, tmpdir } = require('node:os')
+const { CqlLevel } = require('../../packages/cql')
 const { forEachNumber } = require('../common/cql-nodes')
 const { describeMachine } = require('../common/machine')
 const { number, spreadText, table } = require('../common/markdown')
@@ -36,6 +36,8 @@ if (flags.small) Object.assign(flags, SMALL, { systems: 'cassio' })
 const LIMIT = 10
 const IN_FLIGHT = 4
 const HEAP = '4G'
+/** With more writers than cores, Cassandra's graph runs out of pooled objects, and inserts fail. */
+const SETTINGS = { cassandra: { concurrent_writes: Math.max(2, availableParallelism()) } }
 const TABLE = `${KEYSPACE}.vectors`
 const NAMES = { cassio: 'Cassiopeia', cassandra: 'Cassandra' }
 /** Of each 1,000 rows, this many are in the bands 0, 1, 2 and so on. */
@@ -62,20 +64,13 @@ async function fill(server) {
   await server.execute(`CREATE INDEX ON ${TABLE} (v) USING 'sai' ${options}`, [])
   await server.execute(`CREATE INDEX ON ${TABLE} (band) USING 'sai'`, [])
   const text = `INSERT INTO ${TABLE} (id, band, v) VALUES (?, ?, ?)`
-  let failures = 0
   const insert = (row) => {
     const values = [Int32Array.of(row), Int32Array.of(bandOf(row)), data.vectorOf(row)]
-    return server.execute(text, values.map(bytesOf)).catch((error) => {
-      const mayRepeat = server.name === 'cassandra' && error.code === CqlErrorCode.writeFailure
-      if (!mayRepeat || ++failures > count / 10) throw error
-      return insert(row)
-    })
+    return server.execute(text, values.map(bytesOf))
   }
-  const turn = () => forEachNumber(0, count, 8, insert).then(() => ({ count }))
+  const turn = () => forEachNumber(0, count, 32, insert).then(() => ({ count }))
   const [{ micros }] = await takeTurns([{ pids: server.pids, turn }], { rounds: 1 })
-  console.error(
-    `${server.name} is filled: ${number(micros[0])} µs for an insert, ${failures} repeated`,
-  )
+  console.error(`${server.name} is filled: ${number(micros[0])} µs for an insert`)
   return micros[0]
 }
 
@@ -173,7 +168,7 @@ async function main() {
     tests,
     limit: LIMIT,
   })
-  const systems = await withTableServers({ ...flags, heap: HEAP }, 1, {}, (all) =>
+  const systems = await withTableServers({ ...flags, heap: HEAP }, 1, SETTINGS, (all) =>
     measure(all, truths),
   )
   printReport(flags, markdownOf(machine, systems), { machine, count, dimensions, systems })
