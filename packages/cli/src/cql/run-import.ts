@@ -50,6 +50,7 @@ export async function runCassandraImport(call: VerbCall, url: string): Promise<V
     tables: listOf(input, 'table'),
     updateOnly: listOf(input, 'update-only'),
     replication: input.parsed('replication', parseReplication),
+    accepted,
   }
   const sourceLevel = input.parsed('source-consistency', levelNamed) ?? levelNamed('LOCAL_QUORUM')
   const concurrency = input.wholeNumber('concurrency', 1, CONCURRENCY_MAX)
@@ -59,7 +60,8 @@ export async function runCassandraImport(call: VerbCall, url: string): Promise<V
     sessions.push(await openSource(call, address, ports))
     sessions.push(await openSession(call, ports))
     const [source, target] = sessions as [CqlSession, CqlSession]
-    const plan = await loadCassandra().planImport(source, target, planOptions)
+    const { featureLevel = 0 } = call.client.clusterMap()
+    const plan = await loadCassandra().planImport(source, target, { ...planOptions, featureLevel })
     const sides = {
       ports,
       source: { session: source, level: sourceLevel },

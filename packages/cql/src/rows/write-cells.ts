@@ -40,6 +40,7 @@ import {
   writeTablePrefix,
 } from './row-key'
 import { ENTRY_CODES, writeShape } from './shape'
+import { checkViewKeySizes } from './view-key-size'
 
 /** The most bytes of a primary key's values. Sort keys can be twice as long as their values. */
 export const PRIMARY_KEY_BYTES_MAX = 32_000
@@ -159,6 +160,7 @@ function cellOfWrite(write: RowWrite, work: Work | undefined): Buffer | undefine
   invariant(target.kind === 'row' || isDelete === (target.kind !== 'static'), 'entries fit targets')
   const keyBytes = PARTITION_KEY_AT + partitionKey.length + 1 + place.length + suffixBytes(false)
   checkKeySize(write, keyBytes)
+  if (table.views.length > 0) checkViewKeySizes(write)
   const clustering = target.kind === 'row' && !hasExactPlaces(table) ? target.clustering : undefined
   const content: CellContent = { timestamp, entries, clustering, isSwept: false }
   const cell = allocateCell(keyBytes, contentBytes(content))

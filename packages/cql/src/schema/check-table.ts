@@ -11,6 +11,8 @@ const NAME_BYTES_MAX = 0xffff
 const COLUMNS_MAX = 4096
 /** Each view adds a posting to every write, and a copy of the table's columns to the schema. */
 const VIEWS_MAX = 64
+/** Each replica stores a view's definition, in which the types of its key are written out. */
+const VIEW_KEY_PARTS_MAX = 4096
 
 /** Checks the rules that hold for every table, whichever edit has made or changed it. */
 export function checkTable(table: StoredTable, types: KeyspaceTypes): void {
@@ -54,7 +56,13 @@ function checkViews(table: StoredTable, types: KeyspaceTypes): void {
   if (views.length > 0 && optionOf(options, 'gc_grace_seconds') === 0) {
     throw invalid('A table with materialized views cannot have a gc_grace_seconds of 0')
   }
-  for (const view of views) checkTable(viewAsTable(table, view), types)
+  for (const view of views.map((each) => viewAsTable(table, each))) {
+    const key = view.columns.filter(isKeyColumn).map(({ type }) => type)
+    if (types.extentOfAll(key).parts > VIEW_KEY_PARTS_MAX) {
+      throw invalid(`The key types of the view ${view.name} exceed ${VIEW_KEY_PARTS_MAX} parts.`)
+    }
+    checkTable(view, types)
+  }
 }
 
 function checkColumn(column: StoredColumn, types: KeyspaceTypes): void {

@@ -93,7 +93,7 @@ export class KeyspaceTypes {
     return this.extents.get(stored[1])!
   }
 
-  private extentOfAll(types: readonly StoredType[]): Extent {
+  extentOfAll(types: readonly StoredType[]): Extent {
     let depth = 0
     let parts = 0
     for (const type of types) {

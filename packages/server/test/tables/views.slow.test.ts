@@ -1,6 +1,7 @@
 /** Materialized views. `test/conformance/cql-views.slow.test.ts` has random statements. */
-import { CqlErrorCode, CqlLevel } from '@cassiopeia/cql'
+import { CqlErrorCode, CqlLevel, encodeSchema, storedSchemaOf } from '@cassiopeia/cql'
 import { Catalogue } from '../../src/services/tables/indexes/catalogue'
+import { decideEdit } from '../../src/services/tables/schema/decide-edit'
 import { connectClient } from '../node/support'
 import { failureOf, type TableWorld, withTables } from './cluster'
 
@@ -148,11 +149,12 @@ test('views: a user type in the key changes: rows stay, and a filter must stay v
   })
 })
 
-test("views: grants: only those for the view's table count", () =>
+test("views: grants: those for the view's table count, and a new name needs one too", () =>
   withTables(
     { nodes: 1, node: { secret: SECRET }, schema: [TABLE, VIEW] },
     async (world, cluster) => {
       const root = await connectClient(cluster, { secret: SECRET })
+      const password = 'a password of a user'
       const texts = ['SELECT * FROM m', "ALTER MATERIALIZED VIEW m WITH comment = 'a'"]
       for (const table of ['m', 't']) {
         const grants = (['read-table', 'schema'] as const).map((kind) => ({
@@ -160,18 +162,74 @@ test("views: grants: only those for the view's table count", () =>
           keyspace: 'ks',
           prefix: table,
         }))
-        const password = 'a password of a user'
         await cluster.run(root.access.addUser(table, { grants, password }))
         const cql = await world.connect(0, { username: table, password })
         for (const text of [...texts, 'DROP MATERIALIZED VIEW m', VIEW]) {
           const running = cluster.run(cql.query(text))
-          if (table === 't') await running
+          if (table === 't' && text !== VIEW) await running
           else expect((await failureOf(running)).code).toBe(CqlErrorCode.unauthorized)
         }
       }
+      const grants = ['m', 't'].map((prefix) => ({
+        kind: 'schema' as const,
+        keyspace: 'ks',
+        prefix,
+      }))
+      await cluster.run(root.access.addUser('both', { grants, password }))
+      await cluster.run((await world.connect(0, { username: 'both', password })).query(VIEW))
       await cluster.run(root.disconnect())
     },
   ))
+
+test.each([
+  ['v, c, k', 65_535],
+  ['(v, c, k)', 65_521],
+  ['k, v, c', 65_535],
+])('views: the key %s: a value is either in the view or refused', (key, bytesMax) =>
+  withTables({ nodes: 1, schema: [TABLE, viewOf(key)] }, async (world) => {
+    await world.run(INSERT, ['k', 1, 'v'.repeat(bytesMax)])
+    for (const text of [INSERT, `${INSERT} IF NOT EXISTS`, `BEGIN BATCH ${INSERT} APPLY BATCH`]) {
+      const { message } = await failureOf(world.run(text, ['k', 2, 'v'.repeat(bytesMax + 1)]))
+      expect(message).toContain('the key of the materialized view m')
+    }
+    for (const name of 'tm') expect(await world.run(`SELECT c FROM ${name}`)).toEqual([{ c: 1 }])
+  }),
+)
+
+test('views: a filter depends on the time: it is refused', () =>
+  withTables({ nodes: 1, schema: [TABLE.replace(/text|int/g, 'timestamp')] }, async (world) => {
+    for (const filter of ['c > currentTimestamp()', "c IN ('now', 1)", "k = 'now'"]) {
+      const text = VIEW.replace(`${filter[0]} IS NOT NULL`, filter)
+      expect((await world.failure(text)).message).toContain('must be constant')
+    }
+  }))
+
+test('views: the types of the key are huge: a view is refused, and an index is not', () => {
+  const tuple = (part: string) => `tuple<${numbers(50).map(() => part)}>`
+  const table = TABLE.replace('c int, v text', 'c frozen<p>, v frozen<p>')
+  const schema = [`CREATE TYPE p (a ${tuple(tuple('int'))})`, table, 'CREATE INDEX ON t (c)']
+  return withTables({ nodes: 1, schema }, async (world) => {
+    expect((await world.failure(VIEW)).message).toContain('exceed 4096 parts')
+  })
+})
+
+test("views: a backup's filter names a field that was renamed: the restore is refused", () => {
+  const table = TABLE.replace('c int', 'c frozen<p>')
+  const schema = ['CREATE TYPE p (a int)', table, VIEW.replace('c IS NOT NULL', 'c = {a: 1}')]
+  return withTables({ nodes: 1, schema }, async (world, cluster) => {
+    const currentMap = () => cluster.node(0).context.view.map
+    const { keyspaces } = storedSchemaOf(currentMap())
+    const backup = { keyspaceId: keyspaces[0]!.id, source: encodeSchema(keyspaces) }
+    const attempt = { editId: Buffer.alloc(16), sinceEpoch: currentMap().epoch }
+    const refusalOf = (action: 'fill' | 'adopt') =>
+      decideEdit(currentMap(), { restore: { ...backup, action } }, attempt).answer.refusal?.message
+    await world.run('DROP MATERIALIZED VIEW m')
+    await world.run('ALTER TYPE p RENAME a TO z')
+    expect(refusalOf('fill')).toContain('the view m')
+    await world.run('DROP TABLE t')
+    expect(refusalOf('adopt')).toContain('the view m')
+  })
+})
 
 test('views: a member may run 0.5.0: they are refused', () =>
   withTables({ nodes: 1, node: { featureLevelMax: 7 }, schema: [TABLE] }, async (world) => {

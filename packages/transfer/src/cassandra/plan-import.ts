@@ -17,9 +17,15 @@ import { CassioError, invalid } from '@cassiopeia/protocol'
 import { repetitionGaps } from './finished-imports'
 import type { Gap } from './gaps'
 import { type FoundColumn, type FoundKeyspace, readKeyspace } from './read-schema'
-import { isKey, literalOf, SchemaTranslator, type TranslatedTable } from './translate-schema'
+import {
+  isKey,
+  literalOf,
+  SchemaTranslator,
+  type TranslatedTable,
+  type TranslateOptions,
+} from './translate-schema'
 
-export interface PlanOptions {
+export interface PlanOptions extends TranslateOptions {
   /** The keyspace of the source. */
   readonly keyspace: string
   /** The keyspace of the cluster. By default it has the same name. */
@@ -74,7 +80,7 @@ export async function planImport(
   }
   const chosen = namesIn(found, options.tables)
   const updateOnly = namesIn(found, options.updateOnly)
-  const translator = new SchemaTranslator(found, into)
+  const translator = new SchemaTranslator(found, into, options)
   const translated = found.tables
     .filter(({ name }) => chosen.length === 0 || chosen.includes(name))
     .flatMap((table) => translator.translate(table) ?? [])

@@ -13,6 +13,7 @@ import {
   TABLE_OPTION_NAMES,
   type TypeSyntax,
 } from '@cassiopeia/cql'
+import { FeatureLevel } from '@cassiopeia/protocol'
 import type { Gap } from './gaps'
 import type {
   FoundColumn,
@@ -32,6 +33,13 @@ export interface TranslatedTable {
   readonly isCompact: boolean
 }
 
+export interface TranslateOptions {
+  /** The cluster's feature level. Default: the newest. */
+  readonly featureLevel?: number | undefined
+  /** The kinds of gaps that `--accept` names. */
+  readonly accepted?: readonly string[] | undefined
+}
+
 export class SchemaTranslator {
   readonly gaps: Gap[] = []
   /** The user types of the tables so far, with their statements. Each follows those it uses. */
@@ -42,6 +50,7 @@ export class SchemaTranslator {
   constructor(
     private readonly source: FoundKeyspace,
     private readonly keyspace: string,
+    private readonly options: TranslateOptions = {},
   ) {}
 
   /** @returns undefined if the table cannot be copied at all. */
@@ -75,7 +84,8 @@ export class SchemaTranslator {
     const refusal = refusalOf([...this.types.values(), create])
     if (refusal !== undefined) return this.lack('types', `table ${name}`, `is left out: ${refusal}`)
     const attempt = (kind: Gap['kind'], subject: string, text: string) => {
-      const why = refusalOf([...this.types.values(), create, text])
+      const statements = [...this.types.values(), create, text]
+      const why = refusalOf(statements) ?? this.whyWithheld(kind, statements)
       if (why === undefined) return text
       return this.lack(kind, `${subject} of ${name}`, `is left out: ${why}`) ?? []
     }
@@ -91,6 +101,15 @@ export class SchemaTranslator {
   /** Adds a user type that perhaps no table uses. */
   addType({ name }: FoundType): void {
     if (!this.hasType(quoteName(name))) this.lack('types', `type ${name}`, 'is left out')
+  }
+
+  /** Views and some indexes need a feature level. `--accept` leaves those out, as in 0.5.0. */
+  private whyWithheld(kind: Gap['kind'], statements: readonly string[]): string | undefined {
+    const { featureLevel = Infinity, accepted = [] } = this.options
+    const needed = FeatureLevel.indexes
+    if (featureLevel >= needed && !accepted.includes(kind)) return undefined
+    if (kind === 'indexes' && refusalOf(statements, needed - 1) === undefined) return undefined
+    return featureLevel < needed ? `it needs feature level ${needed}` : `--accept names ${kind}`
   }
 
   private lack(kind: Gap['kind'], subject: string, outcome: string): undefined {
@@ -206,9 +225,9 @@ function indexText({ name, isCustom, options }: FoundIndex, table: string): stri
 }
 
 /** Returns why a node would refuse the statements, or undefined. */
-function refusalOf(statements: readonly string[]): string | undefined {
+function refusalOf(statements: readonly string[], featureLevel?: number): string | undefined {
   try {
-    const schema = schemaFromStatements(statements)
+    const schema = schemaFromStatements(statements, featureLevel)
     for (const { keyspace } of schema.tables) checkViewFilters(schema, keyspace)
     return undefined
   } catch (error) {

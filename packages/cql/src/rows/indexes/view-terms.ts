@@ -11,6 +11,7 @@ import { COLOCATED_TOKEN_AT, sha256Of } from '@cassiopeia/protocol'
 import { CqlError } from '../../common/errors'
 import { joinPartitionKey, sortKeyOf } from '../../types'
 import { partitionPrefix } from '../row-key'
+import { VIEW_KEY_BYTES_MAX } from '../view-key-size'
 import { WHOLE_TOKEN_BYTES } from './candidates'
 import type { ViewIndex } from './definition'
 
@@ -20,7 +21,6 @@ export const VIEW_TAG = '\x01'
 export const VIEW_ROW_BYTES_MAX = 8_192
 /** A longer partition key is hashed, so that a cut term still has space for the clustering. */
 const PLAIN_KEY_BYTES_MAX = 48
-const PARTITION_KEY_BYTES_MAX = 0xffff
 
 /** The terms or postings from `lower` to below `upper`, as Latin-1. */
 export type TextSpan = readonly [lower: string, upper: string]
@@ -51,12 +51,12 @@ export interface ViewKey {
 
 /**
  * @param values The values of the table's primary key, and then that of the view's other key column.
- * @returns undefined if a value is too large for a key. The row is not in the view then.
+ * @returns undefined if the partition key is too long, as it can be in a row older than the view.
  */
 export function viewKeyOf(index: ViewIndex, values: readonly Buffer[]): ViewKey | undefined {
   try {
     const partitionKey = joinPartitionKey(index.viewPartitionKey.map((from) => values[from]!))
-    if (partitionKey.length > PARTITION_KEY_BYTES_MAX) return undefined
+    if (partitionKey.length > VIEW_KEY_BYTES_MAX) return undefined
     const columns = index.viewClustering
     const clustering = columns.map(({ from }) => values[from]!)
     const place = Buffer.concat(

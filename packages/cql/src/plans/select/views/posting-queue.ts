@@ -1,10 +1,13 @@
 import { afterPrefix } from '@cassiopeia/protocol'
 import { TERM_BYTES_MAX, type TextSpan, type ViewAnswer, type ViewPosting } from '../../../rows'
+import type { ReadMemory } from '../../plan'
 
 /** The most spans of one request. Each costs a replica a seek. */
 const SPANS_MAX = 128
 /** Requests double up to this many postings, while stale ones keep a page from filling. */
 const COUNT_MAX = 2_048
+/** Even empty answers are charged, because a charge is what stops an abandoned read. */
+const FETCH_BYTES = 64
 
 export type AskReplicas = (spans: readonly TextSpan[], count: number) => Promise<ViewAnswer[]>
 
@@ -16,12 +19,14 @@ export class PostingQueue {
   postings: ViewPosting[] = []
   /** What has not been fetched yet, in ascending order. */
   private spans: TextSpan[] = []
+  private chargedBytes = 0
 
   /** @param terms Ascending and disjoint spans of terms that are not cut. */
   constructor(
     terms: readonly TextSpan[],
     private readonly isReverse: boolean,
     private count: number,
+    private readonly memory: ReadMemory | undefined,
     private readonly ask: AskReplicas,
   ) {
     for (const [from, to] of terms) {
@@ -40,6 +45,11 @@ export class PostingQueue {
     const { isReverse, spans } = this
     const asked = isReverse ? spans.slice(-SPANS_MAX).reverse() : spans.slice(0, SPANS_MAX)
     const answers = await this.ask(asked, this.count)
+    this.release()
+    this.chargedBytes = answers
+      .flatMap(({ postings }) => postings)
+      .reduce((sum, [term, row]) => sum + term.length + row.length, FETCH_BYTES)
+    this.memory?.charge(this.chargedBytes)
     this.count = Math.min(2 * this.count, COUNT_MAX)
     const united = new Map<string, ViewPosting>()
     const ends = [asked.at(-1)![isReverse ? 0 : 1]]
@@ -51,6 +61,12 @@ export class PostingQueue {
     const keys = [...united.keys()].filter((key) => (isReverse ? key >= end : key < end)).sort()
     for (const key of isReverse ? keys.reverse() : keys) this.postings.push(united.get(key)!)
     this.spans = spansFrom(spans, end, isReverse)
+  }
+
+  /** Takes back the charge for the latest answers. */
+  release(): void {
+    this.memory?.charge(-this.chargedBytes)
+    this.chargedBytes = 0
   }
 
   /** Drops the remaining postings of the partition that is being read. */

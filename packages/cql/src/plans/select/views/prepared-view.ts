@@ -35,8 +35,13 @@ export function checkViewFilters(schema: Schema, keyspace: string): void {
     throw invalid('its values must be constant')
   }
   const source = { timeUuid: refuse, randomUuid: refuse }
-  for (const view of schema.keyspaces.get(keyspace)!.views.values()) {
-    const bindings: Partial<Execution> = { values: [], wallMs: 0, source, work: new Work() }
+  const views = [...schema.keyspaces.get(keyspace)!.tables.values()].flatMap((table) => {
+    const { filling } = table.stored
+    return table.views.concat(filling ? schema.fillingByNumber(filling.number)!.views : [])
+  })
+  for (const view of views) {
+    const bindings: Partial<Execution> = { values: [], source, work: new Work() }
+    Object.defineProperty(bindings, 'wallMs', { get: refuse })
     try {
       prepareView(view, new TermScope(schema, [])).bindTest?.(bindings as Execution)
     } catch (error) {

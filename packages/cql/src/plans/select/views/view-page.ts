@@ -11,7 +11,7 @@ import {
 import type { Table } from '../../../schema'
 import type { ReadMemory } from '../../plan'
 
-/** A page is full once its rows keep this many bytes of the table's cells in memory. */
+/** A page is full once its rows keep this many bytes of cells and keys in memory. */
 const BYTES_MAX = 2 ** 20
 
 export interface ViewRow {

@@ -117,8 +117,9 @@ export class ViewReader implements TableReader {
       term < terms.at(-1)![1] &&
       isInRanges(view.clustering, read.ranges, clustering)
     const rowsMax = Math.min(read.rowsMax, PAGE_ROWS_MAX)
-    const page = new ViewPage(rowsMax, isReverse, this.execution.memory)
-    const queue = new PostingQueue(terms, isReverse, rowsMax + 1, (spans, count) =>
+    const { memory } = this.execution
+    const page = new ViewPage(rowsMax, isReverse, memory)
+    const queue = new PostingQueue(terms, isReverse, rowsMax + 1, memory, (spans, count) =>
       this.ask({ kind: 'view', index: this.prepared.index.id, spans, isReverse, count }),
     )
     for (let taken = 0; queue.postings.length > 0 || !queue.isComplete; ) {
@@ -140,6 +141,7 @@ export class ViewReader implements TableReader {
       const surplus = page.rows.at(-1 - read.partitionRowsMax)?.key.partitionKey
       if (surplus?.equals(last.partitionKey)) queue.skip(this.prefixOf(surplus))
     }
+    queue.release()
     return page.finish(view, queue.postings.length > 0 || !queue.isComplete)
   }
 
@@ -177,7 +179,10 @@ export class ViewReader implements TableReader {
           return key !== undefined && keeps(key) ? [{ key, content: row.content }] : []
         })
         const share = Math.ceil(bytes / kept.length)
-        for (const { key, content } of kept) page.add({ key, content, tableKey, bytes: share })
+        for (const { key, content } of kept) {
+          const keyBytes = key.partitionKey.length + key.place.length + key.term.length
+          page.add({ key, content, tableKey, bytes: share + keyBytes })
+        }
       }
     }
     await Promise.all(groups.map((group) => this.readGroup(group, take)))

@@ -135,6 +135,7 @@ function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined 
     const [name] = [...keyspaceIds].find(([, id]) => id === edit.restore.keyspaceId) ?? []
     if (name === undefined) throw invalid('The keyspace was dropped while it was restored.')
     draft.schema = editForRestore(draft.schema, edit.restore, name, featureLevel)
+    if ('source' in edit.restore) checkViews(draft, name)
     return undefined
   }
   const { statement, keyspace, wallMs, stampTimeMs, tableId } = edit
@@ -145,13 +146,15 @@ function applyEdit(draft: MapDraft, edit: SchemaEdit): SchemaChange | undefined 
   const context = { keyspaceIds, keyspace, wallMs, stampTimeMs, tableId, warn: draft.warn }
   const { schema, event } = editSchema(draft.schema, statement, { ...context, featureLevel })
   const mayBreakViews = ['createView', 'alterType', 'dropType'].includes(statement.kind)
-  if (event !== undefined && mayBreakViews && haveViews(schema.keyspaces)) {
-    const content = encodeSchema(schema.keyspaces)
-    const cqlSchema = { lastNumber: schema.lastNumber, content, edits: NO_EDITS }
-    checkViewFilters(schemaOf({ ...draft.map, cqlSchema }), event.keyspace)
-  }
   draft.schema = schema
+  if (event !== undefined && mayBreakViews) checkViews(draft, event.keyspace)
   return event
+}
+
+function checkViews({ map, schema: { keyspaces, lastNumber } }: MapDraft, keyspace: string): void {
+  if (!haveViews(keyspaces)) return
+  const cqlSchema = { lastNumber, content: encodeSchema(keyspaces), edits: NO_EDITS }
+  checkViewFilters(schemaOf({ ...map, cqlSchema }), keyspace)
 }
 
 function refusalIfEarly(map: ClusterMap, edit: StatementEdit): EditAnswer | undefined {

@@ -32,7 +32,7 @@ export function checkUses(_node: NodeContext, login: Login, uses: readonly Table
 /**
  * Keyspaces need `members`, since they also hold keys. `TRUNCATE` needs `write-table`, as it needs
  * MODIFY in Cassandra. A table, its indexes and its views need `schema` for that table; user types
- * need it for all tables.
+ * need it for all tables. A new view also needs it for its own name, which no table can have then.
  * @throws as `checkUses`; CASSIO_UNAVAILABLE on a read-only node.
  */
 export function checkSchemaStatement(
@@ -60,8 +60,9 @@ export function checkSchemaStatement(
       const tables = [...(keyspace?.tables.values() ?? [])]
       table = tables.find(({ indexes }) => indexes.some((each) => each.name === table))?.name ?? ''
     }
-    if (!login.permissions.mayUseTable(need, keyspace?.id, table)) {
-      throw login.refuseTable(need, what, name, table)
+    for (const each of statement.kind === 'createView' ? [table, statement.name.name] : [table]) {
+      if (login.permissions.mayUseTable(need, keyspace?.id, each)) continue
+      throw login.refuseTable(need, what, name, each)
     }
   }
   checkWritable(node)
