@@ -87,7 +87,8 @@ function execute(
         'this query',
     )
   }
-  if (query.nearest) return executeNearest(query, execution, reader, keys?.[0], isEmpty ? [] : ranges)
+  if (query.nearest)
+    return executeNearest(query, execution, reader, keys?.[0], isEmpty ? [] : ranges)
   const { pagingState } = execution
   const start = pagingState?.length ? decodePagingState(table, pagingState) : undefined
   if (keys?.length === 1 && start === undefined && returnsOnlyRow(query)) {

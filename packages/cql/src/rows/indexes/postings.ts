@@ -59,7 +59,8 @@ export function postingsOf(
     part === KeyPart.rows ? kind !== 'static' : part === KeyPart.statics && isOfPartition
   if (!hasColumn || isTombstone(cell, 0)) return NONE
   let row = cell.subarray(ROW_AT, placeEndOf(cell))
-  if (isOfPartition || row.length > (isView ? VIEW_ROW_BYTES_MAX : limits.rowBytesMax)) row = wholeToken(row)
+  if (isOfPartition || row.length > (isView ? VIEW_ROW_BYTES_MAX : limits.rowBytesMax))
+    row = wholeToken(row)
   try {
     if (isView) return viewPostings(definition, cell, row)
     if (definition.kind === 'vector') {
