@@ -110,6 +110,7 @@ function columnIndex(table: Table, index: Index, options: Map<string, string>): 
   }
   const isText = part !== 'both' && ['text', 'ascii'].includes(types[0]!.kind)
   const folds = isText && Object.values(steps).includes(true)
+  // biome-ignore lint/style/noRestrictedGlobals: it names the tables of `normalize`, and is no setting.
   const folding = folds ? { ...steps, unicode: process.versions.unicode } : undefined
   return { kind: 'column', ...sourceOf(table, index.column), part, types, folding }
 }
