@@ -37,7 +37,7 @@ async function main() {
   const peers = flags.small || flags.alone || flags.churn ? [] : [cassandra]
   const advice = await peers[0]?.unavailable()
   if (advice !== undefined) fail(`Cassandra cannot run: ${advice}`)
-  const wanted = [ours, ...peers.map((peer) => ({ name: 'Cassandra', peer, nodes: 1 }))]
+  const wanted = [ours, ...peers.map((peer) => ({ name: 'Cassandra', peer, nodes: 1, heap: '4G' }))]
   const { text, ...figures } = await withServers(wanted, async (/** @type {any[]} */ servers) => {
     const sides = await Promise.all(servers.map(openSide))
     try {

@@ -19,7 +19,7 @@ const TABLE =
   'CREATE TABLE t (p int PRIMARY KEY, a int, b int, c int, s set<int>) WITH gc_grace_seconds = 0'
 const indexOn = (column: string) => `CREATE INDEX ON t (${column}) USING 'sai'`
 const set = (what: string, using = '') => `UPDATE t ${using} SET ${what} WHERE p = 1`
-const serviceOf = ({ cluster }: TableWorld): Inside => indexesOf(cluster.node(0))
+const serviceOf = ({ cluster }: TableWorld): Inside => indexesOf(cluster.node(0) as Inside)
 const NO_REPAIR: TableOptions = { nodes: 2, node: { hintBytesMax: 0, antiEntropy: false } }
 const REPAIR_MS = 20_000
 const ONLY_REPAIR: TableOptions = {
@@ -65,7 +65,7 @@ async function expectFound(world: TableWorld, where: string, node = 0): Promise<
 /** Lets a step go on while a write waits for its commit. */
 async function resumeBeside(world: TableWorld, write: string, resume: () => void): Promise<void> {
   const { cluster } = world
-  const commits = await cluster.run(storeOf(cluster.node(0)).hold(WORK_MS))
+  const commits = await cluster.run(storeOf(cluster.node(0) as Inside).hold(WORK_MS))
   const writing = world.session.run(write)
   await cluster.advance(200)
   resume()
@@ -128,7 +128,7 @@ scenario('a write of a build is refused', {}, async (world, cluster) => {
 
 scenario('the power fails within a drop of an index that is back', {}, async (world, cluster) => {
   await world.run(set('a = 1'))
-  const dropping = hold(storeOf(cluster.node(0)), 'drop', 'after')
+  const dropping = hold(storeOf(cluster.node(0) as Inside), 'drop', 'after')
   await world.run('DROP INDEX t_a_idx')
   await cluster.run(dropping)
   await world.run(indexOn('a'))
