@@ -14,7 +14,7 @@ import type { LocalReplica } from '../../replication/replica/local-replica'
 import type { NodeContext } from '../keys/node-context'
 import type { KeyspaceLoader } from '../keyspaces/keyspace-loader'
 import { ConditionService } from './conditions/condition-service'
-import type { CatalogueLoader } from './indexes/catalogue-loader'
+import type { Catalogue } from './indexes/catalogue'
 import type { IndexParts } from './indexes/index-parts'
 import { IndexReports } from './indexes/index-reports'
 import { IndexService } from './indexes/index-service'
@@ -37,7 +37,7 @@ export interface TableServiceParts {
   readonly stamper: Stamper
   readonly store: CellStore
   readonly local: LocalReplica
-  readonly catalogue: CatalogueLoader
+  readonly catalogue: { load(): Catalogue }
   readonly serial: SerialService
   readonly repair: RepairService
   readonly membership: Membership

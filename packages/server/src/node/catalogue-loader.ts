@@ -1,9 +1,8 @@
 import type { Ports } from '@cassiopeia/env'
 import { FeatureLevel, FIRST_LOCAL_PARTITION } from '@cassiopeia/protocol'
-import type { CellStore } from '@cassiopeia/storage'
-import type { LocalReplica } from '../../../replication/replica/local-replica'
-import type { Catalogue } from './catalogue'
-import { walk } from './walk'
+import type { CellStore, RangeSink } from '@cassiopeia/storage'
+import type { LocalReplica } from '../replication/replica/local-replica'
+import type { Catalogue } from '../services/tables/indexes/catalogue'
 
 /** Spares a node without indexes their code at its start. */
 export class CatalogueLoader {
@@ -18,17 +17,19 @@ export class CatalogueLoader {
   /** Reads the stored catalogue, if there is one. The node must accept no cell before. */
   async open(): Promise<void> {
     if (this.store.featureLevel < FeatureLevel.indexes) return
-    let isEmpty = true
-    const note = () => {
-      isEmpty = false
-      return false
-    }
-    await walk(this.store, { partition: FIRST_LOCAL_PARTITION }, note).catch(note)
+    const isEmpty = await new Promise<boolean>((resolve) => {
+      const sink: RangeSink = {
+        onRange: (_, page) => resolve(page.isComplete && page.count === 0),
+        onRangeFailed: () => resolve(false),
+      }
+      this.store.readRange({ partition: FIRST_LOCAL_PARTITION, cellsMax: 1, bytesMax: 1 }, sink, 0)
+    })
     if (!isEmpty) await this.load().read()
   }
 
   load(): Catalogue {
-    const loaded = require('./catalogue') as typeof import('./catalogue')
+    const loaded =
+      require('../services/tables/indexes/catalogue') as typeof import('../services/tables/indexes/catalogue')
     this.catalogue ??= new loaded.Catalogue(this.store, this.ports)
     this.local.postings = this.catalogue.writer
     return this.catalogue
