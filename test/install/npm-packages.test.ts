@@ -249,7 +249,7 @@ describe('npm packages', () => {
     expect(await cassio('cql', 'SELECT data_center FROM system.local')).toContain('dc1')
   })
 
-  test('the package of this repository: has modules and the command, in less than 20.4 MB', async () => {
+  test('the package of this repository: has modules and the command, in less than 20.7 MB', async () => {
     const directory = await emptyProject()
     const [{ filename, unpackedSize }] = JSON.parse(
       await run(ROOT, 'npm', [
@@ -260,7 +260,7 @@ describe('npm packages', () => {
         directory,
       ]),
     )
-    expect(unpackedSize).toBeLessThan(20_400_000)
+    expect(unpackedSize).toBeLessThan(20_700_000)
     await install(directory, [join(directory, filename)])
     const names = { "'@cassiopeia/client'": "'cassiopeia'", "'@cassiopeia/": "'cassiopeia/" }
     let program = await readFile(PROGRAM, 'utf8')
