@@ -1,7 +1,10 @@
 /** An index of a CQL table, on the members that have answered. */
 export interface IndexStatus {
+  /** The keyspace of the indexed table. */
   readonly keyspace: string
+  /** The name of the indexed table. */
   readonly table: string
+  /** The name of the index or materialized view. */
   readonly name: string
   /** Whether all these members have built it. Until then, queries may scan the table. */
   readonly isBuilt: boolean
