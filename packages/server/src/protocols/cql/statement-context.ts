@@ -23,11 +23,16 @@ export interface StatementContext {
   statements: number
 }
 
-/** What a statement needs of its connection. */
+export type StatementConnection = Pick<
+  CqlConnection,
+  'closed' | 'isEnding' | 'wasBrief' | 'goOn' | 'expect' | 'hasSpaceFor' | 'answer'
+>
+
+/** What a statement needs of its caller. Not every caller has a connection of CQL's protocol. */
 export interface StatementSession {
-  readonly connection: CqlConnection
+  readonly connection: StatementConnection
   readonly login: Login
-  readonly layouts: KnownLayouts
+  readonly layouts: Pick<KnownLayouts, 'note' | 'check'>
   /** The connection's line at the `RequestGate`. */
   readonly line: WaitQueue
   /** The keyspace of the last `USE`. */
