@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { KERNEL_BASE64 } from '../../server/src/services/tables/indexes/vectors/kernel-binary'
 
 const bin = join(__dirname, '..', 'bin')
 const { bundleFor } = require(join(bin, 'load-bundle.js')) as {
@@ -47,11 +48,13 @@ describe('bundles and bytecode of the cassio command', () => {
     const bundle = readFileSync(join(bin, '..', 'bundle', bundleFor(['node'])), 'latin1')
     // The bundler breaks long lines between any two tokens.
     const text = bundle.replaceAll('\n', '')
-    // The SDK, a verb, and the interpreter of Lua.
-    const found = ['CassioError=class', 'CassioClient=class', 'delete-all', 'AGFzbQ'].filter(
-      (part) => text.includes(part),
+    // The SDK, and a verb.
+    const found = ['CassioError=class', 'CassioClient=class', 'delete-all'].filter((part) =>
+      text.includes(part),
     )
     expect(found).toEqual(['CassioError=class'])
+    // Its only WebAssembly is the kernel of vector search, and not the interpreter of Lua.
+    expect(text.match(/AGFzbQ.{14}/g)).toEqual([KERNEL_BASE64.slice(0, 20)])
   })
 
   test.each(['node.js', 'cassio.js', 'agent.js'])('%s: is ASCII, as the loader assumes', (name) => {
