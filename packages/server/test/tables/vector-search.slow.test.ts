@@ -133,6 +133,16 @@ deepTest.each([
   withVectors({ tuning, dimensions: 5 }, (vectors) => vectors.checkFilters()),
 )
 
+test('vector search: products underflow a float: it finds the nearest rows', () =>
+  withVectors({ similarity: 'dot_product', dimensions: 5 }, async (vectors, world) => {
+    const tiny = (n: number) => vectors.vector(n).map((element) => element * 2 ** -95)
+    const expected = await vectors.search(vectors.vector(1e6))
+    await world.run('TRUNCATE t')
+    await vectors.write(upTo(400), tiny)
+    await world.cluster.advance(2_000)
+    expect(await vectors.search(tiny(1e6))).toEqual(expected)
+  }))
+
 test('vector search: the index is not built: it reads the rows', async () => {
   jest.spyOn(Builder.prototype, 'wake').mockReturnValue()
   await withVectors({ dimensions: 5 }, (vectors) => vectors.checkFilters())

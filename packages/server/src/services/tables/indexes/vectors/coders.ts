@@ -9,7 +9,7 @@ const MIXED = 128
 /** The standard deviation of an estimate, divided by the query's length and the code's factor. */
 const DEVIATION = 0.6
 /** A score is the estimate plus this many standard deviations. More cost time, and fewer recall. */
-const CONFIDENCE = 1.5
+const CONFIDENCE = 0.7
 
 export interface Coder {
   /** How many codes a page has. */

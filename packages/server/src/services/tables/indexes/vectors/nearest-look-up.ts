@@ -20,7 +20,7 @@ import { type RowFilter, SET_ROWS_MAX } from './row-filter'
 import { TopScores } from './top-scores'
 
 /** The first scan keeps this many codes for each wanted row. Each further one keeps 8 times more. */
-const CODES_PER_ROW = 16
+const CODES_PER_ROW = 12
 const WIDTH_MAX = 2 ** 16
 /** Beyond this many postings, vectors that their codes cannot tell apart are not worth the time. */
 const RANKED_MAX = 16_384
@@ -33,6 +33,8 @@ const PAGE_CELLS = 16
 const READ_CELLS = 8
 /** The cleaner gets at most this many postings of a repeated request. */
 const SUSPECTS_MAX = 512
+/** The kernel computes in floats, whose underflow can lower a score by at most this much. */
+const UNDERFLOW = 2 ** -126
 
 /**
  * Finds a replica's best candidates for one request:
@@ -114,7 +116,7 @@ export class NearestLookUp {
       const { items, scores } = top.finish()
       for (let at = 0; at < items.length; at += BATCH) {
         const { floor } = this.best
-        if (scores[at]! + query.shift <= floor) return true
+        if (scores[at]! + query.shift + UNDERFLOW <= floor) return true
         if (this.ranked >= RANKED_MAX && floor > -Infinity) return true
         await this.trySlots(codes, items.subarray(at, at + BATCH))
       }
