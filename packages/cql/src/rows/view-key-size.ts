@@ -3,9 +3,14 @@ import { splitPartitionKey } from '../types'
 import type { RowWrite } from './row'
 
 /** The most bytes of a view's partition key, and of each clustering value, as in Cassandra. */
-export const VIEW_KEY_BYTES_MAX = 0xffff
+const VIEW_KEY_BYTES_MAX = 0xffff
 /** Each value of a composite partition key has a length and an end byte. */
 const FRAME_BYTES = 3
+
+export function fitsPartitionKey(parts: readonly Buffer[]): boolean {
+  const frameBytes = parts.length > 1 ? FRAME_BYTES : 0
+  return parts.reduce((sum, part) => sum + frameBytes + part.length, 0) <= VIEW_KEY_BYTES_MAX
+}
 
 /**
  * Refuses a value that is too long for the key of a view. The table's own key is always short enough.

@@ -196,6 +196,22 @@ test.each([
   }),
 )
 
+test.each(['v, c, k', '(v, c, k)'])('views: an older row exceeds the key %s: scans say so', (key) =>
+  withTables({ nodes: 1, schema: [TABLE] }, async (world) => {
+    await world.run(INSERT, ['k', 1, 'v'])
+    await world.run(INSERT, ['k', 2, 'v'.repeat(65_536)])
+    await world.run(viewOf(key))
+    const [row] = await world.run('SELECT token(k) AS at FROM t')
+    for (const pageSize of [1, 100]) {
+      const { message } = await failureOf(world.run('SELECT c FROM m', [], { pageSize }))
+      expect(message).toContain(`its token in t is ${row!.at}`)
+    }
+    expect(await world.run("SELECT c FROM m WHERE v = 'v' AND c = 1 AND k = 'k'")).toHaveLength(1)
+    await world.run(INSERT, ['k', 2, 'short'])
+    expect(await world.run('SELECT c FROM m')).toHaveLength(2)
+  }),
+)
+
 test('views: a filter depends on the time: it is refused', () =>
   withTables({ nodes: 1, schema: [TABLE.replace(/text|int/g, 'timestamp')] }, async (world) => {
     for (const filter of ['c > currentTimestamp()', "c IN ('now', 1)", "k = 'now'"]) {

@@ -102,7 +102,7 @@ function viewPostings(index: ViewIndex, cell: Buffer, row: Buffer): readonly Pos
   if (found === undefined) return NONE
   const clustering = new EntryReader(cell).clustering ?? clusteringIn(index, cell)
   const key = viewKeyOf(index, [...partitionKeyIn(index, cell), ...clustering, found.value])
-  return key ? [{ term: Buffer.from(key.term.slice(0, TERM_BYTES_MAX), 'latin1'), row }] : NONE
+  return [{ term: Buffer.from(key.term.slice(0, TERM_BYTES_MAX), 'latin1'), row }]
 }
 
 /** Returns a column's first values or elements in a cell, also expired ones. */

@@ -8,15 +8,16 @@
  * rows alike, and views ignore `PostingLimits`.
  */
 import { COLOCATED_TOKEN_AT, sha256Of } from '@cassiopeia/protocol'
-import { CqlError } from '../../common/errors'
 import { joinPartitionKey, sortKeyOf } from '../../types'
 import { partitionPrefix } from '../row-key'
-import { VIEW_KEY_BYTES_MAX } from '../view-key-size'
+import { fitsPartitionKey } from '../view-key-size'
 import { WHOLE_TOKEN_BYTES } from './candidates'
 import type { ViewIndex } from './definition'
 
 /** The first byte of each term. The wildcard's is 0. */
 export const VIEW_TAG = '\x01'
+/** The term of all rows whose partition key is too long. Only rows older than the view have it. */
+export const OVERSIZED_TERM = '\x02'
 /** The posting of a row with a longer key names its whole token, which each read must then scan. */
 export const VIEW_ROW_BYTES_MAX = 8_192
 /** A longer partition key is hashed, so that a cut term still has space for the clustering. */
@@ -49,25 +50,20 @@ export interface ViewKey {
   readonly term: string
 }
 
-/**
- * @param values The values of the table's primary key, and then that of the view's other key column.
- * @returns undefined if the partition key is too long, as it can be in a row older than the view.
- */
-export function viewKeyOf(index: ViewIndex, values: readonly Buffer[]): ViewKey | undefined {
-  try {
-    const partitionKey = joinPartitionKey(index.viewPartitionKey.map((from) => values[from]!))
-    if (partitionKey.length > VIEW_KEY_BYTES_MAX) return undefined
-    const columns = index.viewClustering
-    const clustering = columns.map(({ from }) => values[from]!)
-    const place = Buffer.concat(
-      columns.map(({ from, type, isDescending }) => sortKeyOf(type, values[from]!, isDescending)),
-    )
-    const term = viewPrefixOf(index, partitionKey) + place.toString('latin1')
-    return { partitionKey, clustering, place, term }
-  } catch (error) {
-    if (error instanceof CqlError) return undefined
-    throw error
+/** @param values Those of the table's primary key, and then that of the view's other key column. */
+export function viewKeyOf(index: ViewIndex, values: readonly Buffer[]): ViewKey {
+  const columns = index.viewClustering
+  const clustering = columns.map(({ from }) => values[from]!)
+  const place = Buffer.concat(
+    columns.map(({ from, type, isDescending }) => sortKeyOf(type, values[from]!, isDescending)),
+  )
+  const parts = index.viewPartitionKey.map((from) => values[from]!)
+  if (!fitsPartitionKey(parts)) {
+    return { partitionKey: Buffer.alloc(0), clustering, place, term: OVERSIZED_TERM }
   }
+  const partitionKey = joinPartitionKey(parts)
+  const term = viewPrefixOf(index, partitionKey) + place.toString('latin1')
+  return { partitionKey, clustering, place, term }
 }
 
 /** Returns the beginning of all terms of one partition of a view. */

@@ -1,10 +1,11 @@
-import { CqlError, CqlErrorCode } from '../../../common/errors'
+import { CqlError, CqlErrorCode, invalid } from '../../../common/errors'
 import { groupBy } from '../../../common/group-by'
 import {
   CellVersion,
   invalidCursor,
   isWholeToken,
   type LiveValue,
+  OVERSIZED_TERM,
   type PartitionRead,
   parseCursor,
   placeOfRow,
@@ -21,7 +22,7 @@ import {
   viewKeyOf,
   viewPrefixOf,
 } from '../../../rows'
-import { splitPartitionKey } from '../../../types'
+import { splitPartitionKey, tokenOf } from '../../../types'
 import { CqlLevel, type Execution, type TableReader } from '../../plan'
 import { ALL_ROWS, isInRanges } from '../../where/clustering-ranges'
 import { partitionOfCandidate, readCandidates, textOfToken } from '../candidate-rows'
@@ -37,6 +38,8 @@ const TURN_STEPS = 512
 /** A whole token is read in pages of this many rows. */
 const TOKEN_ROWS = 64
 const ALL_TOKENS = Object.freeze({ lowest: -(2n ** 63n), highest: 2n ** 63n - 1n })
+/** These rows have no token in the view. A scan looks for them last, and fails if it finds one. */
+const OVERSIZED: TextSpan = [OVERSIZED_TERM, behind(OVERSIZED_TERM)]
 
 /**
  * Reads a materialized view as if it were a table. For each page:
@@ -91,7 +94,7 @@ export class ViewReader implements TableReader {
     const lowest = read.lowest - 1n === ALL_TOKENS.lowest ? ALL_TOKENS.lowest : read.lowest
     const span = [termOf(lowest), behind(termOf(read.highest))] as const
     const passed = this.passedBy(read, read.skipsPartition)
-    return this.page({ ...read, isReverse: false }, [span], passed)
+    return this.page({ ...read, isReverse: false }, [span, OVERSIZED], passed)
   }
 
   private prefixOf(partitionKey: Buffer): string {
@@ -136,6 +139,7 @@ export class ViewReader implements TableReader {
       const rows = wave.map(([, row]) => row)
       await this.readWave(rows, (key) => named.has(cut(key.term)) && isWanted(key), page)
       const last = page.rows.at(-1)?.key
+      if (last?.term === OVERSIZED_TERM) throw this.oversized(page.rows.at(-1)!.tableKey)
       if (last === undefined || cut(last.term) === queue.postings[0]?.[0]) continue
       if (page.isFull || this.execution.isLate?.()) break
       const surplus = page.rows.at(-1 - read.partitionRowsMax)?.key.partitionKey
@@ -143,6 +147,15 @@ export class ViewReader implements TableReader {
     }
     queue.release()
     return page.finish(view, queue.postings.length > 0 || !queue.isComplete)
+  }
+
+  private oversized(tableKey: Buffer): CqlError {
+    const { table, view } = this.prepared
+    return invalid(
+      `The materialized view ${view.name} cannot show a row of ${table.name}, because its partition ` +
+        `key in the view would exceed 65535 bytes. Shorten or delete that row; its token in ` +
+        `${table.name} is ${tokenOf(tableKey)}.`,
+    )
   }
 
   private async ask(request: ViewRequest): Promise<ViewAnswer[]> {
