@@ -1,4 +1,4 @@
-import { deflateBlock } from '@cassiopeia/protocol'
+import { deflateBlock, isLocalPartition } from '@cassiopeia/protocol'
 import type { BlockCompression } from '../table-info'
 
 /** In the mode 'deflate', a block is stored compressed if it shrinks to this share or less. */
@@ -22,7 +22,8 @@ const SKIPPED_MAX = 64
  * Compressing a block takes several times as long as merging its cells, whether it shrinks or not.
  * So the mode 'sampled' skips blocks after several have failed to shrink. Each further failure
  * doubles the number of skipped blocks, and the first success ends the skipping: another partition
- * or prefix may hold other data.
+ * or prefix may hold other data. That mode leaves local partitions alone: their cells are small
+ * entries of indexes, which each query reads at random.
  */
 export class BlockCompressor {
   private failures = 0
@@ -31,10 +32,10 @@ export class BlockCompressor {
   constructor(private readonly compression: BlockCompression) {}
 
   /** @returns the compressed payload; undefined if the block should be stored as it is. */
-  compress(payload: Buffer): Buffer | undefined {
+  compress(payload: Buffer, partition: number): Buffer | undefined {
     if (this.compression === 'none') return undefined
     if (this.compression === 'deflate') return deflateTo(payload, SHARE_MAX)
-    if (payload.length > SAMPLED_BYTES_MAX) return undefined
+    if (payload.length > SAMPLED_BYTES_MAX || isLocalPartition(partition)) return undefined
     if (this.toSkip > 0) {
       this.toSkip -= 1
       return undefined

@@ -349,7 +349,10 @@ export class TableWriter implements FrameOutput {
   /** Appends a frame and returns its size. Public only for `SectionWriter`. */
   pushFrame(kind: BlockKind, payload: readonly Buffer[], cells = 0): number {
     const payloadBytes = payload.reduce((sum, part) => sum + part.length, 0)
-    const compressed = kind === BlockKind.data ? this.compressor.compress(payload[0]!) : undefined
+    const compressed =
+      kind === BlockKind.data
+        ? this.compressor.compress(payload[0]!, this.lastPartition)
+        : undefined
     const codec = compressed === undefined ? Codec.none : Codec.deflate
     const stored = compressed === undefined ? payload : [compressed]
     const storedBytes = compressed?.length ?? payloadBytes
