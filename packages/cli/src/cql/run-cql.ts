@@ -10,7 +10,9 @@ import { runPrompt } from './prompt'
 
 /** `cassio cql`. Statements come from the argument, a file, standard input or a prompt. */
 export async function runCql(call: VerbCall): Promise<VerbOutcome> {
-  const { input, io, keyspace } = call
+  const { input, io } = call
+  // `call.keyspace` does not tell `default` from no keyspace, but CQL does.
+  const keyspace = input.text('keyspace') ?? call.keyspace
   const { signal } = call.request
   const [statement] = input.operands
   const file = input.text('file')

@@ -77,6 +77,13 @@ test('cassio cql: a table, JSON and CSV, in pages', async () => {
   expect((await run(['cql', 'DESCRIBE shop.items'])).out).toMatch(/^CREATE TABLE shop.items \(\n/)
 })
 
+test('cassio cql: --keyspace default: selects that keyspace', async () => {
+  const input = 'CREATE TABLE own (k int PRIMARY KEY); DROP TABLE "default".own;'
+  expect(await run(['cql', '--keyspace', 'default'], { input })).toMatchObject({ code: 0 })
+  const environment = { CASSIO_KEYSPACE: 'default' }
+  expect(await run(['cql'], { input, environment })).toMatchObject({ code: 0 })
+})
+
 test('cassio cql: errors name the file and the line, and end the script', async () => {
   const inner = fileOf('inner.cql', 'USE shop;\n\nSELECT *\nFORM items;')
   const input = `\nSOURCE '${inner}'\nTRUNCATE shop.items;`
