@@ -53,15 +53,23 @@ function keyspaceRows(keyspace: SchemaKeyspace, subject: string): NamedRow[] {
   return tables.flatMap((table) => ROWS_OF_TABLE[subject]?.(table) ?? [])
 }
 
+/** Cassandra shows null for these options while they have their defaults. */
+const NULL_BY_DEFAULT: readonly string[] = [
+  'allow_auto_snapshot',
+  'cdc',
+  'incremental_backups',
+  'memtable',
+]
+
 function tableRow({ name, stored, hasCounters }: Table): NamedRow {
   const options = TABLE_OPTION_NAMES.map((option) => [option, optionOf(stored.options, option)])
+  const unset = NULL_BY_DEFAULT.filter((option) => !stored.options.some(([set]) => set === option))
   return {
     ...Object.fromEntries(options),
+    ...Object.fromEntries(unset.map((option) => [option, null])),
     table_name: name,
     id: Buffer.from(stored.id, 'hex'),
     flags: hasCounters ? ['compound', 'counter'] : ['compound'],
-    // Cassandra has null here unless a node has change data capture switched on.
-    cdc: null,
     // Drivers from before Cassandra 4.0 fail without these two.
     dclocal_read_repair_chance: 0,
     read_repair_chance: 0,

@@ -1,6 +1,7 @@
 /**
  * The options for Cassandra's files and caches. They have no effect here. They are checked and kept
  * so that a schema which works here also works in Cassandra, and mappers find what they have set.
+ * Those of Cassandra 4 that 5.0 has removed are accepted too.
  *
  * Each parser returns the stored form, which lacks the defaults and the package of a class.
  */
@@ -21,15 +22,20 @@ const THRESHOLDS: OptionMap = [
 const isBoolean: Check = (value) => /^(true|false)$/i.test(value)
 const isCount: Check = (value) => /^\d{1,18}$/.test(value)
 const isPositive: Check = (value) => parseInteger(value) > 0
-const isFraction: Check = (value) => parseDecimal(value) >= 0
-const isSize: Check = (value) => /^\d+(\.\d+)? ?([kKMGT]i?)?B$/.test(value)
+/** Java also reads `0.2f`. */
+const isFraction: Check = (value) => parseDecimal(value.replace(/[fd]$/i, '')) >= 0
+/** Cassandra takes all but `true` as false for some switches. */
+const isAnything: Check = () => true
+const isSize: Check = (value) => /^\d+(\.\d+)?([eE]\d+)? ?([kKMGT]i?)?B$/.test(value)
+const isResolution: Check = (value) =>
+  /^((MILLI|MICRO|NANO)?SECONDS|MINUTES|HOURS|DAYS)$/.test(value)
 
 const ANY_STRATEGY: Checks = {
   enabled: isBoolean,
   log_all: isBoolean,
   max_threshold: isPositive,
   min_threshold: (value) => parseInteger(value) >= 2,
-  only_purge_repaired_tombstones: isBoolean,
+  only_purge_repaired_tombstones: isAnything,
   provide_overlapping_tombstones: (value) => /^(NONE|ROW|CELL)$/i.test(value),
   tombstone_compaction_interval: isCount,
   tombstone_threshold: isFraction,
@@ -38,7 +44,7 @@ const ANY_STRATEGY: Checks = {
 const SIZE_TIERED: Checks = {
   ...ANY_STRATEGY,
   bucket_high: isFraction,
-  bucket_low: isFraction,
+  bucket_low: (value) => isFraction(value.replace(/^-/, '')),
   min_sstable_size: isCount,
 }
 const EXPIRING: Checks = {
@@ -50,7 +56,7 @@ const STRATEGIES: Readonly<Record<string, Checks>> = {
   LeveledCompactionStrategy: {
     ...SIZE_TIERED,
     fanout_size: isPositive,
-    single_sstable_uplevel: isBoolean,
+    single_sstable_uplevel: isAnything,
     sstable_size_in_mb: isPositive,
   },
   TimeWindowCompactionStrategy: {
@@ -58,19 +64,27 @@ const STRATEGIES: Readonly<Record<string, Checks>> = {
     ...EXPIRING,
     compaction_window_size: isPositive,
     compaction_window_unit: (value) => /^(MINUTES|HOURS|DAYS)$/.test(value),
-    timestamp_resolution: (value) => /^(MILLI|MICRO|NANO)?SECONDS$/.test(value),
+    timestamp_resolution: isResolution,
+  },
+  DateTieredCompactionStrategy: {
+    ...SIZE_TIERED,
+    base_time_seconds: isPositive,
+    expired_sstable_check_frequency_seconds: isCount,
+    max_sstable_age_days: isFraction,
+    max_window_size_seconds: isCount,
+    timestamp_resolution: isResolution,
   },
   UnifiedCompactionStrategy: {
     ...ANY_STRATEGY,
     ...EXPIRING,
     base_shard_count: isPositive,
     flush_size_override: isSize,
-    max_sstables_to_compact: isCount,
+    max_sstables_to_compact: (value) => !Number.isNaN(parseInteger(value)),
     min_sstable_size: isSize,
     overlap_inclusion_method: (value) => /^(NONE|SINGLE|TRANSITIVE)$/i.test(value),
     scaling_parameters: (value) =>
       value.split(',').every((part) => /^(N|[LT]\d+|[+-]?\d+)$/.test(part.trim())),
-    sstable_growth: isFraction,
+    sstable_growth: (value) => isFraction(value.replace(/%$/, '')),
     target_sstable_size: isSize,
   },
 }
@@ -110,7 +124,29 @@ export function completeCompaction(stored: OptionMap): OptionMap {
   return sortedByKey(options.set('class', COMPACTION_PACKAGE + options.get('class')))
 }
 
-export function parseCompression(given: Map<string, string>): OptionMap {
+/** The names of compression options that Cassandra accepted before 5.0, with the present ones. */
+const FORMER_NAMES: OptionMap = [
+  ['sstable_compression', 'class'],
+  ['chunk_length_kb', 'chunk_length_in_kb'],
+]
+
+function withPresentNames(written: Map<string, string>): Map<string, string> {
+  const options = new Map(written)
+  for (const [former, present] of FORMER_NAMES) {
+    if (!options.delete(former)) continue
+    if (options.has(present)) {
+      throw configError(`The compression options '${former}' and '${present}' exclude each other`)
+    }
+    options.set(present, written.get(former)!)
+  }
+  // `withOptions` takes this as the table's option of the same name.
+  options.delete('crc_check_chance')
+  // An empty class was the former way to switch compression off.
+  return written.get('sstable_compression') === '' ? new Map() : options
+}
+
+export function parseCompression(written: Map<string, string>): OptionMap {
+  const given = withPresentNames(written)
   if (given.size === 0 || given.get('enabled')?.toLowerCase() === 'false') {
     if (given.size <= 1) return [['enabled', 'false']]
     throw configError("If the 'enabled' option is set to false no other options must be specified")
@@ -176,7 +212,7 @@ function withClass(
     const known = Object.keys(classes).join(', ')
     throw configError(`Unable to find ${option} class '${written}'. Use one of ${known}.`)
   }
-  checkEntries(option, given, { ...classes[name], class: () => true })
+  checkEntries(option, given, { ...classes[name], class: isAnything })
   return new Map(given).set('class', name)
 }
 

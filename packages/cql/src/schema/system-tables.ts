@@ -1,4 +1,4 @@
-/** The system tables that drivers and cqlsh read, with the columns of Cassandra 4.0. */
+/** The system tables that drivers and cqlsh read, with the columns of Cassandra 5.0. */
 // biome-ignore lint/style/noRestrictedImports: a hash reaches nothing outside.
 import { createHash } from 'node:crypto'
 import { invariant } from '@cassiopeia/protocol'
@@ -22,7 +22,8 @@ const OPTION_COLUMNS = `additional_write_policy text, bloom_filter_fp_chance dou
   crc_check_chance double, dclocal_read_repair_chance double, default_time_to_live int,
   extensions frozen<map<text, blob>>, gc_grace_seconds int, id uuid, max_index_interval int,
   memtable_flush_period_in_ms int, min_index_interval int, read_repair text,
-  read_repair_chance double, speculative_retry text`
+  read_repair_chance double, speculative_retry text, allow_auto_snapshot boolean,
+  incremental_backups boolean, memtable text`
 
 const NODE_COLUMNS = `data_center text, host_id uuid, rack text, release_version text,
   schema_version uuid, tokens set<text>`
@@ -52,6 +53,10 @@ const DEFINITIONS: Readonly<Record<string, readonly string[]>> = {
     `aggregates (keyspace_name text, aggregate_name text, argument_types ${TEXT_LIST},
       final_func text, initcond text, return_type text, state_func text, state_type text,
       PRIMARY KEY (keyspace_name, aggregate_name, argument_types))`,
+    `column_masks (keyspace_name text, table_name text, column_name text,
+      function_argument_nulls frozen<list<boolean>>, function_argument_types ${TEXT_LIST},
+      function_argument_values ${TEXT_LIST}, function_keyspace text, function_name text,
+      PRIMARY KEY (keyspace_name, table_name, column_name))`,
     COLUMNS,
     `dropped_columns (keyspace_name text, table_name text, column_name text,
       dropped_time timestamp, kind text, type text,

@@ -85,7 +85,7 @@ export function withOptions(
   given: ReadonlyMap<string, PropertyValue>,
 ): StoredOptions {
   const after = Object.entries(OPTIONS).flatMap(([name, option]) => {
-    const written = given.get(name)
+    const written = given.get(name) ?? formerValue(given, name)
     const value = written === undefined ? storedValue(before, name) : option.parse(name, written)
     return isDeepStrictEqual(value, option.default) ? [] : [[name, value] as const]
   })
@@ -94,6 +94,12 @@ export function withOptions(
     throw configError(`max_index_interval must be greater than or equal to min_index_interval`)
   }
   return after
+}
+
+/** Before Cassandra 5.0, `crc_check_chance` could also stand inside `compression`. */
+function formerValue(given: ReadonlyMap<string, PropertyValue>, name: string): string | undefined {
+  if (name !== 'crc_check_chance') return undefined
+  return mapProperty('compression', given.get('compression') ?? []).get(name)
 }
 
 /** The options of a new table. The default of the Bloom filters depends on the compaction. */

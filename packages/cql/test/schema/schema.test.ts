@@ -109,6 +109,31 @@ test('schema: recorded statements: outcomes, DESCRIBE and system_schema equal th
   expect(described(again, 'describe keyspace d')).toEqual(elements)
 })
 
+test('schema: options of Cassandra 4: are stored as 5.0 spells them', () => {
+  const textOf = (options: string) => {
+    const { schema } = new Edited(`create table d.t (a int primary key) with ${options}`)
+    return described(schema, 'describe d.t')[0]![3]
+  }
+  const compressed = (options: string) => textOf(`compression = ${options}`)
+  expect(compressed("{'sstable_compression': 'SnappyCompressor', 'chunk_length_kb': 64}")).toBe(
+    compressed("{'class': 'SnappyCompressor', 'chunk_length_in_kb': 64}"),
+  )
+  expect(compressed("{'sstable_compression': ''}")).toBe(compressed("{'enabled': false}"))
+  expect(compressed("{'class': 'LZ4Compressor', 'crc_check_chance': 0.5}")).toBe(
+    textOf('crc_check_chance = 0.5'),
+  )
+  for (const wrong of [
+    "'sstable_compression': ''",
+    "'chunk_length_kb': 3",
+    "'crc_check_chance': 2",
+  ]) {
+    expect(outcomeOf(() => compressed(`{'class': 'LZ4Compressor', ${wrong}}`))).toBe('config')
+  }
+  expect(
+    textOf("compaction = {'class': 'DateTieredCompactionStrategy', 'base_time_seconds': 60}"),
+  ).toContain('compaction.DateTieredCompactionStrategy')
+})
+
 test('schema: DESCRIBE: finds what each form names', () => {
   const { schema } = new Edited(
     'create type d.u (a int)',

@@ -34,7 +34,8 @@ import { StatementRequest } from './statement-request'
 import { CQL_VERSION } from './system/system-rows'
 
 const SUPPORTED = Object.freeze({
-  CQL_VERSION: [CQL_VERSION],
+  // Python's driver refuses a node that does not list the version which a program has set.
+  CQL_VERSION: [CQL_VERSION, '3.4.6', '3.4.5'],
   COMPRESSION: [],
   PROTOCOL_VERSIONS: ['3/v3', '4/v4'],
 })

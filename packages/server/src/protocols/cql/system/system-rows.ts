@@ -18,10 +18,10 @@ import type { MemberAddresses } from './member-addresses'
 import { estimatesReader, hasEstimates } from './size-estimates'
 import { hasSameRing, tokensOf } from './token-ring'
 
-/** The version of the language that nodes announce: that of Cassandra 4.0. */
-export const CQL_VERSION = '3.4.5'
-/** Drivers choose the system tables by this version, and cqlsh sends `DESCRIBE` from 4.0 on. */
-const RELEASE_VERSION = '4.0.0'
+/** The version of the language that nodes announce: that of Cassandra 5.0. */
+export const CQL_VERSION = '3.4.7'
+/** Drivers choose the system tables by this version, and programs the options of their tables. */
+const RELEASE_VERSION = '5.0.0'
 const PARTITIONER = 'org.apache.cassandra.dht.Murmur3Partitioner'
 const TOKEN_SET: SetType = { kind: 'set', element: NATIVE.text, isFrozen: false }
 /** Drivers replace this address by the one at which they have reached the node. */
