@@ -118,6 +118,7 @@ describeWithChromium('console: data', () => {
     try {
       await driver.execute(`CREATE TABLE default.carts (user text, item int, note text,
         tags set<text>, PRIMARY KEY (user, item))`)
+      await driver.execute('CREATE INDEX ON default.carts (tags)')
       const inserts = Array.from({ length: 60 }, (_, item) => insert(item))
       await driver.execute(`BEGIN BATCH ${inserts.join('')} APPLY BATCH`)
       const update = "UPDATE default.carts SET note = ? WHERE user = 'ann' AND item = 51"
@@ -130,6 +131,7 @@ describeWithChromium('console: data', () => {
     expect(await cellsIn('tables', 'carts')).toEqual(expect.arrayContaining(['user, item', '1']))
     await press('default.carts')
     await see('Rows 1 to 50')
+    await see('The index carts_tags_idx is')
     await press('Next')
     await see('Rows 51 to 60')
     expect(await cellsIn('rows', MARKUP)).toEqual([
