@@ -88,6 +88,12 @@ const SECTIONS: readonly Section[] = [
     calls: 'sql',
   },
   {
+    title: 'CQL tables',
+    file: 'cql.md',
+    task: 'Read, write and watch the rows of CQL tables.',
+    calls: 'cql',
+  },
+  {
     title: 'Managing keyspaces',
     file: 'keyspaces.md',
     task: 'Create, change and drop keyspaces.',

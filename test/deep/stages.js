@@ -13,7 +13,16 @@ const { V8_FLAGS } = require('../jest/v8-flags')
 const { ROOT, simulatedFolders, testFilesThatImport } = require('./test-files')
 
 /** The kinds of simulated runs that have a flag. */
-const KINDS = ['members', 'atomic', 'transactions', 'protocols', 'everything', 'tables', 'indexes']
+const KINDS = [
+  'members',
+  'atomic',
+  'transactions',
+  'protocols',
+  'everything',
+  'tables',
+  'indexes',
+  'row-watches',
+]
 /** A pass simulates each kind in this many jobs, each of which begins seeds for a minute. */
 const JOBS_PER_KIND = 5
 /** A pass tries the planted bugs in this many parts, each of which takes a few minutes. */
@@ -133,7 +142,7 @@ const laptops = {
     })),
 }
 
-/** Programs that were written for Cassandra. Each job is a runner in `cql/`. */
+/** Programs that were written for Cassandra, and our SDK. Each job is a runner in `cql/`. */
 const cqlOutside = {
   name: 'cql-outside',
   weight: 4,
@@ -142,7 +151,7 @@ const cqlOutside = {
   jobs: () =>
     [
       ...['gocql', 'jaeger', 'drivers', 'dsbulk --restore'],
-      ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores'],
+      ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores', 'table-watch'],
     ].map((name) => {
       const [runner, ...flags] = name.split(' ')
       return { name, command: () => ({ args: [`test/deep/cql/${runner}.js`, ...flags] }) }

@@ -60,6 +60,10 @@ const SAMPLES: Sample[] = [
   },
   { target: 'POST /v1/tokens?ttl=1d&user=ryan' },
   { target: 'GET /v1/tables?sizes=true' },
+  {
+    target: 'POST /v1/cql?limit=5',
+    json: { query: 'SELECT * FROM system.local WHERE key = ?', values: ['local'] },
+  },
   { target: 'PUT /v1/schema', body: 'CREATE TABLE t (id INTEGER PRIMARY KEY, name TEXT UNIQUE)' },
   { target: 'POST /v1/transactions', json: [['INSERT INTO t VALUES (?, ?)', [7, 'lamp']]] },
   { target: 'POST /v1/queries?timeout=1', json: { query: 'SELECT :a', named_params: { ':a': 1 } } },

@@ -194,7 +194,7 @@ describe('npm packages', () => {
     expect(existsSync(join(PACKED, 'client', 'docs', 'guides', 'sdk.md'))).toBe(true)
   })
 
-  test('the server: unpacks its console, Lua and SQLite', async () => {
+  test('the server: unpacks its console, Lua and SQLite, and serves client.cql', async () => {
     const program = `
       import { once } from 'node:events'
       import { connect } from 'node:net'
@@ -205,6 +205,11 @@ describe('npm packages', () => {
       const client = new CassioClient({ contactPoints: [address], timeoutMs: 120_000 })
       await client.connect()
       const [{ sum }] = await client.sql.query('SELECT 1 + 2 AS sum')
+      await client.cql.execute('CREATE TABLE t (k int PRIMARY KEY, m map<int, text>)')
+      const watch = client.cql.watch('t')
+      await watch.started
+      await client.cql.execute('INSERT INTO t (k, m) VALUES (1, ?)', [new Map([[2, 'row']])])
+      console.log((await watch.next()).value.row.m.get(2))
       const socket = connect(address.split(':')[1], '127.0.0.1')
       socket.write('EVAL "return 6 * 7" 0\\r\\n')
       const reply = String(await once(socket, 'data')).trim()
@@ -213,7 +218,7 @@ describe('npm packages', () => {
       console.log(sum, reply, /<script/.test(await answer.text()))
       await client.disconnect()
       await cluster.close()`
-    expect(await node(project, '--input-type=module', '-e', program)).toBe('3 :42 true\n')
+    expect(await node(project, '--input-type=module', '-e', program)).toBe('row\n3 :42 true\n')
   })
 
   test("the server: serves Cassandra's driver; the client has no CQL", async () => {

@@ -7,6 +7,7 @@ import {
   MEMBER_SEEDS,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
+  ROW_WATCH_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
 } from './plan'
@@ -64,6 +65,7 @@ Which runs
   --everything     runs with all of these and all workloads at once, from ${EVERYTHING_SEEDS} on
   --tables         runs with clients of CQL, from ${TABLE_SEEDS} on
   --indexes        runs with CQL indexes and views, from ${INDEX_SEEDS} on
+  --row-watches    runs with watches of CQL tables, from ${ROW_WATCH_SEEDS} on
   --datacenters    runs of any of these kinds with two or three datacenters, and keyspaces:
                    ${DATACENTER_SEEDS} is added to their seeds
   --programs       runs that mix all kinds of calls on a few keys, judged as programs see them,
@@ -155,6 +157,7 @@ function parse(argv: readonly string[]) {
         programs: { type: 'boolean' },
         tables: { type: 'boolean' },
         indexes: { type: 'boolean' },
+        'row-watches': { type: 'boolean' },
         datacenters: { type: 'boolean' },
         workload: { type: 'string' },
         nodes: { type: 'string' },
@@ -179,6 +182,7 @@ function parse(argv: readonly string[]) {
 function firstSeedOf(values: ReturnType<typeof parse>): number {
   const { everything, protocols, workload, transactions, atomic, members } = values
   if (values.programs === true) return PROGRAM_SEEDS
+  if (values['row-watches'] === true) return ROW_WATCH_SEEDS
   if (values.indexes === true) return INDEX_SEEDS
   if (values.tables === true) return TABLE_SEEDS
   if (everything === true) return EVERYTHING_SEEDS

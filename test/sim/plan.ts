@@ -12,7 +12,7 @@ import { makeMembersPlan } from './members/draw-members'
 import { withPrograms } from './programs/draw-programs'
 import { withEverything } from './protocols/draw-everything'
 import { type PlannedWorkloads, withProtocols } from './protocols/draw-protocols'
-import { type PlannedTables, withTables } from './tables/draw-tables'
+import { type PlannedTables, withTables, withTableWatches } from './tables/draw-tables'
 import { withIndexes } from './tables/indexes/draw-indexes'
 import { type PlannedTransaction, withTransactions } from './transactions/draw-transactions'
 
@@ -170,6 +170,9 @@ export const PROGRAM_SEEDS: number = 70_000_000_000
 /** Seeds from here on are of runs with indexes and views; in every third, members change. */
 export const INDEX_SEEDS: number = 80_000_000_000
 
+/** Seeds from here on are of runs with watches of tables; in every third, members change. */
+export const ROW_WATCH_SEEDS: number = 90_000_000_000
+
 /** Added to a seed of any kind, this gives a run of that kind with datacenters and keyspaces. */
 export const DATACENTER_SEEDS: number = 100_000_000_000
 
@@ -187,6 +190,7 @@ export function hasWorkload({ workloads }: Plan, name: string): boolean {
 
 function makePlanOfKind(seed: number): Plan {
   if (seed >= DATACENTER_SEEDS) return makePlanWithDatacenters(seed)
+  if (seed >= ROW_WATCH_SEEDS) return withTableWatches(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= INDEX_SEEDS) return withIndexes(makeBasePlan(seed, seed % 3 === 2))
   if (seed >= PROGRAM_SEEDS) return withPrograms(makeBasePlan(seed, seed % 2 === 1))
   if (seed >= TABLE_SEEDS) return withTables(makeBasePlan(seed, seed % 3 === 2))
@@ -206,6 +210,7 @@ function makePlanWithDatacenters(seed: number): Plan {
   if (kind >= TABLE_SEEDS) {
     const hasChanges = kind % 3 === 2
     const plan = makeDatacenterPlan(seed, { hasChanges, loss: 'loseSpareSite' })
+    if (kind >= ROW_WATCH_SEEDS) return withTableWatches(plan)
     return kind >= INDEX_SEEDS ? withIndexes(plan) : withTables(plan)
   }
   if (kind >= EVERYTHING_SEEDS) {

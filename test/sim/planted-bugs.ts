@@ -29,6 +29,7 @@ import { PARTITION_BUGS } from './planted/partitions'
 import type { PlantedBug } from './planted/planted-bug'
 import { QUORUM_BUGS } from './planted/quorums'
 import { READ_BUGS } from './planted/reads'
+import { ROW_WATCH_BUGS } from './planted/row-watches'
 import { SCHEME_BUGS } from './planted/schemes'
 import { SERIAL_BUGS } from './planted/serial'
 import { STORAGE_BUGS } from './planted/storage'
@@ -76,4 +77,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TABLE_SWEEP_BUGS,
   ...ISOLATION_BUGS,
   ...INDEX_BUGS,
+  ...ROW_WATCH_BUGS,
 ]

@@ -17,6 +17,7 @@ import { type CallOptions, checkKeyspaceName, NO_OPTIONS, type RepairOptions } f
 import { ClientCore, scanCallerOf } from './client-core'
 import { type Control, controlOver } from './control'
 import { Coordination } from './coordination/coordination'
+import type { ClientCql } from './cql/cql'
 import type { OperationOutcome } from './dispatch/operation-name'
 import { ANY_NODE } from './dispatch/routing-policy'
 import type { ClientEvents, ClientListener } from './events'
@@ -61,6 +62,7 @@ export class CassioClient extends KeyValueClient {
   readonly keyspaces: ClientKeyspaces
   /** SQL tables, queries, and subscriptions to queries. */
   readonly sql: ClientSql
+  private loadedCql: ClientCql | undefined
 
   /**
    * Checks the options. It opens no connection yet.
@@ -89,6 +91,13 @@ export class CassioClient extends KeyValueClient {
     // Files are always stored through the default keyspace.
     this.files =
       core === root ? new ClientFiles(this, () => core.session) : new CassioClient(root).files
+  }
+
+  /** CQL tables: statements, and watches of rows. */
+  get cql(): ClientCql {
+    type Loaded = typeof import('./cql/cql')
+    this.loadedCql ??= new (require('./cql/cql') as Loaded).ClientCql(this.core.caller)
+    return this.loadedCql
   }
 
   /**

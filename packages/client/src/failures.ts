@@ -135,11 +135,14 @@ const UNSUPPORTED_MESSAGES = ['there is no method', 'unknown cell flags']
 
 /** Rewords `error` if it means that an older node lacks the call or option `name`. */
 export function explainUnsupported(error: unknown, name: string): unknown {
-  const isUnknown =
-    error instanceof CassioError &&
-    error.code === 'CASSIO_INVALID' &&
-    UNSUPPORTED_MESSAGES.some((start) => error.message.startsWith(start))
-  if (!isUnknown) return error
+  if (!(error instanceof CassioError) || !isUnsupported(error)) return error
   const message = `a node has an older version, which has no ${name}: upgrade it`
   return new CassioError('CASSIO_INVALID', message, { applied: error.applied }, { cause: error })
+}
+
+/** Whether a node of an older version has not known the request. */
+export function isUnsupported({ code, message }: CassioError): boolean {
+  return (
+    code === 'CASSIO_INVALID' && UNSUPPORTED_MESSAGES.some((start) => message.startsWith(start))
+  )
 }

@@ -19,6 +19,7 @@
  * - `atomic/` has conditional writes, counters and updates, which a quorum of replicas decides.
  * - `transactions/` changes several keys atomically.
  * - `collections/` has hashes, lists, sets and sorted sets, and `sql/` has tables and queries.
+ * - `cql/` has statements on CQL tables, and watches of their rows. It is loaded at its first use.
  * - `coordination/` has locks and semaphores.
  * - `leases/` has keys that are deleted when the program that wrote them ends.
  * - `watch/` follows changes, and `mirror/` keeps an up-to-date local copy of a prefix's keys.
@@ -211,6 +212,18 @@ export type { Held, HoldOptions } from './coordination/membership'
 export type { Happening, NextOptions, SignalledEvent, Signals } from './coordination/signals'
 export type { WaitOptions } from './coordination/waiting'
 export type { DrainOptions, Worker, Workers } from './coordination/workers'
+export type { ClientCql } from './cql/cql'
+export type {
+  CqlBatchOptions,
+  CqlColumn,
+  CqlOptions,
+  CqlPageOptions,
+  CqlResult,
+  CqlRow,
+  CqlStatement,
+  CqlValues,
+} from './cql/cql-types'
+export type { TableEvent, TableWatch, TableWatchOptions } from './cql/table-watch'
 export type { Entry, WriteReceipt } from './dispatch/answers'
 export type { OperationOutcome } from './dispatch/operation-name'
 export type { ClientEvents, ClientListener, NodeEvent } from './events'

@@ -1,6 +1,7 @@
 import { type CallOptions, checkNames, OptionNames } from './call-options'
 import type { Coordination } from './coordination/coordination'
 import type { CoordinationClient } from './coordination/coordination-client'
+import type { ClientCql } from './cql/cql'
 import type { Caller } from './dispatch/caller'
 import type { OperationOutcome } from './dispatch/operation-name'
 import type { ClientLeases } from './leases/client-leases'
@@ -10,6 +11,7 @@ import { type KeyCalls, PrefixedClient } from './prefixed-client'
 interface InnerClient extends KeyCalls, Pick<CoordinationClient, 'outcome'> {
   readonly coordination: Coordination
   readonly control: unknown
+  readonly cql: ClientCql
 }
 
 /**
@@ -33,6 +35,11 @@ export class KeyspaceClient extends PrefixedClient {
   ) {
     super(inner, leaseCalls, '')
     this.coordination = inner.coordination
+  }
+
+  /** The CQL tables of this keyspace. */
+  get cql(): ClientCql {
+    return this.inner.cql
   }
 
   /**

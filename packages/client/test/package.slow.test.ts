@@ -34,6 +34,13 @@ describe('client: the package', () => {
     expect(load('module', code)).toEqual([true, true])
   })
 
+  it('client: the code for CQL: loaded only when `cql` is used', () => {
+    const code = `const client = new (require('@cassiopeia/client').CassioClient)().keyspace('a')
+      const isLoaded = () => Object.keys(require.cache).some((path) => /[/]cql[/]/.test(path))
+      console.log(JSON.stringify([isLoaded(), client.cql && isLoaded()]))`
+    expect(load('commonjs', code)).toEqual([false, true])
+  })
+
   it('client: loading it and making a client: keeps no process alive', () => {
     const code = `const { CassioClient } = require('@cassiopeia/client')
       new CassioClient()

@@ -10,7 +10,7 @@
  * - `terms`: evaluates literals, bind markers, functions and selectors.
  * - `plans`: checks a statement against the schema, and executes it on a `TableStore`.
  * - `wire`: the frames and messages of the native protocol.
- * - `client`: a client of that protocol. Nodes do not need it, so `loadClient` loads it on demand.
+ * - `client`: a client of that protocol. Few nodes need it, so `loadClient` loads it on demand.
  *
  * @see docs/internals/tables.md
  */

@@ -160,6 +160,7 @@ export {
   type VoteParams,
   type VoteResult,
 } from './calls/control'
+export type * from './calls/cql-calls'
 export {
   type CutAnswer,
   type CutKeepParams,
@@ -250,7 +251,7 @@ export type {
   NodeTraffic,
   Percentiles,
 } from './calls/traffic'
-export type { HurryParams, PrefixesFilter } from './calls/watch-calls'
+export type { HurryParams, PrefixesFilter, TableFilter } from './calls/watch-calls'
 export {
   ChangeMark,
   type ChangesAnswer,
@@ -564,7 +565,9 @@ export {
 } from './values/notation'
 export * from './values/omitted-collection'
 export { unpackForJson } from './values/packed-elsewhere'
+export { PackedMap } from './values/packed-types'
 export { plainForm } from './values/plain-form'
+export { storableForm } from './values/storable-form'
 export {
   DataType,
   GROUPS_VERSION,

@@ -9,6 +9,7 @@ import {
   type Plan,
   PROGRAM_SEEDS,
   PROTOCOL_SEEDS,
+  ROW_WATCH_SEEDS,
   TABLE_SEEDS,
   TRANSACTION_SEEDS,
 } from '../plan'
@@ -24,6 +25,7 @@ const FIRST_SEEDS = {
   transactions: TRANSACTION_SEEDS,
   tables: TABLE_SEEDS,
   indexes: INDEX_SEEDS,
+  rowWatches: ROW_WATCH_SEEDS,
   programs: PROGRAM_SEEDS,
 }
 /** Not the seeds of the swarm. */

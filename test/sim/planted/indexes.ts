@@ -11,8 +11,7 @@ import { PostingWriter } from '../../../packages/server/src/services/tables/inde
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
 import { isSmallPlan } from '../small-plan'
-import type { Inside } from '../tables/inside'
-import { type PlantedBug, replace } from './planted-bug'
+import { around, type PlantedBug } from './planted-bug'
 
 const MISSED = ['index-miss', 'index-differs']
 
@@ -30,23 +29,6 @@ function inScenario(tests: string) {
     tests,
     seedsFactor: 1,
   } as const
-}
-
-/** Like `replace`. The replacement gets the object, the bound original, and the arguments. */
-function around(
-  on: { readonly prototype: object },
-  name: string,
-  make: (self: Inside, original: Inside, ...args: Inside[]) => unknown,
-): PlantedBug['plant'] {
-  return () =>
-    replace(
-      on,
-      name,
-      (original) =>
-        function (this: unknown, ...args) {
-          return make(this, original.bind(this), ...args)
-        },
-    )
 }
 
 /** Until the method first waits, this method of the store does nothing. */

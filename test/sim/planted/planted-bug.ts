@@ -1,5 +1,6 @@
 import type { FaultKind } from '../faults'
 import type { Plan } from '../plan'
+import type { Inside } from '../tables/inside'
 
 /**
  * A bug to be planted in the database for as long as a test runs, by replacing a method of one of its
@@ -19,7 +20,7 @@ export interface ClusterBug extends Planted {
   /** Only clusters that begin with so many nodes can. */
   readonly nodes?: number
   /** Only such runs can: with atomic operations, transactions, CQL tables, indexes or programs. */
-  readonly kind?: 'atomic' | 'transactions' | 'tables' | 'indexes' | 'programs'
+  readonly kind?: 'atomic' | 'transactions' | 'tables' | 'indexes' | 'rowWatches' | 'programs'
   /** Only runs with tables that have this workload alone can. */
   readonly tableWorkload?: string
   /** Only runs with datacenters can. If it needs no fault, calm ones count too. */
@@ -89,7 +90,24 @@ export function replaceGetter(
   }
 }
 
-/** The same for a static one. */
+/** Like `replace`. The replacement gets the object, the bound original, and the arguments. */
+export function around(
+  on: { readonly prototype: object },
+  name: string,
+  make: (self: Inside, original: Inside, ...args: Inside[]) => unknown,
+): PlantedBug['plant'] {
+  return () =>
+    replace(
+      on,
+      name,
+      (original) =>
+        function (this: unknown, ...args) {
+          return make(this, original.bind(this), ...args)
+        },
+    )
+}
+
+/** Like `replace`, for a static one. */
 export function replaceStatic(
   on: object,
   name: string,

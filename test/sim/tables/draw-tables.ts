@@ -16,6 +16,7 @@ export type TableWorkloadName =
   | 'sums'
   | 'postings'
   | 'indexes'
+  | 'watches'
 
 const INDEX_STEPS = [
   'index-catalogue',
@@ -91,6 +92,7 @@ const STEPS: Readonly<Record<TableWorkloadName, readonly AmbushStep[]>> = {
   schemas: ['sweep'],
   sums: ['cells', 'mutations', 'comparison', 'sweep'],
   postings: ['cells', 'mutations'],
+  watches: ['cells', 'mutations', 'record', 'answer'],
   indexes: [...INDEX_STEPS, 'index-catalogue', 'mutations'],
 }
 /** This share of the runs checks that statements stay whole, with one of these sets of workloads. */
@@ -208,6 +210,13 @@ export function withTables(
       ...(workloads.includes('sums') && { sumRows: pick(SUM_ROWS) }),
     },
   }
+}
+
+/** A run in which programs watch tables. It leaves restores and grace periods to the others. */
+export function withTableWatches(base: Plan): Plan {
+  const plan = withTables(base, ['watches'])
+  const { backupAtMs: _, ...tables } = plan.tables!
+  return { ...plan, tables: { ...tables, isAged: false, isEmptied: false } }
 }
 
 /** Returns the workloads of a seed, far faster than its whole plan is drawn. */

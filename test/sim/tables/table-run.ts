@@ -24,8 +24,20 @@ import { schemas } from './schemas'
 import { Stage, type TableWorkload } from './stage'
 import { sums } from './sums'
 import { turns } from './turns'
+import { watches } from './watches'
 
-const WORKLOADS = { rows, conditions, turns, counters, batches, schemas, sums, postings, indexes }
+const WORKLOADS = {
+  rows,
+  conditions,
+  turns,
+  counters,
+  batches,
+  schemas,
+  sums,
+  postings,
+  indexes,
+  watches,
+}
 /** The steps of each worker before and after the faults. */
 const CALM_STEPS = 12
 /** The shortest grace period is a minute. */

@@ -1,5 +1,5 @@
 import { deepOnly, deepTest } from '../../tiers'
-import { DATACENTER_SEEDS, makePlan, type Plan, TABLE_SEEDS } from '../plan'
+import { DATACENTER_SEEDS, makePlan, type Plan, ROW_WATCH_SEEDS, TABLE_SEEDS } from '../plan'
 import { areSame } from '../reconcile'
 import { formatFailure } from '../report'
 import { type RunResult, runPlan } from '../run'
@@ -62,6 +62,16 @@ describe('simulation: tables', () => {
     async () => {
       const { counters } = await expectRight(makePlan(TABLE_SEEDS + 515))
       expect(counters['cql restores']).toBe(1)
+    },
+    TIMEOUT_MS,
+  )
+
+  test(
+    'watches of tables under faults: no write is missed',
+    async () => {
+      const fits = (plan: Plan) => isSmallPlan(plan) && plan.mood === 'mixed'
+      const { counters } = await expectRight(firstPlan(ROW_WATCH_SEEDS, fits))
+      expect(counters['cql watch writesShown']).toBeGreaterThan(50)
     },
     TIMEOUT_MS,
   )

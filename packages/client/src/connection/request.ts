@@ -1,4 +1,9 @@
-import { type ControlMethod, type FrameWriter, MessageType } from '@cassiopeia/protocol'
+import {
+  type ControlMethod,
+  type CqlParams,
+  type FrameWriter,
+  MessageType,
+} from '@cassiopeia/protocol'
 import type { DeadlineLimit } from './fixed-deadline'
 
 /** What to send: the bytes of a GET or PUT, or the method and parameters of a control call. */
@@ -18,7 +23,16 @@ const WITH_LEVEL: ReadonlySet<ControlMethod> = new Set([
   'collection-read',
   'scan',
   'scan-by-key',
+  'cql-read',
+  'cql-write',
 ])
+
+/** The size of a request's CQL statements; 0 for any other request. */
+export function statementBytesOf(body: Body): number {
+  if (body.type !== MessageType.CALL) return 0
+  if (body.method !== 'cql-read' && body.method !== 'cql-write') return 0
+  return (body.params as CqlParams).statements.length
+}
 
 export function hasLevelParam(body: Body): boolean {
   return body.type === MessageType.CALL && WITH_LEVEL.has(body.method)

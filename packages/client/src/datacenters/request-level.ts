@@ -29,7 +29,8 @@ export function settleLevel(operation: Operation, view: ClusterView, given: Give
   const { body, level } = operation
   if (body.type !== MessageType.CALL) return level
   const params = body.params as { level: ConsistencyLevel }
-  if (hasLevelParam(body) || body.method === 'watch') return ConsistencyLevel[params.level] ?? 0
+  const isWatch = body.method === 'watch' || body.method === 'cql-watch'
+  if (hasLevelParam(body) || isWatch) return ConsistencyLevel[params.level] ?? 0
   if (body.method === 'lease-write' || body.method === 'lease-release') {
     const { keyspace = 0 } = body.params as { readonly keyspace?: number }
     const code = atomicLevel([keyspacePrefix(keyspace)], view, given)

@@ -1,5 +1,6 @@
 import { type Ports, tuningOf } from '@cassiopeia/env'
 import { type CassioError, invariant, MessageType } from '@cassiopeia/protocol'
+import { statementBytesOf } from '../connection/request'
 import { overloadedError } from '../failures'
 import { ByteWindow } from './byte-window'
 import type { Operation } from './operation'
@@ -14,6 +15,10 @@ const ATOMIC_MAX = 200
 const ATOMIC_WEIGHT = 60
 /** Up to this many calls may wait for admission without the cluster counting as overloaded. */
 const BACKLOG_MIN = 128
+/** Limits the CQL statements in flight, since a node takes only 256 calls from one connection. */
+const STATEMENTS_MAX = 128
+/** A larger statement counts as several. */
+const STATEMENT_BYTES = 32 * 1024
 
 export interface AdmissionSettings {
   readonly inFlightMax: number
@@ -34,6 +39,7 @@ export class Admission {
   private readonly window: ByteWindow<Operation>
   /** A separate limit, so that reads continue while atomic operations wait for a majority. */
   private readonly atomicWindow: ByteWindow<Operation>
+  private readonly statementWindow: ByteWindow<Operation>
   private readonly operations: Set<Operation> | undefined
   private onIdle: (() => void) | undefined
 
@@ -48,6 +54,7 @@ export class Admission {
   ) {
     this.operations = ports.onStandstill === undefined ? undefined : new Set()
     this.window = new ByteWindow(settings.inFlightBytesMax, onAdmitted)
+    this.statementWindow = new ByteWindow(STATEMENTS_MAX * STATEMENT_BYTES, onAdmitted)
     const atomicMax = tuningOf(ports).threshold('client.atomic-window', ATOMIC_MAX, 2)
     this.atomicWindow = new ByteWindow(atomicMax * ATOMIC_WEIGHT, onAdmitted)
   }
@@ -82,6 +89,8 @@ export class Admission {
    * @returns false when the operation has to wait for `onAdmitted`.
    */
   enter(operation: Operation, sharers: number): boolean {
+    const bytes = statementBytesOf(operation.body)
+    if (bytes > 0) return this.statementWindow.enter(operation, Math.max(bytes, STATEMENT_BYTES))
     return operation.isSerial
       ? this.atomicWindow.enter(operation, Math.ceil(ATOMIC_WEIGHT / Math.max(1, sharers)))
       : this.window.enter(operation, this.weightOf(operation))
@@ -97,7 +106,8 @@ export class Admission {
     if (operation.isMapCall) this.mapCalls -= 1
     invariant(this.mapCalls >= 0 && this.inFlight >= this.mapCalls, 'a call leaves once')
     this.operations?.delete(operation)
-    ;(operation.isSerial ? this.atomicWindow : this.window).leave(operation)
+    if (statementBytesOf(operation.body) > 0) this.statementWindow.leave(operation)
+    else (operation.isSerial ? this.atomicWindow : this.window).leave(operation)
     if (this.inFlight === 0) this.onIdle?.()
   }
 

@@ -16,6 +16,7 @@ import type { DeadlineLimit } from '../connection/fixed-deadline'
 import type { NodeConnection } from '../connection/node-connection'
 import type { PoolNode } from '../connection/pool-node'
 import type { Body } from '../connection/request'
+import { statementBytesOf } from '../connection/request'
 import { hybridSince, markRepeat, raiseStamp } from '../connection/stamp-floor'
 import { TurnFlusher } from '../connection/turn-flusher'
 import type { DatacenterRouting, DatacenterSettings } from '../datacenters/datacenter-routing'
@@ -23,6 +24,7 @@ import {
   abortedError,
   expiredError,
   heldBackError,
+  isUnsupported,
   unroutableError,
   withoutStack,
 } from '../failures'
@@ -636,7 +638,12 @@ export class Dispatcher implements PoolOwner, OrderOwner {
     }
     // This connection's login has ended, but the next connection may have new credentials.
     const isRenewable = error.code === 'CASSIO_UNAUTHORIZED' && this.pool.login.isRenewable
-    const usual = lacksReplicas(error) ? 'askAnother' : actionAfter(error.code, operation.isOnce)
+    // A CQL statement's error tells whether it may have run. During an upgrade, only some nodes can.
+    const isStatement = statementBytesOf(operation.body) > 0
+    const needsAnother = lacksReplicas(error) || (isStatement && isUnsupported(error))
+    const usual = needsAnother
+      ? 'askAnother'
+      : actionAfter(error.code, operation.isOnce && !isStatement)
     // If the node does not know the keyspace, either its map or the client's map is old. A call
     // with a `binding` pauses and looks the keyspace up again. Transactions have no binding, so
     // they ask another node.

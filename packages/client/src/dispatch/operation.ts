@@ -81,6 +81,7 @@ export type WaitingFor = 'connection' | 'map' | 'pause' | 'window' | 'key'
 
 /** The methods of control calls (messages of type CALL) that write, and may be sent twice. */
 const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
+  'cql-write',
   'touch',
   'stage',
   'serial',
@@ -95,7 +96,7 @@ const WRITING_METHODS: ReadonlySet<ControlMethod> = new Set([
  */
 const ATOMIC_METHODS: ReadonlySet<ControlMethod> = new Set(['serial', 'lease-take', 'lease-write'])
 /** Calls that a node answers only when it has something to report. */
-const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'sql-changes'])
+const LONG_POLLS: ReadonlySet<ControlMethod> = new Set(['watch', 'cql-watch', 'sql-changes'])
 /** The assumed size of a control call. Control calls are few and small. */
 const CALL_BYTES = 1024
 

@@ -18,7 +18,7 @@ import {
   ValueKind,
   writeCell,
 } from '@cassiopeia/protocol'
-import type { Body } from '../connection/request'
+import { type Body, statementBytesOf } from '../connection/request'
 import { StoredValue } from './stored-value'
 
 const NO_VALUE = Buffer.alloc(0)
@@ -88,7 +88,9 @@ export function valueBytesMaxOf(
   node: { readonly maxValueBytes: number; readonly dataTypeBytesMax: number },
 ): number {
   const kind = body.type === MessageType.PUT ? cellKind(body.bytes, 0) : kindOfAtomicSet(body)
-  return kind === ValueKind.dataType ? node.dataTypeBytesMax : node.maxValueBytes
+  return kind === ValueKind.dataType || statementBytesOf(body) > 0
+    ? node.dataTypeBytesMax
+    : node.maxValueBytes
 }
 
 function kindOfAtomicSet(body: Body): number | undefined {
@@ -105,7 +107,7 @@ export function valueBytesOf(body: Body): number {
     const { writes } = body.params as TransactionParams
     return writes.reduce((sum, { value }) => sum + (value?.bytes.length ?? 0), 0)
   }
-  if (body.method !== 'serial') return 0
+  if (body.method !== 'serial') return statementBytesOf(body)
   const { command } = body.params as SerialParams
   return givenBytesOf(command)
 }

@@ -38,6 +38,8 @@ interface KeyedCall {
 const KEY_CALL: KeyedCall = {
   enter: ({ key }: { key: Buffer }, { id }) => ({ key: wholeKey(id, key) }),
 }
+/** A statement names its keyspace itself, and only needs the keyspace's consistency level. */
+const STATEMENT_CALL: KeyedCall = { enter: () => ({}) }
 const LEASE_CALL: KeyedCall = { enter: (_, { id }) => ({ keyspace: id }) }
 
 /** The control calls that concern a keyspace. */
@@ -59,6 +61,8 @@ export const KEYED_CALLS: Readonly<Partial<Record<ControlMethod, KeyedCall>>> = 
     }),
     leave: (answer: WatchAnswer) => ({ ...answer, cells: cellsWithoutKeyspace(answer.cells) }),
   },
+  'cql-read': STATEMENT_CALL,
+  'cql-write': STATEMENT_CALL,
   'lease-take': LEASE_CALL,
   'lease-beat': LEASE_CALL,
   'lease-release': LEASE_CALL,

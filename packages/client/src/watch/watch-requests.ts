@@ -4,9 +4,11 @@ import {
   type HurryParams,
   heldAtLeastMs,
   isMistake,
+  isRejected,
   packedCellsFault,
   type WatchAnswer,
   type WatchConsistency,
+  type WatchedTable,
   type WatchFilter,
   type WatchParams,
 } from '@cassiopeia/protocol'
@@ -18,7 +20,7 @@ import { notify } from '../events'
 import { abortedError, explainUnsupported } from '../failures'
 
 export interface WatchSettings {
-  readonly filter: WatchFilter
+  readonly filter: WatchFilter | WatchedTable
   readonly level: WatchConsistency
   /** The cursor to continue from. Undefined: begin now. */
   readonly from: string | undefined
@@ -34,8 +36,11 @@ export interface WatchSettings {
   readonly onLoginEnded?: ((error: CassioError) => void) | undefined
 }
 
-export interface TimedAnswer {
-  readonly answer: WatchAnswer
+/** The fields that the answers for keys and for tables share. */
+export type AnyAnswer = Omit<WatchAnswer, 'cells' | 'marks'> & Partial<WatchAnswer>
+
+export interface TimedAnswer<Answer = WatchAnswer> {
+  readonly answer: Answer
   /** The node made the answer no earlier than this, by the client's monotonic clock. */
   readonly madeMs: number
   /**
@@ -50,7 +55,7 @@ const GRACE_MS = 3_000
 const PAUSE_MS = 100
 
 /** Sends the long polls of one watch. They all go to one node, until that node fails. */
-export class WatchRequests {
+export class WatchRequests<Answer extends AnyAnswer = WatchAnswer> {
   private cursor: string | undefined
   private node: PoolNode | undefined
   private id = ''
@@ -71,7 +76,7 @@ export class WatchRequests {
    * Fetches the next changes. The first answer comes as soon as the watch has begun.
    * @throws CassioError when no node has answered for `timeoutMs`, or when the signal fires.
    */
-  next(): Promise<TimedAnswer> {
+  next(): Promise<TimedAnswer<Answer>> {
     return retryAfterProcessPause(
       this.caller.session.ports,
       () => this.askNodes(),
@@ -97,11 +102,12 @@ export class WatchRequests {
   }
 
   /** Tries one node after another until one answers. */
-  private async askNodes(): Promise<TimedAnswer> {
+  private async askNodes(): Promise<TimedAnswer<Answer>> {
     const { session } = this.caller
     const { clock, timers } = session.ports
     const { signal } = this
     const { timeoutMs, awaitsLogin, onLoginEnded } = this.terms
+    const isOfTable = 'table' in this.terms.filter
     let untilMs = clock.monotonicMs() + timeoutMs
     for (let isReported = false; ; ) {
       let failure: unknown
@@ -119,14 +125,16 @@ export class WatchRequests {
       }
       if (session.isClosed) session.dispatcher()
       if (signal.aborted) throw abortedError('none', signal)
-      const explained = explainUnsupported(failure, 'watches')
+      const explained = explainUnsupported(failure, isOfTable ? 'watches of tables' : 'watches')
       const isOlder = explained !== failure && this.node !== undefined
       if (isOlder) this.unsupported.add(this.node!)
       failure = explained
       const { code } = failure as CassioError
       // A login that has ended may be renewed.
-      const isHopeless = isMistake(code) && code !== 'CASSIO_UNAUTHORIZED'
-      const isFinal = !isOlder && (isHopeless || code === 'CASSIO_ABORTED')
+      const isHopeless =
+        (isOfTable ? isRejected : isMistake)(code) && code !== 'CASSIO_UNAUTHORIZED'
+      // While any node is older, no node can watch a table.
+      const isFinal = (!isOlder || isOfTable) && (isHopeless || code === 'CASSIO_ABORTED')
       this.node = undefined
       const { loginError } = session
       if (loginError !== undefined) {
@@ -144,10 +152,10 @@ export class WatchRequests {
     }
   }
 
-  private async poll(target: PoolNode): Promise<TimedAnswer> {
+  private async poll(target: PoolNode): Promise<TimedAnswer<Answer>> {
     const { id, cursor, answered, signal, caller } = this
     const { filter, level, waitMs, needsFreshness } = this.terms
-    const params: WatchParams = {
+    const params: WatchParams<typeof filter> = {
       id,
       filter,
       answered,
@@ -158,8 +166,9 @@ export class WatchRequests {
     const options = { timeoutMs: waitMs + GRACE_MS, signal }
     const sentAtMs = caller.session.ports.clock.monotonicMs()
     const terms = { target, isOnce: true }
-    const answer = await caller.call<WatchAnswer>('watch', params, ANY_NODE, options, terms)
-    const fault = packedCellsFault(answer.cells)
+    const method = 'table' in filter ? 'cql-watch' : 'watch'
+    const answer = await caller.call<Answer>(method, params, ANY_NODE, options, terms)
+    const fault = method === 'watch' ? packedCellsFault(answer.cells!) : undefined
     if (fault !== undefined) {
       throw new CassioError('CASSIO_PROTOCOL', `a watch's answer is damaged: ${fault}`)
     }

@@ -9,25 +9,16 @@ import {
   cellSize,
   formatStamp,
   isTombstone,
-  parseWatchConsistency,
   type StampText,
   stampText,
   type WatchAnswer,
   type WatchConsistency,
 } from '@cassiopeia/protocol'
-import {
-  checkCallback,
-  checkNames,
-  keyEncodingOf,
-  OptionNames,
-  signalOf,
-  timeoutOf,
-  wantsStored,
-} from '../call-options'
+import { checkNames, keyEncodingOf, OptionNames, wantsStored } from '../call-options'
 import type { Caller } from '../dispatch/caller'
 import { encodeBound, encodeKey, type Key } from '../keys/keys'
 import { readScanEntry } from '../keys/scan'
-import { WatchRequests } from './watch-requests'
+import { WatchIterator } from './watch-iterator'
 
 /** Options of `client.watch`. Give `key` or `prefix`, or neither for all keys. */
 export interface WatchOptions {
@@ -118,9 +109,6 @@ export type ReceivedWatchEvent<T = unknown, K = string> = WatchEvent<T, K> & {
   readonly cursor: string
 }
 
-/** A node answers after this time even when nothing has changed. */
-const WAIT_MS = 5_000
-const TIMEOUT_MS_DEFAULT = 30_000
 /** How many keys have their last stamp kept, so that repeats from a new node can be dropped. */
 const KEYS_MAX = 16_384
 
@@ -128,86 +116,28 @@ const KEYS_MAX = 16_384
  * Iterates over changes as they happen. Changes of one key come in order, each once. When the node
  * that reports them is lost, the watch continues through another one.
  */
-export class Watch<T = unknown, K = string>
-  implements AsyncIterableIterator<ReceivedWatchEvent<T, K>>
-{
-  /**
-   * Resolves when the watch has begun: no later change is missed.
-   * @throws as `next` does.
-   */
-  readonly started: Promise<void>
-  private readonly requests: WatchRequests
+export class Watch<T = unknown, K = string> extends WatchIterator<ReceivedWatchEvent<T, K>> {
   private readonly encoding: 'utf8' | 'buffer'
   private readonly isStored: boolean
-  private readonly aborter = new AbortController()
   private readonly seen = new BoundedMap<StampText>({ entriesMax: KEYS_MAX })
-  private events: ReceivedWatchEvent<T, K>[] = []
-  private cursor: string | undefined
-  /** All writes acknowledged before this monotonic time have been received. */
-  private currentMs = Number.NEGATIVE_INFINITY
-  /** `currentMs` before the last answer. `staleMs` uses it while that answer has unread events. */
-  private takenMs = Number.NEGATIVE_INFINITY
-  /** The request in flight. */
-  private polling: Promise<void> | undefined
-  private isOver = false
   private rename = (key: unknown): unknown => key
 
   /**
    * @throws TypeError or RangeError for wrong options.
    * @internal
    */
-  constructor(
-    private readonly caller: Caller,
-    options: WatchOptions,
-  ) {
+  constructor(caller: Caller, options: WatchOptions) {
     checkNames(options, OptionNames.watch)
-    const { key, prefix, from, onProblem, consistency = 'QUORUM' } = options
+    const { key, prefix } = options
     if (key !== undefined && prefix !== undefined) {
       throw new TypeError('give key or prefix, not both')
     }
-    if (from !== undefined && typeof from !== 'string') throw new TypeError('from must be text')
-    checkCallback('onProblem', onProblem)
     const filter =
       key === undefined ? { prefix: encodeBound(prefix ?? '') } : { key: encodeKey(key) }
-    const level = parseWatchConsistency(`${consistency}`)
-    const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
-    this.encoding = keyEncodingOf(options)
-    this.isStored = wantsStored(options)
-    this.cursor = from
-    const { aborts, ending } = caller.session
-    for (const signal of [signalOf(options), ending]) {
-      if (signal === undefined || this.aborter.signal.aborted) continue
-      const end = () => this.aborter.abort(signal.reason)
-      if (signal.aborted) end()
-      else {
-        aborts.add(signal, end)
-        this.aborter.signal.addEventListener('abort', () => aborts.remove(signal, end))
-      }
-    }
-    const terms = {
-      filter,
-      level,
-      from,
-      timeoutMs,
-      waitMs: WAIT_MS,
-      awaitsLogin: true,
-      onLoginEnded: onProblem,
-    }
-    this.requests = new WatchRequests(caller, terms, this.aborter.signal)
-    this.started = this.poll()
-    this.polling = this.started
-    // If the caller does not await `started`, `next` reports the failure.
-    this.started.catch(() => {})
-  }
-
-  /**
-   * How far the watch may be behind, in milliseconds. For every write acknowledged longer ago,
-   * `next` has returned an event or a gap, unless the write began before the watch. Infinity until
-   * a node reports how far behind it is.
-   */
-  get staleMs(): number {
-    const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs
-    return Math.ceil(this.caller.session.ports.clock.monotonicMs() - currentMs)
+    const [encoding, isStored] = [keyEncodingOf(options), wantsStored(options)]
+    super(caller, filter, options)
+    this.encoding = encoding
+    this.isStored = isStored
   }
 
   /**
@@ -220,51 +150,8 @@ export class Watch<T = unknown, K = string>
     return renamed
   }
 
-  /** Returns the watch itself, for `for await`. */
-  [Symbol.asyncIterator](): this {
-    return this
-  }
-
-  /**
-   * Waits for the next event.
-   * @throws CassioError when no node has answered for `timeoutMs`, or when the signal fires;
-   *   CASSIO_UNAUTHORIZED when the login has ended.
-   */
-  async next(): Promise<IteratorResult<ReceivedWatchEvent<T, K>, undefined>> {
-    for (;;) {
-      const event = this.events.shift()
-      if (event !== undefined) return { done: false, value: event }
-      if (this.isOver) return { done: true, value: undefined }
-      this.polling ??= this.poll()
-      try {
-        await this.polling
-      } catch (error) {
-        if (this.isOver) continue
-        this.isOver = true
-        this.aborter.abort()
-        throw error
-      } finally {
-        this.polling = undefined
-      }
-    }
-  }
-
-  /** Ends the watch. `break` in a `for await` loop calls it. */
-  async return(): Promise<IteratorResult<ReceivedWatchEvent<T, K>, undefined>> {
-    this.isOver = true
-    this.events = []
-    this.aborter.abort()
-    return { done: true, value: undefined }
-  }
-
-  private async poll(): Promise<void> {
-    const { answer, currentMs } = await this.requests.next()
-    this.take(answer)
-    this.takenMs = this.currentMs
-    this.currentMs = Math.max(this.currentMs, currentMs ?? this.currentMs)
-  }
-
-  private take({ place: cursor, gap, cells, marks }: WatchAnswer): void {
+  /** @internal */
+  protected take({ place: cursor, gap, cells, marks }: WatchAnswer): void {
     // Only the last event of an answer gets the new cursor. A watch that continues from an earlier
     // event gets the whole answer again, and misses nothing.
     const before = this.cursor ?? cursor

@@ -62,6 +62,8 @@ export interface Execution extends Bindings {
   onProgress?(): void
   /** Whether a page may end early without any row. Some drivers would stop there. */
   readonly takesEmptyPages?: boolean
+  /** Whether a result that must be sorted in memory may ignore `pageSize`. */
+  readonly takesLongPages?: boolean
   /** Resolves in a later turn of the event loop. Fails if the deadline has passed by then. */
   pause?(): Promise<void>
   /** The store calls this once a batch has its record, and so will be finished. */

@@ -1,6 +1,7 @@
 import {
   copyBytes,
   readUint32,
+  SWEPT_FLAG,
   setCellSize,
   TRIMMED_VERSION,
   writeUint32,
@@ -34,7 +35,6 @@ import { ENTRY_CODES } from './shape'
  * @see docs/internals/formats/rows.md
  */
 const VERSION = 1
-const SWEPT = 1
 const HAS_CLUSTERING = 2
 const TIMESTAMP_AT = 2
 const FIXED_BYTES = 10
@@ -81,7 +81,7 @@ export function contentOfCell(cell: Buffer): CellContent {
   const reader = new EntryReader(cell)
   const entries: Entry[] = []
   while (reader.next()) entries.push(reader.entry())
-  const isSwept = (cell[keyEndOf(cell) + 1]! & SWEPT) !== 0
+  const isSwept = (cell[keyEndOf(cell) + 1]! & SWEPT_FLAG) !== 0
   return { timestamp: reader.timestamp, entries, clustering: reader.clustering, isSwept }
 }
 
@@ -123,7 +123,7 @@ export function contentBytes({ entries, clustering }: CellContent): number {
 export function writeContent(target: Buffer, from: number, content: CellContent): number {
   const { entries, clustering } = content
   target[from] = VERSION
-  target[from + 1] = (content.isSwept ? SWEPT : 0) | (clustering ? HAS_CLUSTERING : 0)
+  target[from + 1] = (content.isSwept ? SWEPT_FLAG : 0) | (clustering ? HAS_CLUSTERING : 0)
   let at = writeLong(target, from + TIMESTAMP_AT, content.timestamp)
   if (clustering !== undefined) {
     at = writeCount(target, at, clustering.length)

@@ -105,6 +105,11 @@ export function fromJson(type: CqlType, text: string, work: Work = new Work()): 
   return convert(type, parseJson(text, work), work)
 }
 
+/** Like `fromJson`, for JSON that is parsed already. */
+export function fromParsedJson(type: CqlType, json: Json, work: Work): Value {
+  return convert(type, json, work)
+}
+
 /** The members of `INSERT … JSON`. `read` converts a member; `name` is still as in the JSON. */
 export function parseJsonRow(
   text: string,
@@ -175,7 +180,7 @@ function convert(type: CqlType, given: Json, work: Work): Value {
   return parseCounted(type, json.digits, work)
 }
 
-function parseCounted(type: NativeType, text: string, work: Work): Buffer {
+export function parseCounted(type: NativeType, text: string, work: Work): Buffer {
   work.countCost(NUMBERS.has(type.kind) ? digitsCost(text.length) : parsingCost(type, text))
   return parseNative(type, text)
 }

@@ -36,15 +36,21 @@ export interface ExpiryFilter {
   readonly expired: true
 }
 
+/** Selects the rows of the CQL table with this number. Node to node only, from feature level 8. */
+export interface TableFilter {
+  readonly table: number
+  readonly keyspaceId: number
+}
+
 /**
  * The call 'watch', from a client: returns the next changes as soon as there are some, or nothing
  * after `waitMs`. Any node accepts it. The node that served the previous call keeps the watch's
  * state for a while. Any other node can continue from the cursor in the field `place`.
  */
-export interface WatchParams {
+export interface WatchParams<Filter = WatchFilter> {
   /** Chosen by the client, 32 hexadecimal digits. */
   readonly id: string
-  readonly filter: WatchFilter
+  readonly filter: Filter
   /** Absent: QUORUM. Nodes of earlier releases ignore it; for them the two levels are the same. */
   readonly level?: WatchConsistency
   /** Where to continue: the `place` of an answer. Absent: start with changes from now on. */
@@ -103,7 +109,7 @@ export function heldAtLeastMs(waitedMs: unknown): number {
  * `filter` selects.
  */
 export interface ChangesParams {
-  readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter
+  readonly filter: WatchFilter | PrefixesFilter | ExpiryFilter | TableFilter
   /** Where to continue: the `next` of an earlier answer. Absent: start with changes from now on. */
   readonly from?: ChangesCursor
   readonly waitMs: number

@@ -65,6 +65,9 @@ export function isTrimmedCell(cell: Buffer): boolean {
   return cell[CELL_HEADER_BYTES + cellKeyLength(cell, 0)] === TRIMMED_VERSION
 }
 
+/** The flag of a row's cell that the sweep has rewritten. The flags follow the format version. */
+export const SWEPT_FLAG = 1
+
 export function shareCqlPartition(a: Buffer, b: Buffer | undefined): boolean {
   const length = cqlPrefixBytes(a)
   return (

@@ -96,6 +96,8 @@ export const FeatureLevel = Object.freeze({
   weakWrites: 8,
   /** A write that gives a whole stamp claims it first, under a reserved key. */
   stampClaims: 8,
+  /** Journals record the changed rows of watched CQL tables. */
+  tableWatches: 8,
   /** Stores may have local partitions, which hold the postings of indexes. */
   indexes: 8,
 })

@@ -32,6 +32,7 @@ import type { MembersService } from '../cluster/members/members-service'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership } from '../cluster/topology/membership'
 import { checkReplicas } from '../cluster/topology/peer-interface'
+import type { CqlLoader } from '../protocols/cql/cql-loader'
 import { checkKeyspaces, guardCall, untilTtlLease } from '../protocols/native/call-guards'
 import { checkNames } from '../protocols/native/check-names'
 import { touch } from '../protocols/native/touch'
@@ -89,6 +90,7 @@ export interface NodeCallsParts {
   readonly accessCalls: AccessCalls
   readonly keyspaces: KeyspaceLoader
   readonly tables: TableLoader
+  readonly cql: CqlLoader
   readonly leases: LeaseLoader
   readonly bucket: Pick<BucketLoader, 'readProbe'>
   readonly sql: () => SqlService
@@ -180,7 +182,14 @@ export class NodeCalls {
     if (method === 'stage') return loadStageCall().answerStage(node, params, deadlineMs)
     if (method === 'pass-time') return loadPassTime().passTime(this.parts, view, params, login)
     if (method === 'watch') return node.watches.answer(params, login)
-    if (method === 'watch-hurry') return node.watches.answerHurry(params)
+    if (method === 'watch-hurry') {
+      this.parts.cql.sdkCalls?.keep(params)
+      return node.watches.answerHurry(params)
+    }
+    if (method === 'cql-watch') return this.parts.cql.loadSdkCalls().watch(params, login)
+    if (method === 'cql-read' || method === 'cql-write') {
+      return this.parts.cql.loadSdkCalls().run(params, method === 'cql-read', deadlineMs, login)
+    }
     if (method === 'explain') return this.explainer.explain(view, params, deadlineMs)
     if (method === 'cql-tables') {
       const { epoch, cqlSchema } = view.map

@@ -478,7 +478,8 @@ function connectProtocols(
     nowMs,
   })
   const gate = new StartGate(ports.timers, nowMs, () => hasStarted(parts, below))
-  const http = new HttpGateway(owner, context, ports.clock, sql, gate, redis, below.tables)
+  const cql = new CqlLoader(below.tables)
+  const http = new HttpGateway(owner, context, ports.clock, sql, gate, redis, cql)
   const accessCalls = new AccessCalls({
     access,
     membership,
@@ -492,6 +493,7 @@ function connectProtocols(
     selfRepair: parts.selfRepair,
     pageBytes: pageBytesOf(ports),
     keyspaces: below.keyspaces,
+    cql,
     tables: below.tables,
     bucket: below.bucket,
     leases,
@@ -521,7 +523,6 @@ function connectProtocols(
   })
   const acceptorOptions = { ...settings, nodeId: identity.nodeId, limits: settings }
   const acceptor = new Acceptor(owner, acceptorOptions, transport)
-  const cql = new CqlLoader(below.tables)
   return { clients: new Set(), redis, http, cql, gate, nodeCalls, acceptor }
 }
 

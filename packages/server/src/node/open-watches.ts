@@ -32,6 +32,7 @@ export function openWatches(
     nowMs,
     wallMs: () => clock.wallMs(),
     stampTimeMs: () => stamper.reading.stampTimeMs,
+    statementMsMax: settings.respTimeoutMs + 1_000,
     isTooLarge: (header) => collections.isTooLarge(header),
     readsAt: (level) => feedReads(level, { serial, reads, collections, time, view: () => view()! }),
   })

@@ -232,7 +232,7 @@ export class RowCollector {
       this.remaining > 0 &&
       !(position.isPartitionFinished && lastKey && position.partitionKey?.equals(lastKey))
     const state = hasMore ? encodePagingState(query.table, position, this.remaining) : undefined
-    if (hasMore && this.wanted > 0) {
+    if (hasMore && this.wanted > 0 && this.execution.takesEmptyPages !== true) {
       const limit = this.result.bytes >= this.bytesMax ? 'size' : 'time'
       this.execution.warn(
         `The page has reached the node's limit on its ${limit}, and has fewer rows than were ` +

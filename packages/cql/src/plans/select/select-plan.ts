@@ -80,7 +80,8 @@ function execute(
   const namesRows = where.clustering.prefixLength === table.clustering.length
   const isChecked = !isEmpty || (keys?.length !== 0 && namesRows && fetchesStatics(query))
   if (keys !== undefined && isChecked) checkPartitionKeys(keys)
-  if (query.sortOrder !== undefined && isPaged && (query.isGrouped || isChecked)) {
+  const needsPages = isPaged && execution.takesLongPages !== true
+  if (query.sortOrder !== undefined && needsPages && (query.isGrouped || isChecked)) {
     throw invalid(
       'Cannot page queries with both ORDER BY and a IN restriction on the partition key; you ' +
         'must either remove the ORDER BY or the IN and sort client side, or disable paging for ' +

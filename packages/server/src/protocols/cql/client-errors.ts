@@ -1,5 +1,11 @@
 import { CqlError, CqlErrorCode, CqlLevel, type WriteType } from '@cassiopeia/cql'
-import { CassioError, isOfKind, mayHaveApplied } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ErrorCode,
+  isErrorCode,
+  isOfKind,
+  mayHaveApplied,
+} from '@cassiopeia/protocol'
 
 /** What the error of a statement reports about it. */
 export interface FailedRequest {
@@ -62,6 +68,29 @@ export function clientErrorOf(thrown: unknown, request: FailedRequest): CqlError
   if (code === 'CASSIO_CONFIG') return new CqlError(CqlErrorCode.config, message)
   const isRefused = isOfKind(code, 'request', 'settings', 'state', 'peer')
   return new CqlError(isRefused ? CqlErrorCode.invalid : CqlErrorCode.server, message)
+}
+
+/** Any other error of CQL is a mistake in the statement. */
+const OWN_CODES: Readonly<Partial<Record<CqlErrorCode, ErrorCode>>> = Object.freeze({
+  [CqlErrorCode.server]: 'CASSIO_INTERNAL',
+  [CqlErrorCode.unavailable]: 'CASSIO_UNAVAILABLE',
+  [CqlErrorCode.overloaded]: 'CASSIO_OVERLOADED',
+  [CqlErrorCode.truncate]: 'CASSIO_TIMEOUT',
+  [CqlErrorCode.readTimeout]: 'CASSIO_TIMEOUT',
+  [CqlErrorCode.writeTimeout]: 'CASSIO_TIMEOUT',
+  [CqlErrorCode.unauthorized]: 'CASSIO_FORBIDDEN',
+})
+
+/** Converts any error of a statement to the one that the SDK and HTTP report. */
+export function ownErrorOf(thrown: unknown): CassioError {
+  if (thrown instanceof CassioError) return thrown
+  if (!(thrown instanceof CqlError)) return new CassioError('CASSIO_INTERNAL', String(thrown))
+  const [, named, rest] = /^(\w+): (.*)/s.exec(thrown.message) ?? []
+  const isInDoubt =
+    thrown.code === CqlErrorCode.writeTimeout || thrown.code === CqlErrorCode.truncate
+  const details = { ...thrown.details, applied: isInDoubt ? 'unknown' : 'none' } as const
+  if (isErrorCode(named)) return new CassioError(named, rest!, details)
+  return new CassioError(OWN_CODES[thrown.code] ?? 'CASSIO_INVALID', thrown.message, details)
 }
 
 /** Explains the timeout of a `SELECT` that has made progress until its time was over. */

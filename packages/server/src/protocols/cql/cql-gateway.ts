@@ -21,6 +21,7 @@ import { SystemRows } from './system/system-rows'
  * - `CqlSession` serves the handshake and the login;
  * - `StatementRequest` is one statement. Its comment lists the steps;
  * - `PreparedStatements` keeps the statements that drivers have prepared, `PagedLists` long `IN`s;
+ * - `runDirect` and `RowWatcher` serve statements and watches to HTTP, and to `SdkCalls`;
  * - `ClusterEvents` tells drivers about changes, and `system/` makes the system tables.
  *
  * @see docs/internals/tables.md

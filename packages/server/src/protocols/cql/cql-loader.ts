@@ -1,15 +1,24 @@
 import type { TableLoader } from '../../services/tables/table-loader'
 import type { CqlGateway } from './cql-gateway'
+import type { SdkCalls } from './sdk-calls'
 
-/** Loads the code for Cassandra's protocol at the first connection of a driver. */
+/** Loads the code for CQL's statements when the first client needs it. */
 export class CqlLoader {
   /** Undefined until `load` is called. */
   gateway: CqlGateway | undefined
+  /** Undefined until `loadSdkCalls` is called. */
+  sdkCalls: SdkCalls | undefined
 
-  constructor(private readonly tables: TableLoader) {}
+  constructor(readonly tables: TableLoader) {}
 
   get connections(): number {
     return this.gateway?.connections.size ?? 0
+  }
+
+  loadSdkCalls(): SdkCalls {
+    type Loaded = typeof import('./sdk-calls')
+    this.sdkCalls ??= new (require('./sdk-calls') as Loaded).SdkCalls(this.load())
+    return this.sdkCalls
   }
 
   load(): CqlGateway {

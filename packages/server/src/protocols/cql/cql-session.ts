@@ -18,7 +18,7 @@ import {
   encodeSupported,
   type Value,
 } from '@cassiopeia/cql'
-import { sleep, type Timer } from '@cassiopeia/env'
+import type { Timer } from '@cassiopeia/env'
 import { FeatureLevel } from '@cassiopeia/protocol'
 import { type Origin, originOf } from '../../cluster/access/authorization'
 import type { Login } from '../../cluster/access/login'
@@ -29,7 +29,12 @@ import type { ClusterEvents } from './cluster-events'
 import type { CqlConnection, FrameServer } from './cql-connection'
 import { AUTHENTICATOR, loginByPassword, loginWithoutPassword } from './driver-login'
 import { KnownLayouts } from './prepared-statements'
-import { errorFor, type StatementContext, type StatementSession } from './statement-context'
+import {
+  awaitLevel,
+  errorFor,
+  type StatementContext,
+  type StatementSession,
+} from './statement-context'
 import { StatementRequest } from './statement-request'
 import { CQL_VERSION } from './system/system-rows'
 
@@ -39,9 +44,6 @@ const SUPPORTED = Object.freeze({
   COMPRESSION: [],
   PROTOCOL_VERSIONS: ['3/v3', '4/v4'],
 })
-/** STARTUP waits this long for a cluster that is forming. Most drivers give up after 5 s. */
-const FORMING_MS_MAX = 4_000
-const POLL_INTERVAL_MS = 20
 /** The most requests of a connection that are in progress without having passed the gate. */
 const UNGATED_MAX = 16
 
@@ -154,26 +156,11 @@ export class CqlSession implements FrameServer, StatementSession {
           'compression. Turn it off in the driver.',
       )
     }
-    await this.awaitLevel()
+    await awaitLevel(this.context, FeatureLevel.cqlTables, 'CQL', this.connection)
     const login = loginWithoutPassword(this.context.node.access, this.origin)
     if (login !== undefined) this.admit(login)
     this.version = frame.version
     return login === undefined ? encodeAuthenticate(frame, AUTHENTICATOR) : encodeReady(frame)
-  }
-
-  /** A new cluster has its feature level a moment after its start, so drivers wait for that. */
-  private async awaitLevel(): Promise<void> {
-    const { node } = this.context
-    const { timers, time } = node.transport
-    const level = FeatureLevel.cqlTables
-    const untilMs = time.nowMs + FORMING_MS_MAX
-    const mayRise = () => node.features.blockers(level).every(({ reason }) => reason === 'down')
-    while (!node.features.has(level) && mayRise() && time.refresh() < untilMs) {
-      if (node.isStopping || this.connection.closed) break
-      await sleep(timers, POLL_INTERVAL_MS)
-    }
-    if (node.epoch === 0) throw node.notFormed()
-    node.features.require(level, 'CQL')
   }
 
   private async logIn(frame: CqlFrame, token: Value): Promise<Buffer> {

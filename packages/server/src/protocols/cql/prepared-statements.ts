@@ -157,20 +157,40 @@ export class PreparedStatements {
       )
     }
     const scope = dependsOnKeyspace(parsed.statement) ? keyspace : undefined
-    const hash = createHash('sha256').update(`${scope ?? ''}\0`)
-    const id = hash.update(text).digest().subarray(0, ID_BYTES)
+    const id = idOf(scope ?? '', text)
     const bytes = STATEMENT_BYTES + BYTES_PER_CHARACTER * text.length
     return this.byId.get(id.toString('latin1')) ?? new PreparedStatement(parsed, scope, id, bytes)
   }
 
+  /**
+   * For callers that always send texts. A statement on rows that has markers is looked up, or can
+   * be added by `keep`. No statement of a driver has the same id.
+   */
+  ofTexts(texts: readonly string[], keyspace: string): ClientStatement[] {
+    const items = texts.map((statement) => ({ statement }))
+    return this.ofBatch(items, keyspace, (text, tally) => {
+      const id = text.length > TEXT_LENGTH_MAX ? undefined : idOf(`\0${keyspace}`, text)
+      if (id !== undefined && this.byId.has(id.toString('latin1'))) return this.find(id)
+      const parsed = parseStatement(text, tally)
+      const bytes = STATEMENT_BYTES + BYTES_PER_CHARACTER * text.length
+      return id !== undefined && parsed.markers.length > 0 && isRowStatement(parsed.statement)
+        ? new PreparedStatement(parsed, keyspace, id, bytes)
+        : new ClientStatement(parsed, keyspace)
+    })
+  }
+
   /** Returns the statement of each item of a BATCH frame. A repeated text is parsed once. */
-  ofBatch(items: readonly BatchItem[], keyspace: string | undefined): ClientStatement[] {
+  ofBatch(
+    items: readonly Pick<BatchItem, 'statement'>[],
+    keyspace: string | undefined,
+    parse = (text: string, tally: { tokens: number }): ClientStatement =>
+      new ClientStatement(parseStatement(text, tally), keyspace),
+  ): ClientStatement[] {
     const byText = new KeyMap<ClientStatement>()
     const tally = { tokens: 0 }
     return items.map(({ statement: given }) => {
       if (typeof given !== 'string') return this.find(given)
-      const statement =
-        byText.get(given) ?? new ClientStatement(parseStatement(given, tally), keyspace)
+      const statement = byText.get(given) ?? parse(given, tally)
       if (byText.set(given, statement).size <= BATCH_TEXTS_MAX) return statement
       throw invalid(
         `Batch too large: it has more than ${BATCH_TEXTS_MAX} different statements that are not ` +
@@ -214,6 +234,10 @@ export class PreparedStatements {
     this.found[id[0]!] = statement
     return statement
   }
+}
+
+function idOf(scope: string, text: string): Buffer {
+  return createHash('sha256').update(`${scope}\0`).update(text).digest().subarray(0, ID_BYTES)
 }
 
 function unprepared(id: Buffer): CqlError {

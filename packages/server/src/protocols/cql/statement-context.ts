@@ -1,4 +1,5 @@
 import { CqlError } from '@cassiopeia/cql'
+import { sleep } from '@cassiopeia/env'
 import { CassioError, isOfKind } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 import type { WaitQueue } from '../../replication/coordinator/wait-queue'
@@ -10,6 +11,10 @@ import type { PagedLists } from './paged-lists'
 import type { KnownLayouts, PreparedStatements } from './prepared-statements'
 import type { StatementClock } from './statement-clock'
 import type { SystemRows } from './system/system-rows'
+
+/** A caller waits this long for a cluster that is forming. Most drivers give up after 5 s. */
+const FORMING_MS_MAX = 4_000
+const POLL_INTERVAL_MS = 20
 
 /** What the statements of all connections share. */
 export interface StatementContext {
@@ -51,4 +56,22 @@ export function errorFor(
     error instanceof CqlError || (error instanceof CassioError && !isOfKind(error.code, 'bug'))
   if (!isExpected) node.transport.repeatedLines.warn('a CQL request has failed', { error })
   return clientErrorOf(error, request)
+}
+
+/** A new cluster has its feature level a moment after its start, so callers wait for that. */
+export async function awaitLevel(
+  { node }: StatementContext,
+  level: number,
+  feature: string,
+  caller?: { readonly closed: boolean },
+): Promise<void> {
+  const { timers, time } = node.transport
+  const untilMs = time.nowMs + FORMING_MS_MAX
+  const mayRise = () => node.features.blockers(level).every(({ reason }) => reason === 'down')
+  while (!node.features.has(level) && mayRise() && time.refresh() < untilMs) {
+    if (node.isStopping || caller?.closed) break
+    await sleep(timers, POLL_INTERVAL_MS)
+  }
+  if (node.epoch === 0) throw node.notFormed()
+  node.features.require(level, feature)
 }

@@ -116,16 +116,16 @@ export class StatementRequest implements Execution, Waiter {
   wallMs = 0
   deadlineMs: number
   /** Set once the statement may have changed something. */
-  private writeType: WriteType | undefined
+  protected writeType: WriteType | undefined
   private readonly parameters: QueryParameters
   private readonly startedMs: number
   /** When the plan last began to run. */
   private executedMs = 0
   /** One statement, or those of a BATCH. */
-  private statements: readonly ClientStatement[] = []
+  protected statements: readonly ClientStatement[] = []
   private span: Span | undefined
   private expectedBytes = 0
-  private hasPassedGate = false
+  protected hasPassedGate = false
   /** The schema of the latest plan, and the latest one for which the node has asked its peers. */
   private schema: Schema | undefined
   private doubtedSchema: Schema | undefined
@@ -133,8 +133,8 @@ export class StatementRequest implements Execution, Waiter {
   private hasYielded = false
 
   constructor(
-    private readonly context: StatementContext,
-    private readonly session: StatementSession,
+    protected readonly context: StatementContext,
+    protected readonly session: StatementSession,
     private readonly frame: CqlFrame,
     private readonly request: Request,
   ) {
@@ -185,7 +185,7 @@ export class StatementRequest implements Execution, Waiter {
     this.deadlineMs = Math.min(node.nowMs() + node.settings.respTimeoutMs, this.lastDeadlineMs)
   }
 
-  private get lastDeadlineMs(): number {
+  protected get lastDeadlineMs(): number {
     return this.startedMs + LONG_READ_TIMEOUTS * this.context.node.settings.respTimeoutMs
   }
 
@@ -211,13 +211,10 @@ export class StatementRequest implements Execution, Waiter {
   /** Never throws. */
   start(): void {
     const { context, frame } = this
-    const { login } = this.session
     context.statements += 1
     try {
       if (frame.flags !== 0) this.span = beginSpan(context.node, frame, this.request.kind, this)
-      const refusal = login.quota?.admitRequest(login)
-      if (refusal !== undefined) throw refusal
-      this.statements = this.findStatements()
+      this.statements = this.admit()
     } catch (error) {
       this.fail(error)
       return
@@ -233,6 +230,21 @@ export class StatementRequest implements Execution, Waiter {
 
   refuse(why: Refusal): void {
     this.fail(overloaded(refusalError(why)))
+  }
+
+  /** Step 1, and the parsing of step 2. */
+  protected admit(): readonly ClientStatement[] {
+    const { login } = this.session
+    const refusal = login.quota?.admitRequest(login)
+    if (refusal !== undefined) throw refusal
+    return this.findStatements()
+  }
+
+  /** Returns the values for the markers of the statement with the index `at`. */
+  protected valuesFor(plan: Plan | undefined, at: number): readonly BoundValue[] {
+    const { request, parameters } = this
+    const given = request.kind === 'batch' ? request.items[at]! : parameters
+    return valuesInOrder(plan?.variables ?? [], given)
   }
 
   private findStatements(): ClientStatement[] {
@@ -372,11 +384,11 @@ export class StatementRequest implements Execution, Waiter {
     const statement = this.statements[0]!
     const plan = statement.planFor(schema)
     if (plan !== undefined) this.session.layouts.check(statement, plan, parameters.skipsMetadata)
-    this.values = valuesInOrder(plan?.variables ?? [], parameters)
+    this.values = this.valuesFor(plan, 0)
     return plan
   }
 
-  private bindBatch({ type, items }: Extract<Request, { kind: 'batch' }>, schema: Schema): Plan {
+  private bindBatch({ type }: Extract<Request, { kind: 'batch' }>, schema: Schema): Plan {
     const parts = this.statements.map((statement, at) => {
       const plan = statement.planFor(schema)
       if (plan === undefined) {
@@ -384,7 +396,7 @@ export class StatementRequest implements Execution, Waiter {
         throw new CqlError(CqlErrorCode.invalid, `Invalid statement in batch: ${allowed}.`)
       }
       this.session.layouts.check(statement, plan, false)
-      return { plan, values: valuesInOrder(plan.variables, items[at]!) }
+      return { plan, values: this.valuesFor(plan, at) }
     })
     return planBatch(type, parts)
   }
@@ -575,7 +587,7 @@ export class StatementRequest implements Execution, Waiter {
     context.paged.keep(lists, paged, this.bytes, context.node.nowMs())
   }
 
-  private fail(thrown: unknown, plan?: Plan): void {
+  protected fail(thrown: unknown, plan?: Plan): void {
     const { level, serialLevel, writeType } = this
     const replicas = plan && this.replicasOf(plan)
     const error = errorFor(this.context, thrown, { level, serialLevel, writeType, replicas })

@@ -1,6 +1,6 @@
 import type { NodeContext } from '../../services/keys/node-context'
 import type { SqlService } from '../../services/sql/sql-service'
-import type { TableLoader } from '../../services/tables/table-loader'
+import type { CqlLoader } from '../cql/cql-loader'
 import type { RespGateway } from '../redis/resp-gateway'
 import { type Route, route } from './exchange/route'
 import { HttpServices } from './exchange/services'
@@ -29,7 +29,7 @@ export function allRoutes(
   node: NodeContext,
   sql: () => SqlService,
   redis: RespGateway,
-  tables: TableLoader,
+  cql: CqlLoader,
 ): readonly Route[] {
   const services = new HttpServices(node)
   // All answers share one copy of the OpenAPI text, as anonymous callers may leave many unread.
@@ -49,9 +49,9 @@ export function allRoutes(
     ...sessionRoutes(services),
     ...userRoutes(services),
     ...tokenRoutes(services),
-    ...watchRoutes(services),
+    ...watchRoutes(services, cql),
     ...sqlRoutes(services, sql),
-    ...tableRoutes(services, tables),
+    ...tableRoutes(services, cql),
     ...consoleRoutes(),
     ...trafficRoutes(services),
     route({

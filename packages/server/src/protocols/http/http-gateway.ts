@@ -9,7 +9,7 @@ import {
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
 import type { NodeContext } from '../../services/keys/node-context'
 import type { SqlService } from '../../services/sql/sql-service'
-import type { TableLoader } from '../../services/tables/table-loader'
+import type { CqlLoader } from '../cql/cql-loader'
 import type { RespGateway } from '../redis/resp-gateway'
 import type { Api, Gate } from './api'
 import { AnonymousOutput } from './exchange/anonymous-output'
@@ -53,7 +53,7 @@ export class HttpGateway {
     private readonly sql: () => SqlService,
     private readonly gate: Gate,
     private readonly redis: RespGateway,
-    private readonly tables: TableLoader,
+    private readonly cql: CqlLoader,
   ) {
     const options = { headerBytesMax: HEADER_BYTES_MAX, idleMs: node.settings.httpIdleMs }
     this.server = new HttpServer(
@@ -204,7 +204,7 @@ export class HttpGateway {
   private openApi(): Api {
     const { Api } = require('./api') as typeof import('./api')
     const { allRoutes } = require('./all-routes') as typeof import('./all-routes')
-    return new Api(allRoutes(this.node, this.sql, this.redis, this.tables), this.node, this.gate)
+    return new Api(allRoutes(this.node, this.sql, this.redis, this.cql), this.node, this.gate)
   }
 }
 

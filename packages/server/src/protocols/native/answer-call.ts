@@ -21,7 +21,7 @@ const RESULT_BYTES_MAX = VALUE_BYTES_MAX + FRAME_OVERHEAD_BYTES / 2
  */
 const CHANGING_METHODS: ReadonlySet<string> = new Set<ControlMethod>([
   ...(['resp', 'sql-write', 'sql-apply-schema', 'lease-take', 'lease-write'] as const),
-  ...(['lease-release', 'access', 'token', 'members', 'at-home'] as const),
+  ...(['lease-release', 'access', 'token', 'members', 'at-home', 'cql-write'] as const),
 ])
 
 /** Sends the result of a control call. Never rejects. */

@@ -6,10 +6,10 @@ import { isBeatOrLeave } from '../../services/keys/line-edits'
 import type { NodeContext } from '../../services/keys/node-context'
 import { checkRequest, type KeyUse } from '../../services/keys/request-guards'
 
-/** Calls that read or change single keys. Like GET and PUT, they wait for admission. */
+/** Calls that read or change single keys, or rows. Like GET and PUT, they wait for admission. */
 export const GATED_METHODS: ReadonlySet<string> = new Set([
   ...['serial', 'transaction', 'touch'],
-  ...['collection-read', 'items', 'stage'],
+  ...['collection-read', 'items', 'stage', 'cql-read', 'cql-write'],
 ])
 /** Calls about the node itself. It answers them before the cluster has formed. */
 const NODE_METHODS = new Set(['status', 'traffic', 'hot-keys', 'log-level', 'profile'])

@@ -93,7 +93,12 @@ const KEPT_FRAME_BYTES_MAX = 16 * 1024
 const LEVEL_BITS = 4
 
 /** The methods, other than scans, whose answer may be as large as a page of a scan. */
-const PAGE_METHODS: ReadonlySet<string> = new Set(['items', 'collection-read', 'cut-page'])
+const PAGE_METHODS: ReadonlySet<string> = new Set([
+  'items',
+  'collection-read',
+  'cut-page',
+  'cql-read',
+])
 
 /**
  * A read-only node delays its refusal of writes until the client has been connected for this long.

@@ -34,6 +34,7 @@ export interface WriteObserver {
   readonly isWatched: boolean
   /** @returns the sink that the store must call instead of `sink`. */
   noting(mode: WriteMode, cell: Buffer, at: Offset, sink: WriteSink, parent?: StampText): WriteSink
+  noteIngested?(cell: Buffer): void
 }
 
 const UNWATCHED: WriteObserver = Object.freeze({
@@ -395,6 +396,7 @@ export class LocalReplica {
     store: Pick<CellStore, 'group'>,
     cells: readonly PlacedCell[],
     sink: WriteSink,
+    mode: WriteMode = WriteMode.write,
   ): ReplicaOutcome | CassioError | undefined {
     for (const { cell, partition, hash } of cells) {
       const refusal = this.partitionRefusal(cell, 0, partition)
@@ -421,7 +423,7 @@ export class LocalReplica {
         const promise = this.promiseAbout(hash, cell, 0)
         const shareBytes = AtomicShare.bytesOf(WriteMode.write, cell, 0)
         const counted = this.atomicShare.counting(shareBytes, sink)
-        this.commit(promise, WriteMode.write, cell, 0, partition, hash, counted, i)
+        this.commit(promise, mode, cell, 0, partition, hash, counted, i)
       }
     }
     return store.group(bytes, give, isRemoval)
@@ -459,6 +461,7 @@ export class LocalReplica {
     this.cutoffs.arrivals[partition]! += count
     if (partition >= this.cutoffs.blockSize) this.keyspaces.onCell(newest, 0, partition)
     this.counters.cellsTaken += count
+    this.journal.noteIngested?.(newest)
   }
 
   /** Up to this time, the key's cells may have been purged, and so its operations forgotten. */

@@ -74,7 +74,7 @@ export function storeMutation(
   const sink = new MutationSink(onStored)
   if (mode !== WriteMode.repair) {
     sink.pending = cells.length
-    const refusal = local.writeTogether(store, cells, sink)
+    const refusal = local.writeTogether(store, cells, sink, mode)
     return typeof refusal === 'object' ? writeRefusal(refusal) : refusal
   }
   const give = () => {

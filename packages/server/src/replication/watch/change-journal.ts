@@ -1,15 +1,18 @@
 import type { Random, Timer, Timers } from '@cassiopeia/env'
 import {
   CassioError,
+  CELL_HEADER_BYTES,
   CELL_STAMP_AT,
   CellFlag,
   ChangeMark,
   type ChangesAnswer,
   type ChangesParams,
+  COLOCATED_TABLE_AT,
   cellBytes,
   cellKey,
   cellKeyLength,
   cellSize,
+  cellValue,
   cellWithoutValue,
   type ExpiryFilter,
   HeaderField,
@@ -19,11 +22,15 @@ import {
   isSerial,
   KEYSPACE_PREFIX_BYTES,
   KeyMap,
+  keyHash,
   kindOfCell,
   kindOfKey,
   momentOf,
   ROUND_BYTES,
+  readUint32,
+  STAMP_BYTES,
   type StampText,
+  SWEPT_FLAG,
   setCellSize,
   stampMs,
   stampText,
@@ -36,6 +43,7 @@ import type { LoopTime } from '../../base/transport/loop-time'
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { seatsAmong } from '../../cluster/topology/row-levels'
 import { acceptorsOf } from '../paxos/home/home-replicas'
+import { isStatementCell } from '../replica/whole-rule'
 import type { ExpiryWatch } from './expiry-watch'
 import { rowOfKey } from './feed-scope'
 import {
@@ -45,6 +53,7 @@ import {
   keyOfFilterName,
   parsePeerFilter,
   prefixesOf,
+  TABLE,
 } from './filter'
 import { type RecordedChange, Recorder } from './recorder'
 import { isChangesCursor } from './watch-calls'
@@ -91,6 +100,8 @@ export class ChangeJournal {
   /** How many followed prefixes have each of these lengths. */
   private readonly lengthCounts = new Map<number, number>()
   private readonly byPrefix = new KeyMap<Recorder[]>()
+  /** By the number of the table. Rows reach no other recorder, so no watch of keys sees them. */
+  private readonly byTable = new Map<number, Recorder>()
   private readonly pages = new JournalPages()
   private namesBytes = 0
   private bytes = 0
@@ -123,7 +134,8 @@ export class ChangeJournal {
     sink: WriteSink,
     parent?: StampText,
   ): WriteSink {
-    if (!kindOfCell(cell, at).isWatched) return sink
+    if (!kindOfCell(cell, at).isWatched) return this.notingRow(mode, cell, at, sink)
+    if (this.recorders.size === this.byTable.size) return sink
     if (this.expiries?.isActive === true) this.expiries.note(cell, at)
     if (mode === WriteMode.repair) return sink
     const recorders = this.recordersOf(cellKey(cell, at))
@@ -181,6 +193,7 @@ export class ChangeJournal {
       const journal = isValid ? proposed : newJournalName(this.random)
       recorder = new Recorder(journal, this.time.nowMs, prefixesOf(filter))
       this.list(name, recorder)
+      if ('table' in filter) this.byTable.set(filter.table, recorder)
       this.onRecorders()
     }
     recorder.askedMs = this.time.nowMs
@@ -209,12 +222,20 @@ export class ChangeJournal {
     }
   }
 
+  /** Like `noteCopies`, for the rows of a CQL partition that bypass `noting`. */
+  noteIngested(cell: Buffer): void {
+    const recorder = this.view?.hasDatacenters ? this.recorderOfRow(cell, 0) : undefined
+    if (recorder === undefined) return
+    this.add([recorder], { cell: bareCellOf(cellKey(cell, 0)), marks: ChangeMark.copied })
+  }
+
   /** Ends the matching filters' journals. Their followers learn that changes may be missing. */
   forgetFilters(isMeant: (filter: KeyFilter) => boolean): void {
     for (const [name, recorder] of this.recorders) {
       const key = keyOfFilterName(name)
       const filter = key === undefined ? { prefixes: recorder.prefixes } : { key }
-      if (name !== EXPIRED && isMeant(filter)) this.forget(name, recorder)
+      if (name !== EXPIRED && !name.startsWith(TABLE) && isMeant(filter))
+        this.forget(name, recorder)
     }
   }
 
@@ -223,8 +244,34 @@ export class ChangeJournal {
     this.timer?.cancel()
     for (const recorder of this.recorders.values()) recorder.close()
     this.recorders.clear()
+    this.byTable.clear()
     this.expiries?.end()
     this.isWatched = false
+  }
+
+  /**
+   * Records a write to a watched table. Repair's copies count too, because they can make a write
+   * visible. The sweep and the copies of a move change nothing that readers see.
+   */
+  private notingRow(mode: WriteMode, cell: Buffer, at: number, sink: WriteSink): WriteSink {
+    const recorder = this.recorderOfRow(cell, at)
+    if (recorder === undefined || (cellValue(cell, at)[1]! & SWEPT_FLAG) !== 0) return sink
+    const view = mode === WriteMode.repair ? this.view : undefined
+    if (view && rowOfKey(view, cellKey(cell, at)).move?.joiner === view.ownIndex) return sink
+    const marks = mode === WriteMode.write ? 0 : ChangeMark.late
+    const change = { cell: withHashedValue(cell, at), marks }
+    return {
+      onWritten: (token, newest, newestAt) => {
+        this.add([recorder], change)
+        sink.onWritten(token, newest, newestAt)
+      },
+      onWriteFailed: (token, error) => sink.onWriteFailed(token, error),
+    }
+  }
+
+  private recorderOfRow(cell: Buffer, at: number): Recorder | undefined {
+    if (this.byTable.size === 0 || !isStatementCell(cell, at)) return undefined
+    return this.byTable.get(readUint32(cell, at + CELL_HEADER_BYTES + COLOCATED_TABLE_AT))
   }
 
   private marksOf(mode: WriteMode, cell: Buffer, at: number): number {
@@ -297,6 +344,7 @@ export class ChangeJournal {
 
   private forget(name: string, recorder: Recorder): void {
     this.recorders.delete(name)
+    if (name.startsWith(TABLE)) this.byTable.delete(Number(name.slice(TABLE.length)))
     this.namesBytes -= name.length
     for (const prefix of recorder.prefixes) {
       const text = prefix.toString('latin1')
@@ -357,6 +405,17 @@ export function bareCellOf(key: Buffer): Buffer {
   const cell = Buffer.alloc(cellBytes(key.length, 0))
   writeCell(cell, 0, key, Buffer.alloc(0), CellFlag.tombstone, 0)
   return cell
+}
+
+/** Copies a row's cell with a hash in place of its value. Two writes may share key and stamp. */
+function withHashedValue(cell: Buffer, at: number): Buffer {
+  const [key, value] = [cellKey(cell, at), cellValue(cell, at)]
+  const hash = Buffer.allocUnsafe(4)
+  hash.writeUInt32BE(keyHash(value, 0, value.length) >>> 0)
+  const copy = Buffer.allocUnsafe(cellBytes(key.length, hash.length))
+  writeCell(copy, 0, key, hash, 0, 0)
+  cell.copy(copy, CELL_STAMP_AT, at + CELL_STAMP_AT, at + CELL_STAMP_AT + STAMP_BYTES)
+  return copy
 }
 
 /** Whether this replica is in a datacenter that runs no Paxos, and so gets only decided cells. */

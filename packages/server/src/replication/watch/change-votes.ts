@@ -28,6 +28,9 @@ export interface KeyQuestion extends Question {
   readonly versions: KeyVersions
 }
 
+/** What a feed needs of `ChangeVotes`. The feed of a table has `RowVotes` instead. */
+export type Votes = Pick<ChangeVotes, keyof ChangeVotes>
+
 export interface ChangeVotesOptions {
   /** Versions with older stamps existed before the watch began. */
   readonly sinceMs: number

@@ -265,8 +265,9 @@ export class FeedScope {
   /** Rule 3: whether a member's answer must wait for a newer map. */
   isAhead({ epoch = 0, rowsEpoch = epoch }: Pick<ChangesAnswer, 'epoch' | 'rowsEpoch'>): boolean {
     // A feed of all members waits only for the last map that changed a row. So it keeps working if
-    // a full disk prevents this node from storing maps with other changes.
-    return (this.isNarrow || this.isResuming ? epoch : rowsEpoch) > this.view!.map.epoch
+    // a full disk prevents this node from storing maps with other changes. Any map may retire a table.
+    const needsAll = this.isNarrow || this.isResuming || 'table' in this.filter
+    return (needsAll ? epoch : rowsEpoch) > this.view!.map.epoch
   }
 
   /** Rule 1: whether a member was still joining when its map had this epoch. */

@@ -16,7 +16,7 @@ import {
 import type { ClusterView } from '../../cluster/topology/cluster-view'
 import { reachesVoters } from '../../cluster/topology/confirm-map'
 import type { RowHistory } from '../../cluster/topology/map-updates'
-import { ChangeVotes, type KeyQuestion, type UncertainChange } from './change-votes'
+import { ChangeVotes, type KeyQuestion, type UncertainChange, type Votes } from './change-votes'
 import { isSameJournal, UNANSWERED, type WatchCursor } from './cursor'
 import { decodeChanges, hasCopies } from './decode-changes'
 import { FeedScope, rowOfKey } from './feed-scope'
@@ -25,6 +25,7 @@ import { Freshness, JournalLosses } from './freshness'
 import type { Change, Question } from './key-versions'
 import { ANSWER_BYTES_MAX } from './recorder'
 import { isSameVersion, Reporter, type ReporterPorts } from './reporter'
+import { RowVotes } from './row-votes'
 import type { FeedAnswer } from './shared-poll'
 import type { WatchLevel } from './watched-replicas'
 import type { Watcher } from './watcher'
@@ -44,6 +45,8 @@ export interface FeedPorts extends ReporterPorts {
   repair(key: Buffer): Promise<boolean>
   /** Asks a member, or this node itself, for the changes in its journal. */
   ask(seat: number, params: ChangesParams): Promise<FeedAnswer>
+  /** No write to a CQL table takes longer. Only the feeds of tables need it. */
+  readonly statementMsMax?: number
   /** If absent, members name their journals themselves. */
   newJournalName?(): string
 }
@@ -122,7 +125,7 @@ export class Feed {
         : (this.ports.confirmedMs?.(this.scope.view!, neededMs) ?? NEVER),
   })
   private readonly scope: FeedScope
-  private readonly votes: ChangeVotes
+  private readonly votes: Votes
   private readonly reporter: Reporter
   private readonly lookUpsMax: number
   private readonly undecidedMs: number
@@ -183,11 +186,14 @@ export class Feed {
       coveredMs: (id: string) => this.members.get(id)?.coveredMs ?? NEVER,
       lostMs: (id: string) => this.members.get(id)?.lostMs ?? NEVER,
     }
-    this.votes = new ChangeVotes(journals, {
-      sinceMs: this.sinceMs,
-      resumedMs: this.isResumed ? ports.stampTimeMs() : 0,
-      keysMax: tuning.threshold('watch.keys', KEYS_MAX, 8),
-    })
+    this.votes =
+      'table' in filter
+        ? new RowVotes(ports.statementMsMax!)
+        : new ChangeVotes(journals, {
+            sinceMs: this.sinceMs,
+            resumedMs: this.isResumed ? ports.stampTimeMs() : 0,
+            keysMax: tuning.threshold('watch.keys', KEYS_MAX, 8),
+          })
     this.seenMs = ports.nowMs()
     this.next = from ?? this.cursors()
     const batchBytes = tuning.threshold('watch.batch-bytes', BATCH_BYTES, 1)
@@ -672,7 +678,8 @@ export class Feed {
 
   private report(changes: readonly Change[]): void {
     if (this.votes.hasGap) {
-      this.reporter.reportGap('too few replicas can tell whether an overwritten change took effect')
+      const what = 'table' in this.filter ? 'many changes' : 'an overwritten change'
+      this.reporter.reportGap(`too few replicas can tell whether ${what} took effect`)
     }
     this.votes.hasGap = false
     this.reporter.report(changes)

@@ -1,24 +1,32 @@
 import {
   CassioError,
   type ExpiryFilter,
+  isCount,
   type PrefixesFilter,
   sizeFault,
+  type TableFilter,
   type WatchFilter,
 } from '@cassiopeia/protocol'
 import type { Login } from '../../cluster/access/login'
 
 /** The name of the filter for keys that expire. */
 export const EXPIRED = 'expired'
+/** The name of a table's filter is this, and the table's number. */
+export const TABLE = 'table '
 
 /** The keys whose changes a feed follows. */
-export type KeyFilter = WatchFilter | PrefixesFilter
+export type KeyFilter = WatchFilter | PrefixesFilter | TableFilter
 
 /**
  * Limits a client's filter to the keys that the client may read. Replicas record only these keys,
  * so not even a cursor reveals changes of other keys.
  * @throws CassioError as `Login.check`, if the client may read none.
  */
-export function readableFilter(filter: WatchFilter, login: Login, what: string): KeyFilter {
+export function readableFilter(
+  filter: WatchFilter,
+  login: Login,
+  what: string,
+): WatchFilter | PrefixesFilter {
   if ('key' in filter) {
     login.checkKey('read', what, filter.key)
     return filter
@@ -36,6 +44,8 @@ export function prefixesOf(filter: KeyFilter | ExpiryFilter): readonly Buffer[] 
 export function parsePeerFilter(given: unknown): KeyFilter | ExpiryFilter {
   const { expired, prefixes } = (given ?? {}) as Partial<ExpiryFilter & PrefixesFilter>
   if (expired === true) return { expired }
+  const { table, keyspaceId } = (given ?? {}) as Partial<TableFilter>
+  if (isCount(table) && isCount(keyspaceId)) return { table, keyspaceId }
   const areValid = Array.isArray(prefixes) && prefixes.every(Buffer.isBuffer)
   return areValid ? { prefixes } : parseFilter(given)
 }
@@ -43,6 +53,7 @@ export function parsePeerFilter(given: unknown): KeyFilter | ExpiryFilter {
 /** Returns a string that identifies a filter: equal filters get the same name. */
 export function filterName(filter: KeyFilter | ExpiryFilter): string {
   if ('expired' in filter) return EXPIRED
+  if ('table' in filter) return TABLE + filter.table
   if ('prefixes' in filter) {
     return `prefixes ${filter.prefixes.map((prefix) => prefix.toString('hex')).join()}`
   }

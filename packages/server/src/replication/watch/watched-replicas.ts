@@ -3,6 +3,7 @@ import {
   type ConsistencyCode,
   ConsistencyLevel,
   isLocalLevel,
+  keyspaceNumber,
   quorum,
   type ReplicaRow,
   type RowQuorum,
@@ -40,6 +41,9 @@ export function partitionsOfFilter(
   partitionBits: number,
 ): { readonly first: number; readonly isSingle: boolean } {
   if ('key' in filter) return { first: partitionOfKey(filter.key, partitionBits), isSingle: true }
+  if ('table' in filter) {
+    return { first: keyspaceNumber(filter.keyspaceId) << partitionBits, isSingle: false }
+  }
   const ranges = prefixesOf(filter).map((prefix) => partitionsOfPrefix(prefix, partitionBits))
   const first = ranges[0]?.first ?? 0
   const isSingle = ranges.every((each) => each.first === first && each.end === first + 1)

@@ -50,13 +50,19 @@ export class Watcher {
 
   constructor(
     /** The cursor after the events that were taken. */
-    private cursor: WatchCursor,
+    public cursor: WatchCursor,
     private readonly backlogs: Backlogs,
     private readonly onClose: (watcher: Watcher) => void,
   ) {}
 
   get backlogBytes(): number {
     return this.bytes
+  }
+
+  /** Ends the reader's present or next wait, although there may be no events. */
+  nudge(): void {
+    this.wantedMs = Number.NEGATIVE_INFINITY
+    this.wakeReader()
   }
 
   get isClosed(): boolean {

@@ -40,7 +40,7 @@ const WAIT_MS_MAX = 30_000
 /** At this interval, feeds of the same keys are checked for whether they can be merged. */
 const MERGE_MS = 1_000
 /** A client that has not polled for this long must begin again from its last cursor. */
-const SESSION_MS = 20_000
+export const SESSION_MS = 20_000
 const ANSWER_BYTES_MAX = 1024 * 1024
 
 /** The state of a client that long-polls with the call 'watch'. */
@@ -87,6 +87,7 @@ export interface WatchTerms {
  * - `Feed` polls the replicas' journals for one *filter* (a key or prefixes), and puts their
  *   changes in order by the rules of `key-versions.ts`. Watchers with the same filter and level
  *   share a feed.
+ * - `RowVotes` replaces these rules for a CQL table, whose rows `RowWatcher` then reads.
  * - `MemberJournals` carries the polls between nodes.
  * - `Watcher` queues the events of one reader. A *gap* event says that changes may be missing.
  * - `cursor.ts` encodes the position from which any node can continue a watch.
@@ -149,6 +150,8 @@ export class Watches {
       const error = keyspaceErrorOf(view, feed.filter)
       if (error === undefined) feed.setView(view)
       else this.end(feed, error)
+      // The readers of a table check whether the map has changed the table or their grants.
+      if ('table' in feed.filter) for (const watcher of feed.watchers) watcher.nudge()
     }
   }
 
@@ -223,7 +226,7 @@ export class Watches {
 
   /** Serves call 'watch'. @throws CassioError. */
   async answer(params: unknown, login: Login): Promise<WatchAnswer> {
-    const given = parseParams(params)
+    const given = parseWatchParams(params, parseFilter)
     for (;;) {
       const { permissions } = login
       const filter = readableFilter(given.filter, login, 'watch')
@@ -436,13 +439,17 @@ export function feedName({ filter, level }: Pick<Feed, 'filter' | 'level'>): str
 /** Returns an error if the filter's keyspace is unknown or dropped. */
 function keyspaceErrorOf({ map }: ClusterView, filter: KeyFilter): CassioError | undefined {
   const bytes = 'key' in filter ? filter.key : prefixesOf(filter)[0]
-  const id = bytes === undefined ? 0 : keyspaceIdOfKey(bytes)
+  const idOfKeys = bytes === undefined ? 0 : keyspaceIdOfKey(bytes)
+  const id = 'table' in filter ? filter.keyspaceId : idOfKeys
   const keyspace = keyspaceById(map, id)
   if (id === 0 || (keyspace !== undefined && keyspace.isDropped !== true)) return undefined
   return noKeyspaceError(map, keyspace ? JSON.stringify(keyspace.name) : `with the id ${id}`)
 }
 
-function parseParams(params: unknown): WatchParams {
+export function parseWatchParams<Filter>(
+  params: unknown,
+  parse: (filter: unknown) => Filter,
+): WatchParams<Filter> {
   const { id, filter, level, place, answered, waitMs } = (params ?? {}) as Partial<WatchParams>
   const isValid =
     typeof id === 'string' &&
@@ -452,7 +459,7 @@ function parseParams(params: unknown): WatchParams {
     (level === undefined || WATCH_CONSISTENCIES.includes(level)) &&
     (place === undefined || typeof place === 'string')
   if (!isValid) throw malformed()
-  return { ...(params as WatchParams), filter: parseFilter(filter) }
+  return { ...(params as WatchParams), filter: parse(filter) }
 }
 
 function malformed(): CassioError {

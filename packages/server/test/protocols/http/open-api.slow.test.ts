@@ -46,6 +46,7 @@ const QUESTIONS: readonly (readonly [string, string, number, string?, object?])[
   // `test/tables/browsing.slow.test.ts` checks the answers for tables that exist.
   ['get', '/v1/tables', 200],
   ['get', '/v1/tables/{table}/rows', 404],
+  ['post', '/v1/cql', 200, '{"query": "SELECT key FROM system.local"}'],
   ['get', '/v1/status', 200],
   ['get', '/v1/members', 200],
   ['get', '/v1/where/{key}', 200],

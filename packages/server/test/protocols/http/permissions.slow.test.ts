@@ -26,6 +26,10 @@ const FILE = createHash('sha256').update(VALUE).digest('hex')
 const RYAN = basic('ryan')
 const NAMES = Object.keys(ROUTE_NEEDS)
 const CONDITIONS: readonly Headers[] = [{}, { 'If-Match': '*' }, { 'If-None-Match': '*' }]
+const BODIES: Readonly<Record<string, unknown>> = {
+  'POST /v1/batch': { do: 'get', key: FOREIGN },
+  'POST /v1/cql': 'TRUNCATE other',
+}
 
 /** A request to a route, about a key or a file of others. */
 function lineFor(name: string): string {
@@ -43,7 +47,7 @@ function lineFor(name: string): string {
 async function sweep(send: Send, headers: Headers): Promise<Record<string, Answer>> {
   const answers: Record<string, Answer> = {}
   for (const name of NAMES.filter((each) => each !== 'GET /')) {
-    const body = name === 'POST /v1/batch' ? { do: 'get', key: FOREIGN } : ''
+    const body = BODIES[name] ?? ''
     const answer = await send(headers, lineFor(name), body)
     answers[name] = { ...answer, headers: { ...answer.headers, date: '' } }
   }
@@ -124,7 +128,7 @@ describe('http: permissions', () => {
     await withUsers({ other: [] }, async (send, cluster) => {
       const untilMs = cluster.machine(0).ports.clock.wallMs() + 3_600_000
       const isNew = (name: string) =>
-        /users|tokens|refusals|rows$|^(?!GET).*(repair|keyspaces)/.test(name)
+        /users|tokens|refusals|cql|rows$|^(?!GET).*(repair|keyspaces)/.test(name)
       const writer = await sweep(send, bearer(makeToken(SECRET, 'write', untilMs)))
       expect(namesWith(writer, 403)).toEqual(NAMES.filter(isNew))
       const reader = await sweep(send, bearer(makeToken(SECRET, 'read', untilMs)))

@@ -66,6 +66,10 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   'restore-tables': 'write-all',
   // This shows only the tables for which the caller has a grant.
   'cql-tables': 'login',
+  // These need the same grants as the statements of a driver. A watch needs 'read-table'.
+  'cql-read': 'login',
+  'cql-write': 'login',
+  'cql-watch': 'login',
   users: 'users',
   refusals: 'users',
   // Changing the TLS mode needs 'members' instead. Users may revoke their own tokens.

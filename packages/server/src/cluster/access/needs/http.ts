@@ -30,6 +30,7 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/keys': 'read',
   'GET /v1/browse': 'read',
   'GET /v1/usage': 'read',
+  // With the parameter `table`, this needs 'read-table' instead.
   'GET /v1/watch': 'read',
   // A lease is listed only if the caller may write its name and all of its keys.
   'GET /v1/leases': 'login',
@@ -50,6 +51,8 @@ export const ROUTE_NEEDS: Readonly<Record<string, Need>> = {
   'GET /v1/tables': 'login',
   // This needs 'read-table' for the table.
   'GET /v1/tables/{table}/rows': 'login',
+  // This needs the same grants as the statement of a driver.
+  'POST /v1/cql': 'login',
 
   // The placement is computed from the cluster map, which every client gets anyway.
   'GET /v1/placement': 'login',

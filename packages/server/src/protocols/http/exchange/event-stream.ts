@@ -3,6 +3,8 @@ import type { HttpProblem } from './problem'
 /** Server-sent events, which browsers read with `EventSource`. Pure. */
 
 export const EVENTS = 'text/event-stream'
+/** If there are no changes, a heartbeat is sent after this time. */
+export const HEARTBEAT_MS = 5_000
 
 /** @param cursor The cursor after this event. Browsers send it when they connect again. */
 export function eventText(event: string, data: string, cursor: string | undefined): string {

@@ -1,6 +1,5 @@
 import {
   CqlError,
-  CqlErrorCode,
   CqlLevel,
   definitionText,
   type Execution,
@@ -16,16 +15,11 @@ import {
   typeText,
   type Value,
 } from '@cassiopeia/cql'
-import {
-  CassioError,
-  type ConsistencyLevel,
-  consistencyName,
-  invalid,
-  invariant,
-} from '@cassiopeia/protocol'
+import { type ConsistencyLevel, consistencyName, invalid, invariant } from '@cassiopeia/protocol'
 import { Outcome } from '../../../base/telemetry/request-times'
 import type { ReadShare } from '../../../services/tables/rows/read-budget'
 import type { TableService } from '../../../services/tables/table-service'
+import { ownErrorOf } from '../../cql/client-errors'
 import { StatementClock } from '../../cql/statement-clock'
 import { countEnd, countStart, outcomeOfError } from '../../cql/statement-telemetry'
 import type { Exchange } from '../exchange/exchange'
@@ -98,9 +92,7 @@ export class TableAnswers {
       const next = result.pagingState?.toString('base64url')
       exchange.sendJson(200, { columns: columnsOf(table), rows, next })
     } catch (error) {
-      if (!(error instanceof CqlError)) throw error
-      const isBusy = error.code === CqlErrorCode.overloaded
-      throw new CassioError(isBusy ? 'CASSIO_OVERLOADED' : 'CASSIO_INVALID', error.message)
+      throw error instanceof CqlError ? ownErrorOf(error) : error
     }
   }
 

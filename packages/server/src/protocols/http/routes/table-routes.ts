@@ -1,4 +1,5 @@
-import type { TableLoader } from '../../../services/tables/table-loader'
+import { WaitQueue } from '../../../replication/coordinator/wait-queue'
+import type { CqlLoader } from '../../cql/cql-loader'
 import type { Exchange } from '../exchange/exchange'
 import { decodePercent, INVALID } from '../exchange/parameters'
 import { HttpProblem } from '../exchange/problem'
@@ -74,12 +75,37 @@ const PAGE = {
   },
 } as const
 
-/** The routes that show CQL tables. They load the code for CQL only if the cluster uses it. */
-export function tableRoutes(services: HttpServices, tables: TableLoader): readonly Route[] {
+const STATEMENT = {
+  type: 'object',
+  required: ['query'],
+  properties: {
+    query: TEXT,
+    values: {
+      type: ['array', 'object'],
+      description: 'For the markers, in order or by name, in the forms of INSERT JSON.',
+    },
+    cursor: { ...TEXT, description: 'That of the previous page.' },
+  },
+} as const
+
+const RESULT = {
+  type: 'object',
+  required: ['rows', 'columns', 'warnings'],
+  properties: {
+    rows: { type: 'array', items: { type: 'object' }, description: 'Values as in SELECT JSON.' },
+    columns: { type: 'array', items: { type: 'object', properties: { name: TEXT, type: TEXT } } },
+    cursor: { ...TEXT, description: 'Set if more rows may follow, even after an empty page.' },
+    warnings: { type: 'array', items: TEXT },
+  },
+} as const
+
+/** The routes for CQL tables. They load the code for CQL only if the cluster uses it. */
+export function tableRoutes(services: HttpServices, cql: CqlLoader): readonly Route[] {
+  const line = new WaitQueue(true)
   let loaded: TableAnswers | undefined
   const answers = (): TableAnswers => {
     const code = require('./table-answers') as typeof import('./table-answers')
-    loaded ??= new code.TableAnswers(services, tables.load())
+    loaded ??= new code.TableAnswers(services, cql.tables.load())
     return loaded
   }
   return [
@@ -96,7 +122,7 @@ export function tableRoutes(services: HttpServices, tables: TableLoader): readon
       },
       answers: { 200: { doc: 'Sorted by keyspace and name.', content: { [JSON_TYPE]: LIST } } },
       async run(exchange, { sizes = false }) {
-        if (tables.service === undefined) exchange.sendJson(200, { tables: [] })
+        if (cql.tables.service === undefined) exchange.sendJson(200, { tables: [] })
         else await answers().list(exchange, sizes)
       },
     }),
@@ -127,12 +153,34 @@ export function tableRoutes(services: HttpServices, tables: TableLoader): readon
           if (login.permissions.mayUseTable('read-table', keyspace.id, table)) return
           throw login.refuseTable('read-table', what, keyspace.name, table)
         })
-        const found = tables.service?.schema.current.keyspaces.get(keyspace.name)?.tables.get(table)
+        const found = cql.tables.service?.schema.current.keyspaces
+          .get(keyspace.name)
+          ?.tables.get(table)
         if (found === undefined) {
           const message = `the keyspace ${keyspace.name} has no such table; see GET /v1/tables`
           throw new HttpProblem(404, message, {}, INVALID)
         }
         await answers().rows(exchange, found, parameters)
+      },
+    }),
+    route({
+      method: 'POST',
+      path: '/v1/cql',
+      summary: 'Runs a CQL statement',
+      // Only the statement shows whether it writes, so it checks read-only mode itself.
+      use: 'read',
+      parameters: {
+        keyspace: KEYSPACE,
+        consistency: { ...LEVEL, choices: [...LEVEL.choices, 'SERIAL'] },
+        timeout: TIMEOUT,
+        limit: { type: 'integer', min: 1, max: 10_000, doc: 'The most rows. Default 1,000.' },
+      },
+      body: { [JSON_TYPE]: STATEMENT, 'text/plain': TEXT },
+      needsBody: true,
+      answers: { 200: { doc: 'A page of the result.', content: { [JSON_TYPE]: RESULT } } },
+      run(exchange, parameters) {
+        const { answerStatement } = require('./cql-answers') as typeof import('./cql-answers')
+        return answerStatement(services, cql.load(), exchange, { ...parameters, line })
       },
     }),
   ]

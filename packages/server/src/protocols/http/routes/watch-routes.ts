@@ -16,7 +16,8 @@ import { decodeCursor } from '../../../replication/watch/cursor'
 import { parseFilter, prefixesOf, readableFilter } from '../../../replication/watch/filter'
 import { watchLevelFor } from '../../../replication/watch/watched-replicas'
 import type { WatchBatch, WatchEvent, Watcher } from '../../../replication/watch/watcher'
-import { EVENTS, eventText } from '../exchange/event-stream'
+import type { CqlLoader } from '../../cql/cql-loader'
+import { EVENTS, eventText, HEARTBEAT_MS } from '../exchange/event-stream'
 import type { Exchange } from '../exchange/exchange'
 import { CallerGone } from '../exchange/http-session'
 import { COLLECTION, JSON_FORM, type JsonForm, jsonForm, valueField } from '../exchange/json-forms'
@@ -27,8 +28,6 @@ import { type HttpServices, KEYSPACE } from '../exchange/services'
 import { JSON_LINES } from './list-routes'
 import type { PresentValues } from './present-values'
 
-/** If there are no changes, a heartbeat is sent after this time. */
-const HEARTBEAT_MS = 5_000
 const BATCH_BYTES_MAX = 1024 * 1024
 
 interface EventFormat {
@@ -37,7 +36,7 @@ interface EventFormat {
 }
 
 /** `GET /v1/watch`: reports changes as they happen. */
-export function watchRoutes({ node }: HttpServices): readonly Route[] {
+export function watchRoutes({ node }: HttpServices, cql: CqlLoader): readonly Route[] {
   const { watches, transport } = node
   const { timers } = transport
   let present: PresentValues | undefined
@@ -51,6 +50,10 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
       prefix: {
         type: 'key',
         doc: 'Reports only changes of keys that begin with this. Default: all keys.',
+      },
+      table: {
+        type: 'text',
+        doc: 'Reports the changed rows of this CQL table instead of keys, as the events row and partition. It cannot be combined with key, prefix, values or json.',
       },
       from: {
         type: 'text',
@@ -78,6 +81,20 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
     },
     async run(exchange, parameters) {
       const { key, prefix, from = exchange.header('last-event-id'), timeout } = parameters
+      if (parameters.table !== undefined) {
+        if ((key ?? prefix ?? parameters.values ?? parameters.json) !== undefined) {
+          throw new HttpProblem(
+            400,
+            'with table, leave out key, prefix, values and json',
+            {},
+            INVALID,
+          )
+        }
+        const { watchTable } = require('./cql-answers') as typeof import('./cql-answers')
+        const { table, consistency = 'QUORUM' } = parameters
+        const rows = await watchTable(cql.load(), exchange, table, consistency, from || undefined)
+        return stream(exchange, rows, exchange.isHead ? 0 : timeout)
+      }
       if (key !== undefined && prefix !== undefined) {
         throw new HttpProblem(400, 'give key or prefix, not both', {}, INVALID)
       }
@@ -97,12 +114,7 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         const forbidden = names.find((name) => !login.permissions.mayRead(name))
         if (forbidden !== undefined) throw login.refuse('read', what, forbidden)
       })
-      // Without this header, nginx would collect events until they fill a buffer.
-      const noBuffering = { 'X-Accel-Buffering': 'no' }
-      const type: Headers = {
-        'Content-Type': exchange.hasEvents ? EVENTS : JSON_LINES,
-        ...noBuffering,
-      }
+      const type = headersFor(exchange)
       if (exchange.isHead) {
         exchange.begin(200, type)
         exchange.end()
@@ -124,28 +136,42 @@ export function watchRoutes({ node }: HttpServices): readonly Route[] {
         from: from ? decodeCursor(from) : undefined,
         level: given,
       })
-      let isEnding = false
-      const end = () => {
-        isEnding = true
-        watcher.close()
-      }
-      exchange.whenOver(end)
-      exchange.whenStopped(end)
-      if (timeout !== undefined) {
-        const timer = timers.after(timeout, end)
-        exchange.whenOver(() => timer.cancel())
-      }
-      exchange.begin(200, type)
-      try {
-        await follow(exchange, watcher, eventFormat)
-      } catch (error) {
-        if (error instanceof CallerGone) throw error
-        // The error is sent as an event. The client can resume later, or at another node.
-        const problem = isEnding ? exchange.stopProblem : problemOf(error)
-        exchange.end(problem && eventFormat.line('error', problemDocument(problem)))
-      }
+      const close = () => watcher.close()
+      await stream(
+        exchange,
+        { close, follow: () => follow(exchange, watcher, eventFormat) },
+        timeout,
+      )
     },
   })
+
+  async function stream(
+    exchange: Exchange,
+    watcher: { follow(): Promise<never>; close(): void },
+    timeout: number | undefined,
+  ): Promise<void> {
+    let isEnding = false
+    const end = () => {
+      isEnding = true
+      watcher.close()
+    }
+    exchange.whenOver(end)
+    exchange.whenStopped(end)
+    if (timeout !== undefined) {
+      const timer = timers.after(timeout, end)
+      exchange.whenOver(() => timer.cancel())
+    }
+    exchange.begin(200, headersFor(exchange))
+    try {
+      await watcher.follow()
+    } catch (error) {
+      if (error instanceof CallerGone) throw error
+      // The error is sent as an event. The client can resume later, or at another node.
+      const problem = isEnding ? exchange.stopProblem : problemOf(error)
+      const { line } = eventFormatFor(exchange.hasEvents, jsonForm())
+      exchange.end(problem && line('error', problemDocument(problem)))
+    }
+  }
 
   /** @throws the error that has ended the watch. */
   async function follow(
@@ -186,12 +212,13 @@ const EVENT_LINE = Object.freeze({
   type: 'object',
   required: ['event'],
   properties: {
-    event: { enum: ['change', 'gap', 'heartbeat', 'error', 'begin', 'ready'] },
+    event: { enum: ['change', 'gap', 'heartbeat', 'error', 'begin', 'ready', 'row', 'partition'] },
     id: {
       type: 'string',
       description: 'With this id as the parameter from, a watch continues after this event.',
     },
-    key: { description: 'Text, or {"$bytes": BASE64}.' },
+    key: { description: 'Text, or {"$bytes": BASE64}. For a table, the columns of the key.' },
+    row: { type: ['object', 'null'], description: 'The present row, or null if there is none.' },
     value: {
       description:
         'In the form that the parameter json selects. Absent if the key was deleted, or overwritten in the meantime.',
@@ -215,6 +242,15 @@ const EVENT_LINE = Object.freeze({
     reason: { type: 'string', description: 'Only for gap: why changes may be missing.' },
   },
 })
+
+function headersFor(exchange: Exchange): Headers {
+  // Without this header, nginx would collect events until they fill a buffer.
+  const noBuffering = { 'X-Accel-Buffering': 'no' }
+  return {
+    'Content-Type': exchange.hasEvents ? EVENTS : JSON_LINES,
+    ...noBuffering,
+  }
+}
 
 function eventFormatFor(hasEvents: boolean, json: JsonForm): EventFormat {
   if (!hasEvents) {

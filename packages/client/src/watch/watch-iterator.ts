@@ -1,0 +1,131 @@
+import { parseWatchConsistency, type WatchConsistency } from '@cassiopeia/protocol'
+import { type CallOptions, checkCallback, signalOf, timeoutOf } from '../call-options'
+import type { Caller } from '../dispatch/caller'
+import { type AnyAnswer, WatchRequests, type WatchSettings } from './watch-requests'
+
+/** A node answers after this time even when nothing has changed. */
+const WAIT_MS = 5_000
+const TIMEOUT_MS_DEFAULT = 30_000
+
+/** What the watches of keys and of tables share: it polls for events, and hands them out. */
+export abstract class WatchIterator<Event> implements AsyncIterableIterator<Event> {
+  /**
+   * Resolves when the watch has begun: no later change is missed.
+   * @throws as `next` does.
+   */
+  readonly started: Promise<void>
+  /** @internal */
+  protected readonly requests: WatchRequests<AnyAnswer>
+  /** @internal */
+  protected readonly aborter = new AbortController()
+  /** @internal */
+  protected events: Event[] = []
+  /** @internal */
+  protected cursor: string | undefined
+  /** All writes acknowledged before this monotonic time have been received. */
+  private currentMs = Number.NEGATIVE_INFINITY
+  /** `currentMs` before the last answer. `staleMs` uses it while that answer has unread events. */
+  private takenMs = Number.NEGATIVE_INFINITY
+  /** The request in flight. */
+  private polling: Promise<void> | undefined
+  private isOver = false
+
+  /** @internal */
+  constructor(
+    private readonly caller: Caller,
+    filter: WatchSettings['filter'],
+    options: CallOptions & {
+      readonly from?: string | undefined
+      readonly consistency?: WatchConsistency | undefined
+      readonly onProblem?: WatchSettings['onLoginEnded']
+    },
+  ) {
+    const { from, onProblem, consistency = 'QUORUM' } = options
+    if (from !== undefined && typeof from !== 'string') throw new TypeError('from must be text')
+    checkCallback('onProblem', onProblem)
+    const level = parseWatchConsistency(`${consistency}`)
+    const timeoutMs = timeoutOf(options, TIMEOUT_MS_DEFAULT)
+    this.cursor = from
+    const { aborts, ending } = caller.session
+    for (const signal of [signalOf(options), ending]) {
+      if (signal === undefined || this.aborter.signal.aborted) continue
+      const end = () => this.aborter.abort(signal.reason)
+      if (signal.aborted) end()
+      else {
+        aborts.add(signal, end)
+        this.aborter.signal.addEventListener('abort', () => aborts.remove(signal, end))
+      }
+    }
+    const terms = {
+      filter,
+      level,
+      from,
+      timeoutMs,
+      waitMs: WAIT_MS,
+      awaitsLogin: true,
+      onLoginEnded: onProblem,
+    }
+    this.requests = new WatchRequests(caller, terms, this.aborter.signal)
+    this.started = this.poll()
+    this.polling = this.started
+    // If the caller does not await `started`, `next` reports the failure.
+    this.started.catch(() => {})
+  }
+
+  /**
+   * How far the watch may be behind, in milliseconds. For every write acknowledged longer ago,
+   * `next` has returned an event or a gap, unless the write began before the watch. Infinity until
+   * a node reports how far behind it is.
+   */
+  get staleMs(): number {
+    const currentMs = this.events.length > 0 ? this.takenMs : this.currentMs
+    return Math.ceil(this.caller.session.ports.clock.monotonicMs() - currentMs)
+  }
+
+  /** Returns the watch itself, for `for await`. */
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  /**
+   * Waits for the next event.
+   * @throws CassioError when no node has answered for `timeoutMs`, or when the signal fires;
+   *   CASSIO_UNAUTHORIZED when the login has ended.
+   */
+  async next(): Promise<IteratorResult<Event, undefined>> {
+    for (;;) {
+      const event = this.events.shift()
+      if (event !== undefined) return { done: false, value: event }
+      if (this.isOver) return { done: true, value: undefined }
+      this.polling ??= this.poll()
+      try {
+        await this.polling
+      } catch (error) {
+        if (this.isOver) continue
+        this.isOver = true
+        this.aborter.abort()
+        throw error
+      } finally {
+        this.polling = undefined
+      }
+    }
+  }
+
+  /** Ends the watch. `break` in a `for await` loop calls it. */
+  async return(): Promise<IteratorResult<Event, undefined>> {
+    this.isOver = true
+    this.events = []
+    this.aborter.abort()
+    return { done: true, value: undefined }
+  }
+
+  private async poll(): Promise<void> {
+    const { answer, currentMs } = await this.requests.next()
+    this.take(answer)
+    this.takenMs = this.currentMs
+    this.currentMs = Math.max(this.currentMs, currentMs ?? this.currentMs)
+  }
+
+  /** Adds the events of an answer, and moves the cursor. @internal */
+  protected abstract take(answer: AnyAnswer): void
+}
