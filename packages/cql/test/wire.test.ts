@@ -59,7 +59,7 @@ function randomRequest(random: KeyedRandom, version: wire.CqlVersion): wire.CqlR
   const bytes = (): Buffer => random.bytes(1 + random.below(60))
   const someValues = () =>
     Array.from({ length: random.below(4) }, () =>
-      random.chance(0.3) ? (version === 4 ? maybe(null) : null) : random.bytes(random.below(200)),
+      random.chance(0.3) ? (version >= 4 ? maybe(null) : null) : random.bytes(random.below(200)),
     )
   const values = someValues()
   const parameters: wire.QueryParameters = {
@@ -71,13 +71,14 @@ function randomRequest(random: KeyedRandom, version: wire.CqlVersion): wire.CqlR
     pageSize: maybe(random.below(2 ** 31)) ?? 0,
     pagingState: maybe(bytes()),
     timestamp: maybe(random.bytes(8).readBigInt64BE()),
+    ...(version === 5 && { keyspace: maybe('ks'), nowSeconds: maybe(2 * random.below(2 ** 31)) }),
   }
   const items = [bytes(), 'USE \ufffd'].map((statement) => ({ statement, values: someValues() }))
   const requests: wire.CqlRequest[] = [
     { kind: 'query', text: 'SELECT 😀', parameters },
-    { kind: 'execute', id: bytes(), parameters },
+    { kind: 'execute', id: bytes(), metadataId: version === 5 ? bytes() : undefined, parameters },
     { kind: 'batch', type: 'counter', items, parameters },
-    { kind: 'prepare', text: '' },
+    { kind: 'prepare', text: '', keyspace: parameters.keyspace },
     { kind: 'options' },
     { kind: 'startup', options: new Map([['CQL_VERSION', '3.0.0']]) },
     { kind: 'register', events: ['STATUS_CHANGE'] },
@@ -105,9 +106,9 @@ describe('CQL frames', () => {
 
   testSeeds('wire: random requests in random chunks: decoded as they were', 4, async (seed) => {
     const random = new KeyedRandom(seed, 'requests')
-    const version = seed % 2 === 0 ? 3 : 4
+    const version = (3 + (seed % 3)) as wire.CqlVersion
     const requests = Array.from({ length: 100 }, () => randomRequest(random, version))
-    const payload = version === 4 ? new Map([['x', random.bytes(3)]]) : undefined
+    const payload = version >= 4 ? new Map([['x', random.bytes(3)]]) : undefined
     const all = Buffer.concat(
       requests.map((each, i) => encodeRequest({ version, stream: 300 * i, payload }, each)),
     )
@@ -158,8 +159,9 @@ describe('CQL frames', () => {
     const codes = new Set<unknown>()
     for (let i = 0; i < 1000; i++) {
       const isRequest = i % 2 === 0
+      const version = random.chance(0.5) ? 4 : 5
       const frame = isRequest
-        ? frameOf(encodeRequest({ version: 4, stream: 0 }, randomRequest(random, 4)))
+        ? frameOf(encodeRequest({ version, stream: 0 }, randomRequest(random, version)))
         : (RECORDED[random.below(RECORDED.length)] as wire.CqlFrame)
       const body = Buffer.from(frame.body).subarray(0, random.chance(0.8) ? 999 : random.below(40))
       body[random.below(body.length + 1)] = random.chance(0.5) ? 0x7f : random.below(256)
@@ -174,7 +176,7 @@ describe('CQL frames', () => {
   })
 
   test.each([
-    ['050000090500000000', 5, 5],
+    ['060000090500000000', 6, 4],
     ['0200090500000000', 2, 4],
     ['420000090500000000', 66, 4],
   ])(
@@ -185,7 +187,7 @@ describe('CQL frames', () => {
       reader.push(encodeRequest({ version: 4, stream: 1 }, { kind: 'options' }))
       expect([frames, refusals]).toMatchObject([[], [{ version, stream: 9, isFatal: true }]])
       expect(refusals[0]?.error.message).toContain(`unsupported protocol version (${asked})`)
-      expect(refusals[0]?.error.message).toMatch(/version is 3 and the greatest is 4$/)
+      expect(refusals[0]?.error.message).toMatch(/version is 3 and the greatest is 5$/)
     },
   )
 
@@ -218,6 +220,22 @@ describe('CQL frames', () => {
     }
     expect([sent(4)?.code, sent(4)?.details]).toEqual([error.code, details])
     expect(sent(3)?.code).toBe(CqlErrorCode[inVersion3])
+  })
+
+  const reasons = [{ ip: Buffer.of(127, 0, 0, 2), code: 1 }]
+  test.each<[keyof typeof CqlErrorCode, wire.CqlVersion, string, string]>([
+    ['writeTimeout', 5, '1100', '0003434153 0000'],
+    ['casWriteUnknown', 5, '1700', ''],
+    ['casWriteUnknown', 4, '1100', '0003434153'],
+    ['writeFailure', 5, '1500', '00000001 047f000002 0001 0003434153'],
+    ['readFailure', 5, '1300', '00000001 047f000002 0001 00'],
+    ['readFailure', 4, '1300', '00000001 00'],
+  ])('wire: the error %s in version %i: has the specified bytes', (name, version, code, end) => {
+    const error = new CqlError(CqlErrorCode[name], '', { ...counts, reasons, writeType: 'CAS' })
+    const frame = frameOf(wire.encodeError({ version, stream: 0 }, error))
+    const expected = `0000${code} 0000 0004 00000001 00000002 ${end}`
+    expect(frame.body.toString('hex')).toBe(expected.replaceAll(' ', ''))
+    expect(frameOf(encodeAgain(frame, decodeResponse(frame)))).toEqual(frame)
   })
 
   test('wire: named values: bound to every marker of their name', () => {

@@ -15,7 +15,7 @@ export interface CqlConnectionOptions {
   readonly password?: string | undefined
   readonly tls?: DialTls | undefined
   /** 4 by default. */
-  readonly version?: CqlVersion | undefined
+  readonly version?: Exclude<CqlVersion, 5> | undefined
   readonly keyspace?: string | undefined
   /** For statements that name no level. LOCAL_QUORUM by default. */
   readonly level?: CqlLevel | undefined

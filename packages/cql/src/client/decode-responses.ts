@@ -23,10 +23,14 @@ export interface CqlResult extends Omit<RowsResult, 'packedRows'> {
   /** The keyspace that `USE` has chosen. */
   readonly keyspace?: string
   readonly change?: SchemaChange
+  /** In version 5, the new id of the columns, if the request has sent an outdated one. */
+  readonly metadataId?: Buffer
 }
 
 export interface PreparedMetadata {
   readonly id: Buffer
+  /** In version 5, the id of `resultColumns`. */
+  readonly metadataId?: Buffer
   readonly variables: readonly ColumnSpec[]
   /** Always empty in version 3. */
   readonly partitionKeyIndexes: readonly number[]
@@ -80,7 +84,10 @@ export function decodeResponse(frame: CqlFrame, knownColumns?: readonly ColumnSp
     }
     case CqlOpcode.error: {
       const code = reader.int() as CqlErrorCode
-      return { kind: 'error', error: new CqlError(code, reader.string(), details(reader, code)) }
+      return {
+        kind: 'error',
+        error: new CqlError(code, reader.string(), details(reader, code, frame)),
+      }
     }
     case CqlOpcode.ready:
       return { kind: 'ready' }
@@ -99,10 +106,14 @@ export function decodeResponse(frame: CqlFrame, knownColumns?: readonly ColumnSp
   }
 }
 
-function rows(reader: BodyReader, known: readonly ColumnSpec[] | undefined): RowsResult {
+function rows(
+  reader: BodyReader,
+  known: readonly ColumnSpec[] | undefined,
+): RowsResult & Pick<CqlResult, 'metadataId'> {
   const flags = reader.int()
   const width = reader.int()
   const pagingState = flags & MetadataFlag.morePages ? (reader.bytes() ?? undefined) : undefined
+  const changed = flags & MetadataFlag.changed ? { metadataId: reader.shortBytes() } : undefined
   const columns = flags & MetadataFlag.noMetadata ? (known ?? []) : specs(reader, flags, width)
   const count = reader.int()
   if (columns.length !== width || (width === 0 && count > 0)) {
@@ -113,17 +124,17 @@ function rows(reader: BodyReader, known: readonly ColumnSpec[] | undefined): Row
     for (let i = 0; i < width; i++) values[i] = reader.bytes()
     return values
   }
-  return { columns, rows: reader.repeat(count, row), pagingState }
+  return { columns, rows: reader.repeat(count, row), pagingState, ...changed }
 }
 
 function prepared(reader: BodyReader, { version }: CqlFrame): CqlResponse {
-  const id = reader.shortBytes()
+  const ids = { id: reader.shortBytes(), ...(version >= 5 && { metadataId: reader.shortBytes() }) }
   const flags = reader.int()
   const count = reader.int()
   const partitionKeyIndexes = reader.repeat(version < 4 ? 0 : reader.int(), () => reader.short())
   const variables = specs(reader, flags, count)
   const resultColumns = specs(reader, reader.int(), reader.int())
-  return { kind: 'prepared', prepared: { id, variables, partitionKeyIndexes, resultColumns } }
+  return { kind: 'prepared', prepared: { ...ids, variables, partitionKeyIndexes, resultColumns } }
 }
 
 function specs(reader: BodyReader, flags: number, count: number): ColumnSpec[] {
@@ -188,12 +199,15 @@ function event(reader: BodyReader): CqlEvent {
   return { type, change, ip: reader.raw(reader.byte()), port: reader.int() } as CqlEvent
 }
 
-function details(reader: BodyReader, code: CqlErrorCode): CqlErrorDetails {
+function details(reader: BodyReader, code: CqlErrorCode, { version }: CqlFrame): CqlErrorDetails {
+  const reason = () => ({ ip: reader.raw(reader.byte()), code: reader.short() })
+  const failed = (failures: number): CqlErrorDetails =>
+    version >= 5 ? { failures, reasons: reader.repeat(failures, reason) } : { failures }
   const answers = (hasFailures: boolean): CqlErrorDetails => ({
     consistency: reader.short(),
     received: reader.int(),
     required: reader.int(),
-    ...(hasFailures && { failures: reader.int() }),
+    ...(hasFailures && failed(reader.int())),
   })
   switch (code) {
     case CqlErrorCode.unavailable:
@@ -204,6 +218,8 @@ function details(reader: BodyReader, code: CqlErrorCode): CqlErrorDetails {
         ...answers(code === CqlErrorCode.writeFailure),
         writeType: reader.string() as WriteType,
       }
+    case CqlErrorCode.casWriteUnknown:
+      return answers(false)
     case CqlErrorCode.readTimeout:
     case CqlErrorCode.readFailure:
       return { ...answers(code === CqlErrorCode.readFailure), isDataPresent: reader.byte() !== 0 }

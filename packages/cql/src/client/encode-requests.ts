@@ -2,7 +2,14 @@ import { invalid } from '../common/errors'
 import { CqlLevel } from '../plans/plan'
 import type { BoundValue, Value } from '../types'
 import { BodyWriter } from '../wire/body-writer'
-import { BATCH_TYPES, CqlOpcode, type CqlVersion, FrameFlag, QueryFlag } from '../wire/frame'
+import {
+  BATCH_TYPES,
+  CqlOpcode,
+  type CqlVersion,
+  FrameFlag,
+  PrepareFlag,
+  QueryFlag,
+} from '../wire/frame'
 import type { CqlRequest, QueryParameters } from '../wire/requests'
 
 export interface RequestHeader {
@@ -37,12 +44,17 @@ export function encodeRequest(header: RequestHeader, request: CqlRequest): Buffe
       break
     case 'prepare':
       writer.longString(request.text)
+      if (version < 5) break
+      if (request.keyspace === undefined) writer.int(0)
+      else writer.int(PrepareFlag.keyspace).string(request.keyspace)
       break
     case 'query':
       writeParameters(writer.longString(request.text), request.parameters, version)
       break
     case 'execute':
-      writeParameters(writer.shortBytes(request.id), request.parameters, version)
+      writer.shortBytes(request.id)
+      if (version >= 5) writer.shortBytes(request.metadataId ?? Buffer.alloc(0))
+      writeParameters(writer, request.parameters, version)
       break
     case 'batch':
       writer.byte(BATCH_TYPES.indexOf(request.type)).short(request.items.length)
@@ -78,17 +90,24 @@ function writeValues(
 }
 
 function writeParameters(writer: BodyWriter, given: QueryParameters, version: CqlVersion): void {
-  const { values, names, pageSize, pagingState, serialLevel, timestamp } = given
+  const { values, names, pageSize, pagingState, serialLevel, timestamp, keyspace, nowSeconds } =
+    given
   let flags = given.skipsMetadata ? QueryFlag.skipsMetadata : 0
   if (values.length > 0) flags |= QueryFlag.values | (names ? QueryFlag.names : 0)
   if (pageSize > 0) flags |= QueryFlag.pageSize
   if (pagingState !== undefined) flags |= QueryFlag.pagingState
   if (serialLevel !== CqlLevel.SERIAL) flags |= QueryFlag.serialLevel
   if (timestamp !== undefined) flags |= QueryFlag.timestamp
-  writer.short(given.level).byte(flags)
+  if (keyspace !== undefined) flags |= QueryFlag.keyspace
+  if (nowSeconds !== undefined) flags |= QueryFlag.nowSeconds
+  if (version >= 5) writer.short(given.level).int(flags)
+  else if (flags < QueryFlag.keyspace) writer.short(given.level).byte(flags)
+  else throw invalid("A request's own keyspace or time needs version 5 of the native protocol.")
   if (values.length > 0) writeValues(writer, values, names, version)
   if (pageSize > 0) writer.int(pageSize)
   if (pagingState !== undefined) writer.bytes(pagingState)
   if (serialLevel !== CqlLevel.SERIAL) writer.short(serialLevel)
   if (timestamp !== undefined) writer.long(timestamp)
+  if (keyspace !== undefined) writer.string(keyspace)
+  if (nowSeconds !== undefined) writer.int(nowSeconds)
 }

@@ -14,6 +14,7 @@ export const CqlErrorCode = Object.freeze({
   readFailure: 0x1300,
   functionFailure: 0x1400,
   writeFailure: 0x1500,
+  casWriteUnknown: 0x1700,
   syntax: 0x2000,
   unauthorized: 0x2100,
   invalid: 0x2200,
@@ -34,6 +35,8 @@ export interface CqlErrorDetails {
   /** How many replicas have answered; for `unavailable`, how many are alive. */
   readonly received?: number
   readonly failures?: number
+  /** Version 5 has the failed replicas with Cassandra's codes of reasons, in place of their count. */
+  readonly reasons?: readonly { readonly ip: Buffer; readonly code: number }[]
   readonly writeType?: WriteType
   readonly isDataPresent?: boolean
   readonly keyspace?: string

@@ -26,6 +26,8 @@ export interface Bindings {
   readonly values: readonly BoundValue[]
   /** The wall clock when the statement began. It decides on expiries, too. */
   readonly wallMs: number
+  /** Replaces `wallMs` for expiries, if the client has sent a time of its own. */
+  readonly ttlClockMs?: number | undefined
   readonly source: UniqueSource
   /** Limits the request as a whole. It may be left out for statements that no client has sent. */
   readonly work?: Work | undefined

@@ -208,10 +208,13 @@ export function cellTimeDraft(
   if (cells === undefined) {
     throw invalid(`Cannot use selection function ${kind} on PRIMARY KEY part ${of.text()}`)
   }
-  const timeOf = (cell: LiveValue | undefined, { wallMs }: Bindings): Value => {
+  const timeOf = (
+    cell: LiveValue | undefined,
+    { wallMs, ttlClockMs = wallMs }: Bindings,
+  ): Value => {
     if (cell === undefined) return null
     if (kind !== 'ttl') return integerValue(cell.timestamp, 8)
-    const left = cell.expiry - Math.floor(wallMs / 1000)
+    const left = cell.expiry - Math.floor(ttlClockMs / 1000)
     return left > 0 ? integerValue(BigInt(left), 4) : null
   }
   const evaluate: Evaluate = (bindings, row) => {

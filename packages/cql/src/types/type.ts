@@ -1,5 +1,5 @@
 /**
- * A value in Cassandra's serialized form, as frames of version 3 and 4 have it. Values stay in this
+ * A value in Cassandra's serialized form, as frames of versions 3 to 5 have it. Values stay in this
  * form from the request to the disk and back. An empty buffer is a value, also for a number.
  */
 export type Value = Buffer | null

@@ -1,13 +1,20 @@
 import { copyBytes, copyOf, readUint32 } from '@cassiopeia/protocol'
 import { BufferView } from '../common/bytes'
-import { type CqlError, invalid } from '../common/errors'
+import type { CqlError } from '../common/errors'
 import { FRAME_BODY_BYTES_MAX } from '../common/limits'
-import { type CqlFrame, type CqlVersion, HEADER_BYTES, protocolError, RESPONSE_BIT } from './frame'
+import {
+  type CqlFrame,
+  type CqlVersion,
+  HEADER_BYTES,
+  protocolError,
+  RESPONSE_BIT,
+  tooBigError,
+  versionError,
+} from './frame'
 
 /** A frame that was not read. `version` and `stream` are those that the ERROR frame must have. */
 export interface FrameRefusal {
-  /** Until the handshake has ended, version 5 has the same frames as version 4. */
-  readonly version: CqlVersion | 5
+  readonly version: CqlVersion
   readonly stream: number
   readonly error: CqlError
   /** If true, the reader ignores all further bytes, and the caller ends the connection. */
@@ -60,6 +67,15 @@ export class CqlFrameReader {
     return this.headerFilled > 0
   }
 
+  /** Whether the next byte begins a frame. */
+  get isBetweenFrames(): boolean {
+    return this.headerFilled === 0 && this.bytesToSkip === 0
+  }
+
+  get isClosed(): boolean {
+    return this.bytesToSkip === Number.POSITIVE_INFINITY
+  }
+
   /** Calls the handlers for all that `chunk` completes. The reader keeps no view of `chunk`. */
   push(chunk: Buffer): void {
     // The latest copy ends at `chunk[copyTo]`, and has `chunk[at]` at `at + copyShift`.
@@ -104,6 +120,13 @@ export class CqlFrameReader {
     this.body = NO_BYTES
   }
 
+  /** Closes the reader with a fatal refusal. */
+  refuseAll(version: CqlVersion, stream: number, error: CqlError): false {
+    this.close()
+    this.handlers.onRefusal({ version, stream, error, isFatal: true })
+    return false
+  }
+
   /** Returns whether the header is complete, and its body is to be read. */
   private acceptHeader(): boolean {
     const { header } = this
@@ -111,32 +134,18 @@ export class CqlFrameReader {
     const version = first & ~RESPONSE_BIT
     if (this.headerFilled < (version < 3 ? OLD_HEADER_BYTES : HEADER_BYTES)) return false
     const stream = version < 3 ? header.readInt8(2) : streamOf(header)
-    if (version !== 3 && version !== 4) {
-      // Most drivers look for the beginning of this text, and gocql 2.0 looks for its end. gocql
-      // 2.1 begins with version 5, and tries version 4 only if the refusal has version 5.
-      const text =
-        `Invalid or unsupported protocol version (${version}); ` +
-        'the lowest supported version is 3 and the greatest is 4'
-      return this.refuseAll(version === 5 ? 5 : 4, stream, text)
-    }
+    if (version < 3 || version > 5) return this.refuseAll(4, stream, versionError(version, 5))
+    const known = version as CqlVersion
     if ((first & RESPONSE_BIT) !== this.direction) {
-      return this.refuseAll(version, stream, 'Wrong protocol direction in the header of a frame')
+      const error = protocolError('Wrong protocol direction in the header of a frame')
+      return this.refuseAll(known, stream, error)
     }
     this.bodySize = readUint32(header, 5)
     if (this.bodySize <= this.bodyBytesMax) return true
     this.headerFilled = 0
     this.bytesToSkip = this.bodySize
-    const error = invalid(
-      `Request is too big: length ${this.bodySize + HEADER_BYTES} exceeds maximum allowed ` +
-        `length ${this.bodyBytesMax + HEADER_BYTES}.`,
-    )
-    this.handlers.onRefusal({ version, stream, error, isFatal: false })
-    return false
-  }
-
-  private refuseAll(version: CqlVersion | 5, stream: number, message: string): false {
-    this.close()
-    this.handlers.onRefusal({ version, stream, error: protocolError(message), isFatal: true })
+    const error = tooBigError(this.bodySize, this.bodyBytesMax)
+    this.handlers.onRefusal({ version: known, stream, error, isFatal: false })
     return false
   }
 

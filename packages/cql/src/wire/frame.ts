@@ -1,4 +1,4 @@
-import { CqlError, CqlErrorCode } from '../common/errors'
+import { CqlError, CqlErrorCode, invalid } from '../common/errors'
 
 /** A header has the version (1 byte), flags (1), stream (2), opcode (1) and body's size (4). */
 export const HEADER_BYTES = 9
@@ -8,7 +8,7 @@ export const RESPONSE_BIT = 0x80
 export const RESPONSE_BODY_BYTES_MAX = 256 * 1024 * 1024
 export const EVENT_STREAM = -1
 
-export type CqlVersion = 3 | 4
+export type CqlVersion = 3 | 4 | 5
 
 export const CqlOpcode = Object.freeze({
   error: 0x00,
@@ -39,7 +39,11 @@ export const QueryFlag = Object.freeze({
   serialLevel: 0x10,
   timestamp: 0x20,
   names: 0x40,
+  keyspace: 0x80,
+  nowSeconds: 0x100,
 })
+
+export const PrepareFlag = Object.freeze({ keyspace: 1 })
 
 export const ResultKind = Object.freeze({
   void: 1,
@@ -49,12 +53,12 @@ export const ResultKind = Object.freeze({
   schemaChange: 5,
 })
 
-export const MetadataFlag = Object.freeze({ oneTable: 1, morePages: 2, noMetadata: 4 })
+export const MetadataFlag = Object.freeze({ oneTable: 1, morePages: 2, noMetadata: 4, changed: 8 })
 
 /** By their numbers in a BATCH frame. */
 export const BATCH_TYPES = ['logged', 'unlogged', 'counter'] as const
 
-/** The sizes that stand for a null, and in version 4 for a value that is not set. */
+/** The sizes that stand for a null, and from version 4 on for a value that is not set. */
 export const NULL_SIZE = -1
 export const UNSET_SIZE = -2
 
@@ -70,4 +74,19 @@ export interface CqlFrame {
 /** The peer has broken the protocol. */
 export function protocolError(message: string): CqlError {
   return new CqlError(CqlErrorCode.protocol, message)
+}
+
+/** Most drivers step down when they find the beginning of this text. gocql 2.0 reads its end. */
+export function versionError(version: number, greatest: CqlVersion, when = ''): CqlError {
+  return protocolError(
+    `Invalid or unsupported protocol version (${version}); ` +
+      `${when}the lowest supported version is 3 and the greatest is ${greatest}`,
+  )
+}
+
+export function tooBigError(bodyBytes: number, bodyBytesMax: number): CqlError {
+  return invalid(
+    `Request is too big: length ${bodyBytes + HEADER_BYTES} exceeds maximum allowed ` +
+      `length ${bodyBytesMax + HEADER_BYTES}.`,
+  )
 }

@@ -1,4 +1,5 @@
 /** The names and types of a result's columns, and of a statement's bind markers. */
+import { sha256Of } from '@cassiopeia/protocol'
 import { FRAME_BODY_BYTES_MAX } from '../common/limits'
 import type { ColumnSpec, CqlType } from '../types'
 import { BodyWriter } from './body-writer'
@@ -43,12 +44,15 @@ const FIRST_VERSIONS: Readonly<Partial<Record<CqlType['kind'], number>>> = Objec
   duration: 5,
 })
 
+const ID_BYTES = 16
+
 /** Encodes a list of columns once for each version. A prepared statement keeps one of these. */
 export class ResultMetadata {
   /** `MetadataFlag.oneTable` if all columns belong to one table, whose name is then sent once. */
   readonly flags: number
-  private version3: Buffer | undefined
-  private version4: Buffer | undefined
+  /** By the version, from 3 on. */
+  private readonly encoded: (Buffer | undefined)[] = [undefined, undefined, undefined]
+  private hash: Buffer | undefined
 
   constructor(readonly columns: readonly ColumnSpec[]) {
     const first = columns[0]
@@ -60,12 +64,14 @@ export class ResultMetadata {
 
   /** The tables, names and types, which follow the counts and the paging state. */
   specs(version: CqlVersion): Buffer {
-    if (version === 3) {
-      this.version3 ??= this.encode(3)
-      return this.version3
-    }
-    this.version4 ??= this.encode(4)
-    return this.version4
+    this.encoded[version - 3] ??= this.encode(version)
+    return this.encoded[version - 3]!
+  }
+
+  /** Names these columns in version 5. It is the same on all nodes, and after a restart. */
+  get id(): Buffer {
+    this.hash ??= sha256Of(this.specs(5)).subarray(0, ID_BYTES)
+    return this.hash
   }
 
   private encode(version: CqlVersion): Buffer {

@@ -4,6 +4,7 @@ import { CqlLevel } from '../plans/plan'
 import type { BatchType } from '../syntax'
 import type { BoundValue, ColumnSpec, Value } from '../types'
 import { BodyReader } from './body-reader'
+import { isCompressed } from './compressed-frames'
 import {
   BATCH_TYPES,
   type CqlFrame,
@@ -11,6 +12,7 @@ import {
   type CqlVersion,
   FrameFlag,
   NULL_SIZE,
+  PrepareFlag,
   protocolError,
   QueryFlag,
   UNSET_SIZE,
@@ -29,6 +31,10 @@ export interface QueryParameters {
   readonly pageSize: number
   readonly pagingState: Buffer | undefined
   readonly timestamp: bigint | undefined
+  /** In version 5, replaces the connection's keyspace for this request. */
+  readonly keyspace?: string | undefined
+  /** In version 5, replaces the node's clock for TTLs. */
+  readonly nowSeconds?: number | undefined
 }
 
 export interface BatchItem {
@@ -47,8 +53,14 @@ export type CqlRequest =
   | { readonly kind: 'authResponse'; readonly token: Value }
   | { readonly kind: 'register'; readonly events: readonly CqlEventType[] }
   | { readonly kind: 'query'; readonly text: string; readonly parameters: QueryParameters }
-  | { readonly kind: 'prepare'; readonly text: string }
-  | { readonly kind: 'execute'; readonly id: Buffer; readonly parameters: QueryParameters }
+  | { readonly kind: 'prepare'; readonly text: string; readonly keyspace?: string | undefined }
+  | {
+      readonly kind: 'execute'
+      readonly id: Buffer
+      /** In version 5, the `ResultMetadata.id` of the columns that the client knows. */
+      readonly metadataId?: Buffer | undefined
+      readonly parameters: QueryParameters
+    }
   | {
       readonly kind: 'batch'
       readonly type: BatchType
@@ -66,19 +78,25 @@ const TIMESTAMP_OF_NONE = -(2n ** 63n)
 export function decodeRequest(frame: CqlFrame): CqlRequest {
   const { version, flags } = frame
   const reader = new BodyReader(frame.body)
-  if (flags & FrameFlag.compressed) {
-    throw protocolError('Cassiopeia does not support compression. Turn it off in the driver.')
+  if (isCompressed(frame)) {
+    throw protocolError('The frame is compressed, but STARTUP has chosen no compression')
   }
   if (flags & FrameFlag.payload) readPayload(reader, version)
   switch (frame.opcode) {
-    case CqlOpcode.execute:
-      return { kind: 'execute', id: reader.shortBytes(), parameters: parameters(reader, version) }
+    case CqlOpcode.execute: {
+      const id = reader.shortBytes()
+      const metadataId = version >= 5 ? reader.shortBytes() : undefined
+      return { kind: 'execute', id, metadataId, parameters: parameters(reader, version) }
+    }
     case CqlOpcode.query:
       return { kind: 'query', text: reader.longString(), parameters: parameters(reader, version) }
     case CqlOpcode.batch:
       return batch(reader, version)
-    case CqlOpcode.prepare:
-      return { kind: 'prepare', text: reader.longString() }
+    case CqlOpcode.prepare: {
+      const text = reader.longString()
+      const hasKeyspace = version >= 5 && reader.int() & PrepareFlag.keyspace
+      return { kind: 'prepare', text, keyspace: hasKeyspace ? reader.string() : undefined }
+    }
     case CqlOpcode.options:
       return { kind: 'options' }
     case CqlOpcode.startup: {
@@ -169,7 +187,7 @@ function boundValues(
 
 function parameters(reader: BodyReader, version: CqlVersion): QueryParameters {
   const level = consistency(reader)
-  const flags = reader.byte()
+  const flags = version >= 5 ? reader.int() : reader.byte() & ~QueryFlag.keyspace
   const names = flags & QueryFlag.values && flags & QueryFlag.names ? [] : undefined
   const values = flags & QueryFlag.values ? boundValues(reader, version, names) : NO_VALUES
   const pageSize = flags & QueryFlag.pageSize ? reader.int() : 0
@@ -189,6 +207,9 @@ function parameters(reader: BodyReader, version: CqlVersion): QueryParameters {
     // Some drivers send an empty state for the first page.
     pagingState: pagingState !== null && pagingState.length > 0 ? pagingState : undefined,
     timestamp,
+    keyspace: flags & QueryFlag.keyspace ? reader.string() : undefined,
+    // Cassandra 5 reads this number without a sign, for the years after 2038.
+    nowSeconds: flags & QueryFlag.nowSeconds ? reader.int() >>> 0 : undefined,
   }
 }
 

@@ -2,7 +2,7 @@
  * Each function returns a whole frame in one buffer. Those for results throw the CqlError `invalid`
  * if a name or the result is too large for a frame; `encodeError` never throws.
  */
-import { type CqlError, CqlErrorCode } from '../common/errors'
+import { type CqlError, CqlErrorCode, type CqlErrorDetails } from '../common/errors'
 import type { RowsResult } from '../plans/plan'
 import type { SchemaChange } from '../schema'
 import type { ColumnSpec } from '../types'
@@ -20,8 +20,8 @@ import {
 import { ResultMetadata } from './metadata'
 
 /** The request that is answered. A `CqlFrame` will do, and for an error a `FrameRefusal`. */
-export interface ReplyTo<Version = CqlVersion> {
-  readonly version: Version
+export interface ReplyTo {
+  readonly version: CqlVersion
   readonly stream: number
   /** Version 3 has no place for warnings, so they are dropped there. */
   readonly warnings?: readonly string[] | undefined
@@ -64,7 +64,7 @@ function shortened(message: string): string {
   return `${message.slice(0, MESSAGE_LENGTH_MAX)}...`
 }
 
-function begin(to: ReplyTo<number>, opcode: number, bodyBytes = SMALL_BODY_BYTES): BodyWriter {
+function begin(to: ReplyTo, opcode: number, bodyBytes = SMALL_BODY_BYTES): BodyWriter {
   const { version, warnings, traceId } = to
   const hasWarnings = version >= 4 && warnings !== undefined && warnings.length > 0
   const flags = (traceId ? FrameFlag.tracing : 0) | (hasWarnings ? FrameFlag.warnings : 0)
@@ -109,23 +109,31 @@ export function encodeSetKeyspace(to: ReplyTo, keyspace: string): Buffer {
 /**
  * @param known The plan's metadata. It is used if it was made of the very array `result.columns`.
  * @param skipsMetadata Leaves out the columns' names and types.
+ * @param metadataId The id that an EXECUTE has sent. If it is outdated, the result has the new id,
+ *   and its metadata in any case.
  */
 export function encodeRows(
   to: ReplyTo,
   result: RowsResult,
   known?: ResultMetadata,
   skipsMetadata = false,
+  metadataId?: Buffer,
 ): Buffer {
   const { columns, pagingState, packedRows } = result
   const rows = result.storedRows ?? result.rows
   const metadata = known?.columns === columns ? known : new ResultMetadata(columns)
-  const specs = skipsMetadata ? undefined : metadata.specs(to.version)
-  let flags = skipsMetadata ? MetadataFlag.noMetadata : metadata.flags
+  const isChanged = metadataId !== undefined && !metadata.id.equals(metadataId)
+  const specs = skipsMetadata && !isChanged ? undefined : metadata.specs(to.version)
+  let flags = specs === undefined ? MetadataFlag.noMetadata : metadata.flags
   // The kind, the flags, and the counts of columns and rows have four bytes each.
   let size = 16 + (specs?.length ?? 0)
   if (pagingState !== undefined) {
     flags |= MetadataFlag.morePages
     size += 4 + pagingState.length
+  }
+  if (isChanged) {
+    flags |= MetadataFlag.changed
+    size += 2 + metadata.id.length
   }
   const width = columns.length
   const valuesSize = rowsBytes(rows, width)
@@ -133,6 +141,7 @@ export function encodeRows(
 
   const writer = begin(to, CqlOpcode.result, size).int(ResultKind.rows).int(flags).int(width)
   if (pagingState !== undefined) writer.bytes(pagingState)
+  if (isChanged) writer.shortBytes(metadata.id)
   if (specs !== undefined) writer.raw(specs)
   writer.int(rows.length + (packedRows?.count ?? 0))
   if (packedRows !== undefined) for (const chunk of packedRows.chunks) writer.raw(chunk)
@@ -143,6 +152,7 @@ export function encodePrepared(to: ReplyTo, prepared: PreparedResult): Buffer {
   const { id, partitionKeyIndexes, result } = prepared
   const variables = new ResultMetadata(prepared.variables)
   const writer = begin(to, CqlOpcode.result).int(ResultKind.prepared).shortBytes(id)
+  if (to.version >= 5) writer.shortBytes((result ?? new ResultMetadata([])).id)
   writer.int(variables.flags).int(variables.columns.length)
   if (to.version >= 4) {
     writer.int(partitionKeyIndexes.length)
@@ -171,19 +181,27 @@ function writeSchemaChange(writer: BodyWriter, change: SchemaChange): BodyWriter
   return change.target === 'KEYSPACE' ? writer : writer.string(change.name ?? '')
 }
 
-/** Version 3 lacks three codes. These stand in for them, as in Cassandra. */
+/** Earlier versions lack some codes. These stand in for them, as in Cassandra. */
 function codeFor(version: number, code: CqlErrorCode): CqlErrorCode {
+  if (version < 5 && code === CqlErrorCode.casWriteUnknown) return CqlErrorCode.writeTimeout
   if (version >= 4) return code
   if (code === CqlErrorCode.readFailure) return CqlErrorCode.readTimeout
   if (code === CqlErrorCode.writeFailure) return CqlErrorCode.writeTimeout
   return code === CqlErrorCode.functionFailure ? CqlErrorCode.invalid : code
 }
 
+function writeFailures(writer: BodyWriter, version: CqlVersion, details: CqlErrorDetails): void {
+  const { reasons = [], failures = reasons.length } = details
+  writer.int(version >= 5 ? reasons.length : failures)
+  if (version >= 5) for (const { ip, code } of reasons) writer.byte(ip.length).raw(ip).short(code)
+}
+
 /** A field that the error's code needs and its details lack is sent as 0 or empty. */
-export function encodeError(to: ReplyTo<CqlVersion | 5>, error: CqlError): Buffer {
+export function encodeError(to: ReplyTo, error: CqlError): Buffer {
   const code = codeFor(to.version, error.code)
   const { details } = error
-  const { consistency = 0, required = 0, received = 0, failures = 0 } = details
+  const { consistency = 0, required = 0, received = 0 } = details
+  const writeType = error.code === CqlErrorCode.casWriteUnknown ? 'CAS' : details.writeType
   const writer = begin(to, CqlOpcode.error).int(code).string(shortened(error.message))
   switch (code) {
     case CqlErrorCode.unavailable:
@@ -192,13 +210,19 @@ export function encodeError(to: ReplyTo<CqlVersion | 5>, error: CqlError): Buffe
     case CqlErrorCode.writeTimeout:
     case CqlErrorCode.writeFailure:
       writer.short(consistency).int(received).int(required)
-      if (code === CqlErrorCode.writeFailure) writer.int(failures)
-      writer.string(details.writeType ?? 'SIMPLE')
+      if (code === CqlErrorCode.writeFailure) writeFailures(writer, to.version, details)
+      writer.string(writeType ?? 'SIMPLE')
+      // The number of contentions. A leader queues conditional writes, so it counts none.
+      if (to.version >= 5 && code === CqlErrorCode.writeTimeout && writeType === 'CAS')
+        writer.short(0)
+      break
+    case CqlErrorCode.casWriteUnknown:
+      writer.short(consistency).int(received).int(required)
       break
     case CqlErrorCode.readTimeout:
     case CqlErrorCode.readFailure:
       writer.short(consistency).int(received).int(required)
-      if (code === CqlErrorCode.readFailure) writer.int(failures)
+      if (code === CqlErrorCode.readFailure) writeFailures(writer, to.version, details)
       writer.byte(details.isDataPresent ? 1 : 0)
       break
     case CqlErrorCode.functionFailure:

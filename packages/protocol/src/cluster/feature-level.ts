@@ -90,6 +90,8 @@ export const FeatureLevel = Object.freeze({
   wholeRepairs: 8,
   /** A Paxos step may name a cell by its stamp, or bring a difference from that cell. */
   cellDifferences: 8,
+  /** Drivers may use version 5 of the CQL protocol. They use one version for all nodes. */
+  cqlProtocol5: 8,
   /** A range of a slice may have a filter. */
   filteredSlices: 8,
   /** A stamp shows whether its write needs a majority, and Paxos rounds keep those that do not. */

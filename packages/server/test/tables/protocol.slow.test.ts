@@ -1,25 +1,14 @@
 import {
   CqlErrorCode,
   type CqlEvent,
-  CqlFrameReader,
   CqlLevel,
-  type CqlRequest,
   type CqlResponse,
-  type CqlVersion,
   loadClient,
   NATIVE,
   serialize,
 } from '@cassiopeia/cql'
-import type { Connection } from '@cassiopeia/env'
-import {
-  CassioError,
-  ERROR_CODES,
-  type ErrorCode,
-  inKeyspace,
-  parseAddress,
-} from '@cassiopeia/protocol'
+import { CassioError, ERROR_CODES, type ErrorCode, inKeyspace } from '@cassiopeia/protocol'
 import { deepTest } from '../../../../test/tiers'
-import type { SimulatedCluster } from '../../src'
 import { clientErrorOf, NOT_BEGUN } from '../../src/protocols/cql/client-errors'
 import { memberEvents } from '../../src/protocols/cql/cluster-events'
 import { StatementRequest } from '../../src/protocols/cql/statement-request'
@@ -28,62 +17,17 @@ import { AccessWorld, passwordOf, SECRET } from '../cluster/access/support'
 import { withCluster } from '../node/support'
 import { TestCollector, TRACES } from '../services/traces/support'
 import { codeNameOf, failureOf, withTables } from './cluster'
+import { query, RawDriver, STARTUP } from './raw-driver'
 
-const { decodeResponse, encodeRequest, objectsOf } = loadClient()
+const { encodeRequest, objectsOf } = loadClient()
 
 const TABLE = 'CREATE TABLE t (k int PRIMARY KEY, v text)'
 const ONE_NODE = { nodes: 1, schema: [TABLE] }
-const STARTUP = { kind: 'startup', options: new Map([['CQL_VERSION', '3.0.0']]) } as const
 const int = (value: number) => serialize(NATIVE.int, value)
-
-function query(text: string, pageSize = 0): CqlRequest {
-  const parameters = { ...NOT_BEGUN, values: [], names: undefined, skipsMetadata: false }
-  const more = { pageSize, pagingState: undefined, timestamp: undefined }
-  return { kind: 'query', text, parameters: { ...parameters, ...more } }
-}
-
-/** A connection that sends whatever a test wants. */
-class RawDriver {
-  closed = false
-  readonly answers: CqlResponse[] = []
-  readonly byStream = new Map<number, CqlResponse>()
-  readonly connection: Connection
-  private stream = 0
-
-  constructor(private readonly cluster: SimulatedCluster) {
-    const onFrame = (frame: Parameters<typeof decodeResponse>[0]) => {
-      this.answers.push(decodeResponse(frame))
-      this.byStream.set(frame.stream, this.answers.at(-1)!)
-    }
-    const reader = new CqlFrameReader({ onFrame, onRefusal() {} }, { readsResponses: true })
-    const { network } = cluster.clientPorts()
-    this.connection = network.dial(parseAddress(cluster.contactPoints[0]!), {
-      onData: (chunk) => reader.push(chunk),
-      onClose: () => {
-        this.closed = true
-      },
-    })
-  }
-
-  send(request: CqlRequest | Buffer, version: CqlVersion = 4): void {
-    const header = { version, stream: this.stream++ }
-    this.connection.write(Buffer.isBuffer(request) ? request : encodeRequest(header, request))
-  }
-
-  /** @returns the kind of the answer; for an error, its code and message. */
-  async ask(request: CqlRequest | Buffer, version?: CqlVersion): Promise<string> {
-    this.send(request, version)
-    await this.cluster.simulation.runUntil(() => this.answers.length > 0 || this.closed, 10_000)
-    const answer = this.answers.shift()
-    if (answer?.kind !== 'error') return answer?.kind ?? 'closed'
-    return `${codeNameOf(answer.error)}: ${answer.error.message}`
-  }
-}
 
 describe('CQL protocol', () => {
   test('CQL: the handshake: wrong steps are refused, and the connection stays usable', () =>
     withTables(ONE_NODE, async (_, cluster) => {
-      // This driver could not read the refusal of version 5, which has that version.
       for (const version of [0x42, 0x41, 6, 2]) {
         const driver = new RawDriver(cluster)
         const options = Buffer.from([version, 0, 0, 0, 5, 0, 0, 0, 0])
@@ -93,10 +37,8 @@ describe('CQL protocol', () => {
       }
       const driver = new RawDriver(cluster)
       const select = query('SELECT key FROM system.local')
-      const lz4 = new Map([...STARTUP.options, ['COMPRESSION', 'lz4']])
       expect(await driver.ask({ kind: 'options' })).toBe('supported')
       expect(await driver.ask(select)).toMatch(/^protocol: Unexpected message QUERY/)
-      expect(await driver.ask({ kind: 'startup', options: lz4 })).toMatch(/^protocol: .*compress/)
       expect(await driver.ask(STARTUP, 3)).toBe('ready')
       expect(await driver.ask(STARTUP, 3)).toMatch(/^protocol: .*already initialized/)
       expect(await driver.ask(select, 4)).toMatch(/^protocol: Invalid message version/)

@@ -118,7 +118,8 @@ class ModifyPlan implements Plan {
   private bindingsAt(at: number, execution: Execution): Bindings {
     const values = this.batch?.values?.[at]
     if (values === undefined) return execution
-    return { values, wallMs: execution.wallMs, source: execution.source, work: execution.work }
+    const { wallMs, ttlClockMs, source, work } = execution
+    return { values, wallMs, ttlClockMs, source, work }
   }
 }
 

@@ -39,20 +39,20 @@ export function prepareExpiry(
   scope: TermScope,
 ): (bindings: Bindings) => number {
   const { keyspace, name, defaultTtlSeconds } = table
-  if (term === undefined) return ({ wallMs }) => expiryAfter(defaultTtlSeconds, wallMs)
+  if (term === undefined) return (bindings) => expiryAfter(defaultTtlSeconds, bindings)
   const given = prepareTerm(term, { keyspace, table: name, name: '[ttl]', type: NATIVE.int }, scope)
   return (bindings) => {
     const value = given(bindings)
-    if (value === undefined) return expiryAfter(defaultTtlSeconds, bindings.wallMs)
+    if (value === undefined) return expiryAfter(defaultTtlSeconds, bindings)
     const seconds = value === null || value.length === 0 ? 0 : value.readInt32BE(0)
     if (seconds < 0) throw invalid(`A TTL must be greater or equal to 0, but was ${seconds}`)
     if (seconds > TTL_SECONDS_MAX) {
       throw invalid(`ttl is too large. requested (${seconds}) maximum (${TTL_SECONDS_MAX})`)
     }
-    return expiryAfter(seconds, bindings.wallMs)
+    return expiryAfter(seconds, bindings)
   }
 }
 
-function expiryAfter(seconds: number, wallMs: number): number {
-  return seconds === 0 ? 0 : Math.floor(wallMs / 1000) + seconds
+function expiryAfter(seconds: number, { wallMs, ttlClockMs = wallMs }: Bindings): number {
+  return seconds === 0 ? 0 : Math.floor(ttlClockMs / 1000) + seconds
 }

@@ -1,21 +1,30 @@
 import {
+  type Codec,
   type CqlError,
   type CqlFrame,
   CqlFrameReader,
   CqlOpcode,
+  type CqlVersion,
+  compressFrames,
   encodeError,
+  encodeSegments,
+  expandedBytes,
+  expandFrame,
   FRAME_BODY_BYTES_MAX,
   type FrameRefusal,
+  isCompressed,
+  SegmentReader,
 } from '@cassiopeia/cql'
 import { type Connection, drainHighWaterBytes } from '@cassiopeia/env'
 import { type CassioError, invariant } from '@cassiopeia/protocol'
 import type { InboundConnection } from '../../base/transport/inbound-connection'
-import { type InputHolder, InputShare } from '../../base/transport/input-budget'
+import { INPUT_FREE_BYTES, type InputHolder, InputShare } from '../../base/transport/input-budget'
 import { type OutputHolder, OutputShare } from '../../base/transport/output-budget'
 import { cqlRefusal } from '../../base/transport/plain-callers'
 import { type Progress, ProgressWatch } from '../../base/transport/progress-watch'
 import type { NodeContext } from '../../services/keys/node-context'
-import { connectionErrorOf } from './client-errors'
+import { clientErrorOf, connectionErrorOf, NOT_BEGUN, overloaded } from './client-errors'
+import type { CompressionBudget } from './compression-budget'
 
 /** The limit on a frame and on unread answers before the login. A password or token fits. */
 const ANONYMOUS_BYTES_MAX = 32 * 1024
@@ -49,6 +58,9 @@ export interface FrameServer {
  * The size of an answer is unknown when its request begins. So a request reserves the size of the
  * statement's previous answer (`expect`), and no request begins while the reserved and unread bytes
  * exceed the connection's share of the `OutputBudget`.
+ *
+ * Compressed input stays compressed until it is needed: a frame until it may begin, and segments
+ * until the socket would be read. So the `InputBudget` limits it like bytes that arrive.
  */
 export class CqlConnection implements InboundConnection, InputHolder, OutputHolder, Progress {
   closed = false
@@ -64,6 +76,12 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   activeMs: number
   readonly server: FrameServer
   private readonly reader: CqlFrameReader
+  /** Set in version 5, after STARTUP. */
+  private segments: SegmentReader | undefined
+  /** Set in earlier versions, if STARTUP has chosen a compression. */
+  private codec: Codec | undefined
+  /** The expanded size of the next request, while it waits for that memory. */
+  private awaitedBytes = 0
   private readonly input: InputShare
   private readonly share: OutputShare
   private readonly watch: ProgressWatch
@@ -85,6 +103,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   constructor(
     readonly connection: Connection,
     private readonly node: NodeContext,
+    private readonly compression: CompressionBudget,
     serverOf: (connection: CqlConnection) => FrameServer,
   ) {
     const { timers, outputBudget } = node.transport
@@ -105,7 +124,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   }
 
   get assembling(): boolean {
-    return this.reader.isWithinFrame
+    return this.reader.isWithinFrame || (this.segments?.bufferedBytes ?? 0) > 0
   }
 
   get outputBytes(): number {
@@ -124,9 +143,19 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   receive(chunk: Buffer): void {
     if (this.closed) return
     this.activeMs = this.node.transport.time.refresh()
-    this.reader.bodyBytesMax = this.server.isAuthorized ? FRAME_BODY_BYTES_MAX : ANONYMOUS_BYTES_MAX
-    this.reader.push(chunk)
+    this.reader.bodyBytesMax = this.bodyBytesMax
+    if (this.segments === undefined) this.reader.push(chunk)
+    else this.segments.push(chunk)
     this.serve()
+  }
+
+  /** Applies what STARTUP has chosen. The answers so far are sent as they are. */
+  setFraming(version: CqlVersion, codec: Codec | undefined): void {
+    if (version < 5) this.codec = codec
+    else {
+      this.write()
+      this.segments = new SegmentReader(this.reader, codec !== undefined)
+    }
   }
 
   /** Reserves memory for an answer, or returns it if `bytes` is negative. */
@@ -192,6 +221,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   turnAway(error: CqlError): void {
     if (this.isHolding) {
       this.isHolding = false
+      this.awaitedBytes = 0
       for (const held of this.queue.splice(this.head)) {
         if (!('body' in held)) continue
         this.requestBytes -= held.body.length
@@ -221,7 +251,9 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     }
     this.write()
     this.trim()
-    if (this.isEnding && this.inFlight === 0 && this.queue.length === 0) this.end()
+    if (this.hasBacklog && this.wantsInput) this.segments!.resume()
+    if (this.isEnding && this.inFlight === 0 && this.queue.length === 0 && !this.hasBacklog)
+      this.end()
     else this.serve()
   }
 
@@ -262,10 +294,11 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     this.goOn()
   }
 
-  onInputRefused({ message }: CassioError): void {
-    const fields = { remote: this.connection.remote, reason: message }
+  onInputRefused(error: CassioError): void {
+    const fields = { remote: this.connection.remote, reason: error.message }
     this.node.transport.repeatedLines.warn('connection dropped: its request is too large', fields)
-    this.reader.close()
+    if (this.awaitedBytes > 0) this.refuse(overloaded(error))
+    this.dropInput()
     this.countInput()
     this.quit()
   }
@@ -277,6 +310,18 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     this.connection.destroy()
   }
 
+  private get bodyBytesMax(): number {
+    return this.server.isAuthorized ? FRAME_BODY_BYTES_MAX : ANONYMOUS_BYTES_MAX
+  }
+
+  private get hasBacklog(): boolean {
+    return this.segments?.hasBacklog === true
+  }
+
+  private get wantsInput(): boolean {
+    return this.queue.length <= (this.isHolding ? IN_FLIGHT_MAX : 0) && !this.input.isWaiting
+  }
+
   /** Begins the requests that have arrived, as far as they may begin now. */
   private serve(): void {
     const { queue } = this
@@ -284,7 +329,8 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     const endMs = turnClock.endOfSlice(time.nowMs)
     let untimed = 0
     while (this.head < queue.length && this.mayBegin()) {
-      const next = queue[this.head]!
+      const next = this.codec === undefined ? queue[this.head] : this.expandNext(this.codec)
+      if (next === undefined) break
       this.head += 1
       this.wasBrief = false
       if ('body' in next) this.begin(next)
@@ -301,8 +347,33 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
       this.head = 0
     }
     this.countInput()
-    const waitingMax = this.isHolding ? IN_FLIGHT_MAX : 0
-    this.setReading(queue.length <= waitingMax && !this.input.isWaiting)
+    const { wantsInput, hasBacklog } = this
+    this.setReading(wantsInput && !hasBacklog)
+    if (wantsInput && hasBacklog) this.goOn()
+  }
+
+  /** @returns undefined if the request must wait for memory. */
+  private expandNext(codec: Codec): CqlFrame | FrameRefusal | undefined {
+    const next = this.queue[this.head]!
+    this.awaitedBytes = 0
+    if (!('body' in next) || !isCompressed(next) || this.refusal !== undefined) return next
+    const { version, stream, body } = next
+    try {
+      const bytes = expandedBytes(next, codec, this.bodyBytesMax)
+      if (bytes > INPUT_FREE_BYTES) {
+        this.awaitedBytes = bytes
+        this.countInput()
+        if (this.input.isWaiting) return undefined
+        this.awaitedBytes = 0
+      }
+      const frame = expandFrame(next, codec)
+      this.requestBytes += bytes - body.length
+      if (bytes > INPUT_FREE_BYTES) this.countInput()
+      return frame
+    } catch (error) {
+      this.requestBytes -= body.length
+      return { version, stream, error: clientErrorOf(error, NOT_BEGUN), isFatal: false }
+    }
   }
 
   /** If not, an answer, a drain or the `OutputBudget` calls `goOn` later. */
@@ -335,8 +406,21 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
     if (refusal.isFatal || !this.server.isAuthorized) this.quit(refusal.error)
   }
 
+  /**
+   * While a request waits to be expanded, the whole queue counts as partial: the budget expects
+   * complete requests to end without more memory. An unfinished segment does not count. Its size is
+   * bounded, and it may hold only small requests, which must never wait.
+   */
   private countInput(): void {
-    this.input.count(this.reader.bufferedBytes, this.requestBytes)
+    const { awaitedBytes, requestBytes } = this
+    const queued = awaitedBytes === 0 ? 0 : requestBytes - this.inFlightBytes
+    this.input.count(this.reader.bufferedBytes + awaitedBytes + queued, requestBytes - queued)
+  }
+
+  private dropInput(): void {
+    this.reader.close()
+    this.segments?.clear()
+    this.awaitedBytes = 0
   }
 
   private setReading(isWanted: boolean): void {
@@ -347,14 +431,17 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   }
 
   private write(): void {
-    const { output, pendingBytes, connection } = this
+    const { pendingBytes, connection, segments, codec, compression } = this
+    let { output } = this
     if (output.length === 0) return
+    if (segments !== undefined) output = encodeSegments(output, segments.usesLz4, compression.take)
+    else if (codec !== undefined) output = compressFrames(output, codec, compression.take)
     this.output = []
     this.pendingBytes = 0
     this.activeMs = this.node.nowMs()
     if (output.length === 1) connection.write(output[0]!)
     else if (pendingBytes > JOINED_BYTES_MAX) connection.writeAll(output)
-    else connection.write(Buffer.concat(output, pendingBytes))
+    else connection.write(Buffer.concat(output))
   }
 
   private end(): void {
@@ -369,7 +456,7 @@ export class CqlConnection implements InboundConnection, InputHolder, OutputHold
   private shut(): void {
     if (this.closed) return
     this.closed = true
-    this.reader.close()
+    this.dropInput()
     this.queue.length = 0
     this.head = 0
     this.output = []

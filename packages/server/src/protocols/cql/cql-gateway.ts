@@ -5,6 +5,7 @@ import type { NodeContext } from '../../services/keys/node-context'
 import type { TablePart, TableService } from '../../services/tables/table-service'
 import { connectionErrorOf, stoppingError } from './client-errors'
 import { ClusterEvents } from './cluster-events'
+import { CompressionBudget } from './compression-budget'
 import { CqlConnection } from './cql-connection'
 import { CqlSession, type SessionContext } from './cql-session'
 import { PagedLists } from './paged-lists'
@@ -35,6 +36,7 @@ export class CqlGateway implements SessionContext, TablePart {
   readonly system: SystemRows
   readonly events: ClusterEvents
   statements = 0
+  private readonly compression: CompressionBudget
 
   constructor(readonly tables: TableService) {
     const { node } = tables.parts
@@ -46,12 +48,18 @@ export class CqlGateway implements SessionContext, TablePart {
     this.clock = new StatementClock(time, random, node.coordinator.shared.stamper)
     this.system = new SystemRows(node, addresses, tables)
     this.events = new ClusterEvents(node, () => tables.schema.current, addresses)
+    this.compression = new CompressionBudget(node.transport.timers)
     tables.add(this)
   }
 
   /** @param refusal If given, the answer to the first request, after which the connection ends. */
   adopt(connection: Connection, refusal: CassioError | undefined): InboundConnection {
-    const adopted = new CqlConnection(connection, this.node, (own) => new CqlSession(own, this))
+    const adopted = new CqlConnection(
+      connection,
+      this.node,
+      this.compression,
+      (own) => new CqlSession(own, this),
+    )
     if (refusal !== undefined) adopted.refuse(connectionErrorOf(refusal))
     this.node.counters.connections += 1
     this.connections.add(adopted)

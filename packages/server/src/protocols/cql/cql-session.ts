@@ -3,11 +3,16 @@
  *
  *   new ── STARTUP ──> login ── AUTH_RESPONSE ──> ready: REGISTER, QUERY, PREPARE, EXECUTE, BATCH
  *    └──── STARTUP, without a secret or with a client certificate ────^
+ *
+ * STARTUP chooses the version and the compression. Both frame what follows its answer.
  */
 import {
+  CODECS,
+  type Codec,
   CqlError,
   CqlErrorCode,
   type CqlFrame,
+  CqlOpcode,
   type CqlRequest,
   type CqlVersion,
   decodeRequest,
@@ -17,6 +22,7 @@ import {
   encodeReady,
   encodeSupported,
   type Value,
+  versionError,
 } from '@cassiopeia/cql'
 import type { Timer } from '@cassiopeia/env'
 import { FeatureLevel } from '@cassiopeia/protocol'
@@ -24,6 +30,7 @@ import { type Origin, originOf } from '../../cluster/access/authorization'
 import type { Login } from '../../cluster/access/login'
 import { ConnectionSlot } from '../../cluster/access/user-quotas'
 import { WaitQueue } from '../../replication/coordinator/wait-queue'
+import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { protocolError } from './client-errors'
 import type { ClusterEvents } from './cluster-events'
 import type { CqlConnection, FrameServer } from './cql-connection'
@@ -38,12 +45,6 @@ import {
 import { StatementRequest } from './statement-request'
 import { CQL_VERSION } from './system/system-rows'
 
-const SUPPORTED = Object.freeze({
-  // Python's driver refuses a node that does not list the version which a program has set.
-  CQL_VERSION: [CQL_VERSION, '3.4.6', '3.4.5'],
-  COMPRESSION: [],
-  PROTOCOL_VERSIONS: ['3/v3', '4/v4'],
-})
 /** The most requests of a connection that are in progress without having passed the gate. */
 const UNGATED_MAX = 16
 
@@ -60,6 +61,7 @@ export class CqlSession implements FrameServer, StatementSession {
   private admitted: Login | undefined
   /** The version of the STARTUP frame; undefined before it. */
   private version: CqlVersion | undefined
+  private codec: Codec | undefined
   /** Whether STARTUP or a password is being checked. */
   private isPending = false
   private readonly origin: Origin
@@ -111,8 +113,14 @@ export class CqlSession implements FrameServer, StatementSession {
 
   private dispatch(frame: CqlFrame, request: CqlRequest): void {
     const { connection, context, version } = this
-    if (request.kind === 'options') connection.answer(frame, encodeSupported(frame, SUPPORTED))
-    else if (version === undefined) {
+    if (request.kind === 'options') {
+      if (frame.version <= this.greatestVersion) connection.answer(frame, this.supported(frame))
+      else
+        this.answerAlone(
+          frame,
+          this.checkVersion(frame).then(() => this.supported(frame)),
+        )
+    } else if (version === undefined) {
       if (request.kind !== 'startup') throw unexpected(request, 'expecting STARTUP or OPTIONS')
       this.answerAlone(frame, this.startUp(frame, request.options))
     } else if (this.admitted === undefined) {
@@ -136,6 +144,8 @@ export class CqlSession implements FrameServer, StatementSession {
         this.isPending = false
         if (!this.isAuthorized && !this.connection.closed) this.awaitLogin()
         this.connection.answer(frame, bytes)
+        const hasStarted = frame.opcode === CqlOpcode.startup && this.version !== undefined
+        if (hasStarted) this.connection.setFraming(frame.version, this.codec)
       })
   }
 
@@ -149,18 +159,53 @@ export class CqlSession implements FrameServer, StatementSession {
     if (!options.has('CQL_VERSION')) {
       throw protocolError('Missing value CQL_VERSION in STARTUP message')
     }
-    const compression = options.get('COMPRESSION')
-    if (compression) {
-      throw protocolError(
-        `Unknown compression algorithm: ${compression}. Cassiopeia does not support ` +
-          'compression. Turn it off in the driver.',
-      )
+    const compression = options.get('COMPRESSION')?.toLowerCase() ?? ''
+    this.codec = CODECS.get(compression)
+    if (compression !== '' && this.codec === undefined) {
+      throw protocolError(`Unknown compression algorithm: ${compression}. Use lz4 or snappy.`)
     }
+    // After this error, a driver that is not set to a version steps down.
+    if (compression === 'snappy' && frame.version === 5) throw versionError(5, 4, 'with Snappy, ')
     await awaitLevel(this.context, FeatureLevel.cqlTables, 'CQL', this.connection)
+    await this.checkVersion(frame)
     const login = loginWithoutPassword(this.context.node.access, this.origin)
     if (login !== undefined) this.admit(login)
     this.version = frame.version
     return login === undefined ? encodeAuthenticate(frame, AUTHENTICATOR) : encodeReady(frame)
+  }
+
+  private supported(frame: CqlFrame): Buffer {
+    const versions = [3, 4, 5].filter((version) => version <= this.greatestVersion)
+    return encodeSupported(frame, {
+      // Python's driver refuses a node that does not list the version which a program has set.
+      CQL_VERSION: [CQL_VERSION, '3.4.6', '3.4.5'],
+      COMPRESSION: [...CODECS.keys()],
+      PROTOCOL_VERSIONS: versions.map((version) => `${version}/v${version}`),
+    })
+  }
+
+  /**
+   * A driver uses one version for all nodes, so version 5 is refused while a member may lack it.
+   * In a cluster that is still forming, STARTUP decides once it has waited for the feature level.
+   */
+  private get greatestVersion(): CqlVersion {
+    const { features } = this.context.node
+    return features.has(FeatureLevel.cqlTables) && !features.has(FeatureLevel.cqlProtocol5) ? 4 : 5
+  }
+
+  /**
+   * Another node may have seen the feature level rise first, and Java's driver gives up for good on
+   * a node that refuses its version. So the node asks for a newer map before it refuses.
+   */
+  private async checkVersion({ version }: CqlFrame): Promise<void> {
+    if (version <= this.greatestVersion) return
+    const { node, tables } = this.context
+    const blockers = node.features.blockers(FeatureLevel.cqlProtocol5)
+    if (blockers.every(({ reason }) => reason === 'down')) await catchUp(tables.parts)
+    if (version <= this.greatestVersion) return
+    const error = versionError(version, this.greatestVersion)
+    this.connection.quit(error)
+    throw error
   }
 
   private async logIn(frame: CqlFrame, token: Value): Promise<Buffer> {

@@ -8,9 +8,10 @@
  *
  * - The layout has changed while this node knew the statement. The bound values might otherwise be
  *   taken for values of another type.
- * - The connection asks to skip the metadata of a result that `ALTER` can change. Results always
+ * - The connection asks to skip the metadata of a result that `ALTER` can change. Such results
  *   have their metadata, but gocql ignores it, and would return one column's value as another's.
  *   This must not depend on what this node remembers, because the node may have been restarted.
+ *   Version 5 does not need this case, because its EXECUTE names the metadata that the driver has.
  */
 // biome-ignore lint/style/noRestrictedImports: a hash reaches nothing outside.
 import { createHash } from 'node:crypto'
@@ -158,7 +159,7 @@ export class PreparedStatements {
     }
     const scope = dependsOnKeyspace(parsed.statement) ? keyspace : undefined
     const id = idOf(scope ?? '', text)
-    const bytes = STATEMENT_BYTES + BYTES_PER_CHARACTER * text.length
+    const bytes = STATEMENT_BYTES + BYTES_PER_CHARACTER * (text.length + (scope?.length ?? 0))
     return this.byId.get(id.toString('latin1')) ?? new PreparedStatement(parsed, scope, id, bytes)
   }
 

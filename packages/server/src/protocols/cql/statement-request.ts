@@ -39,6 +39,7 @@ import {
   type RowsResult,
   type Schema,
   type UniqueSource,
+  unsupported,
   valuesInOrder,
   Work,
   type WriteType,
@@ -114,6 +115,7 @@ export class StatementRequest implements Execution, Waiter {
   readonly work = new Work()
   timestamp = 0n
   wallMs = 0
+  readonly ttlClockMs: number | undefined
   deadlineMs: number
   /** Set once the statement may have changed something. */
   protected writeType: WriteType | undefined
@@ -146,6 +148,7 @@ export class StatementRequest implements Execution, Waiter {
     this.serialLevel = parameters.serialLevel
     this.pageSize = parameters.pageSize
     this.pagingState = parameters.pagingState
+    this.ttlClockMs = parameters.nowSeconds === undefined ? undefined : parameters.nowSeconds * 1000
     this.source = context.clock
     this.startedMs = context.node.nowMs()
     this.deadlineMs = this.startedMs + context.node.settings.respTimeoutMs
@@ -250,7 +253,8 @@ export class StatementRequest implements Execution, Waiter {
   private findStatements(): ClientStatement[] {
     const { request } = this
     const { prepared, node } = this.context
-    const { keyspace } = this.session
+    const named = request.kind === 'prepare' ? request.keyspace : request.parameters.keyspace
+    const keyspace = named || this.session.keyspace
     if (request.kind === 'execute') {
       node.counters.cqlExecutes += 1
       return [prepared.find(request.id)]
@@ -383,7 +387,8 @@ export class StatementRequest implements Execution, Waiter {
     const { parameters } = this
     const statement = this.statements[0]!
     const plan = statement.planFor(schema)
-    if (plan !== undefined) this.session.layouts.check(statement, plan, parameters.skipsMetadata)
+    const skipsBlindly = parameters.skipsMetadata && this.version < 5
+    if (plan !== undefined) this.session.layouts.check(statement, plan, skipsBlindly)
     this.values = this.valuesFor(plan, 0)
     return plan
   }
@@ -421,6 +426,7 @@ export class StatementRequest implements Execution, Waiter {
     const { node, tables, clock } = this.context
     if (plan.writeType !== undefined && this.waitsForTtlLease(plan)) return
     this.checkGuards(plan)
+    if (this.ttlClockMs !== undefined) checkOwnClock(plan, this.level)
     // A statement that begins again binds its values again.
     this.work.reset()
     if (plan.hasLists === true)
@@ -552,7 +558,7 @@ export class StatementRequest implements Execution, Waiter {
     const statement = this.statements[0]
     let response: Buffer
     try {
-      response = result ? encodeRows(this, result, statement?.metadata) : encodeVoid(this)
+      response = result ? this.encodeResult(plan, result) : encodeVoid(this)
       if (statement !== undefined) statement.answerBytes = Math.min(response.length, PAGE_BYTES_MAX)
     } catch (error) {
       this.fail(error, plan)
@@ -560,6 +566,19 @@ export class StatementRequest implements Execution, Waiter {
     }
     if (this.lists !== undefined && result?.pagingState !== undefined) this.keepLists(this.lists)
     this.deliver(plan, response)
+  }
+
+  /**
+   * Metadata is skipped only if `ALTER` cannot extend it. Otherwise another node's answer could
+   * replace the driver's copy while this result is on its way.
+   */
+  private encodeResult(plan: Plan, result: RowsResult): Buffer {
+    const { request } = this
+    // The columns of a conditional write depend on its outcome, so drivers must not keep them.
+    const hasFixedColumns = request.kind === 'execute' && plan.resultColumns !== undefined
+    const id = hasFixedColumns ? request.metadataId : undefined
+    const skips = id !== undefined && this.parameters.skipsMetadata && !plan.hasOpenResult
+    return encodeRows(this, result, this.statements[0]?.metadata, skips, id)
   }
 
   private deliver(plan: Plan, response: Buffer): void {
@@ -621,6 +640,12 @@ export class StatementRequest implements Execution, Waiter {
     connection.expect(-this.expectedBytes)
     connection.answer(this.frame, response)
   }
+}
+
+/** A partition's leader decides many clients' conditions by one read, and so by its own clock. */
+function checkOwnClock({ writeType }: Plan, level: CqlLevel): void {
+  if (writeType !== 'CAS' && level !== CqlLevel.SERIAL && level !== CqlLevel.LOCAL_SERIAL) return
+  throw unsupported('now_in_seconds with conditions or SERIAL reads', 'Use a short TTL instead.')
 }
 
 function sumOfFactors(scheme: Scheme): number {

@@ -10,7 +10,13 @@ import {
   type TableStore,
   type Value,
 } from '@cassiopeia/cql'
-import { type ClusterMap, type ClusterMember, invariant, parseAddress } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type ClusterMember,
+  FeatureLevel,
+  invariant,
+  parseAddress,
+} from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
 import type { TableService } from '../../../services/tables/table-service'
@@ -123,7 +129,7 @@ export class SystemRows {
       gossip_generation: 1,
       listen_address: ip,
       listen_port: port,
-      native_protocol_version: '4',
+      native_protocol_version: this.node.features.has(FeatureLevel.cqlProtocol5) ? '5' : '4',
       partitioner: PARTITIONER,
       rpc_address: ip,
       rpc_port: port,

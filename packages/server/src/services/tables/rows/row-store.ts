@@ -164,7 +164,7 @@ export class RowStore implements TableStore {
     if (!this.readsRowsByKey) return undefined
     const source = this.sourceFor(execution)
     const found = source.readFew(wholePartition(table, partitionKey, this.limits))
-    const { wallMs } = execution
+    const wallMs = execution.ttlClockMs ?? execution.wallMs
     if ('cells' in found) return this.finishRow(source, table, partitionKey, wallMs, found)
     return found.then(({ pages }) => this.finishRow(source, table, partitionKey, wallMs, pages[0]!))
   }
@@ -287,7 +287,7 @@ export class RowStore implements TableStore {
     read: Read,
     execution: Execution,
   ): Promise<RowPage> {
-    const { wallMs } = execution
+    const wallMs = execution.ttlClockMs ?? execution.wallMs
     const source = this.sourceFor(execution)
     const options = { wallMs, limits: this.limits }
     const page = await reader(source, read, options)
