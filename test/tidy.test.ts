@@ -357,6 +357,13 @@ describe('tidy', () => {
     expect(wrong).toEqual([])
   })
 
+  test('tidy: no `new (require(…) as …)`, whose parentheses the compiler drops', () => {
+    const files = Object.keys(IMPORTS).flatMap((name) => sources(name))
+    expect(files.filter((file) => /new \(\s*require\(/.test(readFileSync(file, 'utf8')))).toEqual(
+      [],
+    )
+  })
+
   test('tidy: CQL: a node starts without loading it', () => {
     const loaded = new Set([join(root, 'packages/server/src/index.ts')])
     const eager: string[] = []

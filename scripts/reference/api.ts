@@ -70,7 +70,7 @@ class ApiReader {
         signatures: [name + typeParametersOf(node)],
         uses: named.flatMap((base) => this.usesOf(base)),
         bases: named.map(textOf),
-        variants: [this.membersOf([...node.members, ...inherited])],
+        variants: [[...this.membersOf(node.members), ...inherited]],
       }
     }
     if (!ts.isTypeAliasDeclaration(node)) return whole
@@ -80,12 +80,27 @@ class ApiReader {
     return { ...whole, signatures: [name + typeParametersOf(node)], variants }
   }
 
-  private abstractClassMembers(base: ts.ExpressionWithTypeArguments): ts.ClassElement[] {
+  private abstractClassMembers(base: ts.ExpressionWithTypeArguments): Member[] {
     const symbol = this.checker.getSymbolAtLocation(base.expression)
     return (symbol === undefined ? [] : this.declarationsOf(symbol))
       .filter(ts.isClassDeclaration)
       .filter((node) => (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Abstract) !== 0)
-      .flatMap(({ members }) => [...members])
+      .flatMap(({ members, typeParameters = [] }) =>
+        this.membersOf(members).map((member) =>
+          [...typeParameters].reduce(
+            (each, { name }, i) => this.withArgument(each, name.text, base.typeArguments![i]!),
+            member,
+          ),
+        ),
+      )
+  }
+
+  /** Replaces a type parameter of a base class by the type that the subclass gives for it. */
+  private withArgument(member: Member, parameter: string, type: ts.TypeNode): Member {
+    const word = new RegExp(`\\b${parameter}\\b`, 'g')
+    const signatures = member.signatures.map((each) => each.replace(word, textOf(type)))
+    if (signatures.join() === member.signatures.join()) return member
+    return { ...member, signatures, uses: [...member.uses, ...this.usesOf(type)] }
   }
 
   private membersOf(nodes: readonly (ts.ClassElement | ts.TypeElement)[]): Member[] {

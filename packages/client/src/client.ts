@@ -95,8 +95,8 @@ export class CassioClient extends KeyValueClient {
 
   /** CQL tables: statements, and watches of rows. */
   get cql(): ClientCql {
-    type Loaded = typeof import('./cql/cql')
-    this.loadedCql ??= new (require('./cql/cql') as Loaded).ClientCql(this.core.caller)
+    const loaded = require('./cql/cql') as typeof import('./cql/cql')
+    this.loadedCql ??= new loaded.ClientCql(this.core.caller)
     return this.loadedCql
   }
 

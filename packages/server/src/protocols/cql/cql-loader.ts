@@ -16,8 +16,8 @@ export class CqlLoader {
   }
 
   loadSdkCalls(): SdkCalls {
-    type Loaded = typeof import('./sdk-calls')
-    this.sdkCalls ??= new (require('./sdk-calls') as Loaded).SdkCalls(this.load())
+    const loaded = require('./sdk-calls') as typeof import('./sdk-calls')
+    this.sdkCalls ??= new loaded.SdkCalls(this.load())
     return this.sdkCalls
   }
 

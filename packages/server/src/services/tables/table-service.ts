@@ -167,6 +167,7 @@ function sweepPartsOf(
 }
 
 function newVectorSearch(parts: IndexParts) {
-  type Loaded = typeof import('./indexes/vectors/vector-search')
-  return new (require('./indexes/vectors/vector-search') as Loaded).VectorSearch(parts)
+  const loaded =
+    require('./indexes/vectors/vector-search') as typeof import('./indexes/vectors/vector-search')
+  return new loaded.VectorSearch(parts)
 }
