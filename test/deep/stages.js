@@ -152,6 +152,7 @@ const cqlOutside = {
     [
       ...['gocql', 'jaeger', 'drivers', 'dsbulk --restore'],
       ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores', 'table-watch'],
+      ...['table-files', 'table-round-trip'],
     ].map((name) => {
       const [runner, ...flags] = name.split(' ')
       return { name, command: () => ({ args: [`test/deep/cql/${runner}.js`, ...flags] }) }

@@ -10,6 +10,7 @@
  * - `sql/` imports SQLite files, dumps and CSV into SQL tables.
  * - `redis/` copies a running Redis, and follows its changes.
  * - `cassandra/` copies a keyspace of a running Cassandra, and compares it.
+ * - `tables/` exports and imports the rows of a CQL table.
  */
 
 export type {
@@ -62,6 +63,7 @@ export type { FollowStatus, RedisCopyTotals } from './redis/copy-redis'
 export type { SkippedGroup } from './redis/skipped-keys'
 export { formatSource, isSourceUrl, readSourceUrl } from './redis/source-url'
 export type { SqlImportTotals } from './sql'
+export type { TableTransfer } from './tables'
 
 /** Loads the SQL import on demand, because it pulls in SQLite. */
 export function loadSqlImport(): typeof import('./sql') {
@@ -76,4 +78,9 @@ export function loadRedis(): typeof import('./redis') {
 /** Loads the import from Cassandra on demand, because it pulls in all of CQL. */
 export function loadCassandra(): typeof import('./cassandra') {
   return require('./cassandra') as typeof import('./cassandra')
+}
+
+/** Loads the export and import of CQL tables on demand, for the same reason. */
+export function loadTables(): typeof import('./tables') {
+  return require('./tables') as typeof import('./tables')
 }

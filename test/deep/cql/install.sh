@@ -83,7 +83,8 @@ install_ycsb() {
 
 install_dsbulk() {
   set --
-  for part in runner workflow-load workflow-unload connectors-csv executor-reactor batcher-reactor
+  for part in runner workflow-load workflow-unload connectors-csv connectors-json \
+    executor-reactor batcher-reactor
   do
     set -- "$@" "com.datastax.oss:dsbulk-$part:$dsbulk"
   done

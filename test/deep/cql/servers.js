@@ -148,4 +148,4 @@ async function execute({ hosts, port, datacenter }, ...statements) {
   }
 }
 
-module.exports = { execute, hasCassandra, startCassandra, startNodes, until, withServer }
+module.exports = { CASSIO, execute, hasCassandra, startCassandra, startNodes, until, withServer }

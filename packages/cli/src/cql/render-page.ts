@@ -2,6 +2,7 @@
 import {
   type CqlType,
   jsonString,
+  NUMBER_KINDS,
   nativeText,
   type RowsResult,
   splitParts,
@@ -14,10 +15,6 @@ import type { Style } from '../output/style'
 import { renderMessage } from '../output/value'
 import { tableLines } from '../sql/render-rows'
 
-const NUMBERS: ReadonlySet<string> = new Set(
-  'tinyint smallint int bigint counter varint float double decimal'.split(' '),
-)
-
 /** Each page has a header, since its columns are as wide as its own values. */
 export function tablePage({ columns, rows }: RowsResult, style: Style): string {
   const created = columns.findIndex(({ name }) => name === 'create_statement')
@@ -26,7 +23,7 @@ export function tablePage({ columns, rows }: RowsResult, style: Style): string {
   }
   const texts = rows.map((row) => row.map((value, at) => textOf(columns[at]!.type, value)))
   const names = columns.map(({ name }) => name)
-  const isNumber = columns.map(({ type }) => NUMBERS.has(type.kind))
+  const isNumber = columns.map(({ type }) => NUMBER_KINDS.has(type.kind))
   return `${tableLines({ columns: names, rows: texts }, style, isNumber).join('\n')}\n`
 }
 
@@ -54,7 +51,7 @@ export function csvPage({ columns, rows }: RowsResult, hasHeader: boolean): stri
   const cellOf = (value: Value, at: number): string => {
     const { type } = columns[at]!
     const text = textOf(type, value) ?? ''
-    return NUMBERS.has(type.kind) ? text : guarded(text)
+    return NUMBER_KINDS.has(type.kind) ? text : guarded(text)
   }
   const lines = rows.map((row) => row.map(cellOf))
   if (hasHeader) lines.unshift(columns.map(({ name }) => guarded(name)))

@@ -1,6 +1,6 @@
 /** `cassio import --from cassandra://HOST/KEYSPACE`. */
 import { CqlError, CqlErrorCode, type CqlSession, loadClient } from '@cassiopeia/cql'
-import { nodePorts, type Ports, processClock, readKeyFile, readPemFile } from '@cassiopeia/env'
+import { nodePorts, type Ports, readKeyFile, readPemFile } from '@cassiopeia/env'
 import { CassioError, invalid } from '@cassiopeia/protocol'
 import {
   type CassandraAddress,
@@ -9,16 +9,16 @@ import {
   formatCassandra,
   GAP_KINDS,
   loadCassandra,
-  ProgressMeter,
+  type ProgressMeter,
   readCassandraUrl,
 } from '@cassiopeia/transfer'
 import { readTlsFile } from '../commands/credentials'
 import { splitList } from '../commands/node-flags'
 import { readSecretFile } from '../commands/secret'
-import { renderRows, renderTransfer } from '../output/transfer'
+import { renderRows } from '../output/transfer'
 import { renderMessage } from '../output/value'
 import { CASSANDRA_OPTIONS } from '../verbs/transfer/cassandra-options'
-import { interrupted } from '../verbs/transfer/progress'
+import { interrupted, rowMeterOf } from '../verbs/transfer/progress'
 import type { VerbCall, VerbInput, VerbOutcome } from '../verbs/verb'
 import { checkingTls, explained, levelNamed, openSession } from './open-session'
 import { countOf, findingText, gapText, totalsJson, totalsText } from './render-import'
@@ -32,8 +32,6 @@ const GAPS_OF_GOALS = {
   overwrite: ['counters', 'masks'],
 }
 const CONCURRENCY_MAX = 64
-/** With --json, progress is written to standard error at this interval. */
-const JSON_PROGRESS_EVERY_MS = 10_000
 
 type Sides = Pick<CassandraRunOptions, 'ports' | 'source' | 'target' | 'concurrency'>
 
@@ -257,13 +255,7 @@ function reporting(
   call: VerbCall,
   sides: Sides,
 ): { meter: ProgressMeter; options: Omit<CassandraRunOptions, 'goal'> } {
-  let notedMs = processClock.nowMs()
-  const meter = new ProgressMeter(processClock.nowMs, (progress, rate, leftMs) => {
-    call.showProgress(renderTransfer(progress, rate, leftMs, renderRows))
-    if (!call.input.flag('json') || processClock.nowMs() - notedMs < JSON_PROGRESS_EVERY_MS) return
-    notedMs = processClock.nowMs()
-    call.note('', { rows: progress.keys, bytes: progress.bytes, share: progress.share })
-  })
+  const meter = rowMeterOf(call)
   const options: Omit<CassandraRunOptions, 'goal'> = {
     ...sides,
     signal: call.request.signal,

@@ -14,7 +14,7 @@ import { type CqlType, isStringOrBlob, itemType, type NativeType, type Value } f
 import { joinVector, splitVector } from './vectors'
 
 /** The types whose values are numbers in JSON. */
-const NUMBERS: ReadonlySet<string> = new Set(
+export const NUMBER_KINDS: ReadonlySet<string> = new Set(
   'tinyint smallint int bigint counter varint float double decimal'.split(' '),
 )
 
@@ -81,7 +81,7 @@ export function toJson(type: CqlType, value: Value, work?: Work): string {
     if (!Number.isFinite(readFloating(value))) return 'null'
   }
   const text = nativeText(type, value)
-  return type.kind === 'boolean' || NUMBERS.has(type.kind) ? text : jsonString(text)
+  return type.kind === 'boolean' || NUMBER_KINDS.has(type.kind) ? text : jsonString(text)
 }
 
 function arrayOf(type: CqlType, items: readonly Buffer[], work: Work | undefined): string {
@@ -173,7 +173,7 @@ function convert(type: CqlType, given: Json, work: Work): Value {
     if (typeof json !== 'boolean') throw mismatch(type, 'a boolean')
     return Buffer.of(Number(json))
   }
-  if (!NUMBERS.has(type.kind) && type.kind !== 'timestamp') throw mismatch(type, 'a string')
+  if (!NUMBER_KINDS.has(type.kind) && type.kind !== 'timestamp') throw mismatch(type, 'a string')
   if (typeof json !== 'object' || json === null || !('digits' in json)) {
     throw mismatch(type, 'a number')
   }
@@ -181,6 +181,6 @@ function convert(type: CqlType, given: Json, work: Work): Value {
 }
 
 export function parseCounted(type: NativeType, text: string, work: Work): Buffer {
-  work.countCost(NUMBERS.has(type.kind) ? digitsCost(text.length) : parsingCost(type, text))
+  work.countCost(NUMBER_KINDS.has(type.kind) ? digitsCost(text.length) : parsingCost(type, text))
   return parseNative(type, text)
 }

@@ -129,16 +129,23 @@ export class TableSide {
     }
   }
 
-  /** Returns a policy that gives up when nothing has succeeded for a minute. */
-  retrying(mayPass: (error: unknown) => boolean = loadClient().mayPass): RetryPolicy {
-    const { clock, timers } = this.ports
-    const retryClock = { nowMs: () => clock.monotonicMs(), pause: sleep.bind(undefined, timers) }
-    return new RetryPolicy(retryClock, (error) => !this.signal.aborted && mayPass(error))
+  retrying(mayPass?: (error: unknown) => boolean): RetryPolicy {
+    return retryPolicyOf(this.ports, this.signal, mayPass)
   }
 }
 
+/** Returns a policy that gives up when nothing has succeeded for a minute. */
+export function retryPolicyOf(
+  { clock, timers }: CqlPorts,
+  signal: AbortSignal,
+  mayPass: (error: unknown) => boolean = loadClient().mayPass,
+): RetryPolicy {
+  const retryClock = { nowMs: () => clock.monotonicMs(), pause: sleep.bind(undefined, timers) }
+  return new RetryPolicy(retryClock, (error) => !signal.aborted && mayPass(error))
+}
+
 /** Unlike records, rows have all that was sent: nulls, times, and the static values in each row. */
-function memoryOf(rows: readonly (readonly Value[])[]): number {
+export function memoryOf(rows: readonly (readonly Value[])[]): number {
   let bytes = 0
   for (const row of rows) {
     bytes += row.length * SLOT_BYTES
@@ -167,7 +174,7 @@ function tokenValue(token: bigint): Buffer {
 }
 
 /** Cassandra fails a read that meets too many tombstones, or too many bytes. */
-function mayPassForRead(error: unknown): boolean {
+export function mayPassForRead(error: unknown): boolean {
   const isFailure = error instanceof CqlError && error.code === CqlErrorCode.readFailure
   return isFailure || loadClient().mayPass(error)
 }

@@ -12,7 +12,7 @@ export interface ExportCheckpoint {
   /** The number of keys written so far, and the checksum of all lines so far. */
   readonly keys: number
   readonly crc: number
-  /** The last key in Base64 or, if the source is a backup, a position in it. Absent at first. */
+  /** The last key or a paging state in Base64, or a position in a backup. Absent at first. */
   readonly afterKey?: string
   /** Bytes of keys and values so far. */
   readonly bytes: number

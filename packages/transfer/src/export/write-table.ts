@@ -176,7 +176,7 @@ export function lineOf(cells: readonly string[], separator: string): string {
 }
 
 /** Quotes a cell if it contains any common separator, since programs guess the file's separator. */
-function quoted(cell: string, separator: string): string {
+export function quoted(cell: string, separator: string): string {
   const isPlain = !/[",;|\t\r\n]|^\s|\s$/.test(cell) && !cell.includes(separator)
   return isPlain ? cell : `"${cell.replaceAll('"', '""')}"`
 }

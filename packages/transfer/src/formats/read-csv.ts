@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import { abbreviate, invalid } from '@cassiopeia/protocol'
-import { findHeader } from './find-header'
+import { findHeader, type TableStart } from './find-header'
 import type { InputWarnings } from './input-warnings'
 import type { RecordBatches } from './lines'
 import { entryOfRow, type RowShape } from './rows'
@@ -31,7 +31,7 @@ interface RawRecord {
   readonly raw: string
 }
 
-interface ParsedRow {
+export interface ParsedRow {
   readonly cells: readonly string[]
   /** The row as it is in the file. */
   readonly raw: string
@@ -73,12 +73,26 @@ export async function* readTable(
   isHeader: (names: readonly string[]) => boolean,
 ): AsyncGenerator<TableRows> {
   const start = findHeader(head, reading.separator, reading.columns ? undefined : isHeader)
+  yield* readRows(parseRows(chunks, start, reading), start.separator, reading)
+}
+
+/**
+ * Splits a table into rows of cells, beginning with the column names.
+ * @param quoteEscape Stands before a quote inside a quoted cell.
+ */
+export async function* parseRows(
+  chunks: AsyncIterable<Buffer>,
+  start: TableStart,
+  reading: { readonly trim?: boolean | undefined; readonly warnings: InputWarnings },
+  quoteEscape = '"',
+): AsyncGenerator<ParsedRow> {
   const { separator, skippedLines, title } = start
   if (title !== undefined) reading.warnings.skippedTitle(skippedLines, title)
   const { parse } = require('csv-parse') as typeof import('csv-parse')
   const lines = new LineCounter(skippedLines)
   const parser = parse({
     delimiter: separator,
+    escape: quoteEscape,
     raw: true,
     // With `raw`, a record is an object, although csv-parse types it as an array.
     on_record: (record, info) =>
@@ -95,9 +109,8 @@ export async function* readTable(
   const source = Readable.from(skipBytes(chunks, start.skippedBytes), { objectMode: false })
   source.on('error', (error) => parser.destroy(error))
   source.pipe(parser)
-  const rows = parser as AsyncIterable<ParsedRow>
   try {
-    yield* readRows(rows, separator, reading)
+    yield* parser as AsyncIterable<ParsedRow>
   } catch (error) {
     throw explained(error, lines.last + 1)
   } finally {
@@ -253,7 +266,7 @@ class Columns {
   }
 }
 
-const SPACES_BEFORE =
+export const SPACES_BEFORE =
   'The table has a space after each separator, and it became part of the values. --trim removes such spaces.'
 
 /**

@@ -121,7 +121,7 @@ function checkEnd(end: ExportEnd['end'] | undefined, sum: LineSum): void {
 }
 
 /** Yields blocks of whole lines. `isTorn` marks a last line that lacked its \n in the file. */
-async function* wholeLines(
+export async function* wholeLines(
   chunks: AsyncIterable<Buffer>,
 ): AsyncGenerator<{ lines: Buffer; isTorn: boolean }> {
   let parts: Buffer[] = []

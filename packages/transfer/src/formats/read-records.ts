@@ -48,7 +48,7 @@ export async function* readRecords(
 
 function readAs(chunks: AsyncGenerator<Buffer>, head: string, reading: ReadOptions): RecordBatches {
   const header = readHeader(firstLine(head))
-  const format = reading.format ?? (header !== undefined ? 'export' : guess(head))
+  const format = reading.format ?? (header !== undefined ? 'export' : guessFormat(head))
   if (format === 'csv') return readCsv(chunks, head, reading)
   if (format === 'json') return readAnyJson(chunks, head, reading)
   if (header !== undefined) return readExport(chunks, reading)
@@ -58,7 +58,7 @@ function readAs(chunks: AsyncGenerator<Buffer>, head: string, reading: ReadOptio
   )
 }
 
-function guess(head: string): FileFormat {
+export function guessFormat(head: string): FileFormat {
   return /^[[{]/.test(withoutComments(head)) ? 'json' : 'csv'
 }
 

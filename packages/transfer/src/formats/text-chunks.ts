@@ -18,27 +18,29 @@ const ENCODING_ADVICE = 'or name the encoding, such as --encoding windows-1252'
 export async function* textChunks(
   chunks: AsyncIterable<Buffer>,
   encoding?: string,
+  mayHaveZeros = false,
 ): AsyncGenerator<Buffer> {
   if (encoding !== undefined) {
     yield* decoded(chunks, decoderFor(encoding))
     return
   }
   const toUtf8 = new ToUtf8()
-  const checker = new TextChecker(toUtf8)
+  const checker = new TextChecker(toUtf8, mayHaveZeros)
   for await (const chunk of chunks) yield checker.push(toUtf8.push(chunk, false), false)
   yield checker.push(toUtf8.push(Buffer.alloc(0), true), true)
 }
 
 /**
  * Calls `read` with the file's `textChunks`, and with its first 64 KiB as a string.
- * @throws CassioError CASSIO_INVALID if the file is empty.
+ * @throws CassioError CASSIO_INVALID if the file is empty or has a zero byte, unless `isAnyText`.
  */
 export async function* withHead<Item>(
   chunks: AsyncIterable<Buffer>,
   encoding: string | undefined,
   read: (text: AsyncGenerator<Buffer>, head: string) => AsyncIterable<Item>,
+  { isAnyText = false }: { readonly isAnyText?: boolean } = {},
 ): AsyncGenerator<Item> {
-  const text = textChunks(chunks, encoding)
+  const text = textChunks(chunks, encoding, isAnyText)
   let begin = Buffer.alloc(0)
   while (begin.length < HEAD_BYTES) {
     const next = await text.next()
@@ -51,7 +53,7 @@ export async function* withHead<Item>(
   }
   const head = begin.toString('utf8', 0, HEAD_BYTES)
   try {
-    if (head.trim() === '') {
+    if (head.trim() === '' && !isAnyText) {
       throw invalid('the file is empty', 'Check that it was saved, and that it is the right file.')
     }
     yield* read(whole(), head)
@@ -90,29 +92,34 @@ class TextChecker {
   private rest: Buffer = Buffer.alloc(0)
   private line = 1
 
-  constructor(private readonly source: ToUtf8) {}
+  constructor(
+    private readonly source: ToUtf8,
+    private readonly mayHaveZeros: boolean,
+  ) {}
 
   push(chunk: Buffer, isLast: boolean): Buffer {
     const bytes = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk])
     const end = isLast ? bytes.length : wholeCharacters(bytes)
     const text = bytes.subarray(0, end)
     this.rest = bytes.subarray(end)
-    if (!isUtf8(text) || text.includes(0)) this.refuse(text)
+    if (!isUtf8(text) || text.includes(0)) this.checkLines(text)
     for (let at = text.indexOf(NEWLINE); at !== -1; at = text.indexOf(NEWLINE, at + 1)) {
       this.line += 1
     }
     return text
   }
 
-  private refuse(text: Buffer): void {
+  private checkLines(text: Buffer): void {
     let from = 0
-    while (from < text.length) {
+    for (let { line } = this; from < text.length; line += 1) {
       const newline = text.indexOf(NEWLINE, from)
       const to = newline === -1 ? text.length : newline
       const { encoding } = this.source
-      const location = { what: `line ${this.line}`, encoding, otherwise: ENCODING_ADVICE }
-      checkedText(text.subarray(from, to), { ...location, mayHaveZeros: false })
-      this.line += 1
+      const location = { what: `line ${line}`, encoding, otherwise: ENCODING_ADVICE }
+      // A zero at the very start is a sign of UTF-16 without a byte-order mark.
+      const mayHaveZeros = this.mayHaveZeros && (line > 1 || !text.subarray(0, 2).includes(0))
+      const bytes = text.subarray(from, to)
+      if (!mayHaveZeros || !isUtf8(bytes)) checkedText(bytes, { ...location, mayHaveZeros })
       from = to + 1
     }
   }

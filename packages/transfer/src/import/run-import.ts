@@ -64,7 +64,7 @@ export class PartialImportError extends Error {
   /** Keys that this run and earlier ones have written. */
   readonly imported: number
 
-  constructor(cause: unknown, { keys, skipped }: ImportTotals) {
+  constructor(cause: unknown, { keys, skipped }: Pick<ImportTotals, 'keys' | 'skipped'>) {
     super('the import has failed partway', { cause })
     this.imported = keys + skipped
   }

@@ -1,8 +1,13 @@
 import type { VerbOption } from '../verb'
 
-/** The options that only an import from Cassandra takes. */
+/** The options that only an import from Cassandra takes. A file takes `--table`, too. */
 export const CASSANDRA_OPTIONS: readonly VerbOption[] = Object.freeze([
-  { name: 'table', value: 'NAMES', summary: 'from Cassandra: only these tables, as users,orders' },
+  {
+    name: 'table',
+    value: 'NAMES',
+    summary:
+      'the CQL table for the rows of FILE; from Cassandra: only these tables, as users,orders',
+  },
   {
     name: 'into',
     value: 'KEYSPACE',

@@ -142,7 +142,7 @@ export function noteTables(call: VerbCall, leftOutTables: readonly string[]): vo
   if (leftOutTables.length === 0) return
   call.note(
     `An export has only keys. Left out: the CQL tables of the keyspace (${listed(leftOutTables)}). ` +
-      'cassio backup saves them.',
+      'cassio backup saves them, and cassio export --table writes one to a file.',
     { leftOutTables },
   )
 }

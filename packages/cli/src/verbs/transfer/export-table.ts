@@ -33,7 +33,7 @@ import { interrupted, meterOf } from './progress'
 import { separatorOf } from './table-flags'
 
 /** The limits of Excel and LibreOffice. */
-const ROWS_MAX = 1_048_576
+export const SHEET_ROWS_MAX = 1_048_576
 const CELL_LENGTH_MAX = 32_767
 /** This much of an export file is read to get its header line. */
 const HEADER_BYTES = 128 * 1024
@@ -50,12 +50,7 @@ export async function exportTable(
 ): Promise<CopyTotals> {
   const { input } = call
   if (input.flag('stamps')) throw invalid('--stamps and --format csv cannot be used together')
-  if (/\.(?:xlsx?|ods)$/i.test(path)) {
-    throw invalid(
-      `the export cannot write the workbook ${path}`,
-      'Name the file .csv: spreadsheets open that, too.',
-    )
-  }
+  refuseWorkbook(path)
   const separator = separatorOf(input.text('separator')) ?? ','
   const found = path === '-' ? undefined : await inspectOutput(path)
   if (found === undefined || found.isStream) return exportToStream(path, separator, client, call)
@@ -72,6 +67,15 @@ export async function exportTable(
   }
   await removeFile(keysPath)
   return { ...copied, keys: totals.rows, elapsedMs: copied.elapsedMs + totals.elapsedMs }
+}
+
+export function refuseWorkbook(path: string): void {
+  if (/\.(?:xlsx?|ods)$/i.test(path)) {
+    throw invalid(
+      `the export cannot write the workbook ${path}`,
+      'Name the file .csv: spreadsheets open that, too.',
+    )
+  }
 }
 
 async function exportToStream(
@@ -169,8 +173,8 @@ function noteCaveats(totals: TableTotals, { note }: VerbCall): void {
     )
   }
   // `>=`, because the header takes a row too.
-  if (rows >= ROWS_MAX) {
-    note(`Spreadsheets show only the first ${number(ROWS_MAX)} rows of ${number(rows + 1)}.`)
+  if (rows >= SHEET_ROWS_MAX) {
+    note(`Spreadsheets show only the first ${number(SHEET_ROWS_MAX)} rows of ${number(rows + 1)}.`)
   }
   if (longestCell > CELL_LENGTH_MAX) {
     note(`Some texts are longer than ${number(CELL_LENGTH_MAX)} characters; Excel cuts them off.`)

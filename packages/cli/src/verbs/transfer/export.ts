@@ -29,6 +29,10 @@ export async function runExportVerb(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call
   const path = input.operands[0] === undefined ? '-' : String(input.operands[0])
   if (path === '-' && input.flag('resume')) throw invalid('--resume needs a FILE')
+  if (input.flag('table')) {
+    const loaded = require('../../cql/table-files') as typeof import('../../cql/table-files')
+    return loaded.runTableExport(call, path)
+  }
   const isTable = input.choice('format', EXPORT_FORMATS) === 'csv'
   if (!isTable && input.flag('separator')) throw invalid('--separator needs --format csv')
   const client = await call.connect()

@@ -39,8 +39,21 @@ export const importVerb: Verb = {
     {
       name: 'format',
       value: 'FORMAT',
-      summary: 'export, csv or json (default: recognised from the file)',
-      choices: ['export', 'csv', 'json'],
+      summary:
+        'export, csv or json (default: recognised from the file); with --table also cqlsh or dsbulk',
+      choices: ['export', 'csv', 'json', 'cqlsh', 'dsbulk'],
+    },
+    {
+      name: 'decimal',
+      value: 'MARK',
+      summary: 'with --table: point or comma, which decides what 1,234 means',
+      choices: ['point', 'comma'],
+    },
+    {
+      name: 'dates',
+      value: 'ORDER',
+      summary: 'with --table: dmy or mdy, which decides what 01/02/2026 means',
+      choices: ['dmy', 'mdy'],
     },
     {
       name: 'columns',
@@ -74,6 +87,8 @@ export const importVerb: Verb = {
     'import backup.jsonl.gz --verify --extra',
     'import customers.csv --key id --prefix customer:',
     'import prices.csv --key article --value price --ttl 7d',
+    'import orders.csv --table shop.orders',
+    'import copied.csv --table shop.orders --format cqlsh',
     'import redis://10.0.0.5:6379',
     'import redis://10.0.0.5:6379/2 --keyspace sessions',
     'import redis://10.0.0.5:6379 --verify --extra',
@@ -84,6 +99,7 @@ export const importVerb: Verb = {
     'FILE may be compressed with gzip or zstd; - is standard input. Existing values of the same keys are ' +
     'replaced, unless --stamps is given and they are newer. The first row of a table names its columns; all its ' +
     'values are text. With --verify it lists the differences, and exits with 1 if there are any. ' +
+    'With --table, the rows go into an existing CQL table, and FILE may be a directory. ' +
     'FILE may also be redis://[USER@]HOST[:PORT][/DATABASE]: it copies all keys, then follows changes until Ctrl-C. ' +
     'From cassandra://[USER@]HOST[:PORT]/KEYSPACE, or cassandras:// for TLS, ' +
     'it copies tables with their timestamps and expiries.',

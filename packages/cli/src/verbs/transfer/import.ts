@@ -1,7 +1,6 @@
 import { processClock } from '@cassiopeia/env'
-import { asUnknown, CassioError, ERROR_CODES, invalid, KEY_KINDS } from '@cassiopeia/protocol'
+import { CassioError, invalid, KEY_KINDS } from '@cassiopeia/protocol'
 import {
-  type CheckpointFile,
   type Difference,
   type ImportResult,
   isCassandraUrl,
@@ -15,7 +14,6 @@ import {
   type VerifyTotals,
 } from '@cassiopeia/transfer'
 import { requireKeys } from '../../access/require-keys'
-import { toCassioError } from '../../output/error'
 import { renderDifference, renderKeys } from '../../output/transfer'
 import { formatBytes, formatDuration } from '../../output/units'
 import { toJson } from '../../output/value'
@@ -25,7 +23,7 @@ import type { VerbCall, VerbInput, VerbOutcome } from '../verb'
 import { CASSANDRA_OPTIONS } from './cassandra-options'
 import { FileSource, type ImportSource } from './file-source'
 import { runRedisImport } from './import-redis'
-import { interrupted, meterOf } from './progress'
+import { explainPartial, interrupted, meterOf } from './progress'
 
 export async function runImportVerb(call: VerbCall): Promise<VerbOutcome> {
   const { input } = call
@@ -37,6 +35,13 @@ export async function runImportVerb(call: VerbCall): Promise<VerbOutcome> {
     const loaded = require('../../cql/run-import') as typeof import('../../cql/run-import')
     return loaded.runCassandraImport(call, path)
   }
+  if (input.flag('table') && from === undefined && !isSourceUrl(path)) {
+    checkFlags(input, path)
+    const loaded = require('../../cql/table-files') as typeof import('../../cql/table-files')
+    return loaded.runTableImport(call, path)
+  }
+  const ofTables = ['decimal', 'dates'].find((name) => input.flag(name))
+  if (ofTables !== undefined) throw invalid(`--${ofTables} needs a FILE and --table`)
   const surplus = CASSANDRA_OPTIONS.find(({ name }) => input.flag(name))
   if (surplus !== undefined)
     throw invalid(`--${surplus.name} is only for cassandra://HOST/KEYSPACE`)
@@ -134,7 +139,8 @@ class ImportJob {
         if (!isDry) firstPlace ??= placeOf(call)
       },
     }).catch((error: unknown) => {
-      throw error instanceof PartialImportError ? explainPartial(error, state) : error
+      if (!(error instanceof PartialImportError)) throw error
+      throw explainPartial(error.cause, renderKeys(error.imported), state)
     })
     if (!totals.complete) {
       const done = `${renderKeys(totals.keys + totals.skipped)} were imported`
@@ -257,17 +263,4 @@ class ImportJob {
 function count(number: number, what?: string): string {
   const text = number.toLocaleString('en')
   return what === undefined ? text : `${text} ${what}${number === 1 ? '' : 's'}`
-}
-
-/** Extends an error with the number of keys imported, and advice on how to continue. */
-function explainPartial(
-  { cause, imported }: PartialImportError,
-  state: CheckpointFile | undefined,
-): CassioError {
-  const error = toCassioError(cause)
-  const message = `${error.message}; ${renderKeys(imported)} were already imported`
-  const next = state?.canResume ? 'Then continue with --resume.' : ''
-  const hasDefaultAdvice = error.advice === ERROR_CODES.CASSIO_INVALID
-  const advice = [hasDefaultAdvice ? 'Correct the file.' : error.advice, next].join(' ').trim()
-  return asUnknown(error, { message, advice })
 }
