@@ -1,7 +1,9 @@
 /**
  * Exports rows with a column of every type from three nodes, and imports them into another table.
  *
- *   node test/deep/cql/table-round-trip.js [--rows 100000] [--formats csv,jsonl]
+ *   node test/deep/cql/table-round-trip.js [--rows 100000] [--formats csv,jsonl] [--nulls 0]
+ *
+ * --nulls makes this further share of the values null, which shortens a long run.
  *
  * During each command a node is killed. Then the command itself is killed, and resumed. A row's
  * bytes are a function of its number, so the check shares no conversion with the commands.
@@ -18,10 +20,12 @@ const { runSuite } = require('./suite')
 const { values: options } = parseArgs({
   options: {
     rows: { type: 'string', default: '100000' },
+    nulls: { type: 'string', default: '0' },
     formats: { type: 'string', default: 'csv,jsonl' },
   },
 })
 const [ROWS, FORMATS] = [Number(options.rows), options.formats.split(',')]
+const NULL_PERCENT = Number(options.nulls) * 100
 const ROWS_PER_PARTITION = 50
 const COMMAND_MS_MAX = 4 * 3_600_000
 const NAMES = ['k', 'c', 's', ...TYPES.map(({ name }) => name)]
@@ -42,6 +46,7 @@ function rowOf(n, samples) {
   }
   const k = Math.floor(n / ROWS_PER_PARTITION)
   const values = TYPES.map(({ type }, at) => {
+    if (next() % 100 < NULL_PERCENT) return null
     const size = RANDOM_SIZES[type]
     if (!size || next() % 2 === 0) return samples[next() % (samples.length + 1)]?.[at] ?? null
     const bytes = Buffer.allocUnsafe(size)
