@@ -31,7 +31,7 @@ const TYPES = [
   ['set<date>', ["{'2026-01-02', '2026-01-01'}"]],
   ['map<time, frozen<list<blob>>>', ["{'10:00:00': [0xcafe01], '11:00:00': []}"]],
   ['frozen<map<timestamp, bigint>>', ['{1000: 9007199254740993}', '{}']],
-  ['tuple<int, text, double>', ["(1, 'a', 0.5)", "(null, 'b', null)"]],
+  ['tuple<int, text, double>', ["(1, 'a', 0.5)"], ["(null, 'b', null)"]],
   ['place', [`{"Name": 'a: b', zip: 1}`, '{zip: 2}']],
   ['vector<float, 2>', ['[0.5, -1]'], ['[NaN, -0.0]']],
 ].map(([type, common, rare = []]) => ({ name: `a_${/\w+/.exec(type)}`, type, common, rare }))
