@@ -22,7 +22,7 @@ export interface Drawn {
 }
 
 /** Few values of each type, so that statements meet. No two of one type compare as equal. */
-const LITERALS: Readonly<Record<NativeName, readonly string[]>> = {
+export const LITERALS: Readonly<Record<NativeName, readonly string[]>> = {
   int: ['0', '1', '2', '-1', '7', '2147483647', '-2147483648'],
   bigint: ['0', '1', '-5', '4294967296', '9223372036854775807', '-9223372036854775808'],
   counter: ['0', '1', '2', '-3', '100'],

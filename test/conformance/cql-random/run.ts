@@ -46,7 +46,7 @@ const PAGES_MAX = 500
 /** Matches the message of the one server that refuses a statement, where that is known. */
 const KNOWN_REFUSALS = {
   ours: [
-    // Cassandra takes null as the lowest value in a slice, and ends a filter's `IN` at a null.
+    // Cassandra also takes null in a key's filter, and in a slice whose other bound is a tuple.
     /^Invalid null value in condition/,
     // Cassandra notices this only if the range has room for a row.
     /^Range deletions are not supported for specific columns/,
@@ -115,6 +115,13 @@ function overlooksUnsetItem({ text }: Step, ours: Answer, cassandras: Answer): b
   const name = /^Invalid unset value for column (.+)/.exec(ours.message ?? '')?.[1]
   const isTuple = cassandras.variables?.includes(`${name} tuple<`) === true
   return isTuple && text.includes(`${name} IN (`) && text.endsWith('ALLOW FILTERING')
+}
+
+/** Cassandra ignores the items of a filter's `IN` that follow a null. */
+function endsAtNull({ text, values }: Step, ours: Answer, cassandras: Answer): boolean {
+  const hasNull = /\bnull\b/i.test(text) || values?.includes(null) === true
+  const isFilter = / "?[^kc\W][\w ]*"? IN \(.*ALLOW FILTERING$/is.test(text)
+  return hasNull && isFilter && ours.error === undefined && cassandras.error === undefined
 }
 
 /** Cassandra takes an empty string or blob in `(a, b) IN …` for a value that is not set. */
@@ -317,7 +324,7 @@ export async function replay(server: Server, recorded: RecordedCase): Promise<st
     if (compared(answer) === compared(expected)) continue
     if (hasStatics && showsAnotherRow(step, answer, expected)) continue
     if (overlooksCondition(step, answer, expected) || printsMoreDigits(answer, expected)) continue
-    if (overlooksUnsetItem(step, answer, expected)) continue
+    if (overlooksUnsetItem(step, answer, expected) || endsAtNull(step, answer, expected)) continue
     if (isKnownRefusal(answer, expected) || overlooksUnsetBound(step, answer, expected)) {
       if (step.kind === 'select' || hasFailedCondition(expected)) continue
       break

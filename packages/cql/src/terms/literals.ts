@@ -10,9 +10,11 @@ import {
   compareDecimals,
   digitsCost,
   excerpt,
+  hasEmptyValue,
   integerValue,
   isCollectionType,
   itemType,
+  joinCollection,
   joinParts,
   joinVector,
   NATIVE,
@@ -171,11 +173,15 @@ export function listText(items: readonly Draft[]): string {
   return items.map((item) => item.text()).join(', ')
 }
 
-/** @param items For a map, keys and values alternate. */
+/**
+ * @param items For a map, keys and values alternate.
+ * @param isSelected A list in a selector may hold null, since any column may be null.
+ */
 export function collectionDraft(
   kind: 'list' | 'set' | 'map',
   items: readonly Draft[],
   scope: TermScope,
+  isSelected = false,
 ): Draft {
   const step = kind === 'map' ? 2 : 1
   const typeBy = (typeOf: (item: Draft) => CqlType | undefined): CqlType | undefined => {
@@ -218,6 +224,7 @@ export function collectionDraft(
       }))
       const parts = items.map((item, i) => item.bind(receivers[i % 2] as ColumnSpec))
       const join = (values: Value[], { work }: Bindings): Buffer => {
+        if (isSelected && kind === 'list') return joinCollection(type, values)
         if (values.includes(null)) throw invalid('null is not supported inside collections')
         return collectionValue(type, values as Buffer[], work)
       }
@@ -304,13 +311,21 @@ export function recordDraft(
         if (i === undefined) {
           throw invalid(`Unknown field '${field}' in value of user defined type ${type.name}`)
         }
-        parts[i] = draft.bind({
-          ...receiver,
-          name: `${name}.${field}`,
-          type: type.parts[i] as CqlType,
-        })
+        const fieldType = type.parts[i] as CqlType
+        const part = draft.bind({ ...receiver, name: `${name}.${field}`, type: fieldType })
+        parts[i] = draft.isMarker && !type.isFrozen ? emptyIfUnset(part, fieldType) : part
       }
       return combine(parts, `a field of user defined type ${type.name}`, joinParts)
+    },
+  }
+}
+
+/** As in Cassandra, an unset field of a user type that is not frozen gets the empty value. */
+function emptyIfUnset(marker: Expression, type: CqlType): Expression {
+  return {
+    evaluate(bindings) {
+      const value = marker.evaluate(bindings)
+      return value === undefined && hasEmptyValue(type) ? Buffer.alloc(0) : value
     },
   }
 }

@@ -126,7 +126,12 @@ function draftOf(node: Selector, context: Context): Draft {
       return markerDraft(node, context.scope, selection !== undefined)
     case 'list':
     case 'set':
-      return collectionDraft(node.kind, node.items.map(draft), context.scope)
+      return collectionDraft(
+        node.kind,
+        node.items.map(draft),
+        context.scope,
+        selection !== undefined,
+      )
     case 'map':
       return collectionDraft('map', node.entries.flat().map(draft), context.scope)
     case 'tuple':

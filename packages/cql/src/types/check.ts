@@ -3,11 +3,24 @@ import { isAscii, isUtf8 } from 'node:buffer'
 import { invalid } from '../common/errors'
 import type { Work } from '../common/work'
 import { compareValues } from './compare'
-import { joinCollection, joinParts, splitCollection, splitParts } from './composites'
+import {
+  joinCollection,
+  joinParts,
+  splitCollection,
+  splitParts,
+  splitWithNulls,
+} from './composites'
 import { numberCost } from './costs'
 import { readDuration } from './durations'
 import { NUMBER_BYTES_MAX, numberTooLong } from './numbers'
-import { type CollectionType, type CqlType, itemType, type VectorType } from './type'
+import {
+  type CollectionType,
+  type CqlType,
+  itemType,
+  type ListType,
+  type Value,
+  type VectorType,
+} from './type'
 import { uuidVersion } from './uuids'
 import { checkVectorEnd, fixedBytesOf, flatVectorType, splitVector } from './vectors'
 
@@ -25,6 +38,24 @@ const ELEMENTS_MAX = 131_072
  */
 export function checkValue(type: CqlType, value: Buffer, work?: Work): Buffer {
   return checkPart(type, value, work, undefined)
+}
+
+/** Validates the list that is bound to `IN ?`, and returns its items. These may be null. */
+export function checkChoices(type: ListType, list: Buffer, work?: Work): Value[] {
+  const tally = { elements: list.length < 4 ? 0 : list.readInt32BE(0) }
+  checkElements(tally.elements)
+  const items = splitWithNulls(type, list)
+  work?.countElements(items.length)
+  return items.map((item) => item && checkPart(type.element, item, work, tally))
+}
+
+/** Whether no bytes at all are a value of the type. */
+export function hasEmptyValue(type: CqlType): boolean {
+  try {
+    return checkValue(type, Buffer.alloc(0)).length === 0
+  } catch {
+    return false
+  }
 }
 
 /** @param outer Counts the elements of the whole value, if this is a part of it. */

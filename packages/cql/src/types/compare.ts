@@ -110,7 +110,7 @@ function compareCollections(type: CollectionType, a: Buffer, b: Buffer, work?: W
 
 function itemAt(collection: Buffer, at: number): Buffer {
   const length = collection.readInt32BE(at)
-  // Only the lists of `ttl` and `writetime` can hold null.
+  // Only the lists that selectors make can hold null.
   if (length < 0) throw invalid('null is not supported inside collections')
   return collection.subarray(at + 4, at + 4 + length)
 }

@@ -21,15 +21,20 @@ export function checkSize(bytes: number): void {
 /** The items of a serialized collection. For a map, keys and values alternate. */
 export function splitCollection(type: CollectionType, value: Buffer): Buffer[] {
   if (value.length === 0) return []
-  if (value.length < 4) throw invalid(`Not enough bytes to read a ${type.kind}`)
-  const count = value.readInt32BE(0) * (type.kind === 'map' ? 2 : 1)
-  const items = readParts(value, 4, count, type.kind)
-  if (items.length !== count) throw invalid(`Not enough bytes to read a ${type.kind}`)
+  const items = splitWithNulls(type, value)
   if (items.includes(null)) throw invalid('null is not supported inside collections')
   return items as Buffer[]
 }
 
-export function joinCollection(type: CollectionType, items: readonly Buffer[]): Buffer {
+export function splitWithNulls(type: CollectionType, value: Buffer): Value[] {
+  if (value.length < 4) throw invalid(`Not enough bytes to read a ${type.kind}`)
+  const count = value.readInt32BE(0) * (type.kind === 'map' ? 2 : 1)
+  const items = readParts(value, 4, count, type.kind)
+  if (items.length !== count) throw invalid(`Not enough bytes to read a ${type.kind}`)
+  return items
+}
+
+export function joinCollection(type: CollectionType, items: readonly Value[]): Buffer {
   const value = writeParts(items, 4)
   value.writeInt32BE(type.kind === 'map' ? items.length / 2 : items.length, 0)
   return value

@@ -168,6 +168,7 @@ function convert(type: CqlType, given: Json, work: Work): Value {
       )
     }
   }
+  if (json === '' && type.kind === 'boolean') return Buffer.of(0)
   if (typeof json === 'string') return parseCounted(type, json, work)
   if (type.kind === 'boolean') {
     if (typeof json !== 'boolean') throw mismatch(type, 'a boolean')

@@ -2,7 +2,14 @@ import { invalid } from '../../common/errors'
 import type { Column, Table } from '../../schema'
 import type { ColumnPart, Comparison, Operator } from '../../syntax'
 import { type Bindings, type PreparedTerm, prepareTerm, type TermScope } from '../../terms'
-import { type ColumnSpec, type CqlType, hasElements, type ListType, type Value } from '../../types'
+import {
+  type ColumnSpec,
+  type CqlType,
+  checkChoices,
+  hasElements,
+  type ListType,
+  type Value,
+} from '../../types'
 import type { Condition } from './change'
 import { isCollection, itemsOf } from './operations'
 import { columnNamed, elementOf, fieldOf, isKeyColumn, partOf, specOf } from './receivers'
@@ -113,11 +120,13 @@ function prepareValues(
   }
   const element = 'isFrozen' in receiver.type ? { ...receiver.type, isFrozen: true } : receiver.type
   const type: ListType = { kind: 'list', element, isFrozen: false }
-  const given = prepareTerm(comparison.values, partOf(receiver, 'in', type), scope)
-  return (bindings) => {
-    const list = given(bindings)
+  const marker = comparison.values
+  scope.countTerms(1)
+  scope.declare(marker, partOf(receiver, 'in', type))
+  return ({ values, work }) => {
+    const list = values[marker.index]
     if (list === undefined) throw invalid(UNSET)
     if (list === null) throw invalid('Invalid null list in IN condition')
-    return itemsOf(type, list)
+    return checkChoices(type, list, work)
   }
 }

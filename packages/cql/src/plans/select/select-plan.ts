@@ -4,7 +4,7 @@ import type { Column, Schema } from '../../schema'
 import type { Marker, SelectStatement } from '../../syntax'
 import { type Bindings, TermScope } from '../../terms'
 import { CqlLevel, type Execution, type Plan, type RowsResult, type TableReader } from '../plan'
-import { ALL_ROWS, rangesOf } from '../where/clustering-ranges'
+import { ALL_ROWS, selectedRanges } from '../where/clustering-ranges'
 import { checkPartitionKeys, keysWithin, partitionKeysOf, tokenRangeOf } from '../where/key-values'
 import { IndexedReader } from './indexed-reader'
 import { nearestExecution } from './nearest-order'
@@ -154,7 +154,7 @@ function keysOf({ where }: Query, execution: Execution): Buffer[] | undefined {
 }
 
 function boundRanges({ where: { clustering } }: Query, execution: Execution): ClusteringRange[] {
-  const bind = (bindings: Bindings) => rangesOf(clustering, bindings)
+  const bind = (bindings: Bindings) => selectedRanges(clustering, bindings)
   return execution.lists?.of(clustering, execution, bind) ?? bind(execution)
 }
 

@@ -78,6 +78,21 @@ export function rangesOf(parts: ClusteringParts, bindings: Bindings): Clustering
   )
 }
 
+/**
+ * Like `rangesOf`, but the bound of one column may be null. As in Cassandra, null lies before all
+ * rows in the table's order. So a program can read its first page with null as its position.
+ */
+export function selectedRanges(parts: ClusteringParts, bindings: Bindings): ClusteringRange[] {
+  const { slice } = parts
+  if (slice === undefined || slice.isTuple) return rangesOf(parts, bindings)
+  const [start, end] = firstColumn(slice).isDescending
+    ? (['upper', 'lower'] as const)
+    : (['lower', 'upper'] as const)
+  if (slice[end]?.isNull?.(bindings)) return []
+  const isOpen = slice[start]?.isNull?.(bindings)
+  return rangesOf(isOpen ? { ...parts, slice: { ...slice, [start]: undefined } } : parts, bindings)
+}
+
 function rangeOfPrefix(prefix: readonly Buffer[]): ClusteringRange {
   return { start: prefix, includesStart: true, end: prefix, includesEnd: true }
 }

@@ -6,10 +6,10 @@ import {
   type BoundValue,
   type ColumnSpec,
   type CqlType,
+  checkChoices,
   hasElements,
   type ListType,
   NATIVE,
-  splitCollection,
   splitParts,
   typeText,
 } from '../../types'
@@ -23,6 +23,8 @@ export type Values = (bindings: Bindings) => Buffer[]
 export interface Bound {
   readonly values: Values
   readonly isInclusive: boolean
+  /** Whether the bound is null, which `values` refuses. */
+  isNull?(bindings: Bindings): boolean
 }
 
 /** `CONTAINS x` has the part 'values', `CONTAINS KEY x` 'keys', and `m[k] = v` 'entries'. */
@@ -166,6 +168,15 @@ function present(value: BoundValue, name: string): Buffer {
   return value
 }
 
+function isNull(term: Term, { values }: Bindings): boolean {
+  return term.kind === 'null' || (term.kind === 'marker' && values[term.index] === null)
+}
+
+/** An `IN` outside the primary key may list null. That matches no row. */
+function mayListNull([column]: readonly Column[]): boolean {
+  return column!.position < 0
+}
+
 function hasDuration(type: CqlType): boolean {
   if ('parts' in type) return type.parts.some(hasDuration)
   if ('element' in type) return hasDuration(type.element)
@@ -287,14 +298,16 @@ class RelationReader {
         const choices = this.boundChoices(relation.values, columns, isTuple)
         return { kind: 'in', columns, isTuple, choices }
       }
-      const all = relation.values.map(prepare)
+      const terms = relation.values
+      const all = terms.map(prepare)
       if (all.length === 1) return { kind: 'equal', columns, isTuple, values: all[0] as Values }
-      return {
-        kind: 'in',
-        columns,
-        isTuple,
-        choices: (bindings) => all.map((one) => one(bindings)),
+      const choices = (bindings: Bindings): Buffer[][] => {
+        const kept = mayListNull(columns)
+          ? all.filter((_, at) => !isNull(terms[at]!, bindings))
+          : all
+        return kept.map((one) => one(bindings))
       }
+      return { kind: 'in', columns, isTuple, choices }
     }
     const { operator } = relation
     if (operator === 'CONTAINS' || operator === 'CONTAINS KEY') {
@@ -302,7 +315,11 @@ class RelationReader {
     }
     const values = prepare(relation.value)
     if (operator === '=') return { kind: 'equal', columns, isTuple, values }
-    const bound = { values, isInclusive: operator === '<=' || operator === '>=' }
+    const bound: Bound = {
+      values,
+      isInclusive: operator === '<=' || operator === '>=',
+      isNull: (bindings) => isNull(relation.value, bindings),
+    }
     return operator === '>' || operator === '>='
       ? { kind: 'slice', columns, isTuple, lower: bound, upper: undefined }
       : { kind: 'slice', columns, isTuple, lower: undefined, upper: bound }
@@ -318,11 +335,12 @@ class RelationReader {
     const parts = columns.map((column) => column.type)
     const element: CqlType = isTuple ? { kind: 'tuple', parts } : (parts[0] as CqlType)
     const type: ListType = { kind: 'list', element, isFrozen: false }
-    const list = this.term(marker, `in(${names})`, type)
-    return (bindings) =>
-      splitCollection(type, present(list(bindings), names)).map((item) =>
-        isTuple ? partsOf(item, columns) : [item],
-      )
+    // This only declares the marker. As an ordinary term, the list could not hold null.
+    this.term(marker, `in(${names})`, type)
+    return ({ values, work }) =>
+      checkChoices(type, present(values[marker.index], names), work)
+        .filter((item) => item !== null || !mayListNull(columns))
+        .map((item) => (isTuple ? partsOf(present(item, names), columns) : [present(item, names)]))
   }
 
   private tuple(term: Term, columns: readonly Column[]): Values {
