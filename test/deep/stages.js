@@ -153,6 +153,7 @@ const cqlOutside = {
       ...['gocql', 'jaeger', 'drivers', 'dsbulk --restore'],
       ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores', 'table-watch'],
       ...['table-files', 'table-round-trip'],
+      ...['cassandra-flag', 'janusgraph'],
     ].map((name) => {
       const [runner, ...flags] = name.split(' ')
       return { name, command: () => ({ args: [`test/deep/cql/${runner}.js`, ...flags] }) }

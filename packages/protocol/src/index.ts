@@ -352,6 +352,12 @@ export type { CallToken, KeyHash, Offset, Partition } from './cells/units'
 export { VOTE_BYTES, votesAgree, writeVote } from './cells/vote'
 export { formatAddress, type HostPort, isLoopbackHost, parseAddress } from './cluster/address'
 export {
+  CASSANDRA_DATACENTER,
+  CASSANDRA_PORT,
+  loopbackAdvice,
+  sharedHostWarning,
+} from './cluster/cassandra-defaults'
+export {
   BACKUP_TEXT_LENGTH_MAX,
   type ClusterBackups,
   describeGaps,

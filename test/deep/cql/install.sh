@@ -10,6 +10,7 @@ set -eu
 # programs.js reads these lines.
 gocql=2.1.2
 jaeger=1.75.0
+janusgraph=1.1.0
 temporal=1.31.2
 ycsb=1.0.3
 dsbulk=1.10.0
@@ -65,6 +66,10 @@ install_jaeger() {
   go test -vet=off -c -o ../jaeger.test ./internal/storage/integration
 }
 
+install_janusgraph() {
+  fetch_jars "org.janusgraph:janusgraph-cql:$janusgraph"
+}
+
 install_temporal() {
   enter_module "go.temporal.io/server@v$temporal"
   go test -vet=off -c -o ../temporal.test ./common/persistence/tests
@@ -118,6 +123,7 @@ install_langchain() {
 }
 
 all='gocql jaeger temporal ycsb dsbulk java_driver spring_data cqlsh express_cassandra langchain'
+all="$all janusgraph"
 for name in ${*:-$all}; do
   case " $all " in
     *" $name "*) ;;

@@ -20,7 +20,7 @@ const CONTACT_DEFAULT = '127.0.0.1:9000'
 
 const NO_CLUSTER_ADVICE =
   'No cluster is running in this folder. Start one with cassio cluster start --detach, or name a node of ' +
-  'another cluster with --contact.'
+  'another cluster with --contact. A node with --cassandra is at 127.0.0.1:9042.'
 
 /** Long enough for a cluster that is starting, and short enough to report an error quickly. */
 const CONNECT_TIMEOUT_MS = 2_000

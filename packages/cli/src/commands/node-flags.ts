@@ -130,12 +130,12 @@ export function parseNodeFlags(
 function missingFlags(texts: Readonly<Record<string, unknown>>): string[] {
   const ways = waysIn(texts)
   const flags = ways.map((way) => `--${way}`).join(' and ')
+  const hasDefaults = isOn(texts.cassandra)
+  const needsListen = !hasDefaults && (texts.join === undefined || texts.members !== undefined)
   return [
     ...(texts.data === undefined ? [`${labelOf('data')} is required`] : []),
-    ...(texts.listen === undefined && (texts.join === undefined || texts.members !== undefined)
-      ? [`${labelOf('listen')} is required`]
-      : []),
-    ...(ways.length === 0 ? [`one of these is required: ${WAYS_TEXT}`] : []),
+    ...(texts.listen === undefined && needsListen ? [`${labelOf('listen')} is required`] : []),
+    ...(ways.length === 0 && !hasDefaults ? [`one of these is required: ${WAYS_TEXT}`] : []),
     ...(ways.length > 1 && ways.includes('found')
       ? [`${flags} cannot be used together: ${WAYS_TEXT}`]
       : []),
@@ -203,6 +203,11 @@ function parseSwitch(text: string): boolean {
   const word = text.toLowerCase()
   if (word === 'true' || word === 'false') return word === 'true'
   throw new RangeError(`expected true or false, not ${JSON.stringify(text)}`)
+}
+
+/** Whether a switch is on. A variable or a settings file gives it as text. */
+export function isOn(value: unknown): boolean {
+  return String(value).toLowerCase() === 'true'
 }
 
 export function splitList(text: string): string[] {

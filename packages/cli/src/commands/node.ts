@@ -75,7 +75,7 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     if (error.code === 'CASSIO_REFUSED' || error.code === 'CASSIO_CORRUPT') removal.leave(error)
     else die('the node cannot go on')(error)
   })
-  const { memory } = parseNodeOptions(options)
+  const { memory, cassandra, datacenter } = parseNodeOptions(options)
   if (mustRestart(memory, flags, io, logger)) {
     logger.info('starting again, with the setting of glibc for little memory', MMAP_THRESHOLD)
     return restartNode(MMAP_THRESHOLD, stopping)
@@ -96,7 +96,17 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     if (isFirst) tuneMemory(memory)
     // `formed` rejects if the node is closed before the cluster has formed.
     node.formed.then(
-      ({ clusterId, epoch }) => void announce(io, log, { type: 'formed', clusterId, epoch }),
+      ({ clusterId, epoch, members }) => {
+        const others = new Set(members.map((member) => member.datacenter))
+        others.delete(datacenter)
+        if (cassandra && flags.datacenter === undefined && others.size > 0) {
+          logger.warn(
+            `--cassandra does not move existing nodes to ${datacenter}; give drivers their datacenter`,
+            { datacenters: [...others].join() },
+          )
+        }
+        void announce(io, log, { type: 'formed', clusterId, epoch })
+      },
       () => {},
     )
     const reason = await Promise.race([stopping, removal.reason])

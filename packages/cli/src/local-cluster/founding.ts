@@ -2,8 +2,8 @@ import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { nodePorts } from '@cassiopeia/env'
 import type { FoundedNode } from '@cassiopeia/server'
-import { addressOf } from './ports'
-import { nodeDirectory } from './state-file'
+import { addressOf, portOf } from './ports'
+import { nodeDirectory, portOfFolder } from './state-file'
 
 /** A cluster that was created in a local directory, as reconstructed from its nodes' data. */
 export interface Founding {
@@ -21,6 +21,8 @@ export interface Founding {
   readonly known: ReadonlyMap<number, FoundedWith>
   /** By port: the datacenter of each member. Absent while the cluster has only one datacenter. */
   readonly sites?: ReadonlyMap<number, string>
+  /** The datacenter of the first node, once the cluster has formed. */
+  readonly datacenter?: string | undefined
 }
 
 /** The settings that a node was first started with. Every later start must repeat them. */
@@ -110,7 +112,8 @@ function formedCluster(
   const sites = new Map(map.members.map(({ address, datacenter }) => [portOf(address), datacenter]))
   const withSites = map.scheme !== undefined || new Set(sites.values()).size > 1 ? { sites } : {}
   const lostPorts = ports.filter(isLost)
-  return { ports, replicationFactor, hasFormed: true, lostPorts, known, ...withSites }
+  const datacenter = sites.get(ports[0]!)
+  return { ports, replicationFactor, hasFormed: true, lostPorts, known, datacenter, ...withSites }
 }
 
 function unformedCluster(nodes: readonly FoundedNode[]): Founding {
@@ -125,10 +128,6 @@ function knownOf(nodes: readonly FoundedNode[]): ReadonlyMap<number, FoundedWith
       return [portOf(address), { members, replicationFactor }]
     }),
   )
-}
-
-function portOf(address: string): number {
-  return Number(address.slice(address.lastIndexOf(':') + 1))
 }
 
 /**
@@ -146,9 +145,7 @@ export function forgetUnformed(directory: string, foundings: readonly Founding[]
 
 function portsIn(directory: string): number[] {
   try {
-    return readdirSync(directory)
-      .filter((name) => /^[1-9]\d{0,4}$/.test(name))
-      .map(Number)
+    return readdirSync(directory).flatMap((name) => portOfFolder(name) ?? [])
   } catch {
     return []
   }

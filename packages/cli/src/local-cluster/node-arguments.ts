@@ -11,6 +11,8 @@ export interface ClusterPlan {
   readonly secretFile: string | undefined
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
+  /** Whether the nodes have Cassandra's defaults, and if possible an IP address each. */
+  readonly cassandra?: boolean
   /**
    * By port: the settings of each existing node's first start. The map is absent until the cluster
    * has formed. A node whose port is not in the map joins the existing nodes.
@@ -42,6 +44,7 @@ export function nodeArguments(plan: ClusterPlan, port: number): string[] {
     nodeLogPath(plan.directory, port),
     ...(plan.secretFile === undefined ? [] : ['--secret-file', plan.secretFile]),
     ...(plan.tls ? ['--tls', 'required'] : []),
+    ...(plan.cassandra ? ['--cassandra', 'true'] : []),
     ...siteFlags(plan, port),
     ...plan.nodeFlags,
   ]

@@ -12,6 +12,7 @@ import { join, resolve } from 'node:path'
 import type { ProcessIdentity } from '@cassiopeia/env'
 import { isDiskFull, makePrivateDirectory, PRIVATE_FILE, renameFileSync } from '@cassiopeia/env'
 import { CassioError } from '@cassiopeia/protocol'
+import { hasOwnHost, nameOf, portOf, splitPort } from './ports'
 
 /** `stat` counts a file's size on disk in blocks of this size. */
 const BLOCK_BYTES = 512
@@ -34,12 +35,15 @@ export interface ClusterState {
   readonly hasOwnSecret?: boolean
   /** Whether the nodes accept only TLS. */
   readonly tls?: boolean
+  /** Whether the cluster was created with --cassandra. */
+  readonly cassandra?: boolean
   /** A simulated delay, added to each message between datacenters. */
   readonly latencyMs?: number
   readonly nodes: readonly NodeState[]
 }
 
 export interface NodeState {
+  /** In the file, a node beyond 127.0.0.1 has its TCP port here, and also a `host`. */
   readonly port: number
   /** Null if the node is not meant to run. */
   readonly process: ProcessIdentity | null
@@ -59,7 +63,12 @@ export function caPath(directory: string): string {
 }
 
 export function nodeDirectory(directory: string, port: number): string {
-  return join(directory, String(port))
+  return join(directory, nameOf(port).replace(':', '-'))
+}
+
+/** The inverse of `nodeDirectory`. Returns undefined for a folder that is not a node's. */
+export function portOfFolder(name: string): number | undefined {
+  return /^(127\.0\.0\.\d+-)?[1-9]\d{0,4}$/.test(name) ? portOf(name.replace('-', ':')) : undefined
 }
 
 export function nodeLogPath(directory: string, port: number): string {
@@ -108,7 +117,10 @@ export function writeState(directory: string, state: ClusterState): void {
   makePrivateDirectory(directory)
   const path = statePath(directory)
   const draftPath = `${path}.${process.pid}`
-  const ours: ClusterState = { ...state, directoryId: directoryId(directory) }
+  const nodes = state.nodes.map((node) =>
+    hasOwnHost(node.port) ? { ...node, ...splitPort(node.port) } : node,
+  )
+  const ours: ClusterState = { ...state, nodes, directoryId: directoryId(directory) }
   const bytes = Buffer.from(`${JSON.stringify(ours, null, 2)}\n`)
   try {
     writeFileSync(draftPath, bytes, { mode: PRIVATE_FILE })
@@ -160,7 +172,11 @@ export function parseState(text: string): ClusterState | undefined {
     Array.isArray(state.nodes) &&
     state.nodes.length > 0 &&
     state.nodes.every(isNodeState)
-  return isValid ? state : undefined
+  return isValid ? { ...state, nodes: state.nodes.map(withoutHost) } : undefined
+}
+
+function withoutHost({ host, ...node }: NodeState & { readonly host?: string }): NodeState {
+  return host === undefined ? node : { ...node, port: portOf(`${host}:${node.port}`) }
 }
 
 function isNodeState(node: NodeState | null): boolean {

@@ -31,6 +31,7 @@ export function addNode(program: Command, io: Io, finish: Finish, withFlags: boo
       `
 Examples:
   cassio node --config /etc/cassiopeia/node.yaml
+  cassio node --cassandra --data ./node    (in place of a local Cassandra)
   cassio node --listen 127.0.0.1:9000 --members 127.0.0.1:9000,127.0.0.1:9001,127.0.0.1:9002 \\
     --data /var/lib/cassiopeia/9000
   cassio node --join 10.0.0.1:9000,10.0.0.2:9000 --data /var/lib/cassiopeia    (then: cassio members --add)
@@ -81,7 +82,7 @@ could not start or continue because of a passing problem: start it again.
 /** The flags that `--help` shows. The others are for tuning or for rare faults. */
 const USUAL_FLAGS: readonly string[] = Object.freeze([
   ...['listen', 'advertise', 'data', 'members', 'join', 'found', 'rf', 'partition-bits'],
-  ...['datacenter', 'rack', 'replicas', 'home', 'default-level'],
+  ...['cassandra', 'datacenter', 'rack', 'replicas', 'home', 'default-level'],
   ...['secret-file', 'tls', 'tls-cert', 'tls-key', 'tls-ca', 'tls-names'],
   ...['log-level', 'log-format', 'log-file', 'audit-log'],
   ...['sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],

@@ -99,6 +99,13 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
     )
     .option('--latency <DURATION>', 'delay of each message between datacenters, such as 40ms')
     .option('--base-port <PORT>', 'port of the first node; the others follow (default 9000)')
+    .addOption(
+      withEnvironment(
+        '--cassandra [true|false]',
+        'cassandra',
+        'replace a local Cassandra: datacenter1, and port 9042 of 127.0.0.1, 127.0.0.2 and so on',
+      ),
+    )
     .addOption(dataOption())
     .addOption(
       withEnvironment(
@@ -129,6 +136,7 @@ function addCluster(program: Command, io: Io, finish: Finish): void {
 Examples:
   cassio cluster start --nodes 5 --base-port 9100
   cassio cluster start --datacenters east=3,west=3 --latency 40ms
+  cassio cluster start --detach --cassandra
   cassio cluster start --detach --json
   cassio cluster start --detach --tls
   printf 'set ryan jiang\\nget ryan\\n' | cassio cluster start --shell
@@ -144,7 +152,7 @@ Examples:
     .argument('[N]', 'number of nodes (default 1)')
     .summary('start more nodes and move their share of the data to them')
     .description(
-      'Starts nodes that join the running cluster, on the ports after the others, and moves data to them ' +
+      'Starts nodes that join the running cluster, on the ports or addresses after the others, and moves data to them ' +
         'while the cluster serves requests. After Ctrl-C the move continues.',
     )
     .addOption(dataOption())
@@ -163,7 +171,7 @@ Examples:
     })
   cluster
     .command('remove')
-    .argument('<PORT...>', 'ports of the nodes')
+    .argument('<PORT...>', 'ports or addresses of the nodes')
     .summary('move the data of nodes to the others, and stop them')
     .description(
       'Moves the data of the nodes to the others while the cluster serves requests. Then it stops them and deletes ' +

@@ -1,6 +1,6 @@
-import { formatAddress, parseAddress } from '@cassiopeia/protocol'
+import { CASSANDRA_PORT, formatAddress, parseAddress } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE } from '@cassiopeia/server'
-import { splitList } from '../commands/node-flags'
+import { isOn, splitList } from '../commands/node-flags'
 import { configError } from '../commands/secret'
 import type { NearbyCluster } from '../local-cluster/nearby'
 import { type Texts, withSettingsFile } from './node-settings'
@@ -13,7 +13,7 @@ import { type Texts, withSettingsFile } from './node-settings'
 export async function nodeInFile(path: string, environment: Texts): Promise<NearbyCluster> {
   const { texts } = await withSettingsFile<Texts>({ config: path }, NODE_OPTION_TABLE, environment)
   const {
-    listen,
+    listen = isOn(texts.cassandra) && !texts.join ? `127.0.0.1:${CASSANDRA_PORT}` : undefined,
     advertise,
     members = '',
     join = '',

@@ -47,7 +47,7 @@ export async function withSettingsFile<Given extends Texts>(
 }
 
 /** The settings that `cluster start` itself reads from the nodes' settings file. */
-const OF_CLUSTER = Object.freeze(['rf', 'secretFile', 'secretFileAlso', 'tlsCa'])
+const OF_CLUSTER = Object.freeze(['cassandra', 'rf', 'secretFile', 'secretFileAlso', 'tlsCa'])
 
 /**
  * Returns the flags of `cluster start`, with missing ones taken from its settings file.

@@ -3,6 +3,7 @@ import { shellWord } from '@cassiopeia/env'
 import type { CassioError } from '@cassiopeia/protocol'
 import { planCluster } from '../../src/commands/cluster/plan'
 import type { Founding } from '../../src/local-cluster/founding'
+import { addressOf } from '../../src/local-cluster/ports'
 import type { ClusterState } from '../../src/local-cluster/state-file'
 
 const EARLIER: ClusterState = {
@@ -127,5 +128,36 @@ describe('cluster plan', () => {
     [{ basePort: '65535' }, /not all between/],
   ])('%j: is refused with the reason', (flags, message) => {
     expect(() => planCluster({ data: 'd', ...flags }, undefined)).toThrow(message)
+  })
+})
+
+describe('cluster plan with --cassandra', () => {
+  const flags = { data: 'data', cassandra: true }
+  const formedOn = (ports: readonly number[], datacenter = 'datacenter1'): Founding[] => [
+    { ports, datacenter, replicationFactor: 3, hasFormed: true, lostPorts: [], known: new Map() },
+  ]
+
+  test('a new cluster: has an address for each node, or else a port', () => {
+    const { ports } = planCluster(flags, EARLIER)
+    expect(ports.map(addressOf)).toEqual(['127.0.0.1:9042', '127.0.0.2:9042', '127.0.0.3:9042'])
+    expect(planCluster(flags, undefined, [], false).ports).toEqual([9042, 9043, 9044])
+    expect(planCluster({ ...flags, cassandra: 'false' }, undefined).ports[0]).toBe(9000)
+    expect(() => planCluster({ ...flags, cassandra: '5' }, undefined)).toThrow('true or false')
+  })
+
+  test.each([true, false])('a restart: keeps the addresses (own hosts: %s)', (hasHosts) => {
+    const { ports } = planCluster(flags, undefined, [], hasHosts)
+    const nodes = ports.map((port) => ({ port, process: null }))
+    const plans = [
+      planCluster({ data: 'data' }, { ...EARLIER, cassandra: true, nodes }, formedOn(ports)),
+      planCluster({ ...flags, nodes: '3' }, undefined, formedOn(ports)),
+    ]
+    for (const plan of plans) expect(plan).toMatchObject({ ports, cassandra: true })
+  })
+
+  test('a cluster that was created without the flag: is refused', () => {
+    for (const formed of [formedOn([9000, 9001, 9002]), formedOn([9042, 9043, 9044], 'dc1')]) {
+      expect(() => planCluster(flags, undefined, formed)).toThrow('created without --cassandra')
+    }
   })
 })

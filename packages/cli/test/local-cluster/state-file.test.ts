@@ -1,10 +1,12 @@
 import fs, { cpSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { portOf } from '../../src/local-cluster/ports'
 import {
   type ClusterState,
   nodeLogPath,
   parseState,
+  portOfFolder,
   readState,
   restoreState,
   statePath,
@@ -99,6 +101,15 @@ describe('state file', () => {
     ['a bad secret file', { ...STATE, secretFile: 5 }],
   ])('%s: is not a valid state', (_, state) => {
     expect(parseState(typeof state === 'string' ? state : JSON.stringify(state))).toBeUndefined()
+  })
+
+  test('a node beyond 127.0.0.1: is found again, as is its folder', () => {
+    const port = portOf('127.0.0.2:9042')
+    const nodes = [{ port, process: null }]
+    writeState(directory, { ...STATE, nodes })
+    expect(readState(directory)?.nodes).toEqual(nodes)
+    expect(nodeLogPath('data', port)).toBe(join('data', '127.0.0.2-9042', 'node.log'))
+    expect(['127.0.0.2-9042', '9042', 'secret'].map(portOfFolder)).toEqual([port, 9042, undefined])
   })
 
   test('logs: are in the data directory of their node', () => {

@@ -1,7 +1,10 @@
 import { type Logger, nodePortsWithHttp, type Ports } from '@cassiopeia/env'
 import { partitionOf, partitionOfKeyAt } from '@cassiopeia/placement'
 import {
+  CASSANDRA_DATACENTER,
+  CASSANDRA_PORT,
   type CassioError,
+  type ClusterMap,
   COLOCATED_KEY_PREFIX,
   COLOCATED_TOKEN_AT,
   FeatureLevel,
@@ -28,6 +31,7 @@ import {
 import { ClockWatch } from '../base/clock/clock-watch'
 import { restAfterMs } from '../base/clock/rest'
 import { Stamper } from '../base/clock/stamper'
+import { cassandraAddresses } from '../base/common/cassandra-addresses'
 import { Counters } from '../base/common/counters'
 import type { MemoryPlan } from '../base/common/memory-plan'
 import {
@@ -35,6 +39,7 @@ import {
   DEFAULT_PORT,
   DEFAULT_RACK,
   type NodeSettings,
+  UNKNOWN_ADDRESS,
   withOwnAddress,
 } from '../base/common/options'
 import { usesShortcut, withoutShortcuts } from '../base/common/shortcuts'
@@ -220,7 +225,7 @@ async function resolveLayout(
   try {
     const { map, host } = await joining.find()
     const { partitionBits, replicationFactor } = map
-    const own = formatAddress({ host, port: DEFAULT_PORT })
+    const own = await joiningAddress(given, host, map, ports)
     const settings = { ...withOwnAddress(given, own), partitionBits, replicationFactor }
     return { settings, joining }
   } catch (error) {
@@ -229,10 +234,26 @@ async function resolveLayout(
   }
 }
 
+/** The default address of a joining node that reaches the cluster from `host`. */
+async function joiningAddress(
+  { cassandra, listen }: NodeSettings,
+  host: string,
+  { members }: ClusterMap,
+  { network, logger }: Ports,
+): Promise<string> {
+  if (!cassandra || listen !== UNKNOWN_ADDRESS || !host.startsWith('127.')) {
+    return formatAddress({ host, port: cassandra ? CASSANDRA_PORT : DEFAULT_PORT })
+  }
+  const taken = members.map(({ address }) => address)
+  const [own] = await cassandraAddresses(1, taken, network, (text) => logger.warn(text, {}))
+  return own!
+}
+
 /** Omits a default datacenter or rack, so that old options still work after `--place`. */
-function givenPlace({ datacenter, rack }: NodeSettings): GivenPlace {
+function givenPlace({ cassandra, datacenter, rack }: NodeSettings): GivenPlace {
+  const usual = cassandra ? CASSANDRA_DATACENTER : DEFAULT_DATACENTER
   return {
-    ...(datacenter !== DEFAULT_DATACENTER && { datacenter }),
+    ...(datacenter !== usual && { datacenter }),
     ...(rack !== DEFAULT_RACK && { rack }),
   }
 }

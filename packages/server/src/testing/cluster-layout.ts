@@ -1,3 +1,4 @@
+import { CASSANDRA_DATACENTER } from '@cassiopeia/protocol'
 import type { NodeOptions } from '../base/common/options'
 import type { ClusterOptions } from './cluster-options'
 
@@ -13,7 +14,10 @@ export interface ClusterLayout {
 }
 
 /** @throws RangeError for numbers of nodes that are impossible, or that contradict each other. */
-export function layoutOf({ nodes, datacenters, node = {} }: ClusterOptions): ClusterLayout {
+export function layoutOf(options: ClusterOptions): ClusterLayout {
+  const { nodes, datacenters, node: given = {}, cassandra = given.cassandra } = options
+  const { datacenter = CASSANDRA_DATACENTER } = given
+  const node = cassandra ? { ...given, cassandra, datacenter } : given
   if (datacenters === undefined) {
     return { options: node, datacenters: Array(checked(nodes ?? 3)).fill(undefined) }
   }

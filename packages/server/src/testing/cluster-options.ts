@@ -16,6 +16,12 @@ export interface ClusterOptions {
    */
   readonly datacenters?: Readonly<Record<string, number>>
   /**
+   * Replaces a local Cassandra: the nodes are in 'datacenter1', and listen on port 9042 of
+   * 127.0.0.1, 127.0.0.2 and so on. If the system lacks these addresses, they use the next ports of
+   * 127.0.0.1, with a warning. A simulated cluster gets only the datacenter. Default false.
+   */
+  readonly cassandra?: boolean | undefined
+  /**
    * Options for every node, such as `replicationFactor` or `secret`. The cluster sets addresses,
    * members, directories and ports itself.
    */
@@ -49,7 +55,14 @@ export interface SimulatedClusterOptions extends ClusterOptions {
 // without a warning, a test with a misplaced `secret` would pass although its nodes have no secret.
 
 const SIMULATION_OPTIONS = ['seed', 'tuning', 'virtualTimers', 'virtualDate', 'latencyMs']
-const CLUSTER_OPTIONS = ['nodes', 'datacenters', 'node', 'simulated', ...SIMULATION_OPTIONS]
+const CLUSTER_OPTIONS = [
+  'nodes',
+  'datacenters',
+  'cassandra',
+  'node',
+  'simulated',
+  ...SIMULATION_OPTIONS,
+]
 
 /** The node options that a test cluster overwrites with its own values. */
 const OVERWRITTEN: readonly string[] = [

@@ -1,4 +1,5 @@
 import {
+  emitWarning,
   type Logger,
   nodePortsWithHttp,
   type Ports,
@@ -7,6 +8,7 @@ import {
   UnsyncedDisk,
 } from '@cassiopeia/env'
 import { CassioError, formatAddress, hideFields } from '@cassiopeia/protocol'
+import { cassandraAddresses } from '../base/common/cassandra-addresses'
 import type { NodeOptions } from '../base/common/options'
 import type { Node } from '../node/node'
 import { startNode } from '../node/start-node'
@@ -57,20 +59,21 @@ export class LoopbackCluster {
     const ports = { ...nodePortsWithHttp({ logger: silentLogger }), disk: new UnsyncedDisk() }
     for (let attempt = 1; ; attempt += 1) {
       const directory = await temporaryDirectory('cassiopeia')
-      const addresses = await freeAddresses(layout.datacenters.length, ports)
+      const addresses = await newAddresses(layout.datacenters.length, [], layout.options, ports)
       const sites = new NodeSites(layout)
       const cluster = new LoopbackCluster(addresses, layout.options, sites, directory, ports)
       try {
-        const nodes = await Promise.all(
-          addresses.map((_, index) => cluster.startNode(index, { foundImmediately: true })),
-        )
+        const starts = addresses.map((_, at) => cluster.startNode(at, { foundImmediately: true }))
+        // If one start fails, `close` must also find the nodes that start after the failure.
+        await Promise.allSettled(starts)
+        const nodes = await Promise.all(starts)
         await Promise.all(nodes.map((node) => node.formed))
         await cluster.whenConnected()
         return cluster
       } catch (error) {
         await cluster.close()
         const isTaken = (error as CassioError).code === 'CASSIO_ADDRESS_IN_USE'
-        if (!isTaken || attempt === ATTEMPTS_MAX) throw error
+        if (!isTaken || layout.options.cassandra || attempt === ATTEMPTS_MAX) throw error
       }
     }
   }
@@ -141,7 +144,9 @@ export class LoopbackCluster {
   }
 
   private async startNewcomer(changes: ClusterOptions['node']): Promise<number> {
-    const [address] = await freeAddresses(1, this.ports)
+    const [address] = await newAddresses(1, this.contactPoints, this.options, this.ports)
+    // A concurrent call may have chosen the same address.
+    if (this.contactPoints.includes(address!)) return this.startNewcomer(changes)
     const index = this.contactPoints.length
     ;(this.contactPoints as string[]).push(address!)
     const node = await this.startNode(index, changes)
@@ -187,7 +192,13 @@ export class LoopbackCluster {
   }
 }
 
-async function freeAddresses(count: number, { network }: Ports): Promise<string[]> {
+async function newAddresses(
+  count: number,
+  taken: readonly string[],
+  { cassandra }: Partial<NodeOptions>,
+  { network }: Ports,
+): Promise<string[]> {
+  if (cassandra) return cassandraAddresses(count, taken, network, emitWarning)
   const host = '127.0.0.1'
   const listeners = await Promise.all(
     Array.from({ length: count }, () => network.listen({ host, port: 0 }, (one) => one.destroy())),

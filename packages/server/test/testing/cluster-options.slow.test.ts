@@ -21,7 +21,7 @@ describe('test clusters: ignored options', () => {
     [{ sead: 7 }, /no option sead, and ignores it; did you mean seed\?$/],
     [
       { colour: 1 },
-      /no option colour, .*; its options: nodes, datacenters, node, simulated, seed, tuning, virtualTimers, virtualDate, latencyMs$/,
+      /no option colour, .*; its options: nodes, datacenters, cassandra, node, simulated, seed, tuning, virtualTimers, virtualDate, latencyMs$/,
     ],
     [{ members: ['a:1'] }, /no option members, and ignores it; its options/],
     [{ node: { dataDirectory: '/kept' } }, /ignores the node option dataDirectory/],

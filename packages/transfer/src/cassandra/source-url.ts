@@ -1,5 +1,5 @@
 import { formatAddress } from '@cassiopeia/env'
-import { invalid } from '@cassiopeia/protocol'
+import { CASSANDRA_PORT, invalid } from '@cassiopeia/protocol'
 
 /** A node of Cassandra, and one of its keyspaces. */
 export interface CassandraAddress {
@@ -11,7 +11,6 @@ export interface CassandraAddress {
   readonly password: string | undefined
 }
 
-const PORT_DEFAULT = 9_042
 const SCHEME = /^cassandra(s?):\/\//i
 const FORM = 'cassandra://[USER[:PASSWORD]@]HOST[:PORT]/KEYSPACE'
 
@@ -37,7 +36,7 @@ export function readCassandraUrl(text: string): CassandraAddress {
   try {
     return {
       host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
-      port: url.port === '' ? PORT_DEFAULT : Number(url.port),
+      port: url.port === '' ? CASSANDRA_PORT : Number(url.port),
       keyspace,
       isEncrypted: SCHEME.exec(text)![1] !== '',
       user: decodeURIComponent(url.username) || undefined,

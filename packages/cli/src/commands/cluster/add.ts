@@ -1,11 +1,18 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { shellWord } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CassioError, sharedHostWarning } from '@cassiopeia/protocol'
 import { findFoundings } from '../../local-cluster/founding'
 import { launch } from '../../local-cluster/launcher'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
-import { addressOf, portsFrom, takenPorts } from '../../local-cluster/ports'
+import {
+  addressOf,
+  HOST_STEP,
+  hasHostOf,
+  portsFrom,
+  splitPort,
+  takenPorts,
+} from '../../local-cluster/ports'
 import {
   type ClusterState,
   nodeDirectory,
@@ -98,10 +105,10 @@ async function startNodes(
   limits: { startTimeoutMs: number; signal: AbortSignal },
 ): Promise<{ plan: ClusterPlan; started: readonly number[] }> {
   const { plan, state } = await runningPlan(flags)
-  const added = await freePortsAfter(plan, count)
+  const added = await freePortsAfter(plan, count, io)
   const datacenter = flags.datacenter ?? plan.sites?.get(plan.ports[0]!)
   const sites = datacenter && new Map(added.map((port) => [port, datacenter]))
-  const grown = { ...plan, ...(sites && { sites }), ports: [...plan.ports, ...added] }
+  const grown = { ...plan, ...(sites && { sites }), ports: ascending(...plan.ports, ...added) }
   try {
     const { processes, failures } = await launch(grown, added, {
       ...limits,
@@ -113,7 +120,7 @@ async function startNodes(
     for (const failure of failures) say(io, failure)
     await Promise.all(processes.map((each) => each.release()))
     const started = processes.map(({ port }) => port)
-    const present = { ...grown, ports: [...plan.ports, ...started] }
+    const present = { ...grown, ports: ascending(...plan.ports, ...started) }
     writeState(flags.data, stateOf(present, state, processes))
     return { plan: present, started }
   } catch (error) {
@@ -122,12 +129,28 @@ async function startNodes(
   }
 }
 
+function ascending(...ports: number[]): number[] {
+  return ports.sort((a, b) => a - b)
+}
+
 /** Finds free ports. Skips ports with a former member's data, as such a node cannot rejoin. */
-async function freePortsAfter({ directory, ports }: ClusterPlan, count: number): Promise<number[]> {
+async function freePortsAfter(plan: ClusterPlan, count: number, io: Io): Promise<number[]> {
+  const { directory, ports, cassandra } = plan
   const free: number[] = []
-  for (let port = ports.at(-1)! + 1; free.length < count; port += 1) {
+  const takeIfFree = async (port: number): Promise<void> => {
     const isUsed = existsSync(join(nodeDirectory(directory, port), 'cluster-map'))
-    if (!isUsed && (await takenPorts(portsFrom(port, 1))).length === 0) free.push(port)
+    if (!isUsed && (await takenPorts([port])).length === 0) free.push(port)
   }
+  // The search begins at 127.0.0.1, where programs look for Cassandra.
+  for (let { port } = splitPort(ports[0]!); cassandra && free.length < count; port += HOST_STEP) {
+    if (ports.includes(port)) continue
+    if (!(await hasHostOf(port))) {
+      say(io, `warning: ${sharedHostWarning(splitPort(port).host)}`)
+      break
+    }
+    await takeIfFree(port)
+  }
+  const last = Math.max(...ports.map((port) => splitPort(port).port))
+  for (let port = last + 1; free.length < count; port += 1) await takeIfFree(portsFrom(port, 1)[0]!)
   return free
 }

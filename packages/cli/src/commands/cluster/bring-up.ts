@@ -1,10 +1,18 @@
 import { shellWord } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
-import { findFoundings, forgetUnformed } from '../../local-cluster/founding'
+import { CassioError, sharedHostWarning } from '@cassiopeia/protocol'
+import { type Founding, findFoundings, forgetUnformed } from '../../local-cluster/founding'
 import { type Launched, launch } from '../../local-cluster/launcher'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
 import type { NodeProcess } from '../../local-cluster/node-process'
-import { addressOf, describePorts, requireFreePorts } from '../../local-cluster/ports'
+import {
+  addressOf,
+  describePorts,
+  hasHostOf,
+  hasOwnHost,
+  nameOf,
+  requireFreePorts,
+  splitPort,
+} from '../../local-cluster/ports'
 import {
   type ClusterState,
   nodeDirectory,
@@ -44,7 +52,7 @@ export async function bringUp(
   const running = earlier?.nodes.filter(isNodeRunning) ?? []
   const listed = earlier?.nodes.map(({ port }) => port) ?? []
   const foundings = await findFoundings(flags.data, listed)
-  const plan = withSecretForTls(planCluster(flags, earlier, foundings), io)
+  const plan = withSecretForTls(await planForSystem(flags, earlier, foundings, io), io)
   if (earlier !== undefined && running.length > 0) requireSameCluster(plan, earlier, running.length)
   const founding = foundings.find(({ ports }) => ports.join() === plan.ports.join())
   const lostPorts = founding?.lostPorts ?? []
@@ -92,6 +100,23 @@ export async function bringUp(
   }
 }
 
+/** Plans the cluster. A new one stays on 127.0.0.1 if the system lacks one of its addresses. */
+async function planForSystem(
+  flags: PlanFlags,
+  earlier: ClusterState | undefined,
+  foundings: readonly Founding[],
+  io: Io,
+): Promise<ClusterPlan> {
+  const plan = planCluster(flags, earlier, foundings)
+  if (plan.known !== undefined) return plan
+  for (const port of plan.ports.filter(hasOwnHost)) {
+    if (await hasHostOf(port)) continue
+    say(io, `warning: ${sharedHostWarning(splitPort(port).host)}`)
+    return planCluster(flags, earlier, foundings, false)
+  }
+  return plan
+}
+
 /** Adds a secret file if the plan has TLS but no secret, since certificates derive from one. */
 function withSecretForTls(plan: ClusterPlan, io: Io): ClusterPlan {
   const hasSecret = (plan.secretFile ?? io.environment.CASSIO_SECRET) !== undefined
@@ -112,7 +137,7 @@ function describeLoss(plan: ClusterPlan, lostPorts: readonly number[]): string {
     `  if it was only moved: move it back, then cassio cluster start --detach --data ${data}`,
     `  if not: replace ${it}: ` +
       `cassio cluster add ${lostPorts.length} --data ${data}, then ` +
-      `cassio cluster remove ${lostPorts.join(' ')} --data ${data}`,
+      `cassio cluster remove ${lostPorts.map(plan.cassandra ? addressOf : nameOf).join(' ')} --data ${data}`,
   ].join('\n')
 }
 
@@ -151,7 +176,7 @@ function requireSameCluster(plan: ClusterPlan, earlier: ClusterState, running: n
   const latency = latencyMs + (plan.latencyMs ?? 0) > 0 ? `, --latency ${latencyMs}ms` : ''
   throw configError(
     `${running} of ${ports.length} nodes run in ${plan.directory} with other settings (ports ` +
-      `${ports.join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''}${latency})`,
+      `${ports.map(nameOf).join(', ')}, RF ${earlier.replicationFactor}${lacksTls ? ', no --tls' : ''}${latency})`,
     `stop them with: cassio cluster stop --data ${shellWord(plan.directory)}`,
   )
 }
@@ -169,6 +194,7 @@ export function stateOf(
     ...(plan.tls
       ? { tls: true, hasOwnSecret: plan.secretFile === secretPath(plan.directory) }
       : {}),
+    ...(plan.cassandra ? { cassandra: true } : {}),
     ...(plan.latencyMs ? { latencyMs: plan.latencyMs } : {}),
     nodes: plan.ports.map((port) => {
       const identity = started.find((each) => each.port === port)?.identity

@@ -1,11 +1,18 @@
 import { resolve } from 'node:path'
 import { shellWord } from '@cassiopeia/env'
-import { CassioError } from '@cassiopeia/protocol'
+import { CASSANDRA_DATACENTER, CASSANDRA_PORT, CassioError } from '@cassiopeia/protocol'
 import { type Founding, foundingOf } from '../../local-cluster/founding'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
-import { describePorts, portsFrom } from '../../local-cluster/ports'
+import {
+  describePorts,
+  HOST_STEP,
+  hasOwnHost,
+  portsFrom,
+  splitPort,
+} from '../../local-cluster/ports'
 import type { ClusterState } from '../../local-cluster/state-file'
 import { parseWholeNumber } from '../flags'
+import { isOn } from '../node-flags'
 import { configError } from '../secret'
 import { foundingReplicas, parseLatency, parseSites } from './sites'
 
@@ -17,6 +24,7 @@ export interface PlanFlags {
   readonly data: string
   readonly nodes?: string
   readonly basePort?: string
+  readonly cassandra?: boolean | string
   readonly rf?: string
   readonly datacenters?: string
   readonly latency?: string
@@ -51,12 +59,14 @@ const NODE_FLAGS = Object.freeze([
  * precedence, then the flags, then the settings of the `earlier` start, then the defaults. Pure.
  *
  * @param foundings The clusters whose data is in the directory.
+ * @param hasHosts Whether the system has a loopback address for each node.
  * @throws CassioError CASSIO_CONFIG; CASSIO_FOUNDING_MISMATCH if the flags contradict that data.
  */
 export function planCluster(
   flags: PlanFlags,
   earlier: ClusterState | undefined,
   foundings: readonly Founding[] = [],
+  hasHosts = true,
 ): ClusterPlan {
   const { datacenters, latency, rf, ...common } = flags
   const names = datacenters === undefined ? undefined : parseSites(datacenters)
@@ -64,7 +74,7 @@ export function planCluster(
     throw configError(`--datacenters has ${names.length} nodes, but --nodes is ${flags.nodes}`)
   }
   const sized = names === undefined ? flags : { ...common, nodes: `${names.length}` }
-  const plan = planNodes(sized, earlier, foundings)
+  const plan = planNodes(sized, earlier, foundings, hasHosts)
   const latencyMs = latency === undefined ? earlier?.latencyMs : parseLatency(latency)
   const delayed = latencyMs ? { ...plan, latencyMs } : plan
   if (names === undefined) return delayed
@@ -86,10 +96,14 @@ function planNodes(
   flags: PlanFlags,
   earlier: ClusterState | undefined,
   foundings: readonly Founding[],
+  hasHosts: boolean,
 ): ClusterPlan {
   const formed = foundings.filter(({ hasFormed }) => hasFormed)
   const listed = earlier?.nodes.map((node) => node.port)
-  const ports = planPorts(flags, foundingOf(foundings, listed)?.ports ?? listed)
+  const existing = foundingOf(foundings, listed)
+  const cassandra = isCassandra(flags, earlier, existing)
+  const before = existing?.ports ?? (cassandra === isOn(earlier?.cassandra) ? listed : undefined)
+  const ports = cassandra ? cassandraPorts(flags, before, hasHosts) : planPorts(flags, before)
   const founding = formed.find((each) => each.ports.join() === ports.join())
   if (founding === undefined && formed.length > 0) throw otherCluster(flags.data, formed)
   const unchanged = earlier?.nodes.length === ports.length
@@ -122,6 +136,7 @@ function planNodes(
     // Commands in other directories read this path from the state file, so it must be absolute.
     secretFile: secretFile === undefined ? undefined : resolve(secretFile),
     ...(flags.tls || earlier?.tls ? { tls: true } : {}),
+    ...(cassandra ? { cassandra } : {}),
     ...(founding === undefined ? {} : { known: founding.known }),
     ...(founding?.sites === undefined ? {} : { sites: founding.sites }),
     nodeFlags: NODE_FLAGS.flatMap(([name, flag]) => {
@@ -161,4 +176,43 @@ function planPorts(flags: PlanFlags, ports: readonly number[] | undefined): read
       ? (ports?.[0] ?? BASE_PORT_DEFAULT)
       : parseWholeNumber('--base-port', flags.basePort, 1, 65_535)
   return portsFrom(basePort, count)
+}
+
+/** Whether the cluster has --cassandra. That is decided when the cluster is created. */
+function isCassandra(
+  { cassandra, data }: PlanFlags,
+  earlier: ClusterState | undefined,
+  existing: Founding | undefined,
+): boolean {
+  if (!/^(true|false)$/i.test(String(cassandra ?? false))) {
+    throw configError(`--cassandra takes true or false, not ${JSON.stringify(cassandra)}`)
+  }
+  const had = earlier?.cassandra === true || existing?.ports.some(hasOwnHost) === true
+  const wanted = isOn(cassandra ?? had)
+  if (existing === undefined || wanted === had) return wanted
+  // The state file may have been deleted.
+  if (
+    wanted &&
+    existing.ports[0] === CASSANDRA_PORT &&
+    existing.datacenter === CASSANDRA_DATACENTER
+  )
+    return true
+  throw new CassioError(
+    'CASSIO_FOUNDING_MISMATCH',
+    `the cluster in ${data} was created ${had ? 'with' : 'without'} --cassandra, and starting it cannot change that`,
+    { advice: 'leave --cassandra out, or choose another --data for a new cluster' },
+  )
+}
+
+/** Plans one TCP port on consecutive addresses, or consecutive ports if the system lacks those. */
+function cassandraPorts(
+  flags: PlanFlags,
+  before: readonly number[] | undefined,
+  hasHosts: boolean,
+): readonly number[] {
+  const usual = splitPort(before?.[0] ?? CASSANDRA_PORT).port
+  const ports = planPorts({ ...flags, basePort: flags.basePort ?? String(usual) }, before)
+  if (!hasHosts) return ports
+  if (ports.length === before?.length && ports[0] === usual) return before
+  return ports.map((_, at) => ports[0]! + at * HOST_STEP)
 }

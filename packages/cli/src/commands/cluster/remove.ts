@@ -1,10 +1,15 @@
 import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import { REMOVE_FOLDER } from '@cassiopeia/env'
-import { CassioError, type ClusterMember, type MembersRequest } from '@cassiopeia/protocol'
+import {
+  CASSANDRA_PORT,
+  CassioError,
+  type ClusterMember,
+  type MembersRequest,
+} from '@cassiopeia/protocol'
 import { findFoundings, foundingOf } from '../../local-cluster/founding'
 import type { ClusterPlan } from '../../local-cluster/node-arguments'
-import { addressOf } from '../../local-cluster/ports'
+import { addressOf, hasOwnHost } from '../../local-cluster/ports'
 import { nodeDirectory, nodeLogPath, readState, writeState } from '../../local-cluster/state-file'
 import { isNodeRunning } from '../../local-cluster/stop-processes'
 import { ExitCode } from '../../process/exit-codes'
@@ -55,6 +60,10 @@ export async function remove(
     await whileLocked(flags.data, async () => forget(flags.data, ports, live))
     const removed = ports.map(addressOf)
     say(io, `${removed.join(', ')} ${ports.length === 1 ? 'has' : 'have'} left the cluster`)
+    if (plan.cassandra && ports.includes(CASSANDRA_PORT)) {
+      const [usual, other] = [CASSANDRA_PORT, staying.ports[0]!].map(addressOf)
+      say(io, `warning: drivers look for ${usual} by default; give them ${other}`)
+    }
     if (flags.json) {
       const addresses = staying.ports.map(addressOf)
       io.output.write(`${JSON.stringify({ directory: flags.data, addresses, removed, epoch })}\n`)
@@ -70,11 +79,13 @@ export async function remove(
 
 /** Returns the port of the node `name`, which is a port or an address. @throws CassioError */
 function portNamed(name: string, { directory, ports }: ClusterPlan): number {
-  const port = ports.find((each) => name === String(each) || name === addressOf(each))
+  // If nodes share a TCP port, its number alone names none of them.
+  const shortName: (port: number) => string = ports.some(hasOwnHost) ? addressOf : String
+  const port = ports.find((each) => name === shortName(each) || name === addressOf(each))
   if (port !== undefined) return port
   throw configError(
     `no node of the cluster in ${directory} is called ${name}`,
-    `Its nodes are ${ports.join(', ')}.`,
+    `Its nodes are ${ports.map(shortName).join(', ')}.`,
   )
 }
 

@@ -69,6 +69,7 @@ function announce(cluster: RunningCluster, flags: StartFlags, io: Io): void {
   const [first] = serving
   if (first !== undefined) {
     say(io, `its console, for a browser: ${plan.tls ? 'https' : 'http'}://${first}/`)
+    if (plan.cassandra) say(io, `for CQL: cassio cql, or any Cassandra driver at ${first}`)
     if (plan.tls) say(io, describeClients(plan, first))
   }
   const space = whitespaceIn(connectSettings(plan, io).secret ?? '')

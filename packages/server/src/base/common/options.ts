@@ -1,5 +1,7 @@
 import { type MemoryLimit, NodeUsage, ORDINARY_MEMORY, type Ports } from '@cassiopeia/env'
 import {
+  CASSANDRA_DATACENTER,
+  CASSANDRA_PORT,
   type CassioError,
   CONSISTENCY_LEVELS,
   type ConsistencyLevel,
@@ -57,6 +59,12 @@ export interface NodeOptions {
   readonly renameReservedKeys?: boolean | undefined
   /** Founds a cluster with this node alone, which others can join. Default false. */
   readonly found?: boolean | undefined
+  /**
+   * Takes the defaults that programs for Cassandra expect: `listen` is 127.0.0.1:9042, and
+   * `datacenter` is 'datacenter1'. Without `members` and `join`, the node founds a cluster. A node
+   * that joins uses port 9042, on loopback with an IP address of its own. Default false.
+   */
+  readonly cassandra?: boolean | undefined
   /**
    * Skips the wait in which a founding member without data listens for its former cluster. For
    * clusters that are certainly new, such as those of tests. Default false.
@@ -361,6 +369,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
   },
   join: { type: 'texts', optional: true, doc: 'Nodes of the cluster that this node joins.' },
   found: { type: 'flag', default: false, doc: 'Found a cluster with this node alone.' },
+  cassandra: {
+    type: 'flag',
+    default: false,
+    doc: "Take Cassandra's defaults, port 9042 and datacenter1; without members or join, found a cluster.",
+  },
   rejoin: {
     type: 'flag',
     default: false,
@@ -824,8 +837,21 @@ export type NodeSettings = {
   readonly clientOutputBytesMax: number
 }
 
+function withCassandraDefaults(options: NodeOptions): NodeOptions {
+  const { advertise, members, join } = options
+  // A joining node finds its address later, and an advertised one would not lead to loopback.
+  const isLocal = advertise === undefined && (join === undefined || members !== undefined)
+  return {
+    ...options,
+    listen: options.listen ?? (isLocal ? `127.0.0.1:${CASSANDRA_PORT}` : undefined),
+    found: options.found ?? (members ?? join) === undefined,
+    datacenter: options.datacenter ?? CASSANDRA_DATACENTER,
+  }
+}
+
 /** @throws CassioError CASSIO_CONFIG, with all mistakes at once. */
-export function parseNodeOptions(options: NodeOptions): NodeSettings {
+export function parseNodeOptions(given: NodeOptions): NodeSettings {
+  const options = given.cassandra === true ? withCassandraDefaults(given) : given
   const parsed = parseOptionTable<CurrentOptions, NodeSettings>(
     NODE_OPTION_TABLE,
     options,
@@ -923,7 +949,7 @@ export function withOwnAddress(settings: NodeSettings, address: string): NodeSet
 }
 
 /** A placeholder for `listen`, until a joining node has found out its own address. */
-const UNKNOWN_ADDRESS = '0.0.0.0:0'
+export const UNKNOWN_ADDRESS = '0.0.0.0:0'
 /** The port of a node that joins, unless its options name one. */
 export const DEFAULT_PORT = 9000
 

@@ -1,9 +1,11 @@
 import { configError, datacentersOf, type KeyspaceOptions } from '@cassiopeia/cql'
-import type { ClusterMap, Keyspace, KeyspaceSettings } from '@cassiopeia/protocol'
+import {
+  CASSANDRA_DATACENTER,
+  type ClusterMap,
+  type Keyspace,
+  type KeyspaceSettings,
+} from '@cassiopeia/protocol'
 import { DEFAULT_DATACENTER } from '../../../base/common/options'
-
-/** Scripts for a Cassandra with default settings have this name of a datacenter. */
-const CASSANDRAS_DATACENTER = 'datacenter1'
 
 type Replication = NonNullable<KeyspaceOptions['replication']>
 
@@ -65,7 +67,7 @@ function namedFactors(
   for (const [name, factor] of factors) {
     if (known.has(name)) {
       named.set(name, factor)
-    } else if (isUnnamed && name === CASSANDRAS_DATACENTER && !factors.has(DEFAULT_DATACENTER)) {
+    } else if (isUnnamed && name === CASSANDRA_DATACENTER && !factors.has(DEFAULT_DATACENTER)) {
       warn(`${name} was taken to mean ${DEFAULT_DATACENTER}, the only datacenter of this cluster.`)
       named.set(DEFAULT_DATACENTER, factor)
     } else {
