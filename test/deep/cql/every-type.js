@@ -2,7 +2,7 @@
 const { CqlLevel, loadClient } = require('@cassiopeia/cql')
 const { nodePorts } = require('@cassiopeia/env')
 
-/** Each type with literals that the files of cqlsh and DSBulk keep, and then those that they lose. */
+/** Each type with literals that cqlsh and DSBulk can write, and then those that they lose. */
 const TYPES = [
   ['ascii', ["'=1+1'", "'''=a'", "' a '", "'null'", "'#'"], ["''"]],
   [

@@ -108,8 +108,8 @@ class CsvLayout {
       if (name.trim() === '') return undefined
       throw invalid(
         `${place}: ${abbreviate(name)} is not one of the columns ${names.join(', ')}`,
-        "Rename it in the file, or list the file's columns with --columns, where - leaves one out. " +
-          "For a file of cqlsh's COPY, add --format cqlsh.",
+        "Rename it in the file, or list the file's columns with --columns, where - leaves " +
+          "one out. For a file of cqlsh's COPY, add --format cqlsh.",
       )
     })
     const twice = names.find((_, at) => this.targets.indexOf(at) !== this.targets.lastIndexOf(at))

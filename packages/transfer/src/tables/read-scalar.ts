@@ -38,7 +38,8 @@ export function readScalar(
     if (/\p{Surrogate}/u.test(given)) throw refusal(given, 'has half of a surrogate pair')
     return parseNative(type, given)
   }
-  const text = given.trim()
+  // Some locales write a typographic minus sign.
+  const text = given.trim().replace('\u2212', '-')
   if (kind === 'blob') return readBlob(text, spelling)
   // Java prints a duration of zero as nothing.
   const isZero = kind === 'duration' && (!isCell || spelling.format === 'dsbulk')

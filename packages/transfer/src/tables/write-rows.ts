@@ -90,7 +90,8 @@ function jsonOf(type: CqlType, value: Value): string {
       return `[${splitParts(value).map((part, at) => jsonOf(type.parts[at]!, part))}]`
     case 'user': {
       const parts = splitParts(value)
-      return `{${type.fieldNames.map((name, i) => memberOf(name, type.parts[i]!, parts[i] ?? null))}}`
+      const fieldOf = (name: string, i: number) => memberOf(name, type.parts[i]!, parts[i] ?? null)
+      return `{${type.fieldNames.map(fieldOf)}}`
     }
     case 'map': {
       const items = splitCollection(type, value).map((item, at) => {

@@ -99,6 +99,7 @@ test.each<[keyof typeof TYPES, string, string | RegExp, Options?]>([
   ['boolean', '2', /Unable to make boolean/],
   ['int', '""', 'null'],
   ['int', ' 5.00', '5'],
+  ['int', '\u22125', '-5'],
   ['int', '5.5', /Unable to make int/],
   ['int', '1.000', /separator of thousands/],
   ['int', '1.000', '1000', { decimal: 'comma' }],
