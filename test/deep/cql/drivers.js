@@ -1,20 +1,26 @@
 /**
- * Runs the drivers for Java, Go, Python and Node, and cqlsh, against three nodes that need TLS and
- * a password.
+ * Runs the drivers for Java, Go, Python, Node and Rust, and cqlsh, against three nodes that need
+ * TLS and a password.
  *
- *   node test/deep/cql/drivers.js [java|go|python|node …]
+ *   node test/deep/cql/drivers.js [--upgrading] [cqlsh|java|go|python|node|rust …]
+ *
+ * With `--upgrading`, the cluster stays at the feature level of 0.5.0, so that the drivers must
+ * step down to version 4 of the protocol. The programs find the highest version in VERSION_MAX.
  *
  * Each driver has a program in `drivers/`, whose arguments are the port and the file of the CA.
  * All programs follow these steps, and after each they print `waiting` and read a line:
  *
- * 1. They write keys to `spread.keys`, which has one replica, and print `route KEY HOST`.
+ * 1. With each version and compression that they have, they write and read the lines of
+ *    `values.txt`, many at a time.
+ *    Then they write keys to `spread.keys`, which has one replica, and print `route KEY HOST`.
  * 2. The third node is killed. They go on writing and reading `safe.keys` at QUORUM.
  * 3. The node has started again. They must come to use it.
  *
  * Routing is right if the keys that were sent to the third node are those that are lost with it.
  */
 const assert = require('node:assert/strict')
-const { writeFileSync } = require('node:fs')
+const { createHash } = require('node:crypto')
+const { copyFileSync, writeFileSync } = require('node:fs')
 const { homedir } = require('node:os')
 const { join } = require('node:path')
 const { Client, types } = require('cassandra-driver')
@@ -25,12 +31,24 @@ const { runSuite } = require('./suite')
 const SECRET = 'known to these three nodes'
 const USER = 'app'
 const KEYS = 60
+const IS_UPGRADING = process.argv.includes('--upgrading')
+const VERSION_MAX = IS_UPGRADING ? 4 : 5
+const compressorOf = (name) => join(folderOf('compressors'), name)
 const sourceOf = (name) => join(__dirname, 'drivers', name)
+
+/** What each driver needs of `install.sh`. */
+const NEEDS = {
+  cqlsh: ['cqlsh', 'compressors'],
+  java: ['java_driver', 'compressors'],
+  go: ['gocql'],
+  python: ['cqlsh', 'compressors'],
+  rust: ['rust_driver'],
+}
 
 /** For each driver, a function that returns the command line of its program. */
 const PROGRAMS = {
   java: () => {
-    const jars = join(folderOf('java_driver'), 'jars/*')
+    const jars = `${join(folderOf('java_driver'), 'jars/*')}:${compressorOf('jars/*')}`
     const quiet = '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn'
     return ['java', ...QUICK_JAVA, quiet, '-cp', jars, sourceOf('JavaDriver.java')]
   },
@@ -45,6 +63,22 @@ const PROGRAMS = {
   },
   python: () => [join(folderOf('cqlsh'), 'bin/python'), '-u', sourceOf('python-driver.py')],
   node: () => [process.execPath, sourceOf('node-driver.js')],
+  async rust() {
+    const cwd = folderOf('rust_driver')
+    const { CARGO_HOME, RUSTUP_HOME } = process.env
+    const env = { HOME: homedir(), CARGO_HOME, RUSTUP_HOME }
+    copyFileSync(sourceOf('rust/main.rs'), join(cwd, 'main.rs'))
+    await outputOf('cargo', ['build', '--offline'], { cwd, env })
+    return [join(cwd, 'target/debug/rust-driver')]
+  },
+}
+
+/** Texts that compress well and texts that do not, from one byte to several segments. */
+function valueLines() {
+  const noise = createHash('shake256', { outputLength: 300_000 }).digest('base64')
+  const prose = Array.from({ length: 30_000 }, (_, i) => `row ${i} of many, `).join('')
+  const sizes = [1, 20, 300, 1_000, 1_100, 5_000, 70_000, 131_020, 300_000]
+  return sizes.flatMap((size) => [noise.slice(0, size), prose.slice(0, size)])
 }
 
 /** Creates the keyspaces, the tables and a user. @returns the user's password. */
@@ -62,11 +96,11 @@ async function prepare(server, root) {
 }
 
 async function checkCqlsh({ port }, { directory, caFile, password }) {
-  const cqlsh = (given, input) =>
+  const cqlsh = (given, input, flags = [], PYTHONPATH = '') =>
     runProgram(
       join(folderOf('cqlsh'), 'bin/cqlsh'),
-      ['--ssl', '-u', USER, '-p', given, '--request-timeout=60', '127.0.0.1', `${port}`],
-      { cwd: directory, env: { SSL_CERTFILE: caFile }, input },
+      [...flags, '--ssl', '-u', USER, '-p', given, '--request-timeout=60', '127.0.0.1', `${port}`],
+      { cwd: directory, env: { SSL_CERTFILE: caFile, PYTHONPATH }, input },
     )
   const { code, output } = await cqlsh(
     password,
@@ -85,6 +119,19 @@ async function checkCqlsh({ port }, { directory, caFile, password }) {
   console.log('passed: cqlsh: statements, COPY in both directions, DESCRIBE')
   assert.match((await cqlsh('wrong', '')).output, /password are incorrect/)
   console.log('passed: cqlsh: a wrong password is refused')
+  // cqlsh has no option for compression. Its driver uses the library that it finds.
+  for (let version = 3; version <= VERSION_MAX; version += 1) {
+    for (const name of version < 5 ? ['none', 'lz4', 'snappy'] : ['none', 'lz4']) {
+      const value = `${name}${version}`.repeat(1_000)
+      const input = `SHOW VERSION; CONSISTENCY QUORUM;
+        INSERT INTO safe.keys (key, value) VALUES (9000, '${value}');
+        SELECT value FROM safe.keys WHERE key = 9000;\n`
+      const flags = version < VERSION_MAX ? [`--protocol-version=${version}`] : []
+      const shown = (await cqlsh(password, input, flags, compressorOf(name))).output
+      assert.ok(shown.includes(`protocol v${version}`) && shown.includes(` ${value}\n`), shown)
+      console.log(`passed: cqlsh: version ${version}, compression ${name}`)
+    }
+  }
 }
 
 /** Starts a driver's program. `nextStep()` resolves once the program waits again. */
@@ -94,16 +141,22 @@ function startDriver(name, [command, ...args], options) {
     output += text
   }
   const child = startProgram(command, args, { ...options, onOutput })
+  const passed = () => [...output.matchAll(/^passed: (.*)\n/gm)]
   let steps = 0
+  let printed = 0
   return {
     name,
     linesLike: (pattern) => [...output.matchAll(pattern)],
     async nextStep() {
       if (steps++ > 0) child.stdin.write('\n')
-      await until(`${name} ends its step ${steps}`, () => {
-        if (output.split('waiting\n').length > steps) return true
-        if (child.exitCode !== null) throw new Error(`${name} has ended:\n${output.slice(-2_500)}`)
-      })
+      while (output.split('waiting\n').length <= steps) {
+        await until(`${name} passes a check`, () => {
+          if (child.exitCode !== null) throw new Error(`${name} has ended`)
+          return passed().length > printed || output.split('waiting\n').length > steps
+        }).catch(({ message }) => assert.fail(`${message}:\n${output.slice(-2_000)}`))
+        for (const [, check] of passed().slice(printed)) console.log(`passed: ${name}: ${check}`)
+        printed = passed().length
+      }
     },
   }
 }
@@ -140,14 +193,18 @@ async function checkDrivers(server, directory, names) {
     sslOptions: { ca },
   })
   const password = await prepare(server, root)
-  if (names.includes('python')) await checkCqlsh(server, { directory, caFile, password })
+  if (names.includes('cqlsh')) await checkCqlsh(server, { directory, caFile, password })
 
+  writeFileSync(join(directory, 'values.txt'), valueLines().join('\n'))
+  const PYTHONPATH = ['lz4', 'snappy'].map(compressorOf).join(':')
+  const env = { PASSWORD: password, VERSION_MAX, PYTHONPATH }
   const drivers = []
-  for (const name of names) {
+  for (const name of names.filter((each) => each !== 'cqlsh')) {
     const command = [...(await PROGRAMS[name](directory)), `${port}`, caFile]
-    drivers.push(startDriver(name, command, { cwd: directory, env: { PASSWORD: password } }))
+    drivers.push(startDriver(name, command, { cwd: directory, env }))
     await drivers.at(-1).nextStep()
   }
+  if (drivers.length === 0) return
   await server.kill(2)
   await Promise.all(drivers.map((driver) => driver.nextStep()))
   const lost = await findLostKeys(root)
@@ -156,7 +213,6 @@ async function checkDrivers(server, directory, names) {
   await Promise.all(drivers.map((driver) => driver.nextStep()))
 
   for (const { name, linesLike } of drivers) {
-    for (const [, step] of linesLike(/^passed: (.*)$/gm)) console.log(`passed: ${name}: ${step}`)
     // Java's driver warns of all that it does not expect of a server.
     assert.deepEqual(linesLike(/^.* WARN .*(?:[Tt]oken|[Ss]chema|peer).*$/gm).flat(), [])
     const routes = linesLike(/^route (\d+) (\S+)$/gm)
@@ -166,8 +222,12 @@ async function checkDrivers(server, directory, names) {
   }
 }
 
-runSuite('drivers', ['java_driver', 'gocql', 'cqlsh'], (directory) => {
-  const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PROGRAMS)
+const given = process.argv.slice(2).filter((name) => !name.startsWith('--'))
+const names = given.length > 0 ? given : ['cqlsh', ...Object.keys(PROGRAMS)]
+const needs = new Set(names.flatMap((name) => NEEDS[name] ?? []))
+
+runSuite('drivers', needs, (directory) => {
   const options = { nodes: 3, secret: SECRET, flags: ['--tls', 'required'] }
+  if (IS_UPGRADING) options.flags.push('--feature-level-max', '7')
   return withServer(startNodes(directory, options), (it) => checkDrivers(it, directory, names))
 })

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Fetches and builds the outside programs of the stage cql-outside, each into a folder NAME-VERSION
 # of the cache directory. It skips what is installed. Without names it installs all programs, which
-# takes half an hour on two cores. It needs Go, Java 17 with Maven, Python and npm.
+# takes half an hour on two cores. It needs Go, Java 17 with Maven, Python, npm, and Rust with
+# OpenSSL's headers.
 # Cassandra itself comes from bench/peers/install.sh.
 #
 #   sh test/deep/cql/install.sh [NAME…]
@@ -15,6 +16,8 @@ temporal=1.31.2
 ycsb=1.0.3
 dsbulk=1.10.0
 java_driver=4.19.4
+rust_driver=1.9.0
+compressors=1
 spring_data=5.2.0
 cqlsh=6.2.2
 express_cassandra=2.9.1
@@ -100,6 +103,21 @@ install_java_driver() {
   fetch_jars "org.apache.cassandra:java-driver-core:$java_driver" org.slf4j:slf4j-simple:2.0.16
 }
 
+# drivers.js builds the program again, which takes seconds once its dependencies are compiled.
+install_rust_driver() {
+  cp "$here"/drivers/rust/* .
+  cargo add --quiet "scylla@=$rust_driver" --features openssl-010
+  cargo build --quiet
+}
+
+# The drivers for Java and Python compress only if they find these libraries.
+install_compressors() {
+  fetch_jars org.lz4:lz4-java:1.8.0 org.xerial.snappy:snappy-java:1.1.10.7
+  python3 -m venv .
+  bin/pip install --quiet --target lz4 lz4==4.4.4
+  bin/pip install --quiet --target snappy python-snappy==0.7.3
+}
+
 install_spring_data() {
   fetch_jars "org.springframework.data:spring-data-cassandra:$spring_data"
 }
@@ -123,7 +141,7 @@ install_langchain() {
 }
 
 all='gocql jaeger temporal ycsb dsbulk java_driver spring_data cqlsh express_cassandra langchain'
-all="$all janusgraph"
+all="$all janusgraph rust_driver compressors"
 for name in ${*:-$all}; do
   case " $all " in
     *" $name "*) ;;

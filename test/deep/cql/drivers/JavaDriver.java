@@ -13,6 +13,7 @@ import java.io.FileInputStream;
 import java.math.*;
 import java.net.*;
 import java.nio.ByteBuffer;
+import java.nio.file.*;
 import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
 import java.time.*;
@@ -23,6 +24,7 @@ import javax.net.ssl.*;
 
 /** The steps of ../drivers.js with Java's driver, and much of the driver's other work. */
 public class JavaDriver {
+  static final int VERSION_MAX = Integer.parseInt(System.getenv("VERSION_MAX"));
   static String[] arguments;
   static CqlSession session;
 
@@ -38,7 +40,13 @@ public class JavaDriver {
   }
 
   static void run() throws Exception {
+    for (int version = 3; version <= VERSION_MAX; version++) {
+      checkFraming(version, "none");
+      checkFraming(version, "lz4");
+      if (version < 5) checkFraming(version, "snappy");
+    }
     session = builder().build();
+    if (VERSION_MAX == 5) checkKeyspaceAndTime();
     checkNodes();
     checkSchemaEvents();
     checkTypes();
@@ -66,6 +74,10 @@ public class JavaDriver {
   }
 
   static CqlSessionBuilder builder() throws Exception {
+    return builder(DriverConfigLoader.programmaticBuilder());
+  }
+
+  static CqlSessionBuilder builder(ProgrammaticDriverConfigLoaderBuilder config) throws Exception {
     KeyStore trusted = KeyStore.getInstance(KeyStore.getDefaultType());
     trusted.load(null, null);
     CertificateFactory certificates = CertificateFactory.getInstance("X.509");
@@ -81,7 +93,9 @@ public class JavaDriver {
         .withLocalDatacenter("dc1")
         .withAuthCredentials("app", System.getenv("PASSWORD"))
         .withSslEngineFactory(new ProgrammaticSslEngineFactory(tls))
-        .withConfigLoader(DriverConfigLoader.programmaticBuilder()
+        .withConfigLoader(config
+            .withInt(DefaultDriverOption.NETTY_IO_SHUTDOWN_QUIET_PERIOD, 0)
+            .withInt(DefaultDriverOption.NETTY_ADMIN_SHUTDOWN_QUIET_PERIOD, 0)
             .withString(DefaultDriverOption.REQUEST_CONSISTENCY, "QUORUM")
             .withBoolean(DefaultDriverOption.REQUEST_DEFAULT_IDEMPOTENCE, true)
             .withDuration(DefaultDriverOption.METADATA_SCHEMA_WINDOW, Duration.ofMillis(50))
@@ -92,8 +106,44 @@ public class JavaDriver {
             .build());
   }
 
+  static void checkFraming(int version, String compression) throws Exception {
+    ProgrammaticDriverConfigLoaderBuilder config = DriverConfigLoader.programmaticBuilder()
+        .withString(DefaultDriverOption.PROTOCOL_COMPRESSION, compression);
+    // With Snappy, the driver must step down to version 4 by itself.
+    if (version != 4 || !compression.equals("snappy")) {
+      config.withString(DefaultDriverOption.PROTOCOL_VERSION, "V" + version);
+    }
+    try (CqlSession own = builder(config).build()) {
+      equal(version, own.getContext().getProtocolVersion().getCode());
+      PreparedStatement insert = own.prepare("INSERT INTO safe.keys (key, value) VALUES (?, ?)");
+      PreparedStatement select = own.prepare("SELECT value FROM safe.keys WHERE key = ?");
+      List<CompletionStage<Boolean>> checks = new ArrayList<>();
+      for (String line : Files.readAllLines(Path.of("values.txt"))) {
+        int key = 9000 + checks.size();
+        String value = "java" + version + compression + line;
+        checks.add(own.executeAsync(insert.bind(key, value))
+            .thenCompose(written -> own.executeAsync(select.bind(key)))
+            .thenApply(found -> value.equals(found.one().getString(0))));
+      }
+      for (CompletionStage<Boolean> check : checks) equal(true, check.toCompletableFuture().get());
+    }
+    System.out.println("passed: version " + version + ", compression " + compression);
+  }
+
+  static void checkKeyspaceAndTime() {
+    int now = (int) Instant.now().getEpochSecond() + 1_000;
+    String update = "UPDATE keys USING TTL 60 SET value = 'brief' WHERE key = 8000";
+    session.execute(SimpleStatement.newInstance(update).setKeyspace("safe").setNowInSeconds(now));
+    String text = "SELECT ttl(value) FROM keys WHERE key = 8000";
+    BoundStatement select =
+        session.prepare(SimpleStatement.newInstance(text).setKeyspace("safe")).bind();
+    equal(1, session.execute(select.setNowInSeconds(now + 59)).one().getInt(0));
+    equal(null, session.execute(select.setNowInSeconds(now + 60)).one());
+    System.out.println("passed: a statement's own keyspace and time");
+  }
+
   static void checkNodes() throws Exception {
-    equal(DefaultProtocolVersion.V4, session.getContext().getProtocolVersion());
+    equal(VERSION_MAX, session.getContext().getProtocolVersion().getCode());
     until(() -> countUp() == 3);
     Set<UUID> ids = new HashSet<>();
     for (Node node : session.getMetadata().getNodes().values()) {

@@ -7,9 +7,13 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	gocql "github.com/apache/cassandra-gocql-driver/v2"
+	"github.com/apache/cassandra-gocql-driver/v2/lz4"
+	"github.com/apache/cassandra-gocql-driver/v2/snappy"
 )
 
 var input = bufio.NewReader(os.Stdin)
@@ -26,11 +30,14 @@ func endStep(what string) {
 	check(err)
 }
 
-func connect(keyspace string) *gocql.Session {
+// connect lets the driver choose the version if that is 0.
+func connect(keyspace string, version int, compressor gocql.Compressor) *gocql.Session {
 	port, err := strconv.Atoi(os.Args[1])
 	check(err)
 	cluster := gocql.NewCluster("127.0.0.1")
 	cluster.Port = port
+	cluster.ProtoVersion = version
+	cluster.Compressor = compressor
 	cluster.Keyspace = keyspace
 	cluster.DefaultIdempotence = true
 	cluster.RetryPolicy = &gocql.SimpleRetryPolicy{NumRetries: 2}
@@ -50,8 +57,39 @@ func write(session *gocql.Session, key int) string {
 	return iter.Host().ConnectAddress().String()
 }
 
+func checkFraming(version int, name string, compressor gocql.Compressor) {
+	session := connect("safe", version, compressor)
+	defer session.Close()
+	lines, err := os.ReadFile("values.txt")
+	check(err)
+	var running sync.WaitGroup
+	for i, line := range strings.Split(string(lines), "\n") {
+		running.Add(1)
+		go func(key int, value string) {
+			defer running.Done()
+			check(session.Query("INSERT INTO keys (key, value) VALUES (?, ?)", key, value).Exec())
+			var found string
+			check(session.Query("SELECT value FROM keys WHERE key = ?", key).Scan(&found))
+			if found != value {
+				log.Fatalf("key %d has another value", key)
+			}
+		}(9000+i, fmt.Sprint("go", version, name, line))
+	}
+	running.Wait()
+	fmt.Printf("passed: version %d, compression %s\n", version, name)
+}
+
 func main() {
-	spread, safe := connect("spread"), connect("safe")
+	versionMax, err := strconv.Atoi(os.Getenv("VERSION_MAX"))
+	check(err)
+	for version := 3; version <= versionMax; version++ {
+		checkFraming(version, "none", nil)
+		checkFraming(version, "lz4", lz4.LZ4Compressor{})
+		if version < 5 {
+			checkFraming(version, "snappy", snappy.SnappyCompressor{})
+		}
+	}
+	spread, safe := connect("spread", 0, snappy.SnappyCompressor{}), connect("safe", 0, nil)
 	for key := 0; key < 60; key++ {
 		fmt.Println("route", key, write(spread, key))
 	}

@@ -13,14 +13,34 @@ async function endStep(what) {
   await once(process.stdin, 'data')
 }
 
-async function main() {
-  const client = new Client({
+function newClient(protocolOptions) {
+  return new Client({
     contactPoints: ['127.0.0.1'],
     localDataCenter: 'dc1',
-    protocolOptions: { port: Number(port) },
+    protocolOptions: { port: Number(port), ...protocolOptions },
     credentials: { username: 'app', password: process.env.PASSWORD },
     sslOptions: { ca: readFileSync(caFile) },
   })
+}
+
+/** The driver has neither version 5 nor compression. */
+async function checkFraming(maxVersion) {
+  const client = newClient({ maxVersion })
+  const writeAndRead = async (line, i) => {
+    const [key, value] = [9000 + i, `node${maxVersion}${line}`]
+    await client.execute('INSERT INTO safe.keys (key, value) VALUES (?, ?)', [key, value], OPTIONS)
+    const found = await client.execute('SELECT value FROM safe.keys WHERE key = ?', [key], OPTIONS)
+    assert.ok(found.first().value === value)
+  }
+  await Promise.all(readFileSync('values.txt', 'utf8').split('\n').map(writeAndRead))
+  assert.equal(client.controlConnection.protocolVersion, maxVersion)
+  await client.shutdown()
+  console.log(`passed: version ${maxVersion}, compression none`)
+}
+
+async function main() {
+  for (const version of [3, 4]) await checkFraming(version)
+  const client = newClient()
   const write = async (keyspace, key) => {
     const text = `INSERT INTO ${keyspace}.keys (key, value) VALUES (?, 'node')`
     const { info } = await client.execute(text, [key], OPTIONS)
