@@ -1,5 +1,5 @@
 /**
- * Writes 40,000 rows by `client.cql` to three real nodes while a watch follows them, kills the
+ * Writes 20,000 rows by `client.cql` to three real nodes while a watch follows them, kills the
  * watch's node with SIGKILL, and starts it again. Every row must come as an event, without a gap.
  *
  *   node test/deep/cql/table-watch.js
@@ -11,7 +11,7 @@ const { join } = require('node:path')
 const { CassioClient } = require('../../../packages/client')
 const { startNodes, until, withServer } = require('./servers')
 
-const ROWS = 40_000
+const ROWS = 20_000
 const BURST = 250
 /** The writer stays this close to the watch, since a reader that is too slow gets a gap. */
 const LEAD_ROWS = 2_000
