@@ -27,7 +27,7 @@ const STARTS_AGAIN = 'No interrupted run with this file was found, so it starts 
 export function runTableExport(call: VerbCall, path: string): Promise<VerbOutcome> {
   const { input, note } = call
   refuseWorkbook(path)
-  const ending = /\.([ct]sv)(?:\.gz|\.zst)?$/i.exec(path)?.[1]!.toLowerCase()
+  const ending = /\.([ct]sv)(?:\.gz|\.zst)?$/i.exec(path)?.[1]?.toLowerCase()
   const isCsv = (input.choice('format', ['export', 'csv', 'json']) ?? (ending && 'csv')) === 'csv'
   if (!isCsv && input.flag('separator')) throw invalid('--separator needs --format csv')
   const usual = ending === 'tsv' ? '\t' : ','

@@ -221,7 +221,8 @@ class RowWriter {
 
   /** A file repeats the static values in each row of a partition. They are written only once. */
   private withoutSameStatics(values: BoundValue[]): BoundValue[] {
-    const [{ columns }, { previous }] = [this.transfer.table, this]
+    const { columns } = this.transfer.table
+    const previous = this.previous
     this.previous = values
     const isSame = (at: number) =>
       values[at] === previous[at] || (values[at] && previous[at]?.equals(values[at]))
