@@ -90,9 +90,9 @@ const FAMILIES: readonly Family[] = [
       'UPDATE tab SET n = 1 WHERE k = 1 IF v IN $',
       ...filters('v = $ | v > $ | v < @ | v IN ($, @) | v IN (@, $) | v IN ?[$] | v IN $'),
       ...selectors(
-        'JSON v | to_json(v) | CAST(v AS text) | ttl(v), writetime(v) | (v, n) | [v] | {n: v}',
+        'JSON v | toJson(v) | CAST(v AS text) | ttl(v), writetime(v) | (v, n) | [v] | {n: v}',
       ),
-      ...each('SELECT … FROM tab WHERE k = 1', '(~) $ | to_json((~) $)'),
+      ...each('SELECT … FROM tab WHERE k = 1', '(~) $ | toJson((~) $)'),
       ...each(
         'SELECT … FROM tab WHERE k IN (1, 2, 3)',
         'count(v) | min(v) | max(v) | sum(v) | avg(v)',

@@ -80,8 +80,9 @@ test('cassio cql: a table, JSON and CSV, in pages', async () => {
 test('cassio cql: --keyspace default: selects that keyspace', async () => {
   const input = 'CREATE TABLE own (k int PRIMARY KEY); DROP TABLE "default".own;'
   expect(await run(['cql', '--keyspace', 'default'], { input })).toMatchObject({ code: 0 })
-  const environment = { CASSIO_KEYSPACE: 'default' }
-  expect(await run(['cql'], { input, environment })).toMatchObject({ code: 0 })
+  // The parser of arguments reads the variables of the process.
+  const variables = jest.replaceProperty(process, 'env', { CASSIO_KEYSPACE: 'default' })
+  expect(await run(['cql'], { input }).finally(variables.restore)).toMatchObject({ code: 0 })
 })
 
 test('cassio cql: errors name the file and the line, and end the script', async () => {
