@@ -51,7 +51,10 @@ module.exports = {
     return existsSync(ARCHIVES) ? undefined : 'bench/peers/install.sh'
   },
 
-  /** Callers may give `hosts`, `port`, `heap`, `settings` of cassandra.yaml, and `javaOptions`. */
+  /**
+   * Callers may give `hosts`, `port`, `heap`, `javaOptions`, `settings` of cassandra.yaml, and the
+   * `credentials` that those require.
+   */
   async start({ nodes, directory, cpus, port, settings, ...given }) {
     const { javaOptions = ['-XX:+UseG1GC'], heap = HEAP } = given
     const hosts = given.hosts ?? Array.from({ length: nodes }, (_, i) => `127.0.0.${i + 1}`)
@@ -84,7 +87,7 @@ module.exports = {
       )
     })
     const addresses = hosts.map((host) => `${host}:${clientPort}`)
-    return running(children, () => createTable(addresses), {
+    return running(children, () => createTable(addresses, given.credentials), {
       version: VERSION,
       settings: `commit log periodic (10 s), RF ${Math.min(nodes, 3)}, heap ${heap}, otherwise defaults`,
       addresses,
@@ -120,10 +123,11 @@ function configurationOf({ hosts, host, clientPort, peerPort, settings }) {
   })
 }
 
-async function createTable(addresses) {
+async function createTable(addresses, credentials) {
   const { Client } = require('cassandra-driver')
   const client = new Client({
     contactPoints: addresses,
+    credentials,
     localDataCenter: 'datacenter1',
     // Or it would look for the other nodes at 9042.
     protocolOptions: { port: Number(addresses[0].split(':')[1]) },

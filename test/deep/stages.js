@@ -153,7 +153,7 @@ const cqlOutside = {
       ...['gocql', 'jaeger', 'drivers', 'drivers --upgrading', 'dsbulk --restore'],
       ...['temporal-persistence', 'temporal-server', 'mappers', 'vector-stores', 'table-watch'],
       ...['table-files', 'table-round-trip'],
-      ...['cassandra-flag', 'janusgraph'],
+      ...['cassandra-flag', 'janusgraph', 'roles'],
     ].map((name) => {
       const [runner, ...flags] = name.split(' ')
       return { name, command: () => ({ args: [`test/deep/cql/${runner}.js`, ...flags] }) }

@@ -32,6 +32,8 @@ export {
   CATEGORIES,
   type Category,
   type ClusterAccess,
+  EVERY_KEYSPACE,
+  EVERY_KEYSPACE_NAME,
   GRANT_KINDS,
   type Grant,
   type GrantKind,
@@ -41,6 +43,7 @@ export {
   isTableGrant,
   isUserLimit,
   isUserName,
+  isWithheld,
   LIMIT_NAMES,
   NO_USERS,
   PREFIX_GRANTS,
@@ -49,6 +52,7 @@ export {
   parseStoredAccess,
   ROOT_USER,
   storedAccess,
+  TABLE_GRANTS,
   type TableGrant,
   type TlsRequirement,
   USER_LIMIT_MAX,
@@ -69,6 +73,7 @@ export {
 } from './access/http-token'
 export {
   hashPasswordSync,
+  mayHaveCqlPassword,
   PASSWORD_HASH_BYTES,
   passwordDigest,
   passwordSalt,
@@ -76,7 +81,6 @@ export {
 } from './access/password'
 export {
   type Ability,
-  EVERY_KEYSPACE,
   type KeyspacePermissions,
   neededForKey,
   type PermissionList,
@@ -84,6 +88,7 @@ export {
   type TablePermission,
 } from './access/permissions'
 export { PrefixSet } from './access/prefix-set'
+export { grantKey, needsRoles, partsOfKind, RoleGraph, roleNamesIn } from './access/roles'
 export { whitespaceDifference, whitespaceIn } from './access/secret-whitespace'
 export {
   type Caveat,

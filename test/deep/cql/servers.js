@@ -87,15 +87,16 @@ async function hasCassandra() {
 }
 
 /**
- * Starts a Cassandra without a login. In place of a single node it uses the one at
+ * Starts a Cassandra. In place of a single node without a login it uses the one at
  * `CASSIO_TEST_CASSANDRA=HOST:PORT`, unless that has another port than the fixed `port`.
  *
- * @param options The number of `nodes`; a fixed `port`; further `settings` of cassandra.yaml; and
- *   `java`, the options of Java, whose default suits a short run.
+ * @param options The number of `nodes`; a fixed `port`; further `settings` of cassandra.yaml; the
+ *   `credentials` that those require; and `java`, the options of Java, whose default suits a short run.
  * @returns a server that also has `kill(i)`, if it was started here.
  */
-async function startCassandra(directory, { nodes = 1, port, settings, java = QUICK_JAVA } = {}) {
-  const given = nodes === 1 ? process.env.CASSIO_TEST_CASSANDRA : undefined
+async function startCassandra(directory, options = {}) {
+  const { nodes = 1, port, settings, credentials, java = QUICK_JAVA } = options
+  const given = nodes === 1 && !credentials ? process.env.CASSIO_TEST_CASSANDRA : undefined
   const peer =
     given !== undefined && (port === undefined || given.endsWith(`:${port}`))
       ? { addresses: [given], stop: async () => {} }
@@ -103,6 +104,7 @@ async function startCassandra(directory, { nodes = 1, port, settings, java = QUI
           nodes,
           directory: mkdtempSync(join(directory, 'cassandra-')),
           port,
+          credentials,
           settings: { num_tokens: 1, auto_snapshot: false, ...settings },
           // Without the syncs, a change of the schema takes milliseconds instead of a second.
           javaOptions: [...java, '-Dcassandra.unsafesystem=true'],

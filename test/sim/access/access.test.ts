@@ -12,6 +12,9 @@ const EXPECTED = [
   'login token CASSIO_UNAUTHORIZED',
   'login password CASSIO_UNAUTHORIZED',
   'unconfirmed edit',
+  'select ok',
+  'insert CASSIO_FORBIDDEN',
+  'rivals GRANT ok and refused',
 ]
 
 describe('access: users change while nodes fail', () => {

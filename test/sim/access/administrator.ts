@@ -1,15 +1,11 @@
 import { type CassioClient, CassioError, narrowToken } from '@cassiopeia/client'
 import type { KeyedRandom } from '@cassiopeia/env'
-import type { AccessAnswer } from '@cassiopeia/protocol'
 import { type Credential, count, DAY_MS, KINDS, PREFIXES, STEADY, USERS } from './history'
-import { type AccessWorld, lasting, pick, ROOT } from './world'
+import { type AccessWorld, EDIT, lasting, pick, ROOT, type Wants } from './world'
 
-/** Longer than a change waits for the members, so that it can name those that are cut off. */
-const EDIT = { timeoutMs: 5_000 }
 /** Longer than all jumps of a run together. */
 const LONG_MS = 3_000 * DAY_MS
 
-type Wants = readonly (readonly [fact: string, isWanted: boolean])[]
 type Grant = { readonly kind: (typeof KINDS)[number]; readonly prefix: string }
 
 /** Changes users, grants, tokens and the TLS mode, one command at a time. */
@@ -75,24 +71,28 @@ export class Administrator {
       () => tokens[0] && this.revoke(pick(random, tokens)),
       async () => {
         const fact = `${user} enabled`
-        await this.edit(`disable ${user}`, [[fact, false]], access.disableUser(user, EDIT))
+        await this.world.edit(`disable ${user}`, [[fact, false]], access.disableUser(user, EDIT))
         await world.simulation.sleep(random.below(1_000))
-        await this.edit(`enable ${user}`, [[fact, true]], access.enableUser(user, EDIT))
+        await this.world.edit(`enable ${user}`, [[fact, true]], access.enableUser(user, EDIT))
       },
       async () => {
         const before = this.credentialsOf(user, 'password')
         const password = this.newPassword(user).text
         const call = access.setPassword(user, { ...EDIT, password })
-        lower(before, 'replacedEpoch', await this.edit(`set-password ${user}`, [], call))
+        lower(before, 'replacedEpoch', await this.world.edit(`set-password ${user}`, [], call))
       },
       async () => {
-        const epoch = await this.edit(`revoke-tokens ${user}`, [], access.revokeTokens(user, EDIT))
+        const epoch = await this.world.edit(
+          `revoke-tokens ${user}`,
+          [],
+          access.revokeTokens(user, EDIT),
+        )
         lower(this.credentialsOf(user, 'token'), 'endedEpoch', epoch)
       },
       () => {
         const mode = pick(random, ['required', 'optional'] as const)
         const wants: Wants = [['tls required', mode === 'required']]
-        return this.edit(`tls-${mode}`, wants, access.setTlsMode(mode, EDIT))
+        return this.world.edit(`tls-${mode}`, wants, access.setTlsMode(mode, EDIT))
       },
     ]
     return pick(random, steps)()
@@ -103,7 +103,7 @@ export class Administrator {
     const facts = ['exists', 'enabled', ...grants.map(({ kind, prefix }) => `${kind} ${prefix}`)]
     const wants: Wants = facts.map((fact) => [`${user} ${fact}`, true])
     const call = this.client.access.addUser(user, { ...EDIT, password: credential.text, grants })
-    await this.edit(`add ${user}`, wants, call)
+    await this.world.edit(`add ${user}`, wants, call)
     this.grants.set(user, grants)
     return credential
   }
@@ -111,7 +111,7 @@ export class Administrator {
   private async remove(user: string): Promise<void> {
     const grants = KINDS.flatMap((kind) => PREFIXES.map((prefix) => `${kind} ${prefix}`))
     const wants: Wants = ['exists', 'enabled', ...grants].map((fact) => [`${user} ${fact}`, false])
-    const epoch = await this.edit(
+    const epoch = await this.world.edit(
       `remove ${user}`,
       wants,
       this.client.access.removeUser(user, EDIT),
@@ -125,7 +125,7 @@ export class Administrator {
     const others = this.grants.get(user)!.filter((each) => each !== grant)
     this.grants.set(user, isGiven ? [...others, grant] : others)
     const fact = `${user} ${grant.kind} ${grant.prefix}`
-    return this.edit(
+    return this.world.edit(
       `${verb} ${fact}`,
       [[fact, isGiven]],
       this.client.access[verb](user, grant, EDIT),
@@ -164,24 +164,7 @@ export class Administrator {
 
   private async revoke(token: Credential): Promise<void> {
     const call = this.client.access.revokeToken(token.text, EDIT)
-    lower([token], 'endedEpoch', await this.edit(`revoke-token of ${token.user}`, [], call))
-  }
-
-  /** Records an edit. @returns its epoch; Infinity if the call has failed. */
-  private async edit(name: string, wants: Wants, call: Promise<AccessAnswer>): Promise<number> {
-    const { world } = this
-    const beginMs = world.nowMs
-    const result = await world.settle(name, call, EDIT.timeoutMs)
-    const isFailed = result instanceof CassioError
-    const answer = isFailed ? undefined : { ...result, atMs: world.nowMs }
-    world.history.edits.push({ name, wants: new Map(wants), beginMs, answer })
-    count(world.history, isFailed ? 'failed edit' : `edit ${name.split(' ')[0]}`)
-    if (answer?.pending.length) count(world.history, 'unconfirmed edit')
-    // A change with an unknown outcome may still be decided until its deadline.
-    if (isFailed && result.applied !== 'none' && result.code !== 'CASSIO_REFUSED') {
-      await world.simulation.sleep(Math.max(0, beginMs + EDIT.timeoutMs - world.nowMs))
-    }
-    return answer?.epoch ?? Number.POSITIVE_INFINITY
+    lower([token], 'endedEpoch', await this.world.edit(`revoke-token of ${token.user}`, [], call))
   }
 
   private newPassword(user: string): Credential {

@@ -4,6 +4,7 @@ import {
   count,
   factsOf,
   type Request,
+  TWIN,
   wallMsAt,
 } from './history'
 
@@ -31,6 +32,7 @@ export function check(history: AccessHistory): void {
   const facts = new Map([...history.maps].map(([epoch, { access }]) => [epoch, factsOf(access)]))
   checkEdits(history, facts)
   checkConfirmations(history)
+  checkRoles(history, facts)
   for (const request of history.requests) checkRequest(history, facts, request)
 }
 
@@ -50,6 +52,28 @@ function checkEdits({ edits, maps, violations }: AccessHistory, facts: FactsByEp
       }
     }
   }
+}
+
+/** No map has a cycle of roles, and `IF NOT EXISTS` never changes a password. */
+function checkRoles({ maps, violations }: AccessHistory, facts: FactsByEpoch): void {
+  const firstHashes = new Map<number, string>()
+  for (const [epoch, { access }] of maps) {
+    for (const { name, sinceEpoch, passwords } of access.users) {
+      if (rolesOf(name, facts.get(epoch)!).has(name)) violations.push(`cycle: ${name} in ${epoch}`)
+      if (!name.startsWith(TWIN)) continue
+      const hashes = Buffer.concat(passwords).toString('hex')
+      if (!firstHashes.has(sinceEpoch)) firstHashes.set(sinceEpoch, hashes)
+      if (firstHashes.get(sinceEpoch) !== hashes) violations.push(`password-reset: in ${epoch}`)
+    }
+  }
+}
+
+function rolesOf(user: string, facts: ReadonlySet<string>, found = new Set<string>()): Set<string> {
+  for (const fact of facts) {
+    const role = fact.startsWith(`${user} role `) && fact.split(' ')[2]
+    if (role && !found.has(role)) rolesOf(role, facts, found.add(role))
+  }
+  return found
 }
 
 /** A member that has confirmed an edit never uses an earlier map again, nor after a restart. */
@@ -138,10 +162,16 @@ function isGranted({ session, verb, key }: Request, { facts }: Candidate): boole
   // A scan is judged by the keys that it shows.
   if (kind === 'secret' || verb === 'scan') return true
   if (verb === 'users' || !prefixes.every((prefix) => key.startsWith(prefix))) return false
-  const has = (grant: string) =>
-    [...facts].some((fact) => `${user} ${grant} ${key}`.startsWith(fact))
-  const mayRead = has('read') || has('write')
-  const mayWrite = !isReadOnly && (has('write') || has('write-only'))
+  const holders = [user, ...rolesOf(user, facts)]
+  const may = (category: string, ...grants: string[]) =>
+    holders
+      .filter((name) => !facts.has(`${name} withholds ${category}`))
+      .flatMap((name) => grants.flatMap((grant) => [`${name} ${grant}`, `${name} * ${grant}`]))
+      .some((start) => [...facts].some((fact) => `${start} ${key}`.startsWith(fact)))
+  if (verb === 'select') return may('read', 'read-table')
+  if (verb === 'insert') return may('write', 'write-table')
+  const mayRead = may('read', 'read', 'write')
+  const mayWrite = !isReadOnly && may('write', 'write', 'write-only')
   if (verb === 'set') return mayWrite
   return verb === 'increment' ? mayRead && mayWrite : mayRead
 }

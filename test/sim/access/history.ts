@@ -6,6 +6,8 @@ import type { ClusterAccess } from '@cassiopeia/protocol'
 export const USERS = ['ann', 'bob', 'cy'] as const
 /** A user that no edit changes. It may write the keys with its name as their prefix. */
 export const STEADY = 'steady'
+/** Begins the names of the roles that two administrators create at the same time. */
+export const TWIN = 'twin'
 /** The prefixes of all keys and grants. One lies within another. */
 export const PREFIXES = ['a/', 'a/x/', 'b/', 'c/'] as const
 export const KINDS = ['read', 'write', 'write-only'] as const
@@ -46,7 +48,16 @@ export interface Session {
 /** A request, or one key that a scan or a watch has shown. */
 export interface Request {
   readonly session: Session
-  readonly verb: 'get' | 'set' | 'increment' | 'scan' | 'users' | 'scanned' | 'watched'
+  readonly verb:
+    | 'get'
+    | 'set'
+    | 'increment'
+    | 'scan'
+    | 'users'
+    | 'scanned'
+    | 'watched'
+    | 'select'
+    | 'insert'
   readonly key: string
   readonly beginMs: number
   readonly endMs: number
@@ -88,12 +99,18 @@ export function wallMsAt({ startWallMs, jumps }: AccessHistory, timeMs: number):
   return passed.reduce((sum, { byMs }) => sum + byMs, startWallMs + timeMs)
 }
 
-/** Lists a map's content as texts, such as 'ann exists', 'ann enabled' and 'ann write a/'. */
+/**
+ * Lists a map's content as texts, such as 'ann exists', 'ann enabled' and 'ann write a/'. A grant
+ * for all keyspaces is 'ann * write a/'.
+ */
 export function factsOf({ users, tls }: ClusterAccess): Set<string> {
-  const facts = users.flatMap(({ name, isEnabled, grants }) => [
+  const facts = users.flatMap(({ name, isEnabled, grants, withheld }) => [
     `${name} exists`,
     ...(isEnabled ? [`${name} enabled`] : []),
-    ...grants.map(({ kind, prefix }) => `${name} ${kind} ${prefix}`),
+    ...grants.map(
+      ({ kind, prefix, keyspaceId }) => `${name}${keyspaceId ? ' *' : ''} ${kind} ${prefix}`,
+    ),
+    ...withheld.map((category) => `${name} withholds ${category}`),
   ])
   return new Set(tls === 'required' ? [...facts, 'tls required'] : facts)
 }

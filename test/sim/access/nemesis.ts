@@ -8,6 +8,7 @@ export const FAULTS = [
   'isolate',
   'cut',
   'kill',
+  'leader',
   'power',
   'unset',
   'jump',
@@ -70,6 +71,15 @@ export class Nemesis {
 
   private kill(victim: number): Promise<void> {
     return this.crash([victim], 'kill')
+  }
+
+  /** Kills the Raft leader, or cuts it off, so that changes meet an election. */
+  private leader(fallback: number): Promise<void> {
+    const { cluster, running } = this.world
+    const leads = (index: number) =>
+      // biome-ignore lint/complexity/useLiteralKeys: the field is private
+      cluster.node(index)['services'].membership.changes.authority.isLeader
+    return this[pick(this.random, ['kill', 'isolate'] as const)](running.find(leads) ?? fallback)
   }
 
   private power(victim: number): Promise<void> {

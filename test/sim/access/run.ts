@@ -13,6 +13,7 @@ import { Caller } from './caller'
 import { check } from './checkers'
 import { type AccessHistory, DAY_MS, type Session, STEADY, USERS } from './history'
 import { Nemesis } from './nemesis'
+import { MEMBER, ROLE_MACHINES, Roles } from './roles'
 import { AccessWorld, ROOT, SECRET } from './world'
 
 /**
@@ -20,6 +21,7 @@ import { AccessWorld, ROOT, SECRET } from './world'
  *
  * - `Administrator` changes users, grants, tokens and the TLS mode;
  * - `Caller`s log in with current and outdated credentials, and ask for any key;
+ * - `Roles` changes roles, also by two administrators at the same time, and has a caller by CQL;
  * - `Nemesis` causes faults meanwhile;
  * - `check` judges each answer by the cluster maps that the nodes had at that time.
  */
@@ -85,7 +87,7 @@ async function runAndCheck(seed: number): Promise<AccessHistory> {
   }
   const world = new AccessWorld(cluster, history, await network.tls!.authorities([SECRET]))
   const callers = Array.from({ length: CALLERS }, (_, index) => `caller-${index}`)
-  for (const name of [...callers, 'steady-0', 'steady-1', 'probe', 'stalled']) {
+  for (const name of [...callers, 'steady-0', 'steady-1', 'probe', 'stalled', ...ROLE_MACHINES]) {
     simulation.process(name, { skewMs: (random.below(3) - 1) * DAY_MS })
   }
   const stopRecording = recordMaps(world)
@@ -108,6 +110,9 @@ async function live(world: AccessWorld, callers: readonly string[]): Promise<voi
   const sessions = steady.map((credential, index): Session => {
     return { machine: `steady-${index}`, credential, beginMs: world.nowMs }
   })
+  const roles = new Roles(world)
+  await roles.begin()
+  sessions.push({ machine: 'member', credential: MEMBER, beginMs: world.nowMs })
   const clients = sessions.map((session) => world.client(session))
   await Promise.all(clients.map((client) => client.connect()))
   const faults = new Nemesis(world, steady).run(world.nowMs + CHAOS_MS).finally(() => {
@@ -116,11 +121,12 @@ async function live(world: AccessWorld, callers: readonly string[]): Promise<voi
   await Promise.all([
     faults,
     administrator.run(),
+    roles.run(),
     ...callers.map((machine) => new Caller(world, machine).run()),
     ...sessions.map((each, index) => new Caller(world, each.machine).stay(clients[index]!, each)),
   ])
   await world.simulation.sleep(HEALING_MS)
-  for (const client of clients) {
+  for (const client of clients.slice(0, steady.length)) {
     await world.demand('liveness', 'a set by a client that has stayed', client.set(STEADY, 1))
   }
   await checkNewLogins(world, administrator)

@@ -1,9 +1,11 @@
 import { CassioClient, CassioError, type ClientOptions } from '@cassiopeia/client'
 import type { Connection, KeyedRandom, Network, Simulation } from '@cassiopeia/env'
+import type { AccessAnswer } from '@cassiopeia/protocol'
 import type { SimulatedCluster } from '@cassiopeia/server'
 import {
   type AccessHistory,
   type Credential,
+  count,
   type Session,
   type Validity,
   wallMsAt,
@@ -13,6 +15,10 @@ export const SECRET = 'the secret of a simulated cluster'
 export const CALL_TIMEOUT_MS = 2_000
 /** A call that settles later than this after its time limit hangs. */
 const LATE_MS = 100
+/** Longer than a change waits for the members, so that it can name those that are cut off. */
+export const EDIT = { timeoutMs: 5_000 }
+
+export type Wants = readonly (readonly [fact: string, isWanted: boolean])[]
 
 export function lasting(): Validity {
   return { endedEpoch: Number.POSITIVE_INFINITY, replacedEpoch: Number.POSITIVE_INFINITY }
@@ -104,6 +110,22 @@ export class AccessWorld {
     const tookMs = this.nowMs - beginMs
     if (tookMs > limitMs + LATE_MS) this.history.violations.push(`hang: ${what}: ${tookMs} ms`)
     return result
+  }
+
+  /** Records an edit. @returns its epoch; Infinity if the call has failed. */
+  async edit(name: string, wants: Wants, call: Promise<AccessAnswer>): Promise<number> {
+    const beginMs = this.nowMs
+    const result = await this.settle(name, call, EDIT.timeoutMs)
+    const isFailed = result instanceof CassioError
+    const answer = isFailed ? undefined : { ...result, atMs: this.nowMs }
+    this.history.edits.push({ name, wants: new Map(wants), beginMs, answer })
+    count(this.history, isFailed ? 'failed edit' : `edit ${name.split(' ')[0]}`)
+    if (answer?.pending.length) count(this.history, 'unconfirmed edit')
+    // A change with an unknown outcome may still be decided until its deadline.
+    if (isFailed && result.applied !== 'none' && result.code !== 'CASSIO_REFUSED') {
+      await this.simulation.sleep(Math.max(0, beginMs + EDIT.timeoutMs - this.nowMs))
+    }
+    return answer?.epoch ?? Number.POSITIVE_INFINITY
   }
 
   /** Awaits a call that must succeed. */

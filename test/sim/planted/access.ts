@@ -12,6 +12,7 @@ import { Login } from '../../../packages/server/src/cluster/access/login'
 import { PasswordGuard } from '../../../packages/server/src/cluster/access/password-guard'
 import { ConnectionSlot } from '../../../packages/server/src/cluster/access/user-quotas'
 import { all, type PlantedBug, replace } from './planted-bug'
+import { ROLE_BUGS, restoreWithoutWideGrants } from './roles'
 
 export interface AccessBug {
   readonly name: string
@@ -35,6 +36,7 @@ function judgeToken(change: (token: any, user: any) => object): () => void {
 
 /** Bugs in logins, permissions and TLS. */
 export const ACCESS_WORLD_BUGS: readonly AccessBug[] = [
+  ...ROLE_BUGS,
   {
     name: 'the revocation of one token is ignored',
     rule: 'no-permission',
@@ -151,6 +153,12 @@ export const ACCESS_BUGS: readonly PlantedBug[] = [
       seedsFactor: 10,
     }
   }),
+  {
+    name: 'access: a restore drops a grant for all keyspaces',
+    rig: 'tests',
+    suites: ['test/formats/roles'],
+    plant: restoreWithoutWideGrants,
+  },
   {
     name: 'access: a link between nodes outlives its certificate',
     rig: 'tests',

@@ -1,8 +1,10 @@
 import {
   isKeyspaceList,
   type KeyspaceSchema,
+  needsRoles,
   type PointGaps,
   pack,
+  parseStoredAccess,
   unpack,
 } from '@cassiopeia/protocol'
 import type { Lineage, Moment, SavedKeyspace } from '../cells/cell-source'
@@ -95,8 +97,13 @@ function isLineage(value: unknown): boolean {
   return isTable(nodes, [isText, isText]) && Array.isArray(members) && members.every(isText)
 }
 
-/** Earlier programs ignore `cqlSchemas`. They would restore all else, and report success. */
-export function versionOf({ cqlSchemas }: Manifest): ObjectVersion {
+/**
+ * 0.4.0 ignores `cqlSchemas`: it would restore all else, and report success. 0.5.0 would report
+ * roles as damage.
+ */
+export function versionOf({ cqlSchemas, access }: Manifest): ObjectVersion {
+  const users = access && parseStoredAccess(unpack(access))?.users
+  if (users?.some(needsRoles)) return ObjectVersion.withRoles
   return cqlSchemas === undefined ? ObjectVersion.first : ObjectVersion.withTables
 }
 

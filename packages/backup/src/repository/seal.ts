@@ -30,8 +30,8 @@ const BLOCK_BYTES_MAX = 256 * 1024 * 1024
 const BROTLI_QUALITY = 1
 
 const MAGIC = Buffer.from('CSBK')
-/** The versions in an object's header. Keys and blocks are the same in both. */
-export const ObjectVersion = Object.freeze({ first: 1, withTables: 2 })
+/** The versions in an object's header. Keys and blocks are the same in all. */
+export const ObjectVersion = Object.freeze({ first: 1, withTables: 2, withRoles: 3 })
 export type ObjectVersion = (typeof ObjectVersion)[keyof typeof ObjectVersion]
 const VERSION_AT = 4
 const IS_ENCRYPTED_AT = 5

@@ -2,6 +2,7 @@ import {
   type AccessAnswer,
   CassioError,
   type ClusterAccess,
+  EVERY_KEYSPACE,
   type Grant,
   grantRule,
   NO_USERS,
@@ -52,7 +53,7 @@ export async function restoreUsers(
   const { added } = await countUsers(target, point, onlyMissing)
   const { clusterId } = target.client.clusterMap()
   const moved = (grant: Grant): Grant[] => {
-    if (grant.keyspaceId === undefined) return [grant]
+    if (grant.keyspaceId === undefined || grant.keyspaceId === EVERY_KEYSPACE) return [grant]
     const keyspaceId = idOf(grant.keyspaceId)
     return keyspaceId === undefined ? [] : [{ ...grant, keyspaceId }]
   }

@@ -1,11 +1,14 @@
 import {
   DEFAULT_KEYSPACE,
+  EVERY_KEYSPACE,
   GRANT_KINDS,
   type Grant,
   invalid,
   isKeyspaceGrant,
   isPrivilege,
   isTableGrant,
+  partsOfKind,
+  RoleGraph,
   type UserInfo,
 } from '@cassiopeia/protocol'
 import { renderGrant, renderGrants, renderWhoami, userToJson, whoamiToJson } from '../output/access'
@@ -33,9 +36,10 @@ export async function runRevoke(call: VerbCall): Promise<VerbOutcome> {
   const { name, grant } = parseGrant(call)
   const { access } = await call.connect()
   // List the grants first: a retried revoke may report no change although it removed the grant.
-  const user = (await access.users(call.request)).users.find((each) => each.name === name)
+  const graph = new RoleGraph((await access.users(call.request)).users)
+  const user = graph.find(name)
   const answer = await access.revoke(name, grant, call.request)
-  const kept = user?.grants.filter((each) => !isSame(each, grant)) ?? []
+  const kept = user?.grants.filter((each) => !isRevoked(each, grant)) ?? []
   if (answer.changed === 0 && kept.length === (user?.grants.length ?? 0)) {
     const text = `nothing was changed: ${name} has no grant ${renderGrant(grant)}`
     const grants = user === undefined ? [] : userToJson(user).grants
@@ -43,7 +47,7 @@ export async function runRevoke(call: VerbCall): Promise<VerbOutcome> {
     return 'missing'
   }
   await reportChange(call, `${name} has lost the grant ${renderGrant(grant)}`, answer)
-  const wider = kept.filter((each) => covers(each, grant))
+  const wider = kept.filter((own) => graph.expand([own]).some((each) => covers(each, grant)))
   if (wider.length > 0) call.note(`warning: ${name} still has ${renderGrants(wider)}`)
   return 'found'
 }
@@ -58,6 +62,7 @@ function parseGrant({ input }: VerbCall): { name: UserInfo['name']; grant: Grant
     )
   }
   if (isPrivilege(kind) && prefix !== undefined) throw invalid(`${kind} takes no PREFIX`)
+  if (kind === 'role' && prefix === undefined) throw invalid('role needs the name of a role')
   if (isTableGrant(kind) && prefix === undefined) {
     throw invalid(`${kind} needs the name of a table; '' covers all tables of the keyspace`)
   }
@@ -70,23 +75,30 @@ function parseGrant({ input }: VerbCall): { name: UserInfo['name']; grant: Grant
   return { name: String(name), grant: { kind, prefix: Buffer.from(prefix ?? ''), ...place } }
 }
 
-function isSame(a: Grant, b: Grant): boolean {
-  return a.kind === b.kind && a.keyspace === b.keyspace && a.prefix.equals(b.prefix)
+/** Whether revoking `b` takes `a`, or a part of it. */
+function isRevoked(a: Grant, b: Grant): boolean {
+  return sharesKind(a, b) && a.keyspace === b.keyspace && a.prefix.equals(b.prefix)
 }
 
-/** Whether `wide` allows everything that `narrow` does. */
+function sharesKind(a: Grant, b: Grant): boolean {
+  return partsOfKind(a.kind).some((kind) => partsOfKind(b.kind).includes(kind))
+}
+
+/** Whether `wide` allows what `narrow` does. */
 function covers(wide: Grant, narrow: Grant): boolean {
-  if (isTableGrant(narrow.kind)) {
+  const hasKeyspace =
+    wide.keyspace === narrow.keyspace ||
+    wide.keyspaceId === EVERY_KEYSPACE ||
+    wide.kind === 'backup'
+  if (isTableGrant(narrow.kind) || narrow.kind === 'role') {
     if (wide.kind === 'backup') return narrow.kind === 'read-table'
-    return (
-      wide.kind === narrow.kind && wide.keyspace === narrow.keyspace && wide.prefix.length === 0
-    )
+    const hasName = wide.prefix.length === 0 || wide.prefix.equals(narrow.prefix)
+    return sharesKind(wide, narrow) && hasKeyspace && hasName
   }
   const hasKind =
     wide.kind === narrow.kind ||
     (wide.kind === 'write' && (narrow.kind === 'read' || narrow.kind === 'write-only')) ||
     (wide.kind === 'members' && narrow.kind === 'metrics') ||
     (wide.kind === 'backup' && (narrow.kind === 'metrics' || narrow.kind === 'read'))
-  const hasKeyspace = wide.keyspace === narrow.keyspace || wide.kind === 'backup'
   return hasKind && hasKeyspace && wide.prefix.equals(narrow.prefix.subarray(0, wide.prefix.length))
 }

@@ -10,7 +10,7 @@ const LIMIT_OPTIONS = Object.freeze({
   'requests-per-second': 'requestsPerSecond',
 })
 const OPTIONS_OF: Readonly<Record<string, readonly string[]>> = Object.freeze({
-  add: ['new-password-file', 'certificate', ...Object.keys(LIMIT_OPTIONS)],
+  add: ['new-password-file', 'certificate', 'no-login', ...Object.keys(LIMIT_OPTIONS)],
   password: ['new-password-file', 'off', 'revoke-tokens'],
   limit: Object.keys(LIMIT_OPTIONS),
   certificate: ['off'],
@@ -59,15 +59,17 @@ async function listRefusals(call: VerbCall, name: string | undefined): Promise<V
 
 async function add(call: VerbCall, name: string): Promise<VerbOutcome> {
   const byCertificate = call.input.flag('certificate')
+  const isEnabled = !call.input.flag('no-login')
   const limits = readLimits(call)
   const password = (await readNewPassword(call)) ?? (byCertificate ? null : undefined)
   const { access } = await call.connect()
   const answer = await access
-    .addUser(name, { ...call.request, password, byCertificate, limits })
+    .addUser(name, { ...call.request, password, isEnabled, byCertificate, limits })
     .catch((error) => adviseIfUnsure(error, call, name))
   if (answer.password !== undefined) call.note(`${name} was added. ${SHOWN_ONCE}`)
   await reportChange(call, answer.password ?? `${name} was added`, answer)
   call.note(`Give the user permissions, such as: cassio grant ${name} write PREFIX`)
+  if (!isEnabled) call.note(`Give it members: cassio grant USER role ${name}`)
   return 'found'
 }
 

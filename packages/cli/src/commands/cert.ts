@@ -81,7 +81,8 @@ export async function createNode(
 }
 
 export async function createClient(user: string, flags: CreateFlags, io: Io): Promise<number> {
-  if (!isUserName(user) || user === ROOT_USER) {
+  // X.509 limits a common name to 64 characters.
+  if (!isUserName(user) || user.length > 64 || user === ROOT_USER) {
     throw configError(`${JSON.stringify(user)} cannot be the name of a user with a certificate`)
   }
   const made = await sign(flags, io, (ca, days) => createClientCertificate(ca, user, { days }))

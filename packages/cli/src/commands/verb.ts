@@ -96,7 +96,9 @@ function verbOptions(verb: Verb, flags: VerbFlags): Map<string, OptionValue> {
   const given = flags as Readonly<Record<string, string | true | string[] | undefined>>
   const options = new Map<string, OptionValue>()
   for (const { name, isData } of optionsOf(verb)) {
-    const value = given[attributeName(name)]
+    // Commander stores --no-login as `login: false`.
+    const isNegated = name.startsWith('no-') && !given[attributeName(name.slice('no-'.length))]
+    const value = isNegated || given[attributeName(name)]
     if (value === undefined) continue
     options.set(name, isData && flags.escapes ? withEscapes(value) : value)
   }

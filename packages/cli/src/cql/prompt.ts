@@ -1,5 +1,6 @@
 import { createInterface } from 'node:readline'
 import { CqlLevel } from '@cassiopeia/cql'
+import { mayHaveCqlPassword } from '@cassiopeia/protocol'
 import { errorToJson, renderError } from '../output/error'
 import { renderMessage } from '../output/value'
 import { type Io, say } from '../process/io'
@@ -62,8 +63,15 @@ export async function runPrompt(shell: CqlShell, call: VerbCall, io: Io): Promis
   }
 
   let work = Promise.resolve()
+  let previous = ''
+  let hasPassword = false
   readline.on('line', (line) => {
-    history.add(line)
+    // A password may be on any later line of its statement.
+    hasPassword ||= mayHaveCqlPassword(`${previous}\n${line}`)
+    history.add(line, hasPassword)
+    const isLast = line.trimEnd().endsWith(';')
+    previous = isLast ? '' : line.trim() || previous
+    hasPassword &&= !isLast
     waiting.push(line)
     if (running === undefined) work = runWaiting()
   })

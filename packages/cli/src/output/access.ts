@@ -31,7 +31,7 @@ export function renderUsers(users: readonly UserInfo[], style: Style): string {
       return [
         name,
         isEnabled ? 'enabled' : style.red('disabled'),
-        ways.join(', ') || 'tokens only',
+        ways.join(', ') || (isEnabled ? 'tokens only' : 'none'),
         ...(hasLimits ? [limits === undefined ? 'none' : renderLimits(limits)] : []),
         renderGrants(grants) + without,
       ]
@@ -54,7 +54,8 @@ export function renderGrants(grants: readonly Grant[]): string {
 /** Formats a grant as the user would type it after `grant NAME`. */
 export function renderGrant({ kind, prefix, keyspace }: Grant): string {
   if (isPrivilege(kind)) return kind
-  return `${kind} ${renderPrefix(prefix)}${keyspace ? ` --keyspace ${keyspace}` : ''}`
+  const place = keyspace === '*' ? "'*'" : keyspace
+  return `${kind} ${renderPrefix(prefix)}${place ? ` --keyspace ${place}` : ''}`
 }
 
 function renderPrefix(prefix: Buffer): string {
@@ -95,7 +96,7 @@ export function renderWhoami(whoami: Whoami): string {
     }
   }
   for (const { kind, table, keyspace } of whoami.tables ?? []) {
-    prefixes.push(`${kind} ${table || "''"} in ${keyspace}`)
+    prefixes.push(`${kind} ${table || "''"} in ${keyspace === '*' ? 'all keyspaces' : keyspace}`)
   }
   const token = tokenId === undefined ? '' : ` ${tokenId}, until ${formatTime(expiresAtMs!)}`
   return renderFields([

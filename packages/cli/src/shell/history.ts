@@ -2,7 +2,7 @@ import { appendFileSync, chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { PRIVATE_FILE } from '@cassiopeia/env'
-import { TOKEN_PREFIX } from '@cassiopeia/protocol'
+import { mayHaveCqlPassword, TOKEN_PREFIX } from '@cassiopeia/protocol'
 
 const LINES_MAX = 1_000
 /** Longer lines, such as a pasted file, are not saved. */
@@ -15,10 +15,18 @@ const URL_WITH_PASSWORD = /cassandras?:\/\/[^\s:]*:\S*@/i
  * without a history.
  */
 export class History {
+  /** The list that readline got from `load`. It adds each typed line at the front. */
+  private recalled: string[] = []
+
   constructor(private readonly path: string | undefined) {}
 
   /** Returns the lines newest first, as readline expects. */
   load(): string[] {
+    this.recalled = this.read()
+    return this.recalled
+  }
+
+  private read(): string[] {
     if (this.path === undefined) return []
     try {
       const lines = readFileSync(this.path, 'utf8').split('\n').filter(Boolean)
@@ -34,7 +42,12 @@ export class History {
     }
   }
 
-  add(line: string): void {
+  /** @param hasPassword Such a line is not saved, and the arrow keys do not bring it back. */
+  add(line: string, hasPassword: boolean = mayHaveCqlPassword(line)): void {
+    if (hasPassword) {
+      if (this.recalled[0] === line) this.recalled.shift()
+      return
+    }
     if (this.path === undefined || line.trim() === '' || line.length > LINE_LENGTH_MAX) return
     // A line with a credential is never saved.
     if (line.includes(TOKEN_PREFIX) || URL_WITH_PASSWORD.test(line)) return

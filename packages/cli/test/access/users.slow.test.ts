@@ -31,6 +31,21 @@ describe('users, grant, revoke', () => {
     expect((await world.run('users remove ryan')).code).toBe(1)
   })
 
+  test('a role: has no password, and revoke says that a member still inherits a grant', async () => {
+    expect((await world.run('users add staff --no-login')).out).toBe('staff was added')
+    await world.run('users add mem --certificate')
+    await world.run('grant staff schema t --keyspace *')
+    await world.run('grant mem role staff')
+    await world.run('grant mem drop t')
+    expect((await world.run('revoke mem drop t')).err).toContain('mem still has role staff')
+    expect(await world.run('revoke staff drop t --keyspace *')).toMatchObject({ code: 0, err: '' })
+    expect((await world.run('users')).out).toMatch(
+      /role staff\nstaff +disabled +none +create t --keyspace '\*', alter t --keyspace '\*'$/,
+    )
+    expect((await world.run('grant mem role stuff')).err).toContain("stuff doesn't exist")
+    for (const name of ['staff', 'mem']) await world.run(`users remove ${name}`)
+  })
+
   test('users limit: each flag changes its own limit, and the list shows them', async () => {
     await world.run('users add lim --certificate --connections 5')
     await world.run('users limit lim --requests-per-second 100')

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
@@ -104,6 +104,23 @@ test('cassio cql: a prompt takes statements of several lines', async () => {
   const input = 'use shop\rSELECT big FROM items\rWHERE k = 1 AND c = 2;\rCONSISTENCY\rexit\r'
   const { code, out } = await run(['cql'], { input, isTTY: true })
   expect([code, out]).toEqual([0, expect.stringMatching(/big\n -5\nLOCAL_QUORUM\n/)])
+})
+
+test('cassio cql: a password: reaches neither the history nor an error', async () => {
+  const environment = { CASSIO_HISTORY: join(folder, 'history') }
+  const lines = ['CREATE', 'ROLE r WITH PASSWORD =', "'hunter'", ';', 'LIST ROLES;']
+  // The arrow key skips the line with the password, and repeats the list.
+  lines.push("ALTER USER r WITH PASSWORD 'hunter';", '\u001b[A', 'exit', '')
+  await run(['cql'], { input: lines.join('\r'), isTTY: true, environment })
+  const saved = readFileSync(join(folder, 'history_cql'), 'utf8')
+  expect(saved).toBe('CREATE\nLIST ROLES;\nLIST ROLES;\nexit\n')
+
+  const text = "ALTER ROLE r WITH PASSWORD 'hunter'"
+  for (const line of [`cql "${text}"`, `cql "${text}`, `cql ${text}`, text]) {
+    expect((await run(['shell'], { input: line })).err).toMatch(/^(?!.*hunter).*error/s)
+  }
+  await run(['shell'], { input: `cql "${text}"\rLOGIN r hunter\rexit\r`, isTTY: true, environment })
+  expect(readFileSync(environment.CASSIO_HISTORY, 'utf8')).toBe('exit\n')
 })
 
 deepTest('cassio import: from CQL with TLS and a password, which no message shows', async () => {

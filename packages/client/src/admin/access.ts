@@ -36,11 +36,11 @@ export interface GrantRequest {
   /** The kind of access that the grant permits. */
   readonly kind: GrantKind
   /**
-   * The prefix of keys or channels, or the whole name of a CQL table; '' for all. Grants on keys,
-   * channels and tables require it.
+   * The prefix of keys or channels, or the whole name of a CQL table; '' for all. For the kind
+   * 'role', the role's name. Grants on keys, channels, tables and roles require it.
    */
   readonly prefix?: Key | undefined
-  /** The keyspace of a grant on keys or tables. Default: 'default'. */
+  /** The keyspace of a grant on keys or tables, or '*' for all keyspaces. Default: 'default'. */
   readonly keyspace?: string | undefined
 }
 
@@ -61,6 +61,8 @@ export interface SetPasswordOptions extends PasswordOptions {
 
 /** Options of `addUser`. */
 export interface AddUserOptions extends PasswordOptions {
+  /** False adds a role that cannot log in, and generates no password. Default true. */
+  readonly isEnabled?: boolean | undefined
   /** Whether a client certificate with the user's name logs the user in. Default false. */
   readonly byCertificate?: boolean | undefined
   /** The user's permissions. Default: none. */
@@ -102,6 +104,7 @@ const SHARED_NAMES = [...OptionNames.call, 'password']
 const PASSWORD_NAMES: ReadonlySet<string> = new Set([...SHARED_NAMES, 'revokeTokens'])
 const USER_NAMES: ReadonlySet<string> = new Set([
   ...SHARED_NAMES,
+  'isEnabled',
   'byCertificate',
   'grants',
   'limits',
@@ -150,16 +153,23 @@ export class ClientAccess {
    */
   async addUser(name: string, options: AddUserOptions = {}): Promise<PasswordAnswer> {
     checkNames(options, USER_NAMES)
-    const { byCertificate = false, grants = [], limits, ...rest } = options
+    const { isEnabled = true, byCertificate = false, grants = [], limits, ...rest } = options
     const rules: UserRule[] = [
       { do: 'certificate', isAccepted: checkSwitch(byCertificate) },
       ...grants.map((grant) => grantRule('grant', parseGrant(grant))),
       ...(limits === undefined ? [] : [limitRule(limits)]),
     ]
+    if (!checkSwitch(isEnabled, 'isEnabled')) {
+      rules.push({ do: 'disable' })
+      rest.password ??= null
+    }
     return this.withPassword('add-user', name, rules, rest)
   }
 
-  /** Removes a user, and ends its connections and tokens. For an unknown user, `changed` is 0. */
+  /**
+   * Removes a user, and ends its connections and tokens. If it is a role, its members lose it. For
+   * an unknown user, `changed` is 0.
+   */
   removeUser(name: string, options?: CallOptions): Promise<AccessAnswer> {
     return this.edit({ do: 'remove-users', names: [name] }, options)
   }
@@ -209,7 +219,7 @@ export class ClientAccess {
   }
 
   /**
-   * Adds a permission to a user.
+   * Adds a permission to a user. The kind 'role' makes it a member of another user.
    * @throws CassioError CASSIO_REFUSED if a rule of `ACL SETUSER` withholds this kind of access,
    * and lifting that rule would activate other grants too.
    * @throws TypeError when a grant of keys or channels has no `prefix`.
@@ -295,6 +305,11 @@ export class ClientAccess {
     const sender = new EditSender<AccessAnswer>(this.caller, 'access', edit)
     return sender.send(options).catch((given) => {
       const error = explainUnsupported(given, 'users') as Error
+      // A node refuses a kind of grant that it does not know with this message.
+      if (error.message.startsWith('a rule must name one of')) {
+        const advice = 'The node runs an earlier version. Upgrade all nodes.'
+        throw new CassioError('CASSIO_INVALID', error.message, { advice })
+      }
       // Older nodes answer with this message if a rule sets limits or names a keyspace.
       if (error.message !== 'a rule for the user is malformed') throw error
       const isInKeyspace = 'rules' in edit && edit.rules.some((rule) => 'keyspace' in rule)
@@ -347,6 +362,8 @@ function parseGrant(grant: GrantRequest): Grant {
   if (!GRANT_KINDS.includes(kind)) {
     throw new RangeError(`a grant's kind must be one of ${GRANT_KINDS.join(', ')}`)
   }
+  if (kind === 'role' && !prefix)
+    throw new TypeError("the grant role needs the role's name as prefix")
   // A forgotten prefix must not grant all keys.
   if (!isPrivilege(kind) && prefix === undefined) {
     throw new TypeError(`the grant ${kind} needs a prefix; '' covers everything`)

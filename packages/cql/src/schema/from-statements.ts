@@ -48,13 +48,15 @@ function mapAfter(statements: readonly string[], featureLevel?: number): SchemaS
     } else if (statement.kind === 'createKeyspace') {
       const options = parseKeyspaceOptions(statement.properties)
       schema = withKeyspaceOptions(schema, ensure(statement.keyspace), options)
-    } else if ('isOptional' in statement && !('keyspace' in statement)) {
+    } else if ('isOptional' in statement && !('keyspace' in statement || 'role' in statement)) {
       ensure(keyspaceOfStatement(statement, keyspace))
       const tableId = at.toString(16).padStart(32, '0')
       const context = { keyspaceIds: keyspaceIdsOf(map), keyspace, wallMs: 0, tableId, warn() {} }
       schema = editSchema(schema, statement, { ...context, featureLevel }).schema
     } else {
-      throw invalid(`This statement needs a cluster: ${text}`)
+      throw invalid(
+        `This statement needs a cluster: ${'role' in statement ? statement.kind : text}`,
+      )
     }
   }
   const content = encodeSchema(schema.keyspaces)

@@ -1,4 +1,4 @@
-/** Cassandra's own keyspaces. All the names are reserved, though only three have tables here. */
+/** Cassandra's own keyspaces. All the names are reserved, though only some have tables here. */
 const SYSTEM_KEYSPACES: readonly string[] = Object.freeze([
   'system',
   'system_auth',

@@ -49,6 +49,13 @@ const DEFINITIONS: Readonly<Record<string, readonly string[]>> = {
     `table_estimates (${ESTIMATE_COLUMNS}, range_type text,
       PRIMARY KEY (keyspace_name, table_name, range_type, range_start, range_end))`,
   ],
+  system_auth: [
+    'role_members (role text, member text, PRIMARY KEY (role, member))',
+    `role_permissions (role text, resource text, permissions set<text>,
+      PRIMARY KEY (role, resource))`,
+    `roles (role text PRIMARY KEY, can_login boolean, is_superuser boolean, member_of set<text>,
+      salted_hash text)`,
+  ],
   system_schema: [
     `aggregates (keyspace_name text, aggregate_name text, argument_types ${TEXT_LIST},
       final_func text, initcond text, return_type text, state_func text, state_type text,

@@ -1,6 +1,6 @@
 import { type CqlError, invalid } from '../common/errors'
 import { MARKERS_MAX, NESTING_MAX } from '../common/limits'
-import { syntaxError, type Token, type TokenTally, tokenize } from './lexer'
+import { mayBePassword, syntaxError, type Token, type TokenTally, tokenize } from './lexer'
 import type { Marker, QualifiedName } from './tree'
 import { quoteName, RESERVED_WORDS } from './words'
 
@@ -167,6 +167,9 @@ export class Cursor {
 
   unexpected(expected: string): CqlError {
     const { kind, start, end } = this.token
+    if (kind !== 'end' && mayBePassword(this.text, end, this.tokens)) {
+      return this.error(`mismatched input (hidden, as it may be a password) expecting ${expected}`)
+    }
     const shownEnd = Math.min(end, start + QUOTED_LENGTH_MAX)
     const found = kind === 'end' ? '<EOF>' : this.text.slice(start, shownEnd)
     const ellipsis = shownEnd < end ? '...' : ''

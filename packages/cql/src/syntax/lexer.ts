@@ -2,6 +2,7 @@
  * Cuts a statement into tokens. As in Cassandra, the longest match wins, and a minus sign belongs
  * to the number that follows it: `a -1` is a name and a number, not a subtraction.
  */
+import { mayHaveCqlPassword } from '@cassiopeia/protocol'
 import { CqlError, CqlErrorCode, invalid } from '../common/errors'
 import { STATEMENT_LENGTH_MAX, STATEMENT_TOKENS_MAX } from '../common/limits'
 import type { Constant } from './tree'
@@ -65,7 +66,7 @@ export function tokenize(text: string, tally: TokenTally = { tokens: 0 }): Token
           'symbols. Split it, or bind large collections as values.',
       )
     }
-    const token = readToken(text, at)
+    const token = readToken(text, at, tokens)
     tokens.push(token)
     at = skipBlanks(text, token.end)
   }
@@ -83,6 +84,17 @@ export function syntaxError(text: string, at: number, message: string): CqlError
     lineStart = i + 1
   }
   return new CqlError(CqlErrorCode.syntax, `line ${line}:${at - lineStart} ${message}`)
+}
+
+/**
+ * Whether an error must not quote the text that ends at `end`. After a misplaced quote, any kind of
+ * token can be a part of a password.
+ */
+export function mayBePassword(text: string, end: number, tokens: readonly Token[]): boolean {
+  const before = text.slice(0, end)
+  // Comments may separate the keywords in the text, but not in this copy.
+  const keys = tokens.filter(({ start }) => start < end).map(({ key }) => key || "'")
+  return mayHaveCqlPassword(before) || mayHaveCqlPassword(keys.join(' '))
 }
 
 function tokenOf(kind: Token['kind'], text: string, start: number, end: number): Token {
@@ -135,7 +147,7 @@ function lineEnd(text: string, from: number): number {
   }
 }
 
-function readToken(text: string, start: number): Token {
+function readToken(text: string, start: number, before: readonly Token[]): Token {
   const code = text.charCodeAt(start)
   if (isLetter(code)) return readUuid(text, start) ?? readWord(text, start)
   if (isDigit(code)) return readUuid(text, start) ?? readNumber(text, start, start)
@@ -161,6 +173,14 @@ function readToken(text: string, start: number): Token {
     return verbatim('symbol', text, start, start + 2)
   }
   if ('(),=?;.:[]{}<>*+-/%'.includes(symbol)) return tokenOf('symbol', symbol, start, start + 1)
+  // The parser has not run yet, so the statement's first words may be mistyped too.
+  const isOnRows = /^(select|insert|update|delete|begin)$/.test(before[0]?.key ?? '')
+  if (
+    (!isOnRows && /(password|role|user)\b/i.test(text.slice(0, start))) ||
+    mayBePassword(text, start, before)
+  ) {
+    throw syntaxError(text, start, 'unexpected character; a string needs straight single quotes')
+  }
   throw syntaxError(text, start, strayCharacter(text.codePointAt(start) ?? code))
 }
 

@@ -1,6 +1,7 @@
 import { Cursor, isName, keyspaceName } from './cursor'
 import { leftOut } from './left-out'
 import type { TokenTally } from './lexer'
+import { roleStatement } from './role-statements'
 import { batch, modification, select } from './row-statements'
 import { acceptTable, alter, create, drop, truncate } from './schema-statements'
 import type { DescribeStatement, ParsedStatement, Statement, TypeSyntax } from './tree'
@@ -29,15 +30,14 @@ function anyStatement(cursor: Cursor): Statement {
   if (modified !== undefined) return modified
   if (cursor.accept('begin')) return batch(cursor)
   if (cursor.accept('use')) return { kind: 'use', keyspace: keyspaceName(cursor) }
+  const ofRoles = roleStatement(cursor)
+  if (ofRoles !== undefined) return ofRoles
   if (cursor.accept('create')) return create(cursor)
   if (cursor.accept('alter')) return alter(cursor)
   if (cursor.accept('drop')) return drop(cursor)
   if (cursor.accept('truncate')) return truncate(cursor)
   if (cursor.accept('describe') || cursor.accept('desc')) return description(cursor)
-  if (cursor.acceptPair('list', 'roles')) throw leftOut('role')
-  if (cursor.acceptPair('list', 'users')) throw leftOut('user')
   if (cursor.acceptPair('add', 'identity')) throw leftOut('identity')
-  if (cursor.is('grant') || cursor.is('revoke') || cursor.is('list')) throw leftOut('permission')
   throw cursor.unexpected('a statement such as SELECT, INSERT, UPDATE, DELETE or CREATE')
 }
 

@@ -49,7 +49,7 @@ export function create(cursor: Cursor): SchemaStatement {
     return { kind: 'createType', isOptional, name, fields }
   }
   cursor.acceptPair('or', 'replace')
-  throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
+  throw otherSubject(cursor, 'ROLE, KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
 }
 
 export function alter(cursor: Cursor): SchemaStatement {
@@ -66,7 +66,7 @@ export function alter(cursor: Cursor): SchemaStatement {
     return { kind: 'alterView', isOptional, name, properties: properties(cursor) }
   }
   if (!cursor.accept('type'))
-    throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE or MATERIALIZED VIEW')
+    throw otherSubject(cursor, 'ROLE, KEYSPACE, TABLE, TYPE or MATERIALIZED VIEW')
   const isOptional = ifExists(cursor)
   const name = userTypeName(cursor)
   return { kind: 'alterType', isOptional, name, alteration: typeAlteration(cursor) }
@@ -86,7 +86,7 @@ export function drop(cursor: Cursor): SchemaStatement {
     return { kind: 'dropView', isOptional: ifExists(cursor), name: tableName(cursor) }
   }
   if (!cursor.accept('index')) {
-    throw otherSubject(cursor, 'KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
+    throw otherSubject(cursor, 'ROLE, KEYSPACE, TABLE, TYPE, INDEX or MATERIALIZED VIEW')
   }
   const isOptional = ifExists(cursor)
   return { kind: 'dropIndex', isOptional, name: cursor.qualifiedName('the name of an index') }
@@ -104,8 +104,6 @@ function otherSubject(cursor: Cursor, expected: string): CqlError {
     case 'function':
     case 'aggregate':
     case 'trigger':
-    case 'role':
-    case 'user':
     case 'identity':
       return leftOut(key)
     default:

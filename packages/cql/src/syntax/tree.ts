@@ -2,6 +2,7 @@
  * The syntax tree of a statement. All names are normalized: a quoted name has lost its quotes, and
  * any other name is in lower case. The tree is plain data, so it can be sent to another node.
  */
+import type { GivenPassword } from '@cassiopeia/protocol'
 
 export interface QualifiedName {
   readonly keyspace: string | undefined
@@ -294,12 +295,58 @@ export interface DescribeStatement {
   readonly withInternals: boolean
 }
 
+export type CqlPermission = 'create' | 'alter' | 'drop' | 'select' | 'modify'
+
+/** A table, a keyspace, or with neither name all keyspaces. */
+export interface DataResource {
+  readonly keyspace?: string | undefined
+  readonly table?: string | undefined
+}
+
+/** The options that a statement names. */
+export interface RoleOptions {
+  readonly password?: GivenPassword
+  readonly canLogIn?: boolean
+  readonly isSuperuser?: boolean
+}
+
+/** `role` is the role that is changed or listed. `CREATE USER` and the like have the same kinds. */
+export type RoleStatement =
+  | {
+      readonly kind: 'createRole' | 'alterRole'
+      readonly role: string
+      readonly isOptional: boolean
+      readonly options: RoleOptions
+    }
+  | { readonly kind: 'dropRole'; readonly role: string; readonly isOptional: boolean }
+  | { readonly kind: 'grantRole' | 'revokeRole'; readonly role: string; readonly granted: string }
+  | {
+      readonly kind: 'grant' | 'revoke'
+      readonly role: string
+      readonly permissions: readonly CqlPermission[]
+      readonly isAll: boolean
+      readonly resource: DataResource
+    }
+  | {
+      readonly kind: 'listRoles' | 'listUsers'
+      readonly role: string | undefined
+      readonly isRecursive: boolean
+    }
+  | {
+      readonly kind: 'listPermissions'
+      readonly role: string | undefined
+      readonly isRecursive: boolean
+      readonly permissions: readonly CqlPermission[]
+      readonly resource: DataResource | undefined
+    }
+
 export type Statement =
   | SelectStatement
   | ModifyStatement
   | BatchStatement
   | SchemaStatement
   | DescribeStatement
+  | RoleStatement
   | { readonly kind: 'use'; readonly keyspace: string }
 
 export interface ParsedStatement {

@@ -53,6 +53,12 @@ export interface EditId {
   readonly sinceEpoch?: number
 }
 
+/**
+ * What happens to an edit that adds a user or membership that exists, or that changes or removes
+ * one that is missing. The statements of CQL need this choice, and it needs `FeatureLevel.roles`.
+ */
+export type OnConflict = 'refuse' | 'skip'
+
 /** A change of the cluster's users, revoked tokens or TLS mode. */
 export type AccessEdit<Password = GivenPassword> =
   | {
@@ -64,8 +70,13 @@ export type AccessEdit<Password = GivenPassword> =
       readonly name: string
       /** Applied in order, and atomically. */
       readonly rules: readonly UserRule<Password>[]
+      readonly onConflict?: OnConflict
     }
-  | { readonly do: 'remove-users'; readonly names: readonly string[] }
+  | {
+      readonly do: 'remove-users'
+      readonly names: readonly string[]
+      readonly onConflict?: OnConflict
+    }
   | {
       readonly do: 'revoke-token'
       readonly id: string

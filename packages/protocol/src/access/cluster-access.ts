@@ -7,24 +7,45 @@ import { isKeyspaceId } from '../cells/keyspace-keys'
 
 /** Grants whose scope is a prefix of keys, or of Redis channels. 'write' includes reading. */
 export const PREFIX_GRANTS = ['read', 'write', 'write-only', 'channels'] as const
-/** Grants that concern no keys. */
-export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup'] as const
+/** Grants without a prefix or keyspace. */
+export const PRIVILEGES = ['files', 'metrics', 'members', 'users', 'backup', 'superuser'] as const
+/** The grant 'schema' stands for these three. */
+export const SCHEMA_PARTS = ['create', 'alter', 'drop'] as const
 /**
  * Grants for the CQL tables of one keyspace. Their `prefix` is the whole name of one table, or
  * empty for all tables. They need `FeatureLevel.cqlTables`.
  */
-export const TABLE_GRANTS = ['read-table', 'write-table', 'schema'] as const
+export const TABLE_GRANTS = ['read-table', 'write-table', 'schema', ...SCHEMA_PARTS] as const
 /** Cluster maps store a kind as its index in this list, so new kinds go to the end. */
-export const GRANT_KINDS = [...PREFIX_GRANTS, ...PRIVILEGES, ...TABLE_GRANTS] as const
+export const GRANT_KINDS = [
+  ...PREFIX_GRANTS,
+  'files',
+  'metrics',
+  'members',
+  'users',
+  'backup',
+  ...TABLE_GRANTS,
+  'superuser',
+  'role',
+] as const
 
-/** 'write-table' does not include reading. 'schema' permits `CREATE`, `ALTER` and `DROP`. */
+/**
+ * The `keyspaceId` of a grant for all keyspaces, including later ones. In `Permissions` it leaves
+ * out the default keyspace, which has entries of its own there.
+ */
+export const EVERY_KEYSPACE = -1
+export const EVERY_KEYSPACE_NAME = '*'
+
+/** 'write-table' does not include reading. 'schema' includes 'create', 'alter' and 'drop'. */
 export type TableGrant = (typeof TABLE_GRANTS)[number]
 export type Privilege = (typeof PRIVILEGES)[number]
 /**
  * The kinds of permissions. 'read', 'write' (which includes reading) and 'write-only' cover keys by
  * prefix, and 'channels' covers Redis channels by prefix. 'files', 'metrics', 'members', 'users'
  * and 'backup' have no prefix. 'backup' includes 'metrics', and reading all keys, tables and files.
- * 'read-table', 'write-table' and 'schema' cover one CQL table, or all tables of a keyspace.
+ * 'read-table', 'write-table', 'create', 'alter', 'drop' and 'schema' cover one CQL table, or all
+ * tables of a keyspace. 'role' gives all grants of the user that its prefix names. 'superuser' has
+ * no prefix, and includes all other permissions.
  */
 export type GrantKind = (typeof GRANT_KINDS)[number]
 
@@ -33,13 +54,13 @@ export interface Grant {
   /** The kind of access. */
   readonly kind: GrantKind
   /**
-   * The prefix of the keys or channels, or the whole name of a table. Empty for all of them, and
-   * for a kind without a prefix.
+   * The prefix of the keys or channels, or the whole name of a table or role. Empty for all keys,
+   * channels or tables, and for a kind without a prefix.
    */
   readonly prefix: Buffer
-  /** The id of the keyspace whose keys or tables it covers. Absent for the default keyspace. */
+  /** The id of the keyspace that it covers, or -1 for all. Absent for the default keyspace. */
   readonly keyspaceId?: number
-  /** That keyspace's name. Nodes add it when they list users; the cluster map has only the id. */
+  /** That keyspace's name, or '*'. Nodes add it when they list users; the map has only the id. */
   readonly keyspace?: string
 }
 
@@ -65,6 +86,11 @@ export function isKeyspaceGrant(kind: GrantKind): boolean {
 export const CATEGORIES = ['read', 'write', 'channels', 'flush'] as const
 /** A kind of access that can be withheld from a user, like a category of Redis' ACL. */
 export type Category = (typeof CATEGORIES)[number]
+
+/** Whether a grant for tables has no effect while these categories are withheld. */
+export function isWithheld(kind: TableGrant, withheld: readonly Category[]): boolean {
+  return withheld.includes(kind === 'read-table' ? 'read' : 'write')
+}
 
 /** The limits of a user, which each node enforces separately. An absent limit does not apply. */
 export interface UserLimits {
@@ -140,7 +166,7 @@ export const ROOT_USER = 'default'
 /**
  * User names have no characters that are special in HTTP Basic, Redis' ACL rules, paths or shells.
  */
-const USER_NAME = /^[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,63}$/
+const USER_NAME = /^[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,127}$/
 
 export function isUserName(name: unknown): name is string {
   return typeof name === 'string' && USER_NAME.test(name)
@@ -207,7 +233,7 @@ function parseUser(stored: unknown): User | undefined {
     areBytes(passwords) &&
     Array.isArray(grants) &&
     grants.every((grant) => isIndex(grant?.[0], GRANT_KINDS) && grant[1] instanceof Uint8Array) &&
-    grants.every((grant) => grant[2] === undefined || isKeyspaceId(grant[2])) &&
+    grants.every(({ 2: id }) => id === undefined || id === EVERY_KEYSPACE || isKeyspaceId(id)) &&
     Array.isArray(withheld) &&
     withheld.every((category) => isIndex(category, CATEGORIES))
   if (!isValid || !Array.isArray(limits) || !limits.every(isUserLimit)) return undefined

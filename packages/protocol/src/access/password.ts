@@ -25,3 +25,12 @@ export function passwordSalt(clusterId: string, user: string): Buffer {
 export function hashPasswordSync(digest: Buffer, salt: Buffer): Buffer {
   return scryptSync(digest, salt, PASSWORD_HASH_BYTES, SCRYPT_COST)
 }
+
+/** `LOGIN name password` is a command of cqlsh. */
+const CQL_PASSWORD =
+  /\b(?:(?:create|alter)\s+(?:role|user)\b|with\s+password|password[\s=]+['"$‘“])|(?:^|;|cql\s+['"])[ \t]*login\s/im
+
+/** Whether a text may have the password of a role, even in a mistyped statement of CQL. */
+export function mayHaveCqlPassword(text: string): boolean {
+  return CQL_PASSWORD.test(text)
+}

@@ -9,8 +9,11 @@ import { HOLDER_KEY_PREFIX, kindOfKey, OWN_KEY_PREFIX } from '../cells/kind-of-k
 import { beginsWith } from '../common/bytes'
 import {
   type Category,
+  EVERY_KEYSPACE,
   type GrantKind,
   isTableGrant,
+  isWithheld,
+  SCHEMA_PARTS,
   type TableGrant,
   type User,
 } from './cluster-access'
@@ -60,9 +63,6 @@ export interface KeyspacePermissions {
   /** The prefixes of the keys that the user may write. */
   readonly write: readonly Buffer[]
 }
-
-/** As the id of a keyspace in permissions: all keyspaces except the default one. */
-export const EVERY_KEYSPACE = -1
 
 const NOTHING: PermissionList = { read: [], write: [], subscribe: [], publish: [], abilities: [] }
 const LOCK_RECORDS = Buffer.from(`${KEY_KINDS.consul.prefix}keys/`)
@@ -117,7 +117,13 @@ export class Permissions {
     return new Permissions({ ...NOTHING, ...list })
   }
 
-  static ofUser({ grants, withheld }: User): Permissions {
+  /** The grants 'role' and 'superuser' count only after `RoleGraph.expand`. */
+  static ofUser({ grants: given, withheld }: Pick<User, 'grants' | 'withheld'>): Permissions {
+    const grants = [...given]
+    for (const { kind, prefix, keyspaceId } of given) {
+      if (keyspaceId === EVERY_KEYSPACE) grants.push({ kind, prefix })
+      else if (kind === 'backup') grants.push({ kind: 'read', prefix, keyspaceId: EVERY_KEYSPACE })
+    }
     const prefixes = (id: number | undefined, category: Category, ...kinds: GrantKind[]) =>
       grants
         .filter(({ kind, keyspaceId }) => keyspaceId === id && kinds.includes(kind))
@@ -127,13 +133,13 @@ export class Permissions {
       write: prefixes(id, 'write', 'write', 'write-only'),
     })
     const tables = grants.flatMap(({ kind, prefix, keyspaceId = 0 }): TablePermission[] => {
-      if (!isTableGrant(kind) || withheld.includes(kind === 'read-table' ? 'read' : 'write'))
-        return []
+      if (!isTableGrant(kind) || isWithheld(kind, withheld)) return []
       return [{ kind, keyspaceId, table: prefix.toString() }]
     })
-    const ids = new Set(grants.flatMap(({ keyspaceId }) => keyspaceId ?? []))
+    const ids = new Set(
+      grants.flatMap(({ kind, keyspaceId = [] }) => (isTableGrant(kind) ? [] : keyspaceId)),
+    )
     const keyspaces = [...ids].map((id) => ({ id, ...keysIn(id) }))
-    keyspaces.push({ id: EVERY_KEYSPACE, read: prefixes(undefined, 'read', 'backup'), write: [] })
     const abilities = grants.flatMap(({ kind }): Ability[] => {
       if (kind === 'files') return ['read-files', 'write-files']
       if (kind === 'backup') {
@@ -196,15 +202,17 @@ export class Permissions {
    */
   mayUseTable(kind: TableGrant, keyspaceId: number | undefined, table: string): boolean {
     if (this.isRoot || (kind === 'read-table' && this.has('backup'))) return true
+    if (kind === 'schema')
+      return SCHEMA_PARTS.every((part) => this.mayUseTable(part, keyspaceId, table))
     if (this.byTable === undefined) {
       this.byTable = new Map()
       for (const each of this.tables) {
-        this.byTable.set(each.table, [...(this.byTable.get(each.table) ?? []), each])
+        const parts =
+          each.kind === 'schema' ? SCHEMA_PARTS.map((kind) => ({ ...each, kind })) : [each]
+        this.byTable.set(each.table, [...(this.byTable.get(each.table) ?? []), ...parts])
       }
     }
-    const covers = (each: TablePermission) =>
-      each.kind === kind &&
-      (each.keyspaceId === keyspaceId || (each.keyspaceId === EVERY_KEYSPACE && keyspaceId !== 0))
+    const covers = (each: TablePermission) => each.kind === kind && coversKeyspace(each, keyspaceId)
     return (this.byTable.get('')?.some(covers) || this.byTable.get(table)?.some(covers)) === true
   }
 
@@ -257,7 +265,9 @@ export class Permissions {
     if (id === undefined) return Permissions.of({ subscribe, publish })
     const { read, write } = this.inKeyspace(id).list
     const keys = id === 0 ? { read, write } : { keyspaces: [{ id, read, write }] }
-    const tables = this.tables.filter(({ keyspaceId }) => keyspaceId === id)
+    const tables = this.tables
+      .filter((each) => coversKeyspace(each, id))
+      .map((each) => ({ ...each, keyspaceId: id }))
     return Permissions.of({ subscribe, publish, ...keys, tables })
   }
 
@@ -292,6 +302,10 @@ export class Permissions {
     const record = Buffer.concat([LOCK_RECORDS, lock])
     return granted.has(record, 0, record.length)
   }
+}
+
+function coversKeyspace({ keyspaceId }: TablePermission, id: number | undefined): boolean {
+  return keyspaceId === id || (keyspaceId === EVERY_KEYSPACE && id !== 0)
 }
 
 /** Returns what a caller needs to read or write a key. 'prefix' is a grant for the key's prefix. */

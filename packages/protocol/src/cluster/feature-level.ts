@@ -102,6 +102,8 @@ export const FeatureLevel = Object.freeze({
   tableWatches: 8,
   /** Stores may have local partitions, which hold the postings of indexes. */
   indexes: 8,
+  /** The map may hold roles, their kinds of grants, grants for all keyspaces, and long names. */
+  roles: 8,
 })
 
 /** The highest level that this release supports. */

@@ -45,6 +45,7 @@ export const users: Verb = {
       summary: 'add, password: take the password from this file, or from standard input for -',
     },
     { name: 'certificate', summary: 'add: log in by a client certificate, without a password' },
+    { name: 'no-login', summary: 'add: a role, which is a disabled user without a password' },
     { name: 'off', summary: 'password, certificate: remove this way to log in' },
     { name: 'revoke-tokens', summary: 'password: also end all tokens of the user' },
     {
@@ -62,6 +63,7 @@ export const users: Verb = {
     'users',
     'users add ryan',
     'users add billing --certificate',
+    'users add readers --no-login',
     'users password ryan --new-password-file ryan.txt',
     'users password ryan --revoke-tokens',
     'users limit ryan --connections 20 --requests-per-second 5000',
@@ -90,7 +92,7 @@ const GRANT_OPTIONS: Verb['options'] = Object.freeze([
   {
     name: 'keyspace',
     value: 'NAME',
-    summary: 'the keyspace of the keys or tables, if not default',
+    summary: "the keyspace of the keys or tables, if not default; '*' for all",
   },
 ])
 
@@ -105,11 +107,13 @@ export const grant: Verb = {
     "grant audit read ''",
     'grant ryan read-table carts --keyspace shop',
     'grant grafana metrics',
+    'grant ryan role readers',
   ],
   notes:
     'read, write and write-only cover the keys with PREFIX, and channels the Redis channels with ' +
-    "it; '' covers all. write includes reading. files, metrics, members, users and " +
-    'backup take no prefix. read-table, write-table and schema take the name of a CQL table.',
+    "it; '' covers all. write includes reading. files, metrics, members, users, backup and " +
+    'superuser take no prefix. read-table, write-table, create, alter, drop and schema take the ' +
+    'name of a CQL table. role takes the name of another user, and gives all its grants.',
   takesConsistency: false,
   isWrite: true,
   run: (call) => grantsCode().runGrant(call),

@@ -11,6 +11,7 @@ import {
   type Grant,
   isIdOf,
   isTableGrant,
+  needsRoles,
   type RestoreRun,
   restoreRunOf,
   type TokenParams,
@@ -123,6 +124,10 @@ export class AccessCalls {
     if ('rules' in edit && edit.rules.some(namesBackup)) {
       this.parts.membership.features.require(FeatureLevel.cuts, 'the grant backup')
     }
+    if (usesRoles(edit)) {
+      const feature = 'roles, their grants, and names of more than 64 characters'
+      this.parts.membership.features.require(FeatureLevel.roles, feature)
+    }
     if (grantsTables(edit)) {
       this.parts.membership.features.require(FeatureLevel.cqlTables, 'grants for tables')
     }
@@ -212,6 +217,14 @@ function grantsTables(edit: AccessEdit<DigestedPassword>): boolean {
   return (
     'rules' in edit && edit.rules.some((rule) => rule.do === 'grant' && isTableGrant(rule.kind))
   )
+}
+
+/** Revocations count too: revoking 'drop' turns 'schema' into 'create' and 'alter'. */
+function usesRoles(edit: AccessEdit<DigestedPassword>): boolean {
+  if (edit.do === 'restore-users') return edit.users.some(needsRoles)
+  if ('onConflict' in edit) return true
+  if (!('rules' in edit)) return false
+  return needsRoles({ name: edit.name, grants: edit.rules.filter((rule) => 'kind' in rule) })
 }
 
 function namesBackup(rule: UserRule<DigestedPassword>): boolean {

@@ -4,6 +4,7 @@ import {
   CassioError,
   type ClusterMap,
   EVERY_KEYSPACE,
+  EVERY_KEYSPACE_NAME,
   endOfToken,
   formatDuration,
   isBrowserToken,
@@ -108,6 +109,7 @@ const BROWSER_PERMISSIONS = Permissions.of({
  * - `Login` checks a caller's requests against the tables of required permissions in `needs/`;
  * - `UserDirectory` (`authorization.ts`) gives an authenticated caller its permissions;
  * - `AccessCalls` and `editAccess` change users and revoke tokens, through the cluster map;
+ * - `role-rules.ts` keeps the memberships in roles sound;
  * - `UserQuotas` counts the connections and requests of users that have limits;
  * - `AuditLog` records logins, refusals and changes.
  *
@@ -296,7 +298,7 @@ export class AccessControl implements LoginOwner {
 
   /** @returns undefined for the default keyspace, and for one that was purged. */
   keyspaceName(id: number): string | undefined {
-    return keyspaceById(this.directory, id)?.name
+    return id === EVERY_KEYSPACE ? EVERY_KEYSPACE_NAME : keyspaceById(this.directory, id)?.name
   }
 
   /** Call it with each cluster map, once the map is durable. */

@@ -9,6 +9,7 @@ import {
   type LoginMethod,
   Permissions,
   parseCidr,
+  RoleGraph,
   type Token,
   type User,
 } from '@cassiopeia/protocol'
@@ -67,7 +68,7 @@ const LOGGED_OUT = 'the browser has logged out'
 
 /** The users of one cluster map, prepared for lookups. */
 export class UserDirectory {
-  private readonly users: ReadonlyMap<string, User>
+  private readonly users: RoleGraph
   private readonly revoked: ReadonlySet<string>
   private readonly permissions = new Map<User, Permissions>()
 
@@ -75,12 +76,12 @@ export class UserDirectory {
     readonly access: ClusterAccess,
     readonly keyspaces?: readonly Keyspace[],
   ) {
-    this.users = new Map(access.users.map((user) => [user.name, user]))
+    this.users = new RoleGraph(access.users)
     this.revoked = new Set(access.revoked)
   }
 
   find(name: string): User | undefined {
-    return this.users.get(name)
+    return this.users.find(name)
   }
 
   /** @returns the caller's permissions, or the reason why it is not logged in. */
@@ -129,8 +130,11 @@ export class UserDirectory {
     return this.keyspaces?.find(({ name, isDropped }) => name === keyspace && !isDropped)?.id
   }
 
-  private permissionsOf(user: User): Permissions {
-    const permissions = this.permissions.get(user) ?? Permissions.ofUser(user)
+  /** Includes the grants of the user's roles. */
+  permissionsOf(user: User): Permissions {
+    const permissions =
+      this.permissions.get(user) ??
+      Permissions.ofUser({ ...user, grants: this.users.expand(user.grants) })
     this.permissions.set(user, permissions)
     return permissions
   }

@@ -4,22 +4,34 @@ import {
   CassioError,
   type Category,
   type ClusterAccess,
+  EVERY_KEYSPACE,
   expiryOfTokenId,
   type Grant,
   type GrantKind,
   haveSameOwner,
+  isPrivilege,
   type Keyspace,
   keyspaceById,
   ownerPrefix,
-  PREFIX_GRANTS,
   pack,
+  partsOfKind,
   ROOT_USER,
+  RoleGraph,
+  roleNamesIn,
   storedAccess,
   type User,
   type UserRule,
   withLimits,
 } from '@cassiopeia/protocol'
 import { keyText } from './key-text'
+import {
+  checkNotInherited,
+  checkRoles,
+  noSuchRole,
+  refused,
+  widerNamesakes,
+  withoutMemberships,
+} from './role-rules'
 
 /**
  * Limits for users and grants. Every node holds them all in memory, and writes them with each
@@ -27,8 +39,6 @@ import { keyText } from './key-text'
  */
 export const USERS_MAX = 1_000
 export const ACCESS_BYTES_MAX = 256 * 1024
-/** How many grants with a prefix a user may have. A scan asks the replicas once per prefix. */
-export const GRANTS_MAX = 64
 export const PASSWORDS_MAX = 8
 /**
  * The cluster map lists the ids of revoked tokens and ended sessions. A user can revoke its own
@@ -67,8 +77,16 @@ export function editAccess(
   context: EditContext,
 ): EditResult {
   const users = before.users.map((user) => withoutPurged(user, context))
+  if ('onConflict' in edit) {
+    const conflict = conflictOf(edit, new RoleGraph(users))
+    if (conflict !== undefined && edit.onConflict === 'refuse') throw conflict
+    if (conflict !== undefined) return { access: before, changed: 0 }
+  }
   const { access, changed } = apply({ ...before, users }, edit, context.epoch)
   if (changed === 0) return { access: before, changed }
+  const hasGrown =
+    'rules' in edit ? edit.rules.some((rule) => rule.do === 'grant') : 'users' in edit
+  checkRoles(access.users, hasGrown)
   const isNeeded = (id: string) => expiryOfTokenId(id) + REVOKED_SLACK_MS > context.passedMs
   const pruned = { ...access, revoked: access.revoked.filter(isNeeded) }
   if (edit.do === 'revoke-token' && edit.isOwn === true) checkOwnRevoked(pruned.revoked, edit.id)
@@ -81,9 +99,35 @@ export function editAccess(
   return { access: pruned, changed }
 }
 
+/** See `OnConflict`. The messages have Cassandra's phrases, since programs look for those. */
+function conflictOf(edit: AccessEdit<HashedPassword>, graph: RoleGraph): CassioError | undefined {
+  if (!('rules' in edit)) {
+    const missing = 'names' in edit && edit.names.find((name) => !graph.find(name))
+    return missing ? noSuchRole(missing) : undefined
+  }
+  const { name } = edit
+  const user = graph.find(name)
+  if (edit.do === 'add-user') {
+    return user && refused(`${name} already exists`, 'Use ALTER ROLE, or add IF NOT EXISTS.')
+  }
+  if (user === undefined) return noSuchRole(name)
+  const advice = `LIST ROLES OF '${name}' NORECURSIVE shows the roles that it was granted.`
+  for (const rule of edit.rules) {
+    if (!('kind' in rule) || rule.kind !== 'role') continue
+    const role = rule.prefix.toString()
+    if (rule.do === 'grant' && graph.rolesOf(user.grants).some((each) => each.name === role)) {
+      return refused(`${name} is a member of ${role}`, advice)
+    }
+    if (rule.do === 'revoke' && !roleNamesIn(user.grants).includes(role)) {
+      return refused(`${name} is not a member of ${role}`, advice)
+    }
+  }
+  return undefined
+}
+
 function withoutPurged(user: User, context: EditContext): User {
   const grants = user.grants.filter(
-    ({ keyspaceId }) => keyspaceId === undefined || keyspaceById(context, keyspaceId) !== undefined,
+    ({ keyspaceId: id }) => id === undefined || id === EVERY_KEYSPACE || keyspaceById(context, id),
   )
   return grants.length === user.grants.length ? user : { ...user, grants }
 }
@@ -114,7 +158,10 @@ function apply(access: ClusterAccess, edit: AccessEdit<HashedPassword>, epoch: n
         changed: Number(!access.revoked.includes(edit.id)),
       }
     case 'remove-users': {
-      const users = access.users.filter(({ name }) => !edit.names.includes(name))
+      const names = new Set(edit.names)
+      const users = access.users
+        .filter(({ name }) => !names.has(name))
+        .map((user) => withoutMemberships(user, names))
       return { access: { ...access, users }, changed: access.users.length - users.length }
     }
     case 'restore-users':
@@ -135,13 +182,14 @@ function restoreUsers(
   epoch: number,
 ): EditResult {
   const byName = new Map(access.users.map((user) => [user.name, user]))
+  const namesakes = edit.onlyMissing ? widerNamesakes(access.users, edit.users) : new Set<string>()
   let changed = 0
   for (const saved of edit.users) {
     const known = byName.get(saved.name)
     const { sinceEpoch = epoch, tokenEpoch = epoch } = known ?? {}
-    const user = { ...saved, sinceEpoch, tokenEpoch }
+    const user = { ...withoutMemberships(saved, namesakes), sinceEpoch, tokenEpoch }
     if (known !== undefined && (edit.onlyMissing || isSameUser(known, user))) continue
-    checkBounds(user)
+    checkPasswords(user)
     byName.set(user.name, user)
     changed += 1
   }
@@ -181,13 +229,15 @@ function editUser(
   const start = isAdded ? blank : (known ?? blank)
   const ruled = rules.reduce((each, rule) => applyRule(each, rule, epoch), start)
   const granted = rules.flatMap((rule) => (rule.do === 'grant' ? [rule as Grant] : []))
-  const user = edit.do === 'change-user' ? withNeededCategories(ruled, granted) : ruled
+  const user =
+    edit.do === 'change-user' ? withNeededCategories(ruled, granted, access.users) : ruled
+  if (edit.do === 'set-user') checkNotInherited(user, rules, access.users)
   // Adding an identical user again is no error: the first answer was probably lost.
   if (known !== undefined && isSameUser(known, user)) return { access, changed: 0 }
   if (known !== undefined && isAdded) {
     throw refused(`the user ${name} exists already`, '`cassio users` shows its grants.')
   }
-  checkBounds(user)
+  checkPasswords(user)
   const others = access.users.filter((each) => each !== known)
   const users = [...others, user].sort((a, b) => (a.name < b.name ? -1 : 1))
   // A new token epoch ends all of the user's tokens, so their ids are no longer needed.
@@ -205,15 +255,22 @@ const CATEGORIES_OF: Readonly<Partial<Record<GrantKind, readonly Category[]>>> =
   'read-table': ['read'],
   'write-table': ['write'],
   schema: ['write'],
+  create: ['write'],
+  alter: ['write'],
+  drop: ['write'],
 })
 
 /**
  * Returns the user with the Redis ACL categories allowed that the new grants need. A grant has no
- * effect while `ACL SETUSER` withholds such a category.
+ * effect while `ACL SETUSER` withholds such a category. A membership needs the categories of all
+ * grants that it brings.
  * @throws CassioError CASSIO_REFUSED if allowing a category would also activate an earlier grant.
  */
-function withNeededCategories(user: User, granted: readonly Grant[]): User {
-  const needs = ({ kind }: Grant, category: Category) => CATEGORIES_OF[kind]?.includes(category)
+function withNeededCategories(user: User, granted: readonly Grant[], users: readonly User[]): User {
+  if (user.withheld.length === 0) return user
+  const graph = new RoleGraph(users)
+  const needs = (grant: Grant, category: Category) =>
+    graph.expand([grant]).some(({ kind }) => CATEGORIES_OF[kind]?.includes(category))
   const lifted = user.withheld.filter((category) => granted.some((each) => needs(each, category)))
   const earlier = user.grants.filter((each) => !granted.some((grant) => isSameGrant(grant, each)))
   for (const category of lifted) {
@@ -221,7 +278,8 @@ function withNeededCategories(user: User, granted: readonly Grant[]): User {
     if (dormant === undefined) continue
     const { name } = user
     const rule = category === 'channels' ? '@pubsub' : `@${category}`
-    const other = `${dormant.kind} '${keyText(dormant.prefix)}'`
+    const { kind, prefix } = dormant
+    const other = isPrivilege(kind) ? kind : `${kind} '${keyText(prefix)}'`
     throw refused(
       `the grant would have no effect: ${name} lacks Redis' ${rule}, ` +
         `which also holds back ${other}`,
@@ -255,7 +313,7 @@ function applyRule(user: User, rule: UserRule<HashedPassword>, epoch: number): U
       return isKnown ? user : { ...user, grants: [...grants, grant] }
     }
     case 'revoke':
-      return { ...user, grants: grants.filter((each) => !isSameGrant(each, rule)) }
+      return { ...user, grants: withoutGrant(grants, rule) }
     case 'grant-in':
     case 'revoke-in':
       throw new CassioError('CASSIO_INVALID', 'a rule for the user is malformed')
@@ -274,12 +332,19 @@ function applyRule(user: User, rule: UserRule<HashedPassword>, epoch: number): U
   }
 }
 
-function checkBounds({ name, grants, passwords }: User): void {
-  const prefixes = grants.filter(({ kind }) => (PREFIX_GRANTS as readonly string[]).includes(kind))
-  if (prefixes.length > GRANTS_MAX) {
-    const advice = 'Grant a shorter prefix that covers several of them.'
-    throw refused(`${name} can have ${GRANTS_MAX} grants with a prefix`, advice)
-  }
+/** Revoking 'schema' also takes its three parts. Revoking a part of it leaves the other two. */
+function withoutGrant(grants: readonly Grant[], revoked: Grant): Grant[] {
+  const taken = partsOfKind(revoked.kind)
+  return grants.flatMap((grant) => {
+    if (!isSameGrant(grant, { ...revoked, kind: grant.kind })) return [grant]
+    const parts = partsOfKind(grant.kind)
+    const left = parts.filter((kind) => !taken.includes(kind)).map((kind) => ({ ...grant, kind }))
+    if (left.length === parts.length) return [grant]
+    return left.filter((part) => !grants.some((each) => isSameGrant(each, part)))
+  })
+}
+
+function checkPasswords({ name, passwords }: User): void {
   if (passwords.length > PASSWORDS_MAX) {
     throw refused(`${name} can have ${PASSWORDS_MAX} passwords`, 'Remove an old one first.')
   }
@@ -291,10 +356,6 @@ function isSameGrant(a: Grant, b: Grant): boolean {
 
 function encodeAccess(access: ClusterAccess): Buffer {
   return Buffer.from(pack(storedAccess(access)))
-}
-
-function refused(message: string, advice: string): CassioError {
-  return new CassioError('CASSIO_REFUSED', message, { advice })
 }
 
 export function noSuchUser(name: string): CassioError {

@@ -3,7 +3,6 @@ import {
   CassioError,
   checkNotColocated,
   DEFAULT_KEYSPACE,
-  EVERY_KEYSPACE,
   endOfToken,
   isIdOf,
   isKeyspaceKey,
@@ -205,7 +204,7 @@ export class Login {
     const { user, tokenId, expiresAtMs, permissions } = this
     const { keyspaces: all = [], tables: granted = [], ...list } = permissions.list
     const keyspaces = all.flatMap((each) => {
-      const name = each.id === EVERY_KEYSPACE ? '*' : this.owner.keyspaceName?.(each.id)
+      const name = this.owner.keyspaceName?.(each.id)
       return name === undefined ? [] : [{ ...each, name }]
     })
     const tables = granted.flatMap((each) => {

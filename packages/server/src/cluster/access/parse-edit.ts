@@ -1,6 +1,8 @@
 import {
   type AccessEdit,
   CATEGORIES,
+  EVERY_KEYSPACE,
+  EVERY_KEYSPACE_NAME,
   GRANT_KINDS,
   type GrantKind,
   invalid,
@@ -41,7 +43,20 @@ type Keyspaces = { readonly keyspaces?: readonly Keyspace[] | undefined }
  * @throws CassioError CASSIO_INVALID, CASSIO_NO_KEYSPACE.
  */
 export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<DigestedPassword> {
-  const { do: action, name, names, rules, id, mode, users, onlyMissing } = (given ?? {}) as Fields
+  const {
+    do: action,
+    name,
+    names,
+    rules,
+    id,
+    mode,
+    users,
+    onlyMissing,
+    onConflict,
+  } = (given ?? {}) as Fields
+  const condition = onConflict !== undefined && {
+    onConflict: oneOf(onConflict, ['refuse', 'skip'] as const),
+  }
   switch (action) {
     case 'add-user':
     case 'change-user':
@@ -53,10 +68,10 @@ export function parseEdit(given: unknown, map: Keyspaces = {}): AccessEdit<Diges
         2 * PASSWORDS_MAX,
         'passwords',
       )
-      return { do: action, name: parseName(name), rules: read }
+      return { do: action, name: parseName(name), rules: read, ...condition }
     }
     case 'remove-users':
-      return { do: action, names: listOf(names, USERS_MAX, 'names').map(parseName) }
+      return { do: action, names: listOf(names, USERS_MAX, 'names').map(parseName), ...condition }
     case 'restore-users':
       return { do: action, users: parseUsers(users), onlyMissing: onlyMissing === true }
     case 'revoke-token':
@@ -76,7 +91,9 @@ export function describeEdit(edit: AccessEdit<unknown>): string {
   if (edit.do === 'revoke-token') return `revoke-token ${edit.id}`
   if (edit.do === 'remove-users') return `remove-users ${edit.names.join(' ')}`
   if (edit.do === 'restore-users') return [edit.do, ...edit.users.map(({ name }) => name)].join(' ')
-  return [`${edit.do} ${edit.name}`, ...edit.rules.map(describeRule)].join(', ')
+  const condition = edit.do === 'add-user' ? ' if not exists' : ' if exists'
+  const head = `${edit.do} ${edit.name}${edit.onConflict === 'skip' ? condition : ''}`
+  return [head, ...edit.rules.map(describeRule)].join(', ')
 }
 
 function describeRule(rule: UserRule<unknown>): string {
@@ -149,6 +166,9 @@ function parseRuleInKeyspace(
   const kind = oneOf(rule.kind, GRANT_KINDS)
   if (!isKeyspaceGrant(kind)) throw invalid(`the grant ${kind} belongs to no keyspace`)
   const grant = { do: action, kind, prefix: parsePrefix(kind, rule.prefix) }
+  if (rule.keyspace === EVERY_KEYSPACE_NAME) {
+    return { ...grant, keyspaceId: EVERY_KEYSPACE, keyspace: EVERY_KEYSPACE_NAME }
+  }
   const keyspace = keyspaceByName(map, String(rule.keyspace))
   if (keyspace === undefined) return grant
   return { ...grant, keyspaceId: keyspace.id, keyspace: keyspace.name }
@@ -168,10 +188,11 @@ function parseName(name: unknown): string {
     throw invalid(`the user ${ROOT_USER} cannot be changed: its password is the cluster's secret`)
   }
   if (isUserName(name)) return name
-  throw invalid("a user's name has 1 to 64 ASCII letters, digits and _ . @ + -, not . @ + - first")
+  throw invalid("a user's name has 1 to 128 ASCII letters, digits and _ . @ + -, not . @ + - first")
 }
 
-function parsePassword({ password, sha256 }: Fields): Buffer {
+/** Checks a new password, and returns its SHA-256. */
+export function parsePassword({ password, sha256 }: Fields): Buffer {
   if (sha256 instanceof Uint8Array && sha256.length === 32) return Buffer.from(sha256)
   const isGiven = typeof password === 'string' || password instanceof Uint8Array
   const bytes = Buffer.from(isGiven ? password : '')
@@ -185,6 +206,11 @@ function parsePassword({ password, sha256 }: Fields): Buffer {
 }
 
 function parsePrefix(kind: GrantKind, prefix: unknown): Buffer {
+  if (kind === 'role') {
+    const name = prefix instanceof Uint8Array ? Buffer.from(prefix).toString('latin1') : ''
+    if (name === ROOT_USER) throw invalid('the root user cannot be a role; grant superuser instead')
+    return Buffer.from(parseName(name))
+  }
   if (isTableGrant(kind)) {
     const name = prefix instanceof Uint8Array ? Buffer.from(prefix) : undefined
     if (name !== undefined && TABLE_NAME.test(name.toString('latin1'))) return name

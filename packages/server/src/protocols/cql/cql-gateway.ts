@@ -21,6 +21,7 @@ import { SystemRows } from './system/system-rows'
  * - `CqlConnection` reads frames and sends answers, within the node's budgets;
  * - `CqlSession` serves the handshake and the login;
  * - `StatementRequest` is one statement. Its comment lists the steps;
+ * - `RoleRequest` runs the statements on roles;
  * - `PreparedStatements` keeps the statements that drivers have prepared, `PagedLists` long `IN`s;
  * - `runDirect` and `RowWatcher` serve statements and watches to HTTP, and to `SdkCalls`;
  * - `ClusterEvents` tells drivers about changes, and `system/` makes the system tables.

@@ -65,7 +65,7 @@ export interface DirectCall<Row> {
 
 const { decodeResponse } = loadClient()
 const NO_ID = Buffer.alloc(0)
-const NO_LAYOUTS = Object.freeze({ note() {}, check() {} })
+const NO_LAYOUTS = Object.freeze({ note() {}, check() {}, findPrivate: () => undefined })
 const FRAME_HEADER_BYTES = 9
 /** The conversion of a result pauses after this many bytes of values. */
 const TURN_BYTES = 64 * 1024

@@ -6,6 +6,7 @@ import {
   encodeSetKeyspace,
   encodeVoid,
   invalid,
+  isRoleStatement,
   isRowStatement,
   type ReplyTo,
 } from '@cassiopeia/cql'
@@ -13,18 +14,24 @@ import { invariant } from '@cassiopeia/protocol'
 import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkSchemaStatement } from '../../services/tables/schema/statement-grants'
 import type { ClientStatement } from './prepared-statements'
+import { RoleRequest } from './role-request'
 import type { StatementContext, StatementSession } from './statement-context'
 import { rangeOwners } from './system/range-owners'
 import { clusterNameOf } from './system/system-rows'
 
-/** Runs `USE`, `DESCRIBE` or a change of the schema. @returns the answer's frame. */
+/** Runs `USE`, `DESCRIBE`, or a statement on the schema or on roles. @returns the answer. */
 export async function runOther(
-  { node, tables }: StatementContext,
+  context: StatementContext,
   session: StatementSession,
   { parsed: { statement }, keyspace }: ClientStatement,
   request: Execution & ReplyTo,
 ): Promise<Buffer> {
   invariant(!isRowStatement(statement), 'statements on rows have plans')
+  const { node, tables } = context
+  if (isRoleStatement(statement)) {
+    const result = await new RoleRequest(context, session.login, keyspace, request).run(statement)
+    return result === undefined ? encodeVoid(request) : encodeRows(request, result)
+  }
   if (statement.kind === 'use') {
     const name = statement.keyspace
     if (!tables.schema.current.hasKeyspace(name)) await catchUp(tables.parts)

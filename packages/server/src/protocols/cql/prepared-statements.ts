@@ -12,6 +12,9 @@
  *   have their metadata, but gocql ignores it, and would return one column's value as another's.
  *   This must not depend on what this node remembers, because the node may have been restarted.
  *   Version 5 does not need this case, because its EXECUTE names the metadata that the driver has.
+ *
+ * A statement with a password is known only to the connection that has prepared it, and only with
+ * the password's SHA-256. In the shared cache, other users could test guesses by their ids.
  */
 // biome-ignore lint/style/noRestrictedImports: a hash reaches nothing outside.
 import { createHash } from 'node:crypto'
@@ -32,6 +35,7 @@ import {
   type Schema,
 } from '@cassiopeia/cql'
 import { BoundedMap, KeyMap } from '@cassiopeia/protocol'
+import { parsePassword } from '../../cluster/access/parse-edit'
 import { Demand } from '../../services/tables/rows/read-budget'
 
 const ID_BYTES = 16
@@ -47,6 +51,8 @@ const BATCH_TEXTS_MAX = 10_000
 /** The limits of the cache, which gets a 32nd of the node's memory. */
 const CACHE_BYTES_MIN = 16 * 1024 * 1024
 const CACHE_BYTES_MAX = 128 * 1024 * 1024
+/** The weight of one connection's statements with passwords. About a thousand fit. */
+const PRIVATE_BYTES_MAX = 8 * 1024 * 1024
 
 /** A statement of a QUERY or PREPARE, with its plan under the latest schema. */
 export class ClientStatement {
@@ -119,8 +125,19 @@ export class PreparedStatement extends ClientStatement {
 /** The layouts that one connection has received. */
 export class KnownLayouts {
   private readonly numbers = new WeakMap<PreparedStatement, number>()
+  private withPasswords: BoundedMap<PreparedStatement> | undefined
+
+  /** Returns the statement with this id, if it has a password and this connection has prepared it. */
+  findPrivate(id: Buffer): PreparedStatement | undefined {
+    return this.withPasswords?.get(id.toString('latin1'))
+  }
 
   note(statement: PreparedStatement): void {
+    if (hasPassword(statement.parsed)) {
+      const weigh = ({ bytes }: PreparedStatement) => bytes
+      this.withPasswords ??= new BoundedMap({ weightMax: PRIVATE_BYTES_MAX, weigh, keepsOne: true })
+      this.withPasswords.setNewest(statement.id.toString('latin1'), statement)
+    }
     this.numbers.set(statement, statement.layoutNumber)
   }
 
@@ -160,7 +177,10 @@ export class PreparedStatements {
     const scope = dependsOnKeyspace(parsed.statement) ? keyspace : undefined
     const id = idOf(scope ?? '', text)
     const bytes = STATEMENT_BYTES + BYTES_PER_CHARACTER * (text.length + (scope?.length ?? 0))
-    return this.byId.get(id.toString('latin1')) ?? new PreparedStatement(parsed, scope, id, bytes)
+    return (
+      this.byId.get(id.toString('latin1')) ??
+      new PreparedStatement(withDigest(parsed), scope, id, bytes)
+    )
   }
 
   /**
@@ -211,6 +231,7 @@ export class PreparedStatements {
   }
 
   keep(statement: PreparedStatement, plan: Plan | undefined): void {
+    if (hasPassword(statement.parsed)) return
     if (statement.renewedAt === 0) {
       statement.bytes = Math.max(statement.bytes, BYTES_PER_TERM * (plan?.keptTerms ?? 0))
     }
@@ -239,6 +260,23 @@ export class PreparedStatements {
 
 function idOf(scope: string, text: string): Buffer {
   return createHash('sha256').update(`${scope}\0`).update(text).digest().subarray(0, ID_BYTES)
+}
+
+export function hasPassword({ statement }: ParsedStatement): boolean {
+  return 'options' in statement && statement.options.password !== undefined
+}
+
+/** Replaces the statement's password, if it has one, by its SHA-256. */
+function withDigest(parsed: ParsedStatement): ParsedStatement {
+  const { statement } = parsed
+  if (!('options' in statement) || statement.options.password === undefined) return parsed
+  const password = { sha256: parsePassword(statement.options.password) }
+  // The name is copied, because a slice of a string keeps the whole text in memory.
+  const role = Buffer.from(statement.role).toString()
+  return {
+    ...parsed,
+    statement: { ...statement, role, options: { ...statement.options, password } },
+  }
 }
 
 function unprepared(id: Buffer): CqlError {

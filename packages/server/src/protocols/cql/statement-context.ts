@@ -37,7 +37,7 @@ export type StatementConnection = Pick<
 export interface StatementSession {
   readonly connection: StatementConnection
   readonly login: Login
-  readonly layouts: Pick<KnownLayouts, 'note' | 'check'>
+  readonly layouts: Pick<KnownLayouts, 'note' | 'check' | 'findPrivate'>
   /** The connection's line at the `RequestGate`. */
   readonly line: WaitQueue
   /** The keyspace of the last `USE`. */

@@ -63,7 +63,7 @@ import { catchUp } from '../../services/tables/schema/schema-catch-up'
 import { checkUses } from '../../services/tables/schema/statement-grants'
 import { longReadError, NOT_BEGUN, overloaded } from './client-errors'
 import { runOther } from './other-statements'
-import { ClientStatement, PreparedStatement } from './prepared-statements'
+import { ClientStatement, hasPassword, PreparedStatement } from './prepared-statements'
 import { errorFor, type StatementContext, type StatementSession } from './statement-context'
 import {
   beginSpan,
@@ -257,7 +257,7 @@ export class StatementRequest implements Execution, Waiter {
     const keyspace = named || this.session.keyspace
     if (request.kind === 'execute') {
       node.counters.cqlExecutes += 1
-      return [prepared.find(request.id)]
+      return [this.session.layouts.findPrivate(request.id) ?? prepared.find(request.id)]
     }
     if (request.kind === 'prepare') {
       node.counters.cqlPrepares += 1
@@ -371,6 +371,8 @@ export class StatementRequest implements Execution, Waiter {
   private answerPrepare(schema: Schema): void {
     const statement = this.statements[0]
     invariant(statement instanceof PreparedStatement, 'PREPARE has a statement with an id')
+    // Such statements are kept outside the shared cache, so not every user may add them.
+    if (hasPassword(statement.parsed)) this.session.login.check('users', 'PREPARE')
     const plan = statement.planFor(schema)
     const response = encodePrepared(this, {
       id: statement.id,

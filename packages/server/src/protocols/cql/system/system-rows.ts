@@ -21,6 +21,7 @@ import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../../services/keys/node-context'
 import type { TableService } from '../../../services/tables/table-service'
 import type { MemberAddresses } from './member-addresses'
+import { AUTH_KEYSPACE, RoleListing } from './role-listing'
 import { estimatesReader, hasEstimates } from './size-estimates'
 import { hasSameRing, tokensOf } from './token-ring'
 
@@ -53,6 +54,7 @@ export class SystemRows {
 
   /** Returns the store on which a `SELECT` of a system table is executed. */
   async storeFor(table: Table, schema: Schema, login: Login): Promise<TableStore> {
+    if (table.keyspace === AUTH_KEYSPACE) login.check('users', `SELECT from ${AUTH_KEYSPACE}`)
     if (table.keyspace === 'system') await this.addresses.refresh(this.node.view.map.members)
     const reader = hasEstimates(table)
       ? estimatesReader(this.tables.sizes, schema, login)
@@ -65,6 +67,9 @@ export class SystemRows {
   }
 
   private rowsOf(table: Table, schema: Schema): Value[][] {
+    if (table.keyspace === AUTH_KEYSPACE) {
+      return new RoleListing(this.node.access.directory).rowsOf(table)
+    }
     if (table.keyspace !== 'system') return schemaRows(schema, table)
     return this.fieldsOf(table.name, schema).map((fields) =>
       table.columns.map(({ name, type }) => {

@@ -30,9 +30,12 @@ const GRANTS = {
       prefix: {
         description:
           'For read, write, write-only and channels: text, or {"$bytes": BASE64}. For ' +
-          'read-table, write-table and schema: the name of one table. "" covers all.',
+          'grants of tables: the name of one table. "" covers all. For role: its name.',
       },
-      keyspace: { ...TEXT, description: 'For grants of keys and of tables. Default: default.' },
+      keyspace: {
+        ...TEXT,
+        description: 'For grants of keys and of tables; * for all. Default: default.',
+      },
     },
   },
 } as const
@@ -71,7 +74,11 @@ export const NEW_USER = Object.freeze({
   required: ['name'],
   properties: {
     name: TEXT,
-    password: { ...TEXT, description: 'Default: a random one, unless byCertificate is true.' },
+    isEnabled: { ...FLAG, description: 'False for a role that does not log in. Default: true.' },
+    password: {
+      ...TEXT,
+      description: 'Default: a random one, unless byCertificate is true or isEnabled is false.',
+    },
     byCertificate: BY_CERTIFICATE,
     grants: GRANTS,
     limits: LIMITS,

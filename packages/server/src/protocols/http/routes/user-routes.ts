@@ -86,10 +86,10 @@ export function userRoutes(services: HttpServices): readonly Route[] {
       },
       async run(exchange, { timeout }) {
         const fields = await fieldsIn(exchange, '{"name": "ryan"}')
-        const { name, password, byCertificate } = fields
+        const { name, password, byCertificate, isEnabled } = fields
         if (typeof name !== 'string') throw invalid('a new user needs a name')
         const made =
-          password === undefined && byCertificate !== true
+          password === undefined && byCertificate !== true && isEnabled !== false
             ? { password: node.transport.random.bytes(PASSWORD_BYTES).toString('base64url') }
             : {}
         const rules = rulesOf({ ...fields, ...made }, NEW_USER)

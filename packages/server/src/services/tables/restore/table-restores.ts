@@ -21,6 +21,7 @@ import {
   type ListedTable,
   packedCellsFault,
   restoreRunOf,
+  TABLE_GRANTS,
   type TableGrant,
   type TableRestoreParams,
   unpackCells,
@@ -41,7 +42,6 @@ const CATCH_UP_MS = 2_000
 /** A call has at most this many cells, so that it takes no long turn of the event loop. */
 const CELLS_MAX = 4_096
 const READ_KEYS_MAX = 128
-const TABLE_GRANTS: readonly TableGrant[] = ['read-table', 'write-table', 'schema']
 const NEEDED_GRANTS: readonly TableGrant[] = ['schema', 'write-table']
 
 export interface TableRestoresParts {

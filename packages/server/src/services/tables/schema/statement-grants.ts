@@ -1,6 +1,7 @@
 /**
  * The grants that statements need. A check looks only at names, so its refusal comes before any
  * error about the statement's content. Every user may read the system tables, and so the schema.
+ * `SystemRows` checks the one exception, `system_auth`.
  * @see docs/reference/permissions.md
  */
 import {
@@ -10,6 +11,7 @@ import {
   type SchemaStatement,
   type TableUse,
 } from '@cassiopeia/cql'
+import type { TableGrant } from '@cassiopeia/protocol'
 import type { Login } from '../../../cluster/access/login'
 import type { NodeContext } from '../../keys/node-context'
 import { checkWritable } from '../../keys/request-guards'
@@ -29,10 +31,26 @@ export function checkUses(_node: NodeContext, login: Login, uses: readonly Table
   }
 }
 
+/** As in Cassandra, indexes and views count as changes of their table. */
+const NEEDS = Object.freeze({
+  truncate: 'write-table',
+  createTable: 'create',
+  createType: 'create',
+  alterTable: 'alter',
+  alterType: 'alter',
+  dropTable: 'drop',
+  dropType: 'drop',
+  createIndex: 'alter',
+  dropIndex: 'alter',
+  createView: 'alter',
+  alterView: 'alter',
+  dropView: 'alter',
+} satisfies Record<string, TableGrant>)
+
 /**
- * Keyspaces need `members`, since they also hold keys. `TRUNCATE` needs `write-table`, as it needs
- * MODIFY in Cassandra. A table, its indexes and its views need `schema` for that table; user types
- * need it for all tables. A new view also needs it for its own name, which no table can have then.
+ * Keyspaces need `members`, since they also hold keys; `create` in all keyspaces is enough for a
+ * new one. User types need their grant for all tables. A new view also needs `create` or `alter`
+ * for its own name, which no table can have then.
  * @throws as `checkUses`; CASSIO_UNAVAILABLE on a read-only node.
  */
 export function checkSchemaStatement(
@@ -45,12 +63,13 @@ export function checkSchemaStatement(
   if (login.ended !== undefined) throw login.ended
   const what = describeStatement(statement, current)
   if ('keyspace' in statement) {
-    login.check('members', what)
+    const mayCreate = login.permissions.mayUseTable('create', undefined, '')
+    if (statement.kind !== 'createKeyspace' || !mayCreate) login.check('members', what)
   } else {
     const name = keyspaceOfStatement(statement, current)
     refuseSystemKeyspace(name)
     const keyspace = schema.keyspaces.get(name)
-    const need = statement.kind === 'truncate' ? 'write-table' : 'schema'
+    const need = NEEDS[statement.kind]
     let table = 'table' in statement ? statement.table.name : statement.name.name
     if (statement.kind === 'alterView' || statement.kind === 'dropView') {
       table = keyspace?.views.get(table)?.viewOf?.table.name ?? ''
@@ -60,9 +79,12 @@ export function checkSchemaStatement(
       const tables = [...(keyspace?.tables.values() ?? [])]
       table = tables.find(({ indexes }) => indexes.some((each) => each.name === table))?.name ?? ''
     }
-    for (const each of statement.kind === 'createView' ? [table, statement.name.name] : [table]) {
-      if (login.permissions.mayUseTable(need, keyspace?.id, each)) continue
-      throw login.refuseTable(need, what, name, each)
+    const may = (kind: TableGrant, each: string) =>
+      login.permissions.mayUseTable(kind, keyspace?.id, each)
+    if (!may(need, table)) throw login.refuseTable(need, what, name, table)
+    const view = statement.kind === 'createView' && statement.name.name
+    if (view && !may('create', view) && !may('alter', view)) {
+      throw login.refuseTable('create', what, name, view)
     }
   }
   checkWritable(node)

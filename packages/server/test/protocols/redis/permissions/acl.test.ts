@@ -23,6 +23,7 @@ describe('resp: ACL', () => {
           'certificate +@connection +ping +client|setname -debug',
           'off certificate resetchannels -@all',
         ],
+        ['+@cassio-superuser -@admin', 'off resetchannels -@all'],
         ['on ~* &* +@all +@cassio-metrics reset', 'off resetchannels -@all'],
       ] as const
       const lineAfter = async (rules: string) => {
@@ -34,6 +35,21 @@ describe('resp: ACL', () => {
         expect([rules, await lineAfter(rules)]).toEqual([rules, line])
         if (line !== undefined) expect(await lineAfter(line)).toBe(line)
       }
+    }))
+
+  test('resp: ACL: a membership: is shown, outlasts resetkeys, and ends by reset', () =>
+    withRedisUsers(async ({ root }) => {
+      await root.ask('ACL SETUSER staff ~a* +@all +@cassio-users')
+      await root.ask('ACL SETUSER u on +@all role:staff')
+      await root.ask('ACL SETUSER u resetkeys')
+      expect(await root.ask('ACL GETUSER u')).toContainEqual(['on', 'role:staff'])
+      await root.expect(
+        ['ACL DRYRUN u SET a 1', 'OK'],
+        ['ACL SETUSER staff -@write', /cannot be a role of u/],
+        ['ACL SETUSER u -@admin', /still have users by the role staff/],
+        ['ACL SETUSER u reset +@all', 'OK'],
+      )
+      expect(await root.ask('ACL DRYRUN u SET a 1')).toMatch(/no permissions/)
     }))
 
   test('resp: ACL SETUSER: a rule that cannot be enforced: says what to write, and changes nothing', () =>

@@ -23,7 +23,7 @@ const KEY_KINDS: readonly GrantKind[] = ['read', 'write', 'write-only']
 export const PRIVILEGE_CATEGORY = 'cassio-'
 const REVOKE_ADMINISTRATION: UserRule = {
   do: 'revoke-all',
-  kinds: ['metrics', 'members', 'users', 'backup'],
+  kinds: ['metrics', 'members', 'users', 'backup', 'superuser'],
 }
 
 const allow = (...categories: Category[]): UserRule => ({ do: 'allow', categories })
@@ -112,6 +112,7 @@ function parseRule(
   if (Object.hasOwn(WORDS, lower)) return WORDS[lower]!
   if (WITHOUT_EFFECT.has(lower)) return []
   if (lower === 'nopass') return 'every user needs a password; write >PASSWORD, or: certificate'
+  if (lower.startsWith('role:')) return [grant('role', word.subarray('role:'.length))]
   const [mark, rest] = [text[0], text.slice(1)]
   switch (mark) {
     case '>':
@@ -162,7 +163,7 @@ function grantOf(kind: GrantKind, mark: string, pattern: string): readonly UserR
 function categoryRule(isAdded: boolean, name: string): readonly UserRule[] | string {
   const privilege = name.slice(PRIVILEGE_CATEGORY.length)
   if (name.startsWith(PRIVILEGE_CATEGORY) && isPrivilege(privilege)) {
-    return [{ do: isAdded ? 'grant' : 'revoke', kind: privilege, prefix: NO_PREFIX }]
+    return [isAdded ? grant(privilege) : { do: 'revoke-all', kinds: [privilege, 'superuser'] }]
   }
   if (name === 'admin' || name === 'dangerous') {
     return 'name what the user needs: +@cassio-metrics, +@cassio-members, +@cassio-users, +flushall'
@@ -186,7 +187,7 @@ function commandRule(isAdded: boolean, name: string): readonly UserRule[] | stri
   const needs = rows.map(needOf)
   const privileges = PRIVILEGES.filter((privilege) => needs.includes(privilege as 'users'))
   if (privileges.length > 0) {
-    if (!isAdded) return [{ do: 'revoke-all', kinds: privileges }]
+    if (!isAdded) return [{ do: 'revoke-all', kinds: [...privileges, 'superuser'] }]
     return `this needs a privilege; write +@${PRIVILEGE_CATEGORY}${privileges[0]}`
   }
   const isForAll = needs.every((need) => need === 'login' || need === 'anyone')

@@ -1,9 +1,11 @@
 import {
   type AuditEntry,
+  EVERY_KEYSPACE,
   type GrantKind,
   isPrivilege,
   PRIVILEGES,
   ROOT_USER,
+  roleNamesIn,
   type UserInfo,
 } from '@cassiopeia/protocol'
 import { REDIS_NEEDS } from '../../../../cluster/access/needs/redis'
@@ -65,11 +67,13 @@ function joined(words: readonly string[]): Buffer {
   return Buffer.from(words.join(' '), 'latin1')
 }
 
-function flagsOf({ name, isEnabled, passwords, byCertificate }: UserInfo): string[] {
+/** Roles are flags, because client libraries drop or refuse a field that Redis lacks. */
+function flagsOf({ name, isEnabled, passwords, byCertificate, grants }: UserInfo): string[] {
   return [
     isEnabled ? 'on' : 'off',
     ...(name === ROOT_USER && passwords === 0 ? ['nopass'] : []),
     ...(byCertificate ? ['certificate'] : []),
+    ...roleNamesIn(grants).map((role) => `role:${role}`),
   ]
 }
 
@@ -77,7 +81,7 @@ function patternsOf({ grants }: UserInfo, isOfChannels: boolean): string[] {
   // Omit grants in other keyspaces: Redis' rules would show them as grants in keyspace 0.
   // Redis has no rules for tables either.
   return grants
-    .filter(({ keyspaceId }) => keyspaceId === undefined)
+    .filter(({ keyspaceId }) => keyspaceId === undefined || keyspaceId === EVERY_KEYSPACE)
     .filter(({ kind }) => kind in MARKS && (kind === 'channels') === isOfChannels)
     .map(({ kind, prefix }) => {
       return `${MARKS[kind]}${prefix.toString('latin1').replace(/[*?[\\]/g, '\\$&')}*`

@@ -3,7 +3,6 @@ import {
   type AccessEdit,
   CassioError,
   isUserName,
-  Permissions,
   parseInteger,
   ROOT_USER,
   refusal,
@@ -174,7 +173,8 @@ function categories([name, ...more]: Buffer[], find: Find): Reply {
 }
 
 function dryRun(session: RespSession, [name, command, ...args]: Buffer[], find: Find): Reply {
-  const user = session.gateway.node.access.directory.find(name!.toString())
+  const { directory } = session.gateway.node.access
+  const user = directory.find(name!.toString())
   if (user === undefined && name!.toString() !== ROOT_USER) {
     throw refusal(`User '${shown(name!)}' not found`)
   }
@@ -185,7 +185,7 @@ function dryRun(session: RespSession, [name, command, ...args]: Buffer[], find: 
   if (user === undefined) return OK
   const { keyspace } = session
   const whole = withWholeKeys(keyspace, spec, args)
-  const unmet = firstUnmet(Permissions.ofUser(user), spec, whole, keyspace)
+  const unmet = firstUnmet(directory.permissionsOf(user), spec, whole, keyspace)
   const isWithheld = spec.name.startsWith('flush') && user.withheld.includes('flush')
   if (isWithheld || unmet?.of === 'command' || unmet?.of === 'keyspace') {
     return `This user has no permissions to run the '${rowOf(spec, args)}' command`
