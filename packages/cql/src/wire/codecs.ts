@@ -19,7 +19,8 @@ export type MayCompress = (bytes: number) => boolean
 
 /** Smaller messages fit one packet anyway, so compressing them would only cost time. */
 export const COMPRESSED_BYTES_MIN = 1024
-const LZ4_TABLE_LENGTH = 2 ** 16
+/** The compressor's scratch memory, which is cleared before each use. */
+const LZ4_TABLE = /* @__PURE__ */ new Uint32Array(65_536)
 const LZ4_MATCH_MIN = 4
 /** The format forbids a match to begin within this many bytes of the end. */
 const LZ4_TAIL_BYTES = 12
@@ -42,19 +43,8 @@ interface SnappyLibrary {
   uncompress(block: Buffer): Buffer
 }
 
-let lz4Library: Lz4Library | undefined
-let lz4Table: Uint32Array | undefined
-let snappyLibrary: SnappyLibrary | undefined
-
-function lz4(): Lz4Library {
-  lz4Library ??= require('lz4js') as Lz4Library
-  return lz4Library
-}
-
-function snappy(): SnappyLibrary {
-  snappyLibrary ??= require('snappyjs') as SnappyLibrary
-  return snappyLibrary
-}
+const lz4 = () => require('lz4js') as Lz4Library
+const snappy = () => require('snappyjs') as SnappyLibrary
 
 function malformed(format: string): Error {
   return protocolError(`The compressed bytes are no valid ${format} block of their stated size`)
@@ -67,8 +57,7 @@ function malformed(format: string): Error {
 export function compressLz4(bytes: Buffer): Buffer {
   const size = Math.max(0, bytes.length - LZ4_TAIL_BYTES)
   const block = Buffer.allocUnsafe(lz4().compressBound(size))
-  lz4Table ??= new Uint32Array(LZ4_TABLE_LENGTH)
-  const end = lz4().compressBlock(bytes, block, 0, size, lz4Table.fill(0))
+  const end = lz4().compressBlock(bytes, block, 0, size, LZ4_TABLE.fill(0))
   const { at = 0, filled = 0 } = lastLz4Sequence(block.subarray(0, end), size) ?? {}
   const literals = bytes.subarray(filled)
   return Buffer.concat([block.subarray(0, at), lz4LiteralPrefix(literals.length), literals])
