@@ -12,6 +12,11 @@ const IN_SEEDS = {
   rules: ['row-missed'],
 } as const
 
+/** Seeds show these bugs seldom, since they need a rare event, and no gap that hides it. */
+function inTest(suite: string, tests: string) {
+  return { rig: 'tests', suites: [`packages/server/test/${suite}`], tests } as const
+}
+
 export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   {
     name: 'row watches: a row is read when the first replica has its write',
@@ -29,7 +34,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: a write that only one replica shows is not reported',
-    ...IN_SEEDS,
+    ...inTest('replication/watch/row-votes', 'one replica shows'),
     plant: around(RowVotes, 'complete', (_, complete, ...args) => complete(...args).slice(0, 0)),
   },
   {
@@ -39,7 +44,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: TRUNCATE gives no gap',
-    ...IN_SEEDS,
+    ...inTest('tables/sdk/watches', 'slow readers'),
     plant: around(RowWatcher, 'follow', async (self, follow, ...args) => {
       await follow(...args)
       self.gap = undefined
@@ -47,7 +52,7 @@ export const ROW_WATCH_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'row watches: the cursor passes rows that could not be read yet',
-    ...IN_SEEDS,
+    ...inTest('tables/sdk/watches', 'reads fail'),
     plant: around(RowWatcher, 'readSome', (self, readSome, ...args) =>
       readSome(...args).finally(() => self.unread.clear()),
     ),

@@ -1,5 +1,6 @@
 import type { TableEvent } from '@cassiopeia/client'
-import { COLOCATED_KEY_PREFIX } from '@cassiopeia/protocol'
+import { CassioError, COLOCATED_KEY_PREFIX } from '@cassiopeia/protocol'
+import { RowStore } from '../../../src/services/tables/rows/row-store'
 import { failure } from '../../node/support'
 import { ask, linesOf } from '../../protocols/http/http-client'
 import { basic, PASSWORD, SECRET } from '../../protocols/http/users-support'
@@ -45,7 +46,8 @@ test('cql.watch: each kind of change gives its event, also while a node is dead'
     ]
     for (const [text, event] of steps) {
       // As in Cassandra, this needs all nodes.
-      if (text === 'TRUNCATE t') await cluster.run(cluster.restart(2)).then(() => cluster.advance(3_000))
+      if (text === 'TRUNCATE t')
+        await cluster.run(cluster.restart(2)).then(() => cluster.advance(3_000))
       await cluster.run(cql.execute(text))
       await cluster.advance(300)
       expect([text, ...rows.splice(0), ...counts.splice(0)]).toMatchObject([text, event])
@@ -65,6 +67,21 @@ test('cql.watch: a node returns, and gets hints and repairs: no event', () =>
     await cluster.run(cql.execute('SELECT * FROM t', [], { consistency: 'ALL' }))
     await cluster.advance(1_000)
     expect(events).toEqual([])
+  }))
+
+test('cql.watch: reads fail: the row is read again, or in the end reported by its partition', () =>
+  withSdk({}, async ({ cluster, client: { cql } }) => {
+    const events = follow(cql.watch('t'))
+    await cluster.advance(1_000)
+    for (const failingMs of [1_000, 12_000]) {
+      const read = jest.spyOn(RowStore.prototype, 'readPartition')
+      read.mockRejectedValue(new CassioError('CASSIO_TIMEOUT', 'late'))
+      await cluster.run(cql.execute(INSERT, [1, 1, 'a']))
+      await cluster.advance(failingMs)
+      read.mockRestore()
+      await cluster.advance(1_000)
+    }
+    expect(events).toMatchObject([row('a'), PARTITION])
   }))
 
 test('cql.watch: slow readers, cursors, large rows and wrong names', () =>
