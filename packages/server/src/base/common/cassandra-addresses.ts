@@ -3,7 +3,7 @@ import { CASSANDRA_PORT, sharedHostWarning } from '@cassiopeia/protocol'
 
 /**
  * Returns addresses for further nodes on this machine with the option `cassandra`: port 9042 of
- * 127.0.0.1, 127.0.0.2 and so on. A node whose host the system lacks gets a later port of 127.0.0.1.
+ * 127.0.0.1, 127.0.0.2 and so on. If the system lacks one, a later port of 127.0.0.1 is used.
  *
  * @param taken The addresses of the cluster's other nodes.
  */
