@@ -1,7 +1,7 @@
 /**
  * Exports rows with a column of every type from three nodes, and imports them into another table.
  *
- *   node test/deep/cql/table-round-trip.js [--rows 100000] [--formats csv,jsonl] [--nulls 0]
+ *   node test/deep/cql/table-round-trip.js [--rows 200000] [--formats csv,jsonl] [--nulls 0]
  *
  * --nulls makes this further share of the values null, which shortens a long run.
  *
@@ -19,7 +19,7 @@ const { runSuite } = require('./suite')
 
 const { values: options } = parseArgs({
   options: {
-    rows: { type: 'string', default: '100000' },
+    rows: { type: 'string', default: '200000' },
     nulls: { type: 'string', default: '0' },
     formats: { type: 'string', default: 'csv,jsonl' },
   },
