@@ -96,7 +96,8 @@ export function watches(stage: Stage): TableWorkload {
   const writes: Write[] = []
   /** When the delete of each row began. */
   const removalsMs = new Map<number, number>()
-  const isReplacing = random.chance(SHARES.replacingRuns)
+  // A `TRUNCATE` fails the conditions that it overtakes, and in a calm run nothing may fail.
+  const isReplacing = random.chance(SHARES.replacingRuns) && !scene.isCalm
   let partitions = 0
 
   /** Returns the statements that give a new row the values 1, 2 and `GONE`. */
@@ -139,7 +140,7 @@ export function watches(stage: Stage): TableWorkload {
       }
     }
     const gap = events.find((event) => event.type === 'gap')
-    if (gap && scene.isCalm && !isReplacing) scene.wrong('calm', `a gap at ${gap.atMs} ms`)
+    if (gap && scene.isCalm) scene.wrong('calm', `a gap at ${gap.atMs} ms`)
   }
 
   return {
