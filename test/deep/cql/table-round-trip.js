@@ -12,6 +12,8 @@ const assert = require('node:assert/strict')
 const { existsSync, readFileSync } = require('node:fs')
 const { join } = require('node:path')
 const { parseArgs } = require('node:util')
+const { loadClient } = require('@cassiopeia/cql')
+const { RetryPolicy, processClock } = require('@cassiopeia/env')
 const { TYPES, createTables, insertLiterals } = require('./every-type')
 const { startProgram } = require('./programs')
 const { CASSIO, startNodes, until, withServer } = require('./servers')
@@ -59,12 +61,14 @@ function rowOf(n, samples) {
 
 async function load(session, samples) {
   const text = `INSERT INTO source (${NAMES}) VALUES (${NAMES.map(() => '?')})`
+  const retries = new RetryPolicy(processClock, loadClient().mayPass)
   let n = 0
   const work = async () => {
     while (n < ROWS) {
       const length = Math.min(ROWS_PER_PARTITION, ROWS - n)
       const items = Array.from({ length }, () => ({ text, values: rowOf(n++, samples) }))
-      await session.batch('unlogged', items, { isIdempotent: true })
+      // Each attempt takes a new timestamp. A late repetition of the same one can double a list.
+      await retries.run(() => session.batch('unlogged', items))
     }
   }
   await Promise.all([work(), work(), work(), work()])
