@@ -32,9 +32,11 @@ export async function exportRows(
     )
   let { keys = 0, bytes = 0 } = checkpoint ?? {}
   let next = read(checkpoint && Buffer.from(checkpoint.afterKey!, 'base64'))
+  const kinds = new Map(table.columns.map(({ name, kind }) => [name, kind]))
   try {
     for (;;) {
-      const { columns, rows, pagingState } = await next
+      const { columns: typed, rows, pagingState } = await next
+      const columns = typed.map((each) => ({ ...each, kind: kinds.get(each.name)! }))
       const fitting = (rows.length * PAGE_MEMORY_BYTES) / memoryOf(rows)
       if (rows.length > 0) pageSize = Math.ceil(Math.min(pageSize * 2, fitting))
       if (pagingState !== undefined) next = read(pagingState)

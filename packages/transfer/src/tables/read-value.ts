@@ -64,6 +64,7 @@ export class ValueReader {
     }
     if (isNative(type)) throw this.expected(`a value of type ${type.kind}`)
     if (type.kind === 'user') {
+      if (this.peek() === '[') return this.value({ kind: 'tuple', parts: type.parts })
       return joinParts(this.fields(type.fieldNames, type.parts).map((part) => part ?? null))
     }
     const items: Value[] = []

@@ -16,7 +16,7 @@ import {
 import { quoted } from '../export/write-table'
 import { FORMULA } from '../formats/table-notation'
 
-type Columns = readonly { readonly name: string; readonly type: CqlType }[]
+type Columns = readonly { readonly name: string; readonly type: CqlType; readonly kind?: string }[]
 
 /** Matches what Excel saves for a number of 12 digits or more. */
 export const ROUNDED = /^-?\d(?:[.,]\d{1,5})?E\+(?:1[1-9]|[2-9]\d)$/
@@ -37,9 +37,9 @@ export function csvHeader(columns: Columns, separator: string): string {
 
 export function csvLine(columns: Columns, row: readonly Value[], separator: string): string {
   const cells = row.map((value, at) => {
-    const { type } = columns[at]!
+    const { type, kind } = columns[at]!
     if (value === null) return ''
-    const text = isNative(type) ? scalarText(type, value) : jsonOf(type, value)
+    const text = isNative(type) ? scalarText(type, value) : jsonOf(type, value, kind)
     if (!isNumber(type, text)) return textCell(text, separator)
     // Semicolons imply a locale with decimal commas, where spreadsheets read 1.5 as a date.
     // A single column shows no semicolon, so it would be read with commas as separators.
@@ -49,7 +49,7 @@ export function csvLine(columns: Columns, row: readonly Value[], separator: stri
 }
 
 export function jsonLine(columns: Columns, row: readonly Value[]): string {
-  return `{${columns.map(({ name, type }, at) => memberOf(name, type, row[at]!)).join()}}\n`
+  return `{${columns.map(({ name, type, kind }, at) => memberOf(name, type, row[at]!, kind)).join()}}\n`
 }
 
 function textCell(text: string, separator: string): string {
@@ -74,28 +74,33 @@ function scalarText(type: NativeType, value: Buffer): string {
   return isLossy ? `blob_as_${kind}(0x${value.toString('hex')})` : text || '0s'
 }
 
-function memberOf(name: string, type: CqlType, value: Value): string {
-  return `${JSON.stringify(name)}:${jsonOf(type, value)}`
+function memberOf(name: string, type: CqlType, value: Value, columnKind?: string): string {
+  return `${JSON.stringify(name)}:${jsonOf(type, value, columnKind)}`
 }
 
-function jsonOf(type: CqlType, value: Value): string {
+function jsonOf(type: CqlType, value: Value, columnKind?: string): string {
   if (value === null) return 'null'
   switch (type.kind) {
     case 'list':
     case 'set':
-      return `[${splitCollection(type, value).map((item) => jsonOf(type.element, item))}]`
+      return `[${splitCollection(type, value).map((item) => jsonOf(type.element, item, columnKind))}]`
     case 'vector':
-      return `[${splitVector(type, value).map((item) => jsonOf(type.element, item))}]`
+      return `[${splitVector(type, value).map((item) => jsonOf(type.element, item, columnKind))}]`
     case 'tuple':
-      return `[${splitParts(value).map((part, at) => jsonOf(type.parts[at]!, part))}]`
+      return `[${splitParts(value).map((part, at) => jsonOf(type.parts[at]!, part, columnKind))}]`
     case 'user': {
       const parts = splitParts(value)
-      const fieldOf = (name: string, i: number) => memberOf(name, type.parts[i]!, parts[i] ?? null)
+      // Nulls for the missing fields would change a partition key's bytes, and so its token.
+      if (columnKind === 'partition_key' && parts.length < type.parts.length) {
+        return jsonOf({ kind: 'tuple', parts: type.parts }, value, columnKind)
+      }
+      const fieldOf = (name: string, i: number) =>
+        memberOf(name, type.parts[i]!, parts[i] ?? null, columnKind)
       return `{${type.fieldNames.map(fieldOf)}}`
     }
     case 'map': {
       const items = splitCollection(type, value).map((item, at) => {
-        const json = jsonOf(itemType(type, at), item)
+        const json = jsonOf(itemType(type, at), item, columnKind)
         if (at % 2 === 1) return `:${json}`
         return `${at === 0 ? '' : ','}${json[0] === '"' ? json : JSON.stringify(json)}`
       })

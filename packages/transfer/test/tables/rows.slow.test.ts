@@ -93,6 +93,28 @@ testSeeds(
   },
 )
 
+test('table files: a partition key lacks the last field of its type: it keeps its bytes', async () => {
+  const type = {
+    kind: 'user',
+    isFrozen: true,
+    fieldNames: ['a', 'b'],
+    parts: [NATIVE.int, NATIVE.int],
+  }
+  const columns = [{ name: 'id', type, kind: 'partition_key' }] as unknown as FileColumn[]
+  const key = [Buffer.from('0000000400000007', 'hex')]
+  for (const file of [
+    jsonLine(columns, key),
+    csvHeader(columns, ',') + csvLine(columns, key, ','),
+  ]) {
+    const rows = readRows(Readable.from([Buffer.from(file)]), columns, {
+      warnings: new InputWarnings(),
+    })
+    const found = []
+    for await (const row of rows) found.push(row.values())
+    expect(found).toEqual([key])
+  }
+})
+
 test.each<[keyof typeof TYPES, string, string | RegExp, Options?]>([
   ['boolean', 'TRUE', 'true'],
   ['boolean', 'FALSCH', 'false'],
