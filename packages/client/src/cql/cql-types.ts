@@ -30,7 +30,7 @@ export interface CqlOptions extends CallOptions {
   readonly consistency?: ConsistencyLevel | 'SERIAL' | undefined
   /**
    * Whether a write may be sent again after it may have been applied. Do not set it for conditions,
-   * counters, changes to parts of lists, `now()` or `uuid()`. Default false.
+   * counters, writes of lists that are not frozen, `now()` or `uuid()`. Default false.
    */
   readonly isIdempotent?: boolean | undefined
 }

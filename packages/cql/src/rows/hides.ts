@@ -73,8 +73,9 @@ export function isLiveEntry(entry: Entry, nowSeconds: number): boolean {
   return isUnexpired(entry.expiry, nowSeconds)
 }
 
+/** The expiry 1 marks a value that the sweep has emptied. It has passed even at the time 0. */
 export function isUnexpired(expiry: number, nowSeconds: number): boolean {
-  return expiry === 0 || expiry > nowSeconds
+  return expiry === 0 || (expiry > nowSeconds && expiry > 1)
 }
 
 /** Orders the elements of a column. Different bytes may name one element, as 1.0 and 1.00 do. */

@@ -13,7 +13,8 @@ export type Json =
 /** Limits the nesting of arrays and objects, and so the parser's recursion. */
 const DEPTH_MAX = 128
 
-export function parseJson(text: string, work: Work): Json {
+/** Like Cassandra, this ignores what follows the value, unless `isWhole` is set. */
+export function parseJson(text: string, work: Work, isWhole = false): Json {
   const number = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
   let at = 0
 
@@ -82,6 +83,8 @@ export function parseJson(text: string, work: Work): Json {
     throw fail('expected a value')
   }
 
-  // Like Cassandra, this ignores what follows the value.
-  return value(0)
+  const json = value(0)
+  skipSpace()
+  if (isWhole && at < text.length) throw fail('expected the end')
+  return json
 }

@@ -134,6 +134,8 @@ test("CQL version 5: a request's keyspace and time: count for that request only"
       expect([await rowsAt(59), await rowsAt(60)]).toEqual([[{ left: 1 }], []])
     }
     expect(await driver.ask(query('SELECT * FROM t'))).toMatch(/^invalid: No keyspace/)
+    const forged = { kind: 'prepare', text: 'TRUNCATE t', keyspace: '\0ks' } as const
+    expect(await driver.ask(forged)).toMatch(/^invalid: .*NUL/)
     const conditional = queryWith('DELETE FROM t WHERE k = 1 IF EXISTS', at(0))
     expect(await driver.ask(conditional)).toMatch(/^invalid: .*now_in_seconds/)
   }))

@@ -30,6 +30,7 @@ import {
   encodePrepared,
   encodeRows,
   encodeVoid,
+  invalid,
   PAGE_BYTES_MAX,
   type Plan,
   parseStatement,
@@ -254,6 +255,8 @@ export class StatementRequest implements Execution, Waiter {
     const { request } = this
     const { prepared, node } = this.context
     const named = request.kind === 'prepare' ? request.keyspace : request.parameters.keyspace
+    // The ids of prepared statements separate the keyspace by this character.
+    if (named?.includes('\0')) throw invalid('The name of a keyspace cannot contain NUL')
     const keyspace = named || this.session.keyspace
     if (request.kind === 'execute') {
       node.counters.cqlExecutes += 1

@@ -205,6 +205,7 @@ test('POST /v1/cql: exact numbers, named values, pages and wrong bodies', () =>
     const wrong = [
       '',
       '{',
+      `${JSON.stringify({ query })}\n`.repeat(2),
       [query],
       { query, value: [] },
       { query, cursor: 'abcd' },

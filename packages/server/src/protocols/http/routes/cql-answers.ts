@@ -124,7 +124,7 @@ function parseBody(body: Buffer): GivenStatement & { readonly cursor?: string } 
   if (!/^\s*["[{]/.test(text)) return { query: text, values: [] }
   let json: Json
   try {
-    json = parseJson(text, new Work())
+    json = parseJson(text, new Work(), true)
   } catch (error) {
     throw ownErrorOf(error)
   }
