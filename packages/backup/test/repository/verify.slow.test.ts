@@ -1,4 +1,4 @@
-import { cellKey, unpackCells } from '@cassiopeia/protocol'
+import { cellKey, pack, unpackCells } from '@cassiopeia/protocol'
 import { testSeeds } from '../../../../test/seed'
 import { partitionOfCell } from '../../src/cells/cell-pages'
 import { PARTITION_BITS } from '../runner/model-cluster'
@@ -85,7 +85,7 @@ test('open point: a chain longer than a merge is wide: has the newest cells, fro
   await world.run(async () => {
     await world.expectRestores(last)
     const saved = await world.open(last)
-    expect(saved).toMatchObject({ valueBytesMax: 1_234, access: Buffer.from('users') })
+    expect(saved).toMatchObject({ valueBytesMax: 1_234, access: pack('users') })
     const cells = unpackCells(await joined(saved.cells()))
     for (const [i, cell] of cells.entries()) {
       const fromPartition = partitionOfCell(cell, 0, PARTITION_BITS)

@@ -13,6 +13,7 @@ import {
   CellFlag,
   cellBytes,
   type Keyspace,
+  pack,
   sha256Of,
   writeCell,
 } from '@cassiopeia/protocol'
@@ -165,7 +166,7 @@ export class ModelCluster implements LiveCluster {
     this.openCuts += 1
     this.afterCut?.()
     return {
-      ...{ clusterId: this.id, takenAtMs, featureLevel: 4, access: Buffer.from('users'), next },
+      ...{ clusterId: this.id, takenAtMs, featureLevel: 4, access: pack('users'), next },
       ...{ isIncrement, fullBecause: this.fullBecause, heldMs: 1, partitionBits: PARTITION_BITS },
       lineage: { nodes: [['a', 'a:1']], members: ['a'] },
       keyspaces: this.keyspaces.map((keyspace) => ({ ...keyspace, isWhole: true })),
