@@ -423,6 +423,7 @@ export {
 export type { FreedName } from './cluster/freed-name'
 export * from './cluster/keyspace'
 export type { ReplicaGroup } from './cluster/level-groups'
+export * from './cluster/machines'
 export type {
   JoinParams,
   MapUpdate,

@@ -29,6 +29,12 @@ export interface ClusterMember {
    * Absent: it has its share.
    */
   readonly phase?: MemberPhase
+  /** The id of its machine, which is that of the machine's first member. Absent: its own id. */
+  readonly machine?: string
+  /** Its number on the machine, from 0. Absent if it runs without a supervisor. */
+  readonly lane?: number
+  /** The number of lanes that its machine was last told to use. Absent: 1. */
+  readonly cores?: number
 }
 
 /** A member has no share of the data yet ('joined'), or is giving it away ('draining'). */
