@@ -1,5 +1,5 @@
-import { setImmediate } from 'node:timers/promises'
 import { type CqlResult, quoteName } from '@cassiopeia/cql'
+import { nextTurn } from '@cassiopeia/env'
 import { mayPassForRead, memoryOf, retryPolicyOf } from '../cassandra/table-side'
 import type { ExportCheckpoint, ExportTarget } from '../export/export-file'
 import { type TableTransfer, tokenOfRow } from './find-table'
@@ -43,7 +43,7 @@ export async function exportRows(
       // A failure is thrown when the page is awaited.
       next.catch(() => {})
       // Let the request leave before this page is formatted.
-      await setImmediate()
+      await nextTurn(ports.timers)
       let text = bytes === 0 && separator ? csvHeader(columns, separator) : ''
       for (const row of rows) {
         text += separator ? csvLine(columns, row, separator) : jsonLine(columns, row)

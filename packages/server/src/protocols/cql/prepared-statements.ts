@@ -184,8 +184,8 @@ export class PreparedStatements {
   }
 
   /**
-   * For callers that always send texts. A statement on rows that has markers is looked up, or can
-   * be added by `keep`. No statement of a driver has the same id.
+   * Returns the statements of the SDK or HTTP, which always send texts. A statement on rows that
+   * has markers is looked up, or can be added by `keep`. No statement of a driver has the same id.
    */
   ofTexts(texts: readonly string[], keyspace: string): ClientStatement[] {
     const items = texts.map((statement) => ({ statement }))
