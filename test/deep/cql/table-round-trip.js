@@ -67,7 +67,6 @@ async function load(session, samples) {
     while (n < ROWS) {
       const length = Math.min(ROWS_PER_PARTITION, ROWS - n)
       const items = Array.from({ length }, () => ({ text, values: rowOf(n++, samples) }))
-      // Each attempt takes a new timestamp. A late repetition of the same one can double a list.
       await retries.run(() => session.batch('unlogged', items))
     }
   }

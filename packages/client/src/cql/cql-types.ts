@@ -30,7 +30,7 @@ export interface CqlOptions extends CallOptions {
   readonly consistency?: ConsistencyLevel | 'SERIAL' | undefined
   /**
    * Whether a write may be sent again after it may have been applied. Do not set it for conditions,
-   * counters, writes of lists that are not frozen, `now()` or `uuid()`. Default false.
+   * counters, edits of lists, lists with `USING TIMESTAMP`, `now()` or `uuid()`. Default false.
    */
   readonly isIdempotent?: boolean | undefined
 }

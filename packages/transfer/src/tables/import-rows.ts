@@ -4,7 +4,7 @@
  * 1. Rows are read in blocks. The rows of one partition within a block become batches.
  * 2. A partition has one batch in flight at a time, and each attempt takes new, rising timestamps.
  *    So the last of several lines with one key wins, also against an attempt that arrives late.
- *    Repeating a timestamp could double a list, or let a faulty line beat its correction.
+ *    Repeating a timestamp could let a faulty line beat its correction.
  * 3. Timestamps follow a node's clock, so a wrong clock on this machine hides no later write.
  * 4. A checkpoint covers only blocks that are written whole. A resumed run repeats the others.
  *    The checksum is that of the values, so options may change if earlier rows stay the same.

@@ -17,6 +17,7 @@ import {
 } from './change'
 import { Drafts } from './drafts'
 import { completeEntries, needsRow } from './edits'
+import { withRepeatablePaths } from './list-paths'
 import type { Modification } from './modification'
 import { isKeyColumn, specOf } from './receivers'
 
@@ -43,7 +44,9 @@ export function writePlain(
   if (isSerial(execution.level)) {
     throw invalid('You must use conditional updates for serializable writes')
   }
-  if (!drafts.some(hasEdits)) return writeAll(drafts, type, execution, store)
+  if (!drafts.some(hasEdits)) {
+    return writeAll(withRepeatablePaths(drafts, execution.timestamp), type, execution, store)
+  }
   return completeAll(drafts, execution, store).then((all) => writeAll(all, type, execution, store))
 }
 

@@ -1,3 +1,5 @@
+import { createHash, type Hash } from 'node:crypto'
+import type { Entry, RowWrite } from '../../rows'
 import type { UniqueSource } from '../../terms'
 
 /**
@@ -33,6 +35,46 @@ export function pathsBefore(first: Buffer, paths: readonly Buffer[]): readonly B
   const end = ticksOf(first)
   if (ticksOf(paths.at(-1)!) < end) return paths
   return paths.map((path, at) => withTicks(path, end - BigInt(paths.length - at)))
+}
+
+/**
+ * Derives the paths of replaced lists from the request's timestamp and items. A driver repeats a
+ * request with the same timestamp, so the first attempt's items stay, and new paths would double
+ * the list. The times lie in the year after `MIRROR`, between prepended and appended items.
+ * @param writes All writes of a request that neither appends nor prepends.
+ */
+export function withRepeatablePaths(
+  writes: readonly RowWrite[],
+  timestamp: bigint,
+): readonly RowWrite[] {
+  let hash: Hash | undefined
+  for (const write of writes) {
+    for (const entry of write.entries) {
+      if (!isItem(entry, write, timestamp)) continue
+      hash ??= createHash('sha256').update(`${timestamp}`)
+      hash.update(` ${entry.value!.length} `).update(entry.value!)
+    }
+  }
+  if (hash === undefined) return writes
+  const uuid = hash.digest().subarray(0, 16)
+  // The offset keeps the items of two requests with one timestamp apart.
+  let ticks = MIRROR + BigInt(uuid.readUIntBE(0, 6))
+  return writes.map((write) => ({
+    ...write,
+    entries: write.entries.map((entry) =>
+      isItem(entry, write, timestamp) ? { ...entry, path: withTicks(uuid, ticks++) } : entry,
+    ),
+  }))
+}
+
+/** Lists with a `USING TIMESTAMP` keep Cassandra's order, which is that of their arrival. */
+function isItem(
+  entry: Entry,
+  { table, timestamp: own }: RowWrite,
+  timestamp: bigint,
+): entry is Entry & { kind: 'element' } {
+  if (entry.kind !== 'element' || own !== timestamp) return false
+  return table.columnsByNumber.get(entry.column)?.type.kind === 'list'
 }
 
 function ticksOf(uuid: Buffer): bigint {

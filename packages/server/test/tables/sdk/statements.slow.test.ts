@@ -162,6 +162,22 @@ test('client.cql: an outcome is unknown: only reads and idempotent writes are se
     await cluster.run(cql.execute(write))
   }))
 
+test('client.cql: a request that replaces a list is repeated late: the list is not doubled', () =>
+  withSdk(
+    { schema: ['CREATE TABLE l (k int PRIMARY KEY, v list<int>)'] },
+    async ({ cluster, client: { cql } }) => {
+      const run = jest.spyOn(SdkCalls.prototype, 'run').mockClear()
+      await cluster.run(cql.execute('INSERT INTO l (k, v) VALUES (1, [3, 3, 2])'))
+      const [params, , deadlineMs, login] = run.mock.calls[0]!
+      await cluster.advance(10_000)
+      await cluster.run(cql.execute('UPDATE l SET v = v + [1], v = [4] + v WHERE k = 1'))
+      const calls = run.mock.contexts[0] as SdkCalls
+      await cluster.run(calls.run(params, false, deadlineMs + 11_000, login))
+      const { rows } = await cluster.run(cql.execute('SELECT v FROM l'))
+      expect(rows).toEqual([{ v: [4, 3, 3, 2, 1] }])
+    },
+  ))
+
 test('client.cql and POST /v1/cql: logins, grants and read-only nodes', () =>
   withSdk({ node: { secret: SECRET } }, async ({ cluster, client, connect }) => {
     const grants = [{ kind: 'read-table', prefix: 't', keyspace: 'ks' }] as const
