@@ -127,7 +127,9 @@ function endsAtNull({ text, values }: Step, ours: Answer, cassandras: Answer): b
 /** Cassandra takes an empty string or blob in `(a, b) IN …` for a value that is not set. */
 function mistakesEmptyValue({ text, values }: Step, { message = '' }: Answer): boolean {
   const isRefused = message.startsWith('Invalid unset value for column')
-  return isRefused && text.includes(') IN ') && !values?.includes('unset')
+  // An assignment may be unset, so only the values after `WHERE` can justify the refusal.
+  const markersBefore = text.split(' WHERE ')[0]!.split('?').length - 1
+  return isRefused && text.includes(') IN ') && !values?.includes('unset', markersBefore)
 }
 
 /** Before Java 19, some large floats and doubles are printed with more digits than they need. */
