@@ -7,6 +7,7 @@ import { type CqlSchemaField, parseCqlSchemaField } from './cql-schema-field'
 import { isFeatureLevel } from './feature-level'
 import { type FreedName, isFreedName } from './freed-name'
 import { isKeyspaceList, type Keyspace, partitionCountOf } from './keyspace'
+import { hasValidLane } from './machines'
 import { MOVE_STAGES, packRows, type ReplicaRow, SCHEME_CODE_MIN, SchemeList } from './replica-rows'
 import { homeFactor, isScheme, type Scheme } from './scheme'
 
@@ -35,6 +36,8 @@ export interface ClusterMember {
   readonly lane?: number
   /** The number of lanes that its machine was last told to use. Absent: 1. */
   readonly cores?: number
+  /** Set on lane 0 of a founding machine, until the leader has given the other lanes their shares. */
+  readonly awaitsLanes?: boolean
 }
 
 /** A member has no share of the data yet ('joined'), or is giving it away ('draining'). */
@@ -532,6 +535,7 @@ function checkMember(member: ClusterMember): void {
   if (phase !== undefined && phase !== 'joined' && phase !== 'draining') {
     throw invalidField("a member's phase")
   }
+  if (!hasValidLane(member)) throw invalidField("a member's machine, lane or cores")
 }
 
 function isRemoved(member: Partial<RemovedMember> | null): boolean {

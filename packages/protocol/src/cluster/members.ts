@@ -182,6 +182,10 @@ export interface JoinParams {
   readonly rack: string
   readonly datacenter: string
   readonly weight: number
+  /** These three are as in `ClusterMember`. */
+  readonly machine?: string | undefined
+  readonly lane?: number | undefined
+  readonly cores?: number | undefined
   /** As in the handshake message `Welcome`. Absent from nodes of earlier releases. */
   readonly mapFormat?: number
   /** The highest feature level that the node supports. */

@@ -206,7 +206,8 @@ function parseHello(message: unknown): Hello {
   const peerFields = [hello.nodeId, hello.address, hello.founding, hello.clusterId]
   const isValid = isPeer
     ? peerFields.every((field) => typeof field === 'string') &&
-      Number.isSafeInteger(hello.generation)
+      Number.isSafeInteger(hello.generation) &&
+      Number.isSafeInteger(hello.lane ?? 0)
     : hello.role === 'client'
   if (!isNonce || !isValid) throw new CassioError('CASSIO_PROTOCOL', 'the HELLO is malformed')
   return hello as Hello

@@ -223,6 +223,8 @@ export interface Hello {
   readonly diskMark?: number
   /** Peers only: tells apart two starts that have the same generation. */
   readonly startedMs?: number
+  /** Peers only: the node's number on its machine, if it runs behind a supervisor. */
+  readonly lane?: number
   /** Peers only: the epoch of the node's cluster map. */
   readonly epoch?: number
   /** Peers only: see `Welcome`. Absent from nodes that know no format above 2. */
@@ -296,6 +298,7 @@ export interface Welcome {
   /** Peers only: see `Hello`. */
   readonly diskMark?: number
   readonly startedMs?: number
+  readonly lane?: number
   /** Peers only: the node has no Pub/Sub subscriber, and calls 'subscribed' when it gets one. */
   readonly hasNoSubscribers?: boolean
   /**

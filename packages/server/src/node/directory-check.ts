@@ -4,6 +4,8 @@ import {
   type ClusterMap,
   decodeClusterMap,
   encodeClusterMap,
+  laneAddress,
+  machinesOf,
   pack,
   unpack,
 } from '@cassiopeia/protocol'
@@ -333,6 +335,9 @@ export class DirectoryCheck {
     const listed = stored?.members.map(({ address }) => address) ?? []
     const seeds = new Set([...settings.join, ...settings.members, ...listed])
     seeds.delete(identity.address)
+    if (settings.lane !== undefined) {
+      seeds.add(laneAddress(identity.address, settings.lane.index === 0 ? 1 : 0))
+    }
     if (seeds.size === 0) {
       const advice =
         'Start the node with --join and the address of another member, or restore a backup.'
@@ -348,14 +353,24 @@ export class DirectoryCheck {
       if (!map.seats.includes(identity.nodeId)) {
         throw new CassioError('CASSIO_IDENTITY', 'the cluster map does not know this node')
       }
-      // Two members have one voter. If that is this node, no leader will answer.
-      if (stored !== undefined && isOnlyVoter(stored, identity.nodeId) && map.members.length <= 2) {
+      // Two machines have one voter. If that is this node, no leader will answer.
+      if (
+        stored !== undefined &&
+        isOnlyVoter(stored, identity.nodeId) &&
+        machinesOf(map.members).size <= 2
+      ) {
         this.refuseOnlyCopy(cause, new Set(['votes']), stored, identity.nodeId)
       }
       // The leader answers a member's join with its whole map, and changes nothing.
-      const address =
-        map.members.find(({ id }) => id === identity.nodeId)?.address ?? identity.address
-      return await joining.join({ ...joinParamsOf(settings, identity.nodeId), address })
+      const {
+        address = identity.address,
+        machine,
+        lane,
+        cores,
+      } = map.members.find(({ id }) => id === identity.nodeId) ?? {}
+      const params = joinParamsOf({ ...settings, lane: undefined }, identity.nodeId)
+      const asLane = lane !== undefined && { lane, cores, ...(machine && { machine }) }
+      return await joining.join({ ...params, address, ...asLane })
     } finally {
       joining.close()
     }

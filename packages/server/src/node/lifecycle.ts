@@ -3,6 +3,8 @@ import {
   CassioError,
   type ClusterMap,
   encodeLeaving,
+  FeatureLevel,
+  featureLevelOf,
   type JoinParams,
   parseAddress,
 } from '@cassiopeia/protocol'
@@ -386,5 +388,12 @@ async function joinCluster(
     )
   }
   await rememberCluster(ports.disk, settings.dataDirectory, map.clusterId)
+  if (settings.lane !== undefined && featureLevelOf(map) < FeatureLevel.lanes) {
+    // The supervisor restarts this lane, and `resolveLane` then asks the cluster first.
+    throw new CassioError(
+      'CASSIO_UNAVAILABLE',
+      'the cluster has no lanes yet: starting again with one core',
+    )
+  }
   return joining.join(own)
 }

@@ -13,6 +13,7 @@ import {
   LOCAL_KEY_PREFIX,
   LOCAL_PREFIX_BYTES,
   LOCAL_SLOTS,
+  machineAddress,
   nodeTag,
   parseStamp,
   stampMs,
@@ -39,6 +40,7 @@ import {
   DEFAULT_PORT,
   DEFAULT_RACK,
   type NodeSettings,
+  ownMachineAddress,
   UNKNOWN_ADDRESS,
   withOwnAddress,
 } from '../base/common/options'
@@ -181,7 +183,9 @@ export async function openNodeParts(
   const tls = await NodeTls.open(given, ports)
   if (given.rejoin) await loadRejoin().eraseIfLeft(given, ports, tls)
   const check = await DirectoryCheck.run(given, ports, tls)
-  const { settings, joining } = await resolveLayout(given, ports, tls)
+  const resolve = (options: NodeSettings) => resolveLayout(options, ports, tls)
+  const lanes = given.lane && (require('./lane-start') as typeof import('./lane-start'))
+  const { settings, joining } = await (lanes?.resolveLane(given, ports, resolve) ?? resolve(given))
   try {
     await tls?.certify(settings.listen, settings.advertise)
     return { ...(await openParts(settings, check, onFatal)), joining, tls }
@@ -244,17 +248,18 @@ async function joiningAddress(
   if (!cassandra || listen !== UNKNOWN_ADDRESS || !host.startsWith('127.')) {
     return formatAddress({ host, port: cassandra ? CASSANDRA_PORT : DEFAULT_PORT })
   }
-  const taken = members.map(({ address }) => address)
+  const taken = members.map(machineAddress)
   const [own] = await cassandraAddresses(1, taken, network, (text) => logger.warn(text, {}))
   return own!
 }
 
 /** Omits a default datacenter or rack, so that old options still work after `--place`. */
-function givenPlace({ cassandra, datacenter, rack }: NodeSettings): GivenPlace {
+function givenPlace({ cassandra, datacenter, rack, lane }: NodeSettings): GivenPlace {
   const usual = cassandra ? CASSANDRA_DATACENTER : DEFAULT_DATACENTER
   return {
     ...(datacenter !== usual && { datacenter }),
     ...(rack !== DEFAULT_RACK && { rack }),
+    lane: lane?.index,
   }
 }
 
@@ -266,8 +271,13 @@ async function openParts(
   const { ports } = check
   const { disk, random } = ports
   const { dataDirectory } = settings
-  const { advertise: address, members, replicationFactor, partitionBits } = settings
-  const founding = { address, members, replicationFactor, partitionBits }
+  const { members, replicationFactor, partitionBits } = settings
+  const founding = {
+    address: ownMachineAddress(settings),
+    members,
+    replicationFactor,
+    partitionBits,
+  }
   const identity = await openIdentity(
     dataDirectory,
     founding,

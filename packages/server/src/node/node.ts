@@ -23,7 +23,7 @@ import type { AccessControl } from '../cluster/access/access-control'
 import { originOf } from '../cluster/access/authorization'
 import type { Login } from '../cluster/access/login'
 import type { EndpointState } from '../cluster/gossip/endpoint-state'
-import { replacementReason, unreadiness } from '../cluster/health/readiness'
+import { missingLanesReason, replacementReason, unreadiness } from '../cluster/health/readiness'
 import type { ClusterView } from '../cluster/topology/cluster-view'
 import type { Membership, MembershipOwner } from '../cluster/topology/membership'
 import { ClientSession } from '../protocols/native/client-session'
@@ -219,6 +219,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       this.parts.selfRepair.progress ??
       unreadiness(view, this.parts.stamper, level) ??
       replacementReason(view!) ??
+      (this.parts.settings.lane ? undefined : missingLanesReason(view!)) ??
       peerReadiness.reason(view, this.parts.time.nowMs)
     )
   }
@@ -243,7 +244,7 @@ export class Node implements AcceptorOwner, MembershipOwner {
       ...(COMMIT === undefined ? {} : { commit: COMMIT }),
       featureLevelMax: settings.featureLevelMax,
       ...this.services.redis.remoteSubscribers.welcome(hello),
-      ...(hello.role === 'peer' && this.membership.ownDisk),
+      ...(hello.role === 'peer' && this.membership.ownStart),
       ...ABILITIES,
       ...(serial.areAllUpgraded ? { areAllSerial: true } : {}),
     }

@@ -10,7 +10,10 @@ import {
   type FilesSetting,
   FRAME_OVERHEAD_BYTES,
   formatAddress,
+  hasValidLane,
   isLoopbackHost,
+  laneAddress,
+  machineAddress,
   type OptionTable,
   parseAddress,
   parseOptionTable,
@@ -29,6 +32,16 @@ import { type TraceOptions, traceViolations } from './trace-options'
 
 export const DEFAULT_DATACENTER = 'dc1'
 export const DEFAULT_RACK = 'rack1'
+
+/** Makes a node one of several members on its machine. */
+export interface LaneOptions {
+  /** The lane's number, from 0. It listens at the machine's port + 1 + `index`. */
+  readonly index: number
+  /** The number of lanes that the machine is to use. A higher lane runs until it is drained. */
+  readonly cores: number
+  /** The machine's id. Lane 0 needs it only after it has lost its directory. */
+  readonly machine?: string | undefined
+}
 
 /** Options of one node. Give `dataDirectory`, and either `found` or `members` and/or `join`. */
 export interface NodeOptions {
@@ -349,6 +362,8 @@ export interface NodeOptions {
   readonly backoffMaxMs?: number | undefined
   /** Sends the spans of traced requests to an OpenTelemetry collector. Default: none are made. */
   readonly traces?: TraceOptions | undefined
+  /** Set by the supervisor of `cassio node --cores`. All addresses are given for the machine. */
+  readonly lane?: LaneOptions | undefined
   /** Clock, network, disk and the like. Default: the real ones. */
   readonly ports?: Ports | undefined
   /** Called once if the node has stopped because its disk failed or an invariant was broken. */
@@ -793,6 +808,11 @@ export const NODE_OPTION_TABLE: OptionTable<CurrentOptions> = Object.freeze({
     optional: true,
     doc: 'The collector of traces: { endpoint, headers, resource, … }. The command reads OTEL_EXPORTER_OTLP_ENDPOINT instead.',
   },
+  lane: {
+    type: 'object',
+    optional: true,
+    doc: 'Set by the supervisor of a machine with several cores: { index, cores, machine }.',
+  },
   ports: {
     type: 'object',
     optional: true,
@@ -826,6 +846,7 @@ export type NodeSettings = {
     | 'auditLog'
     | 'onFatal'
     | 'traces'
+    | 'lane'
     | 'ports'
     ? NodeOptions[Name]
     : Exclude<NodeOptions[Name], undefined>
@@ -866,8 +887,8 @@ export function parseNodeOptions(given: NodeOptions): NodeSettings {
   const members = listed.includes(own) ? listed : []
   return {
     ...parsed,
-    listen,
-    advertise: own,
+    listen: addressOfLane(listen, parsed),
+    advertise: addressOfLane(own, parsed),
     members: members.sort(),
     join: join.map(normalise),
     secretsAlso: parsed.secretsAlso ?? [],
@@ -881,6 +902,17 @@ export function parseNodeOptions(given: NodeOptions): NodeSettings {
       options.replicationFactor ??
       Math.min(parsed.replicationFactor, members.length || parsed.replicationFactor),
   }
+}
+
+/** Converts an address of the node's machine to the node's own. */
+function addressOfLane(address: string, { lane }: NodeSettings): string {
+  if (lane === undefined || address === UNKNOWN_ADDRESS) return address
+  return laneAddress(address, lane.index)
+}
+
+/** The advertised address of the node's machine, by which `members` and `join` name it. */
+export function ownMachineAddress(settings: Pick<NodeSettings, 'advertise' | 'lane'>): string {
+  return machineAddress({ address: settings.advertise, lane: settings.lane?.index })
 }
 
 /** The settings that follow from the total memory, unless `options` gives them. */
@@ -931,10 +963,10 @@ function memoryViolations(parsed: NodeSettings, options: NodeOptions): string[] 
   return problem === undefined ? [] : [problem]
 }
 
-/** Returns the settings of a node that joins, with the address by which it reaches the others. */
+/** Returns the settings of a node that joins, given the address at which others see its machine. */
 export function withOwnAddress(settings: NodeSettings, address: string): NodeSettings {
   const isKnown = settings.listen !== UNKNOWN_ADDRESS
-  const listen = isKnown ? settings.listen : normalise(address)
+  const listen = isKnown ? settings.listen : addressOfLane(normalise(address), settings)
   const violation = secretViolation(settings.secret, listen)
   if (violation !== undefined) throw wrongOptions('node', [violation])
   const { host } = parseAddress(settings.advertise)
@@ -968,6 +1000,7 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
   const listen = address('listen', parsed.listen)
   const given = parsed.advertise ?? parsed.listen
   const advertise = given === parsed.listen ? listen : address('advertise', given)
+  violations.push(...laneViolations(parsed, [listen, advertise]))
   const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
   const list = listOf(parsed.members)
   const members = list.map((member) => address('members', member))
@@ -1033,6 +1066,23 @@ function check(parsed: NodeSettings, options: NodeOptions): string[] {
     )
   }
   return violations
+}
+
+function laneViolations(parsed: NodeSettings, addresses: (string | undefined)[]): string[] {
+  if (!parsed.lane) return []
+  const { index = -1, cores = 0, machine } = parsed.lane
+  const isValid = hasValidLane({
+    address: `localhost:${DEFAULT_PORT}`,
+    lane: index,
+    cores,
+    machine,
+  })
+  if (!isValid) return ['lane needs a valid index and cores, and above index 0 its machine']
+  if (index > 0 && (parsed.found || parsed.members)) return ['only lane 0 can found a cluster']
+  const portMax = 65_535 - Math.max(cores, index + 1)
+  const ports = addresses.flatMap((each) => (each === undefined ? [] : parseAddress(each).port))
+  if (ports.every((port) => port >= 1 && port <= portMax)) return []
+  return [`the lanes use the ports above the machine's, so that must be from 1 to ${portMax}`]
 }
 
 function secretViolation(secret: string | undefined, listen: string): string | undefined {

@@ -1,4 +1,10 @@
-import { ConsistencyLevel, type TargetPlacement } from '@cassiopeia/protocol'
+import {
+  type ClusterMember,
+  ConsistencyLevel,
+  machineAddress,
+  machineOf,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
 import { CLOCK_ADVICE } from '../../base/clock/clock-check'
 import type { Stamper } from '../../base/clock/stamper'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
@@ -31,11 +37,13 @@ export function unreadiness(
  */
 export function replacementReason(view: ClusterView): string | undefined {
   const { members, removed, seats, rows, before } = view.map
-  const { address, phase } = view.memberAt(view.ownIndex)!
+  const own = view.memberAt(view.ownIndex)!
+  const { address, phase } = own
   // Only members that joined before this node count. A later member at this address merely stood in
   // for this node.
-  const isFormer = (each: { readonly id: string; readonly address: string }) =>
-    each.address === address && seats.indexOf(each.id) < view.ownIndex
+  const isFormer = (each: Pick<ClusterMember, 'id' | 'address' | 'lane'>) =>
+    (each.address === address || isSameFirstLane(each, own)) &&
+    seats.indexOf(each.id) < view.ownIndex
   const former = removed.filter(isFormer).map(({ id }) => id)
   const namesFormer = (target: TargetPlacement) =>
     (target.tables ?? [target]).some(({ placement }) =>
@@ -70,6 +78,20 @@ export function replacementReason(view: ClusterView): string | undefined {
     return 'the data of the former member at this address is still being copied'
   }
   return undefined
+}
+
+/** Why a node without a supervisor is not ready, if other lanes hold its machine's data. */
+export function missingLanesReason(view: ClusterView): string | undefined {
+  const machine = machineOf(view.memberAt(view.ownIndex)!)
+  const isMissing = (each: ClusterMember) =>
+    each.lane && each.machine === machine && each.phase !== 'joined'
+  if (!view.map.members.some(isMissing)) return undefined
+  return "this machine's other lanes hold data, but do not run: start it by `cassio node`"
+}
+
+/** Lane 0 has another address than a plain node on the same machine. */
+function isSameFirstLane(a: Pick<ClusterMember, 'address' | 'lane'>, b: ClusterMember): boolean {
+  return !a.lane && !b.lane && machineAddress(a) === machineAddress(b)
 }
 
 /** Why this node's clock prevents it from serving requests; undefined if it does not. */

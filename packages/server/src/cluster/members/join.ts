@@ -3,8 +3,13 @@ import {
   CassioError,
   type ClusterMap,
   type ClusterMember,
+  FeatureLevel,
+  featureLevelOf,
+  hasValidLane,
   type JoinParams,
   type MapChange,
+  machineAddress,
+  machineOf,
   nodeTag,
   parseAddress,
 } from '@cassiopeia/protocol'
@@ -17,7 +22,7 @@ import { refuse } from './plan/plan-input'
 
 /**
  * Returns the map change that admits a joining node. A new node becomes a member without data, and
- * a known member gets its new address. Returns undefined if the map has the node at this address.
+ * a known member gets its new address, lane and cores. Returns undefined if the map has them.
  *
  * @param isLive Whether the member with this id answers at the address of the joining node.
  * @throws CassioError if the node cannot join; the message says why.
@@ -37,8 +42,11 @@ export function joinedMap(
   }
   const belowLevel = levelRefusal(map, address, announcedLevel(who))
   if (belowLevel !== undefined) throw refuse(belowLevel)
+  if (who.lane !== undefined && featureLevelOf(map) < FeatureLevel.lanes) {
+    throw refuse(`${address} is a lane, which needs feature level ${FeatureLevel.lanes}`)
+  }
   const known = map.members.find((each) => each.id === id)
-  if (known?.address === address) return undefined
+  if (known !== undefined && isUpToDate(known, who)) return undefined
   const twin = map.members.find((each) => each.id !== id && each.address === address)
   if (twin !== undefined && isLive(twin.id)) {
     // The joining node retries after this error. A node that lost its disk may be back under a new
@@ -60,17 +68,91 @@ export function joinedMap(
       `node id ${id} is too similar to that of another node: start with an empty directory again`,
     )
   }
-  const member: ClusterMember =
-    known === undefined
-      ? { id, address, rack, datacenter, weight, state: 'normal', phase: 'joined' }
-      : { ...known, address }
+  const {
+    lane = 0,
+    cores,
+    awaitsLanes,
+    ...kept
+  }: ClusterMember = known ?? {
+    id,
+    address,
+    rack,
+    datacenter,
+    weight,
+    state: 'normal',
+    phase: 'joined',
+    ...machineFields(map, who),
+  }
+  if (known !== undefined && lane !== (who.lane ?? 0)) {
+    throw refuse(`node ${id} is lane ${lane} of its machine, and cannot become another one`)
+  }
+  const member: ClusterMember = {
+    ...kept,
+    address,
+    ...laneFields(who),
+    ...(awaitsLanes && cores === who.cores && { awaitsLanes }),
+  }
   const others = map.members.filter((each) => each.id !== id)
   return { epoch: map.epoch, members: [...others, member] }
 }
 
+/** Whether a member's entry has all that a restart may change. */
+export function isUpToDate(known: ClusterMember, who: JoinParams): boolean {
+  const { lane, cores } = laneFields(who)
+  return known.address === who.address && known.lane === lane && known.cores === cores
+}
+
+function laneFields({ lane, cores = 1 }: JoinParams): Pick<ClusterMember, 'lane' | 'cores'> {
+  return lane === undefined ? {} : { lane, cores }
+}
+
+/** Returns the lane 0 that a further lane joins, once the map has its present address. */
+export function firstLaneFor(
+  { members }: ClusterMap,
+  who: Pick<JoinParams, 'address' | 'lane' | 'machine'>,
+): ClusterMember | undefined {
+  const own = members.filter((each) => machineOf(each) === who.machine)
+  // A machine that has left and rejoins may have got a new id since this lane was started.
+  return (own.length > 0 ? own : members).find(
+    (each) => each.lane === 0 && machineAddress(each) === machineAddress(who),
+  )
+}
+
+/** A new lane takes these from its machine, since `cassio members` may have changed them. */
+function machineFields(map: ClusterMap, who: JoinParams): Partial<ClusterMember> {
+  if (who.machine === undefined) return {}
+  const sibling = who.lane
+    ? firstLaneFor(map, who)
+    : map.members.find((each) => each.lane !== undefined && machineOf(each) === who.machine)
+  if (sibling === undefined) {
+    if (!who.lane) return {}
+    throw new CassioError(
+      'CASSIO_UNAVAILABLE',
+      `lane 0 of ${machineAddress(who)} has not joined yet`,
+    )
+  }
+  const { rack, datacenter, weight } = sibling
+  const machine = machineOf(sibling)
+  // The lane would otherwise stay behind when its machine has left.
+  const isLeaving = map.members.every(
+    (each) => machineOf(each) !== machine || each.phase === 'draining',
+  )
+  return { machine, rack, datacenter, weight, ...(isLeaving && { phase: 'draining' }) }
+}
+
 export function joinParamsOf(settings: NodeSettings, id: string): JoinParams {
-  const { advertise: address, rack, datacenter, weight, featureLevelMax } = settings
-  return { id, address, rack, datacenter, weight, mapFormat: MAP_FORMAT, featureLevelMax }
+  const { advertise: address, rack, datacenter, weight, featureLevelMax, lane } = settings
+  return {
+    id,
+    address,
+    rack,
+    datacenter,
+    weight,
+    mapFormat: MAP_FORMAT,
+    featureLevelMax,
+    ...(lane && { lane: lane.index, cores: lane.cores }),
+    ...(lane?.machine && { machine: lane.machine }),
+  }
 }
 
 function parseJoin(who: Partial<JoinParams> | null): JoinParams {
@@ -87,6 +169,9 @@ function parseJoin(who: Partial<JoinParams> | null): JoinParams {
     parseAddress(address!)
   } catch (error) {
     throw new CassioError('CASSIO_INVALID', (error as Error).message)
+  }
+  if (!hasValidLane(who as JoinParams)) {
+    throw new CassioError('CASSIO_INVALID', `${address} has sent a wrong machine, lane or cores`)
   }
   return { id, address, rack, datacenter, weight } as JoinParams
 }

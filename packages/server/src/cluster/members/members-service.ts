@@ -54,8 +54,9 @@ import {
 import { activeHolds, editHolds, type HoldEdit } from './backups/tombstone-holds'
 import { DatacenterSurvey } from './datacenter-survey'
 import { LevelRaiser, type LevelRaiserParts } from './feature-level-raiser'
+import type { FoundingLanes } from './founding-lanes'
 import { type FactSources, gatherFacts } from './gather-facts'
-import { joinedMap, joinParamsOf } from './join'
+import { isUpToDate, joinedMap, joinParamsOf } from './join'
 import {
   BAD_REPORT,
   type KeyspaceEditCall,
@@ -164,6 +165,7 @@ export class MembersService {
   private damagedPartitions = ''
   private readonly recovery: VoterRecovery
   private readonly takeover: Takeover
+  private foundingLanes: FoundingLanes | undefined
 
   /** Decides on a change of the CQL schema. The node sets it, since tables lie above this layer. */
   decideSchema!: (call: SchemaEditCall, propose: Propose) => ReturnType<Leader['schema-edit']>
@@ -309,6 +311,7 @@ export class MembersService {
     this.noteTerm()
     this.tendVoters(view)
     this.level.tick()
+    if (view.map.members.some(({ awaitsLanes }) => awaitsLanes)) this.addFoundingLanes(view)
     if (isMoving(view.map)) void this.parts.loads.refresh()
     void this.rebalance()
   }
@@ -666,6 +669,12 @@ export class MembersService {
     this.parts.logger.info(hasRows ? 'data moves' : 'data is where it is to be', { epoch })
   }
 
+  private addFoundingLanes(view: ClusterView): void {
+    const loaded = require('./founding-lanes') as typeof import('./founding-lanes')
+    this.foundingLanes ??= new loaded.FoundingLanes(this.parts, this.proposer, this.survey)
+    void this.foundingLanes.tick(view)
+  }
+
   private tendVoters(view: ClusterView): void {
     const { authority } = this.parts.membership.changes
     const map = authority.map!
@@ -695,15 +704,19 @@ export class MembersService {
     return areKnown ? undefined : { epoch: map.epoch, voters }
   }
 
-  /** Updates this node's address in the cluster map after it has changed. */
+  /** Updates this node's address, lane and cores in the cluster map after they have changed. */
   private announceAddress(view: ClusterView): void {
     const own = this.own
-    if (view.memberAt(view.ownIndex)!.address === own.address || this.isAnnouncing) return
+    if (isUpToDate(view.memberAt(view.ownIndex)!, own) || this.isAnnouncing) return
     this.isAnnouncing = true
     const { logger } = this.parts
     const { id: from } = own
+    const hasMoved = view.memberAt(view.ownIndex)!.address !== own.address
+    const event = hasMoved
+      ? 'this node has another address now'
+      : 'the cluster map has the new settings'
     this.toLeader('join', own, { from, hops: 0 })
-      .then(() => logger.info('this node has another address now', { address: own.address }))
+      .then(() => logger.info(event, { address: own.address }))
       .catch(({ message }: Error) =>
         logger.warn('the new address is not known yet', { reason: message }),
       )

@@ -1,5 +1,12 @@
 import type { Disk, Logger } from '@cassiopeia/env'
-import { type CassioError, type ClusterMap, pack, unpack } from '@cassiopeia/protocol'
+import {
+  type CassioError,
+  type ClusterMap,
+  machineAddress,
+  machinesOf,
+  pack,
+  unpack,
+} from '@cassiopeia/protocol'
 import { readRecord, writeRecord } from '@cassiopeia/storage'
 import type { NodeSettings } from '../../base/common/options'
 import type { LoopTime } from '../../base/transport/loop-time'
@@ -112,7 +119,9 @@ export class VoterRecovery {
 
   private readonly recoverInTurn = async (view: ClusterView): Promise<void> => {
     const { time, identity, logger, membership, settings } = this.parts
-    const live = view.everyone.filter((seat) => view.isLive(seat))
+    const live = view.everyone.filter(
+      (seat) => seat === view.ownIndex || (view.isLive(seat) && !view.memberAt(seat)!.lane),
+    )
     const waitMs = RECOVER_AFTER_MS + live.indexOf(view.ownIndex) * TURN_MS
     if (time.nowMs < this.startedMs + waitMs) {
       this.next = this.recoverInTurn
@@ -141,7 +150,12 @@ export class VoterRecovery {
       this.next = this.recoverInTurn
       return
     }
-    const members = map.members.filter(({ id }) => !lost.includes(id))
+    // A lost voter takes the other lanes of its machine along, unless one of them answers.
+    const isLive = (id: string) => view.isLive(view.seatOf(id))
+    const members = [...machinesOf(map.members).values()].flatMap((lanes) => {
+      const rest = lanes.filter(({ id }) => !lost.includes(id))
+      return rest.length === lanes.length || rest.some(({ id }) => isLive(id)) ? rest : []
+    })
     const change = { epoch: map.epoch, members, voters: [identity.nodeId], featureLevel }
     const recovered = afterLostVoters(map, { ...change, ...endHoldsAfterLoss(map) })
     await membership.changes.authority.recover(recovered)
@@ -170,10 +184,16 @@ async function readUsed(disk: Disk, path: string): Promise<UsedRecovery> {
 
 function logRecovery(logger: Logger, map: ClusterMap, lost: readonly string[]): void {
   const losses = describePastLosses(map)
+  const headless = [...machinesOf(map.members).values()].flatMap(([first]) =>
+    first!.lane ? machineAddress(first!) : [],
+  )
   logger.warn('this node decides on members from now on; lost voters are removed', {
     lost,
     losses: losses ?? 'none',
-    advice: `To continue with what is left, type: ${acceptLossCommand(map)}`,
+    advice:
+      headless.length > 0
+        ? `Once lane 0 has joined again, type: cassio members --add ${headless.join(' ')} --accept-loss`
+        : `To continue with what is left, type: ${acceptLossCommand(map)}`,
   })
 }
 

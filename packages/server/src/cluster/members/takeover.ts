@@ -30,8 +30,12 @@ export function successorOf(view: ClusterView, lost: readonly string[]): number 
   return live.length === 0 ? undefined : Math.min(...live)
 }
 
+/** Each machine counts once, by its lane 0. */
 function survivorsOf(view: ClusterView, lost: readonly string[]): number[] {
-  return view.everyone.filter((seat) => !lost.includes(view.memberAt(seat)!.datacenter))
+  return view.everyone.filter((seat) => {
+    const { lane, datacenter } = view.memberAt(seat)!
+    return !lane && !lost.includes(datacenter)
+  })
 }
 
 export interface TakeoverParts {
@@ -69,7 +73,8 @@ export class Takeover {
   /** @throws CassioError CASSIO_REFUSED or CASSIO_UNAVAILABLE if condition 3, 4 or 5 fails. */
   check(view: ClusterView, lost: readonly string[], answers: readonly SurveyAnswer[]): void {
     const survivors = survivorsOf(view, lost)
-    if (answers.length * 2 <= survivors.length) {
+    const counted = answers.filter(({ seat }) => !view.memberAt(seat)?.lane)
+    if (counted.length * 2 <= survivors.length) {
       const away = survivors.filter((seat) => !view.isLive(seat)).map((s) => view.addressOf(s))
       if (away.length * 2 < survivors.length) throw busy('some members have not answered')
       throw refuse(

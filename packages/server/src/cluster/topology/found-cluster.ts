@@ -8,6 +8,7 @@ import {
   homeFactor,
   homeOf,
   invariant,
+  laneAddress,
   nodeTag,
   type Scheme,
   sha256Hex,
@@ -34,9 +35,14 @@ export function foundCluster(
     address,
   }))
   const featureLevel = Math.min(...founders.map(featureLevelOf))
-  const members = founders.map(({ id, rack, datacenter, weight, address }): ClusterMember => {
-    return { id, rack, datacenter, weight, address, state: 'normal' }
-  })
+  const members = founders.map(
+    ({ id, rack, datacenter, weight, address, cores }): ClusterMember => {
+      const member = { id, rack, datacenter, weight, address, state: 'normal' } as const
+      if (cores === undefined) return member
+      if (featureLevel < FeatureLevel.lanes) throw lanesLevelError()
+      return { ...member, address: laneAddress(address, 0), lane: 0, cores, awaitsLanes: true }
+    },
+  )
   members.sort((a, b) => (a.id < b.id ? -1 : 1))
   refuseTwins(members)
   invariant(members.length > 0, 'a founding member is among the founders')
@@ -54,6 +60,11 @@ export function foundCluster(
       : firstTables(members, scheme, partitionBits)),
     ...(featureLevel > 0 ? { featureLevel } : {}),
   })
+}
+
+export function lanesLevelError(): CassioError {
+  const message = `cores: all founding members must support feature level ${FeatureLevel.lanes}`
+  return new CassioError('CASSIO_CONFIG', message, { advice: 'Upgrade them, or omit --cores.' })
 }
 
 function firstTable(

@@ -1,4 +1,4 @@
-import { featureLevelOf, isFeatureLevel, sha256Hex } from '@cassiopeia/protocol'
+import { featureLevelOf, isFeatureLevel, LANE_COUNTS, sha256Hex } from '@cassiopeia/protocol'
 
 /** A founding member, as it describes itself. */
 export interface Founder {
@@ -8,23 +8,34 @@ export interface Founder {
   readonly weight: number
   /** The lowest feature level that it has seen any founder announce. Absent if that is 0. */
   readonly featureLevel?: number
+  /** Set if it is lane 0 of its machine: the number of lanes. */
+  readonly cores?: number | undefined
 }
 
 /** One founding member's view: each founder's description (`encodeFounder`), by address. */
 export type FoundingView = Readonly<Record<string, string>>
 
 /** Releases before 0.3.0 ignore a description with a `featureLevel`, so they never found. */
-export function encodeFounder({ id, rack, datacenter, weight, featureLevel }: Founder): string {
-  return JSON.stringify([id, rack, datacenter, weight, ...(featureLevel ? [featureLevel] : [])])
+export function encodeFounder(founder: Founder): string {
+  const { id, rack, datacenter, weight, featureLevel, cores } = founder
+  const later = cores ? [featureLevel, cores] : featureLevel ? [featureLevel] : []
+  return JSON.stringify([id, rack, datacenter, weight, ...later])
 }
 
 /** @throws Error when the text does not describe a founding member. */
 export function decodeFounder(text: string): Founder {
-  const fields = JSON.parse(text) as [string, string, string, number, unknown]
-  const [id, rack, datacenter, weight, featureLevel] = fields
+  const fields = JSON.parse(text) as [string, string, string, number, unknown, number]
+  const [id, rack, datacenter, weight, featureLevel, cores] = fields
   const named = [id, rack, datacenter].every((each) => typeof each === 'string' && each !== '')
   if (!named || !Number.isInteger(weight) || weight < 1) throw new Error('not a founder')
-  return { id, rack, datacenter, weight, ...(isFeatureLevel(featureLevel) && { featureLevel }) }
+  return {
+    id,
+    rack,
+    datacenter,
+    weight,
+    ...(isFeatureLevel(featureLevel) && { featureLevel }),
+    ...(LANE_COUNTS.includes(cores) && { cores }),
+  }
 }
 
 /** Whether the text is what `encodeFounder` would return. */

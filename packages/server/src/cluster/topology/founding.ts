@@ -8,10 +8,10 @@ import {
   MessageType,
   pack,
 } from '@cassiopeia/protocol'
-import type { NodeSettings } from '../../base/common/options'
+import { type NodeSettings, ownMachineAddress } from '../../base/common/options'
 import { Rotation } from '../../base/common/rotation'
 import type { PeerLink } from '../../base/transport/peer-link'
-import { foundCluster } from './found-cluster'
+import { foundCluster, lanesLevelError } from './found-cluster'
 import { FoundingCore, type FoundingMessage } from './founding-core'
 import { FoundingGuard } from './founding-guard'
 
@@ -40,6 +40,9 @@ export interface FoundingOwner {
  * (`FoundingGuard`). They then exchange their views of who the founders are, until all views are
  * the same (`FoundingCore`). Then they compute the map. A founder that was away meanwhile gets the
  * map from the others.
+ *
+ * Founders know each other by the addresses of their machines. Of a machine's lanes only lane 0
+ * founds; see `FoundingLanes` for the others.
  */
 export class Founding {
   readonly guard: FoundingGuard
@@ -59,12 +62,14 @@ export class Founding {
     private readonly owner: FoundingOwner,
     ports: Pick<Ports, 'random' | 'timers'>,
   ) {
-    const { members, advertise } = settings
-    this.core = new FoundingCore(members, advertise)
+    const { members } = settings
+    const own = ownMachineAddress(settings)
+    this.core = new FoundingCore(members, own)
     this.repeats = new Rotation(ports.random)
-    const turn = members.length > SIMULTANEOUS_FOUNDERS_MAX ? members.indexOf(advertise) : 0
+    const turn = members.length > SIMULTANEOUS_FOUNDERS_MAX ? members.indexOf(own) : 0
     this.beatsToTurn = Math.min(turn, TURNS_MAX) * BEATS_PER_TURN
     this.guard = new FoundingGuard(settings, ports.timers, () => {
+      if (settings.lane !== undefined) this.describe()
       this.send(owner.peers)
       this.founded = this.foundIfAgreed()
     })
@@ -122,12 +127,12 @@ export class Founding {
   }
 
   private get others(): string[] {
-    return this.settings.members.filter((address) => address !== this.settings.advertise)
+    return this.settings.members.filter((address) => address !== ownMachineAddress(this.settings))
   }
 
   /** Updates this node's description, with the lowest feature level that any founder announces. */
   private describe(): void {
-    const { members, rack, datacenter, weight, featureLevelMax } = this.settings
+    const { members, rack, datacenter, weight, featureLevelMax, lane } = this.settings
     if (members.length === 0) return
     const others = members.flatMap((address) => this.owner.peerAt(address) ?? [])
     if (!others.every(({ open }) => open)) {
@@ -135,7 +140,13 @@ export class Founding {
       return
     }
     const featureLevel = Math.min(featureLevelMax, ...others.map(announcedLevel))
-    this.core.describe({ id: this.nodeId, rack, datacenter, weight, featureLevel })
+    if (lane !== undefined && featureLevel < FeatureLevel.lanes) {
+      // While the guard waits, the others may be a cluster that this node will join.
+      if (this.guard.mayFound) this.owner.onFatal(lanesLevelError())
+      return
+    }
+    const cores = lane?.cores
+    this.core.describe({ id: this.nodeId, rack, datacenter, weight, featureLevel, cores })
   }
 
   /** Sends the message to all if it has changed. @returns whether it has. */

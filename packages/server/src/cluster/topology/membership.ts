@@ -9,6 +9,9 @@ import {
   type Hello,
   invariant,
   isLoopbackHost,
+  laneAddress,
+  machineAddress,
+  machineOf,
   PROTOCOL_VERSION,
   parseAddress,
   refusesConnection,
@@ -16,7 +19,7 @@ import {
   type Welcome,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
-import type { NodeSettings } from '../../base/common/options'
+import { type NodeSettings, ownMachineAddress } from '../../base/common/options'
 import { foundingScheme } from '../../base/common/scheme-options'
 import { PeerLink, type PeerLinkOwner } from '../../base/transport/peer-link'
 import type { TransportPorts } from '../../base/transport/transport-ports'
@@ -63,8 +66,10 @@ export interface MembershipOwner {
 export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwner, FoundingOwner {
   view: ClusterView | undefined
   readonly features: FeatureGate
-  /** For handshakes with peers: see `DiskMark.isOldCopy`. */
-  readonly ownDisk: { readonly diskMark: number; readonly startedMs: number }
+  /** For handshakes with peers: see `DiskMark.isOldCopy` and `redirect`. */
+  readonly ownStart: Pick<Hello, 'diskMark' | 'startedMs' | 'lane'>
+  /** The links that have reached a lane through its machine's port, before the first map. */
+  private readonly passed = new Set<PeerLink>()
   private readonly byAddress = new Map<string, PeerLink>()
   private readonly mapStore: MapStore
   private readonly founding: Founding
@@ -85,8 +90,12 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     private readonly store: Pick<CellStore, 'featureLevel' | 'raiseFeatureLevel'>,
     private readonly ports: TransportPorts & Pick<Ports, 'disk' | 'tuning'>,
   ) {
-    const { members } = settings
-    this.ownDisk = { diskMark: identity.diskMark.born, startedMs: ports.time.wallMs }
+    const { members, lane } = settings
+    this.ownStart = {
+      diskMark: identity.diskMark.born,
+      startedMs: ports.time.wallMs,
+      ...(lane && { lane: lane.index }),
+    }
     const scheme = foundingScheme(settings)
     const replicas = scheme === undefined ? settings.replicationFactor : describeScheme(scheme)
     this.features = new FeatureGate(this, settings.featureLevelMax)
@@ -233,7 +242,10 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (this.isOldCopy(hello)) {
       throw new CassioError('CASSIO_CORRUPT', OLD_COPY_TEXT)
     }
-    if (clusterId !== '' && this.latest === undefined) this.onCalled(address!)
+    const machine = machineAddress({ address: address!, lane: hello.lane })
+    if (clusterId !== '' && this.latest === undefined) this.onCalled(machine)
+    if (this.view === undefined && clusterId === '' && this.settings.lane?.index)
+      throw this.notFormed()
     // Founding settings are compared only while neither node has a map. They may change later.
     if (clusterId === '' && founding !== this.foundingText && this.view === undefined) {
       throw new CassioError(
@@ -246,7 +258,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     // answers, and no node would learn where it is.
     const hasMoved = this.peerAt(address!) === undefined && (this.view?.seatOf(nodeId!) ?? -1) >= 0
     if (hasMoved) this.addLink(address!)
-    this.peerAt(address!)?.wake()
+    this.peerAt(this.view === undefined ? machine : address!)?.wake()
   }
 
   /**
@@ -279,6 +291,13 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
   }
 
   onPeerOpen(peer: PeerLink, welcome: Welcome): void {
+    if (welcome.lane !== undefined && welcome.address !== peer.name) {
+      if (this.view === undefined) this.passed.add(peer)
+      else if (['', this.view.map.clusterId].includes(welcome.clusterId)) {
+        this.redirect(peer, welcome, this.view)
+        return
+      }
+    }
     try {
       this.judgeAnswer(peer, welcome)
     } catch (error) {
@@ -293,6 +312,20 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     else if (welcome.epoch === 0) sendMap(this.view.map, [peer])
     else this.changes.inform(peer, welcome.epoch)
     this.owner.onPeerFound(peer, welcome)
+  }
+
+  /**
+   * Ends a connection to a machine's port, because the next one may reach another lane. Dials the
+   * lane that has answered instead, and lane 0, whose former address that port may be.
+   */
+  private redirect(peer: PeerLink, welcome: Welcome, view: ClusterView): void {
+    const first = laneAddress(machineAddress(welcome), 0)
+    const reason = `its machine has lanes, which listen from ${first} on`
+    this.complaints.set(peer, reason)
+    peer.refuse(new CassioError('CASSIO_CONNECTION', reason))
+    if (!this.addressesIn(view.map).has(peer.name)) this.dropLink(peer)
+    this.dial(first)
+    if (view.seatOf(welcome.nodeId) >= 0) this.dial(welcome.address)
   }
 
   private isOldCopy(peer: Hello | Welcome): boolean {
@@ -337,7 +370,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
    * Handles a FOUNDING message: what a peer knows of the founding members, or the map itself.
    * @throws RangeError; CassioError when this node cannot use the map.
    */
-  onFounding(from: string, body: Buffer): void {
+  onFounding(from: string, body: Buffer, lane?: number): void {
     if (this.closed) return
     const message = unpack(body) as (Partial<FoundingMessage> & { map?: unknown }) | null
     if (message?.map instanceof Uint8Array) {
@@ -346,7 +379,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       // The peer has no map yet, or it would not have sent this.
       sendMap(this.view.map, [this.peerAt(from)])
     } else {
-      this.founding.onMessage(from, message)
+      this.founding.onMessage(machineAddress({ address: from, lane }), message)
     }
   }
 
@@ -374,14 +407,21 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
 
   /** Dials the configured addresses, in case all members have moved while this node was away. */
   private lookForSeeds(): void {
-    const isLonely = this.byAddress.size > 0 && !this.peers.some((peer) => peer.open)
+    const { settings, view, peers } = this
+    const machineAt = (seat: number) => machineOf(view!.memberAt(seat) ?? { id: '' })
+    const isFar = ({ member }: PeerLink) => machineAt(member) !== machineAt(view!.ownIndex)
+    // The lanes of one machine always find each other.
+    const others = settings.lane === undefined ? peers : peers.filter(isFar)
+    const isLonely = others.length > 0 && !others.some((peer) => peer.open)
     this.lonelyBeats = isLonely ? this.lonelyBeats + 1 : 0
     if (this.lonelyBeats !== BEATS_TO_SEEDS) return
-    for (const address of [...this.settings.members, ...this.settings.join]) {
-      if (this.byAddress.has(address) || address === this.settings.advertise) continue
-      this.addLink(address)
-      this.peerAt(address)?.start()
-    }
+    for (const address of [...settings.members, ...settings.join]) this.dial(address)
+  }
+
+  private dial(address: string): void {
+    if (this.byAddress.has(address)) return
+    this.addLink(address)
+    this.peerAt(address)?.start()
   }
 
   /**
@@ -399,7 +439,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       this.owner.onFatal(removedError(own.epoch))
       return
     }
-    const claim = members.find(({ address }) => !this.settings.members.includes(address))
+    const claim = members.find((each) => !this.settings.members.includes(machineAddress(each)))
     if (map.epoch === 1 && this.settings.join.length === 0 && claim !== undefined) {
       const message = `the cluster map has a member at ${claim.address}, the member list has none`
       throw new CassioError('CASSIO_FOUNDING_MISMATCH', message)
@@ -414,10 +454,12 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     invariant(level <= this.store.featureLevel, 'the manifest has a level before the map')
     const hasRisen = !isFirst && level > this.features.level
     this.founding.close()
+    for (const peer of this.passed) this.dropLink(peer)
     const known = new Set(this.byAddress.values())
     // This node may have moved, so the address that the map lists for it may now belong to another
     // member. That address gets a link too: `addLink` skips only this node's real address.
-    for (const { address } of map.members) if (!this.byAddress.has(address)) this.addLink(address)
+    const addresses = this.addressesIn(map)
+    for (const address of addresses) if (!this.byAddress.has(address)) this.addLink(address)
     this.view = new ClusterView(map, this.identity.nodeId, this.byAddress, this.view)
     // The links must start after `view` is set, because they send the epoch of this map. A peer
     // that does not know this node yet relies on that epoch.
@@ -429,7 +471,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     if (hasRisen) this.ports.logger.info('feature level raised', { featureLevel: level, epoch })
     if (this.isDialling) this.changes.authority.found(map)
     this.owner.onView(this.view)
-    this.dropLinks(map)
+    this.dropLinks(addresses)
     this.refuseEarlierVersions(map)
     for (const onNewMap of [...this.waiting]) onNewMap(map)
   }
@@ -438,19 +480,40 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
     this.owner.onFatal(error)
   }
 
+  /** The addresses of the members, and those that they probably have since this machine's start. */
+  private addressesIn({ members }: ClusterMap): Set<string> {
+    const { settings, identity } = this
+    const addresses = new Set(members.map(({ address }) => address))
+    const own = members.find(({ id }) => id === identity.nodeId)
+    if (settings.lane !== undefined && own !== undefined) {
+      for (const { lane = 0 } of members.filter((each) => machineOf(each) === machineOf(own))) {
+        addresses.add(laneAddress(ownMachineAddress(settings), lane))
+      }
+    } else if (own?.lane !== undefined) {
+      // This machine has given up its lanes. If all have, no member listens where the map says.
+      for (const member of members) addresses.add(machineAddress(member))
+    }
+    return addresses
+  }
+
   private addLink(address: string): void {
-    if (address !== this.settings.advertise) this.byAddress.set(address, this.linkTo(address))
+    if (address === this.settings.advertise || address === ownMachineAddress(this.settings)) return
+    this.byAddress.set(address, this.linkTo(address))
   }
 
   /** Closes the links to nodes that are no longer members. */
-  private dropLinks(map: ClusterMap): void {
-    const addresses = new Set(map.members.map(({ address }) => address))
+  private dropLinks(addresses: ReadonlySet<string>): void {
     for (const [address, peer] of this.byAddress) {
-      if (addresses.has(address) || this.isMoved(peer)) continue
-      this.byAddress.delete(address)
-      this.changes.forget(peer)
-      peer.close()
+      if (!addresses.has(address) && !this.isMoved(peer)) this.dropLink(peer, address)
     }
+  }
+
+  private dropLink(peer: PeerLink, address = peer.name): void {
+    this.byAddress.delete(address)
+    this.passed.delete(peer)
+    this.complaints.delete(peer)
+    this.changes.forget(peer)
+    peer.close()
   }
 
   /** Refuses peers too old for this map. They may have been downgraded during the vote on it. */
@@ -488,7 +551,7 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       founding: this.foundingText,
       clusterId: this.view?.map.clusterId ?? '',
       epoch: this.epoch,
-      ...this.ownDisk,
+      ...this.ownStart,
       mapFormat: MAP_FORMAT,
       featureLevelMax: settings.featureLevelMax,
     })

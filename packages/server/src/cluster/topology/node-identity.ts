@@ -13,16 +13,18 @@ export interface NodeIdentity {
 
 /** The settings with which a node was founded. It refuses to start with different ones. */
 export interface FoundingSettings {
+  /** For a lane, the address of its machine. */
   readonly address: string
   readonly members: readonly string[]
   readonly replicationFactor: number
   readonly partitionBits: number
 }
 
-/** The datacenter and rack that a node was started with, if they were given. */
+/** The datacenter, rack and lane that a node was started with, if they were given. */
 export interface GivenPlace {
   readonly datacenter?: string | undefined
   readonly rack?: string | undefined
+  readonly lane?: number | undefined
 }
 
 export interface IdentityRecord extends Omit<NodeIdentity, 'diskMark'>, FoundingSettings {}
@@ -168,6 +170,11 @@ function refuseOtherFounding(
  */
 function refuseOtherPlace(map: ClusterMap, nodeId: string, given: GivenPlace): void {
   const own = map.members.find(({ id }) => id === nodeId)
+  if (own !== undefined && (own.lane ?? 0) !== (given.lane ?? 0)) {
+    const message = `this data belongs to lane ${own.lane ?? 0}, not to lane ${given.lane ?? 0}`
+    const advice = "Give --data the machine's directory, and keep each lane in its folder lanes/N."
+    throw new CassioError('CASSIO_FOUNDING_MISMATCH', message, { advice })
+  }
   if (map.scheme === undefined || own === undefined) return
   const { datacenter = own.datacenter, rack = own.rack } = given
   if (datacenter === own.datacenter && rack === own.rack) return

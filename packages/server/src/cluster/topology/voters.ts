@@ -1,4 +1,4 @@
-import type { ClusterMap, ClusterMember, Scheme } from '@cassiopeia/protocol'
+import { type ClusterMap, type ClusterMember, machinesOf, type Scheme } from '@cassiopeia/protocol'
 
 /** The first voters (the Raft group) of a cluster. All founding members compute the same ones. */
 export function foundingVoters(map: ClusterMap): string[] {
@@ -21,7 +21,7 @@ export function isOnlyVoter(map: ClusterMap, nodeId: string): boolean {
 }
 
 /**
- * Chooses the voters: one for up to 2 members, three for up to 4, otherwise five. They are spread
+ * Chooses the voters: one for up to 2 machines, three for up to 4, otherwise five. They are spread
  * over racks. With a `scheme` (replicas per datacenter), they are first divided among datacenters.
  * Present voters are preferred, so that as few as possible change.
  *
@@ -29,12 +29,13 @@ export function isOnlyVoter(map: ClusterMap, nodeId: string): boolean {
  * @param isLive Whether the member answers now. When the number of voters falls, live ones stay.
  */
 export function chooseVoters(
-  members: readonly ClusterMember[],
+  all: readonly ClusterMember[],
   present: readonly string[],
   isFit: (id: string) => boolean,
   isLive: (id: string) => boolean,
   scheme?: Scheme,
 ): string[] {
+  const members = oneForEachMachine(all, present, isLive)
   const staying = members.filter(({ phase }) => phase !== 'draining')
   const fit = staying.filter(({ id }) => isFit(id))
   const isSpread = staying.some(({ datacenter }) => datacenter !== fit[0]?.datacenter)
@@ -44,6 +45,22 @@ export function chooseVoters(
   }
   return votesByDatacenter(fit, present, scheme).flatMap(({ candidates, votes }) =>
     overRacks(candidates, votes, { present, isFit, isLive }),
+  )
+}
+
+/**
+ * Returns lane 0 of each machine. A machine has two of them from the loss of that lane's directory
+ * until its replacement. Other lanes vote only if `--recover` has left no lane 0.
+ */
+function oneForEachMachine(
+  members: readonly ClusterMember[],
+  present: readonly string[],
+  isLive: (id: string) => boolean,
+): ClusterMember[] {
+  const firsts = members.filter(({ lane }) => !lane)
+  const rank = ({ id }: ClusterMember) => (isLive(id) ? 0 : 2) + (present.includes(id) ? 0 : 1)
+  return [...machinesOf(firsts.length > 0 ? firsts : members).values()].map((lanes) =>
+    lanes.reduce((one, other) => (rank(other) < rank(one) ? other : one)),
   )
 }
 

@@ -29,6 +29,7 @@ export interface PeerSessionParts {
 /** A connection that another node has dialled. This node answers the requests on it. */
 export class PeerSession implements LinkOwner, GossipSender {
   readonly address: string
+  private readonly lane: number | undefined
   readonly nodeId: string
   readonly generation: number
   readonly sinceMs: number
@@ -42,6 +43,7 @@ export class PeerSession implements LinkOwner, GossipSender {
     private readonly parts: PeerSessionParts,
   ) {
     this.address = hello.address!
+    this.lane = hello.lane
     this.nodeId = hello.nodeId!
     this.generation = hello.generation!
     this.sinceMs = parts.time.nowMs
@@ -76,7 +78,7 @@ export class PeerSession implements LinkOwner, GossipSender {
       if (type === MessageType.GOSSIP) {
         membership.refuseRemoved(this.nodeId)
         gossip.onMessage(this, body)
-      } else if (type === MessageType.FOUNDING) membership.onFounding(this.address, body)
+      } else if (type === MessageType.FOUNDING) membership.onFounding(this.address, body, this.lane)
       else if (type === MessageType.CALL) this.onCall(body)
       else if (type === MessageType.MAP_CHANGE) membership.changes.onMapChange(body)
       else if (type === MessageType.RAFT) membership.changes.authority.onMessage(this.nodeId, body)
