@@ -16,6 +16,7 @@ const GROUPS: readonly (readonly [title: string, names: RegExp])[] = [
     /^(listen|members|(re)?join|found|recover|dataD|advert|replicat|partit|weight|readOnly|feat)/,
   ],
   ['Datacenters and racks', /^(datacenter|rack|replicas|home|remote|defaultLevel|addedLatency)/],
+  ['Cores', /^(cores|spread)$/],
   ['Memory', /^(totalMemory|nodesOnMachine|memoryBytes)/],
   ['Secrets, TLS and audit', /^(secret|tls|audit)/],
   ['Logs', /^(log|slowRequest|traces)/],

@@ -18,6 +18,7 @@ import { adviceOnSurplus } from './verbs/verb'
  * - `verbs/transfer/` handles import, export and files, with `packages/transfer`.
  * - `access/` has the verbs for users, tokens and TLS.
  * - `shell/` runs verbs interactively, or from scripts.
+ * - `lanes/` runs a node on several cores.
  * - `local-cluster/` runs the processes of a cluster on one machine.
  * - `scaler/` adjusts the number of pods and members in Kubernetes.
  * - `output/` formats output.

@@ -1,4 +1,10 @@
-import { CassioError, formatAddress, type OptionRow, parseAddress } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  formatAddress,
+  LANE_COUNTS,
+  type OptionRow,
+  parseAddress,
+} from '@cassiopeia/protocol'
 import type { NODE_OPTION_TABLE, NodeOptions } from '@cassiopeia/server'
 import { exactBytes, formatBytes, parseBytes } from '../output/units'
 
@@ -27,6 +33,8 @@ const SHORT_NAMES: Readonly<Record<string, string>> = Object.freeze({
 
 export const LOG_LEVELS = Object.freeze(['debug', 'info', 'warn', 'error', 'silent'] as const)
 export const LOG_FORMATS = Object.freeze(['auto', 'text', 'json'] as const)
+export const CORES = Object.freeze([...LANE_COUNTS.map(String), 'auto'])
+export const SPREADS = Object.freeze(['addresses', 'connections'] as const)
 
 /**
  * Settings of the command itself, besides the server's options. Each is a flag, an environment
@@ -59,6 +67,18 @@ export const COMMAND_FLAGS: readonly NodeFlag[] = Object.freeze([
     type: 'text',
     optional: true,
     doc: 'Append the log to this file. At 8 MiB its content moves to PATH.1, and earlier parts up to PATH.3.',
+  }),
+  commandFlag('cores', 'N', {
+    type: 'choice',
+    default: '1',
+    choices: CORES,
+    doc: "Cores that serve requests. Above 1, each needs a port after the node's: see docs/operating/cores.md.",
+  }),
+  commandFlag('spread', 'MODE', {
+    type: 'choice',
+    default: 'addresses',
+    choices: SPREADS,
+    doc: 'With several cores: whether each client address keeps one lane, or connections take turns.',
   }),
 ])
 

@@ -1,4 +1,4 @@
-import { createLogger, LogFile, type Logger } from '@cassiopeia/env'
+import { createLogger, LogFile, type Logger, logOutput } from '@cassiopeia/env'
 import { renderLogLine } from '../output/log-line'
 import { plainStyle } from '../output/style'
 import type { Io } from '../process/io'
@@ -24,6 +24,8 @@ export interface NodeLog {
    * 'none' if the log on the terminal already shows these events.
    */
   readonly announcements: 'json' | 'sentences' | 'none'
+  /** Writes a line of JSON from a lane's log. */
+  writeLine(json: string): void
   /** Reopens the log file, if there is one, and logs the outcome. Called on SIGHUP. */
   reopen(): void
 }
@@ -40,11 +42,11 @@ export function openNodeLog(flags: LogFlags, io: Io): NodeLog {
   const isOnTerminal = file === undefined && io.errors.isTTY === true
   const isText = format === 'text' || (format === 'auto' && isOnTerminal)
   const style = file === undefined ? io.errorStyle : plainStyle
-  const logger = createLogger({
-    level,
+  const destination = logOutput({
     ...(file === undefined ? {} : { destination: file }),
     ...(isText ? { render: (json: string) => `${renderLogLine(json, style)}\n` } : {}),
   })
+  const logger = createLogger({ level, destination })
   const isWatched = isText && isOnTerminal
   const logShowsAnnouncements = isWatched && (level === 'info' || level === 'debug')
   // Programs that start nodes read the announcements from a pipe.
@@ -55,6 +57,7 @@ export function openNodeLog(flags: LogFlags, io: Io): NodeLog {
     // False with an IPC channel, through which the parent process gets errors as messages.
     isElsewhere: file !== undefined && process.send === undefined,
     announcements: isForProgram ? 'json' : logShowsAnnouncements ? 'none' : 'sentences',
+    writeLine: (json) => destination.write(json),
     reopen: () => reopen(file, logger),
   }
 }
@@ -74,7 +77,7 @@ function reopen(file: LogFile | undefined, logger: Logger): void {
   }
 }
 
-function oneOf<Choice extends string>(
+export function oneOf<Choice extends string>(
   choices: readonly Choice[],
   flag: string,
   text: string,

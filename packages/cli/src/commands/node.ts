@@ -1,4 +1,4 @@
-import { type Stats, statSync } from 'node:fs'
+import { existsSync, type Stats, statSync } from 'node:fs'
 import {
   collectIdleWorkers,
   type LogFields,
@@ -6,7 +6,7 @@ import {
   nodePortsWithHttp,
   onStopRequest,
 } from '@cassiopeia/env'
-import { CassioError, errorToWire } from '@cassiopeia/protocol'
+import { CassioError, errorToWire, machineAddress } from '@cassiopeia/protocol'
 import {
   NODE_OPTION_TABLE,
   type Node,
@@ -22,8 +22,8 @@ import { type Io, say } from '../process/io'
 import { restartNode } from '../process/restart'
 import { onStopSignal } from '../process/signals'
 import { addSettingsFile } from '../settings/read-settings'
-import { nodeFlags, parseNodeFlags } from './node-flags'
-import { type LogFlags, type NodeLog, openNodeLog } from './node-log'
+import { CORES, nodeFlags, parseNodeFlags, SPREADS } from './node-flags'
+import { type LogFlags, type NodeLog, oneOf, openNodeLog } from './node-log'
 import { MMAP_THRESHOLD, mustRestart, tuneMemory } from './node-memory'
 import { readNodeSecrets } from './secret'
 import { startExitCode } from './start-exit-code'
@@ -46,40 +46,88 @@ const PROGRESS_LOG_EVERY_MS = 5_000
 export async function runNode(given: NodeFlags, io: Io): Promise<number> {
   let log: NodeLog | undefined
   try {
-    const flags = await addSettingsFile(given, io.environment)
-    log = openNodeLog(flags, io)
-    return await serve(flags, io, log)
+    if (io.environment._CASSIO_LANE === undefined) {
+      const flags = await addSettingsFile(given, io.environment)
+      log = openNodeLog(flags, io)
+      return await runMachine(flags, io, log)
+    }
+    const lane = require('../lanes/lane') as typeof import('../lanes/lane')
+    const stopping = lane.laneStopRequested()
+    const { options, logLevel } = await lane.meetSupervisor()
+    log = { ...openNodeLog({ logLevel, logFormat: 'json' }, io), reopen() {} }
+    guardProcess(log)
+    const { logger } = log
+    const ports = { ...nodePortsWithHttp({ logger }), network: lane.laneNetwork(logger) }
+    return await serve({ ...options, ports }, io, log, stopping)
   } catch (error) {
-    await announceFailure(error)
-    reportFailedStart(error, io, log)
+    await reportFailedStart(error, io, log)
     return startExitCode(error)
   }
 }
 
-async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
+/** Runs the node in this process, in a restarted one, or in lanes. */
+async function runMachine(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   const { logger } = log
-  const die = (event: string) => (error: unknown) => {
-    logger.error(event, fieldsOf(error))
-    void announceFailure(error)
-    process.exit(ExitCode.fatal)
-  }
-  process.on('uncaughtException', die('uncaught exception: the node ends'))
-  process.on('unhandledRejection', die('unhandled rejection: the node ends'))
-  surviveOtherSignals(log)
-
+  guardProcess(log)
   logger.info('starting', { version: readVersion(), node: process.version, data: flags.data })
   const stopping = stopRequested(logger)
-  let removal = new RemovalNotice()
-  const options = readOptions(flags, io, logger, (error) => {
-    // With CASSIO_CORRUPT, the other nodes have found that the data directory is an old copy.
-    if (error.code === 'CASSIO_REFUSED' || error.code === 'CASSIO_CORRUPT') removal.leave(error)
-    else die('the node cannot go on')(error)
-  })
-  const { memory, cassandra, datacenter } = parseNodeOptions(options)
+  const options = readOptions(flags, io, logger)
+  const { memory } = parseNodeOptions(options)
+  const cores = oneOf(CORES, 'cores', flags.cores ?? '1')
+  const isByAddress = oneOf(SPREADS, 'spread', flags.spread ?? 'addresses') === 'addresses'
+  if (cores !== '1' || existsSync(`${options.dataDirectory}/lanes`)) {
+    const lanes = require('../lanes/supervisor') as typeof import('../lanes/supervisor')
+    const machine = await lanes.Machine.open(cores, options)
+    if (machine !== undefined) {
+      const code = await new lanes.Supervisor(machine, {
+        log,
+        isByAddress,
+        stopping,
+        announce: (message) => announce(io, log, message),
+        reportFailure: (error) => reportFailedStart(error, io, log),
+      }).run()
+      if (code !== undefined) return code
+      machine.warnOfLack()
+    }
+  }
   if (mustRestart(memory, flags, io, logger)) {
     logger.info('starting again, with the setting of glibc for little memory', MMAP_THRESHOLD)
     return restartNode(MMAP_THRESHOLD, stopping)
   }
+  return serve(options, io, log, stopping)
+}
+
+/** Returns a handler that logs an error as `event`, and ends the process. */
+function dieWith(logger: Logger, event: string): (error: unknown) => void {
+  return (error) => {
+    logger.error(event, fieldsOf(error))
+    void announceFailure(error)
+    process.exit(ExitCode.fatal)
+  }
+}
+
+function guardProcess(log: NodeLog): void {
+  process.on('uncaughtException', dieWith(log.logger, 'uncaught exception: the node ends'))
+  process.on('unhandledRejection', dieWith(log.logger, 'unhandled rejection: the node ends'))
+  surviveOtherSignals(log)
+}
+
+async function serve(
+  given: NodeOptions,
+  io: Io,
+  log: NodeLog,
+  stopping: Promise<void>,
+): Promise<number> {
+  const { logger } = log
+  const die = (event: string) => dieWith(logger, event)
+  let removal = new RemovalNotice()
+  const onFatal = (error: CassioError) => {
+    // With CASSIO_CORRUPT, the other nodes have found that the data directory is an old copy.
+    if (error.code === 'CASSIO_REFUSED' || error.code === 'CASSIO_CORRUPT') removal.leave(error)
+    else die('the node cannot go on')(error)
+  }
+  const options = { ...given, onFatal }
+  const { memory, cassandra, datacenter } = parseNodeOptions(options)
   warnOfWriters(options.dataDirectory, logger)
   // The start may already need a worker thread.
   collectIdleWorkers()
@@ -92,14 +140,16 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
   for (let isFirst = true; ; isFirst = false) {
     node = await start(options, logger, stopping, removal)
     if (node === undefined) return ExitCode.ok
-    void announce(io, log, { type: 'listening', nodeId: node.nodeId, address: node.address })
+    const lane = node.context.settings.lane?.index
+    const address = machineAddress({ address: node.address, lane })
+    void announce(io, log, { type: 'listening', nodeId: node.nodeId, address })
     if (isFirst) tuneMemory(memory)
     // `formed` rejects if the node is closed before the cluster has formed.
     node.formed.then(
       ({ clusterId, epoch, members }) => {
         const others = new Set(members.map((member) => member.datacenter))
         others.delete(datacenter)
-        if (cassandra && flags.datacenter === undefined && others.size > 0) {
+        if (cassandra && given.datacenter === undefined && others.size > 0) {
           logger.warn(
             `--cassandra does not move existing nodes to ${datacenter}; give drivers their datacenter`,
             { datacenters: [...others].join() },
@@ -114,7 +164,8 @@ async function serve(flags: NodeFlags, io: Io, log: NodeLog): Promise<number> {
     if (reason === undefined || isOldCopy || options.rejoin === true) await close(node)
     if (reason === undefined) return ExitCode.ok
     if (isOldCopy && !node.willRepair) die('the node cannot go on')(reason)
-    if (!isOldCopy && !node.willRejoin) {
+    // A lane rejoins in a new process, so that its supervisor sees that it has left.
+    if (!isOldCopy && (!node.willRejoin || options.lane !== undefined)) {
       logger.info('the node has left the cluster and ends', { reason: reason.message })
       await announce(io, log, { type: 'left', reason: reason.message })
       return ExitCode.ok
@@ -161,19 +212,13 @@ class RemovalNotice {
   }
 }
 
-function readOptions(
-  flags: NodeFlags,
-  io: Io,
-  logger: Logger,
-  onFatal: (error: CassioError) => void,
-): NodeOptions {
+function readOptions(flags: NodeFlags, io: Io, logger: Logger): NodeOptions {
   const secrets = readNodeSecrets(flags, io.environment)
   return {
     ...parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), flags),
     ...secrets,
     traces: readTraces(io, logger),
     ports: nodePortsWithHttp({ logger }),
-    onFatal,
   }
 }
 
@@ -185,7 +230,8 @@ function readTraces({ environment }: Io, logger: Logger): NodeOptions['traces'] 
 }
 
 /** @param log Undefined if the log could not be opened. */
-function reportFailedStart(error: unknown, io: Io, log: NodeLog | undefined): void {
+async function reportFailedStart(error: unknown, io: Io, log: NodeLog | undefined): Promise<void> {
+  await announceFailure(error)
   const isLogged = log !== undefined && !log.isWatched
   if (isLogged) log.logger.error('the node did not start', fieldsOf(error))
   // If the log is a file, print the error too, for a user who started the node by hand.

@@ -86,5 +86,6 @@ export function nodeEnvironment(
   environment: Readonly<Record<string, string | undefined>>,
 ): Record<string, string | undefined> {
   const inherited = Object.entries(environment).filter(([name]) => !NOT_INHERITED.includes(name))
-  return Object.fromEntries(inherited)
+  // The ports of a node's lanes would be those of the next nodes.
+  return { ...Object.fromEntries(inherited), CASSIO_CORES: '1' }
 }

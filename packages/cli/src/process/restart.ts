@@ -6,6 +6,11 @@ import { exitCodeOf } from './signals'
 /** The type of `process.execve`, which exists from Node.js 22.15. */
 type Execve = (file: string, args: readonly string[], environment: NodeJS.ProcessEnv) => never
 
+/** The arguments with which `process.execPath` runs this process's command again. */
+export function ownArguments(): string[] {
+  return isOneFile ? process.argv.slice(2) : [...process.execArgv, ...process.argv.slice(1)]
+}
+
 /**
  * Runs this process's `cassio node` command again, with more environment variables.
  *
@@ -21,7 +26,7 @@ export async function restartNode(
   variables: Readonly<Record<string, string>>,
   stopping: Promise<void>,
 ): Promise<number> {
-  const args = isOneFile ? process.argv.slice(2) : [...process.execArgv, ...process.argv.slice(1)]
+  const args = ownArguments()
   const env = { ...process.env, ...variables }
   const { execve } = process as { execve?: Execve }
   if (process.send === undefined) execve?.(process.execPath, [process.argv0, ...args], env)

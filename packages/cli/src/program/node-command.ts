@@ -85,7 +85,7 @@ const USUAL_FLAGS: readonly string[] = Object.freeze([
   ...['cassandra', 'datacenter', 'rack', 'replicas', 'home', 'default-level'],
   ...['secret-file', 'tls', 'tls-cert', 'tls-key', 'tls-ca', 'tls-names'],
   ...['log-level', 'log-format', 'log-file', 'audit-log'],
-  ...['sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],
+  ...['cores', 'sync', 'total-memory-bytes', 'nodes-on-machine', 'value-bytes-max', 'files'],
   ...['read-only', 'rejoin', 'recover', 'feature-level-max'],
 ])
 

@@ -1,6 +1,13 @@
 import { CassioError } from '@cassiopeia/protocol'
 import { NODE_OPTION_TABLE, type NodeSettings, parseNodeOptions } from '@cassiopeia/server'
-import { attributeName, environmentName, nodeFlags, parseNodeFlags } from '../commands/node-flags'
+import {
+  attributeName,
+  CORES,
+  environmentName,
+  nodeFlags,
+  parseNodeFlags,
+} from '../commands/node-flags'
+import { oneOf } from '../commands/node-log'
 import { readNodeSecrets } from '../commands/secret'
 import { type LayeredSettings, type Texts, withSettingsFile } from './node-settings'
 
@@ -22,6 +29,11 @@ export async function readSettings<Given extends Texts>(
   const options = parseNodeFlags(nodeFlags(NODE_OPTION_TABLE), layers.texts)
   try {
     const parsed = parseNodeOptions({ ...options, ...secrets })
+    const cores = oneOf(CORES, 'cores', layers.texts.cores ?? '1')
+    if (cores !== '1') {
+      const { checkCores } = require('../lanes/machine') as typeof import('../lanes/machine')
+      checkCores(cores, { ...options, ...secrets })
+    }
     return { ...layers, parsed }
   } catch (error) {
     throw error instanceof CassioError ? withSources(error, given, layers) : error

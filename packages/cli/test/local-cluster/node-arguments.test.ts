@@ -41,7 +41,11 @@ describe('node arguments', () => {
 
   test('environment: reaches the nodes, except for settings of a single node', () => {
     const environment = { PATH: '/bin', CASSIO_SYNC: 'none', CASSIO_ADVERTISE: 'a:1' }
-    expect(nodeEnvironment(environment)).toEqual({ PATH: '/bin', CASSIO_SYNC: 'none' })
+    expect(nodeEnvironment(environment)).toEqual({
+      PATH: '/bin',
+      CASSIO_SYNC: 'none',
+      CASSIO_CORES: '1',
+    })
   })
 })
 

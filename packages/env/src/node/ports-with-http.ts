@@ -19,3 +19,8 @@ export function nodePortsWithHttp(options: { logger?: Logger } = {}): Ports {
     variables: process.env,
   }
 }
+
+/** Loads the network code that only lanes and their supervisor need. */
+export function loadPassedSockets(): typeof import('./network/passed-sockets') {
+  return require('./network/passed-sockets')
+}

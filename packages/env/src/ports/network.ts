@@ -107,6 +107,8 @@ export interface Connection {
   readonly remote: string
   /** This side's IP address. The peer sees the same address, unless there is NAT in between. */
   readonly local: string
+  /** Whether the peer has called the machine's port, and a supervisor has passed the socket on. */
+  readonly isPassed?: boolean | undefined
   /** Set on an encrypted connection, before it delivers anything. */
   readonly channel?: Channel | undefined
   /**

@@ -174,7 +174,7 @@ async function askVerdict(joining: Joining, own: FormerMember): Promise<Verdict>
 }
 
 /** Deletes the node's files. The identity goes last, so leftover data never gets a new node id. */
-async function erase(disk: Disk, directory: string): Promise<void> {
+export async function erase(disk: Disk, directory: string): Promise<void> {
   const hinted = (await listFolder(disk, `${directory}/hints`)).filter((id) => HINTED.test(id))
   for (const folder of ['commit-log', 'tables', ...hinted.map((id) => `hints/${id}`)]) {
     // The folder may be a mount point, which has a `lost+found`.

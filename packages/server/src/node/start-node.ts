@@ -26,3 +26,8 @@ export async function startNode(options: NodeOptions): Promise<Node> {
     throw asDiskFailure(error, 'the node cannot start')
   }
 }
+
+/** Loads the code that the supervisor of `cassio node --cores` needs. */
+export function loadLanes(): typeof import('./lane-directories') {
+  return require('./lane-directories')
+}

@@ -26,8 +26,7 @@ export interface LoggerOptions {
  * and the process never waits for the reader of standard error.
  */
 export function createLogger(options: LoggerOptions = {}): Logger {
-  const { level = 'info', destination = 'stderr', render = (json) => json } = options
-  const output = outputAt(destination, render)
+  const { level = 'info' } = options
   return new PinoLogger(
     pino(
       {
@@ -38,9 +37,16 @@ export function createLogger(options: LoggerOptions = {}): Logger {
         serializers: { error: pino.stdSerializers.err, cause: pino.stdSerializers.err },
         messageKey: 'event',
       },
-      { write: (json: string) => output.write(render(json)) },
+      logOutput(options),
     ),
   )
+}
+
+/** Returns the output of a logger with these options. It takes lines of JSON. */
+export function logOutput(options: LoggerOptions): LineOutput {
+  const { destination = 'stderr', render = (json) => json } = options
+  const output = outputAt(destination, render)
+  return { write: (json) => output.write(render(json)) }
 }
 
 function outputAt(destination: string | LineOutput, render: (json: string) => string): LineOutput {

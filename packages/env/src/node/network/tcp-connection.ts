@@ -16,6 +16,7 @@ export const received = Buffer.allocUnsafeSlow(64 * 1024)
 
 /** A `Connection` on a TCP socket. `node:net` calls back in a later tick, except where noted. */
 export class TcpConnection implements Connection {
+  isPassed = false
   private handlers: ConnectionHandlers | undefined
   private failure: Error | undefined
   private closed = false
@@ -44,6 +45,15 @@ export class TcpConnection implements Connection {
       onread: { buffer: received, callback: take },
     }
     const connection = new TcpConnection(new Socket(options as SocketConstructorOpts), remote)
+    return connection
+  }
+
+  /** Wraps the bare handle of a socket that another process has accepted. */
+  static passed(handle: unknown, onClose: () => void): TcpConnection {
+    const options = { handle, allowHalfOpen: true, pauseOnCreate: true }
+    const connection = TcpConnection.accepted(new Socket(options as SocketConstructorOpts))
+    connection.isPassed = true
+    connection.socket.once('close', onClose)
     return connection
   }
 
@@ -95,6 +105,7 @@ export class TcpConnection implements Connection {
   acceptTls(firstBytes: Buffer, context: TlsContext, handlers: ConnectionHandlers): Connection {
     const { socket } = this
     const secure = TlsConnection.accepted(socket, this.remote, handlers)
+    secure.isPassed = this.isPassed
     let hello = Buffer.alloc(0)
     const onData = (chunk: Buffer): void => {
       hello = Buffer.concat([hello, chunk])

@@ -26,7 +26,7 @@ const keepAliveDelayMs = 10_000
  */
 const attemptTimeoutMs = 2_000
 
-const socketOptions = {
+export const socketOptions = {
   allowHalfOpen: true,
   noDelay: true,
   keepAlive: true,
@@ -58,10 +58,6 @@ export class TcpNetwork implements Network {
         (socket) => accept(TcpConnection.accepted(socket)),
       ),
     )
-    for (const server of servers) {
-      // For example EMFILE: this connection is lost, but the next one may be accepted.
-      server.on('error', (error) => lines.warn('accept failed', { error }))
-    }
     return new TcpListener(servers, address.host, lines)
   }
 
@@ -100,7 +96,7 @@ function rotated(lookup: LookupFunction, turn: number): LookupFunction {
     })
 }
 
-class TcpListener implements Listener {
+export class TcpListener implements Listener {
   readonly address: Address
   private closed: Promise<void> | undefined
 
@@ -110,6 +106,10 @@ class TcpListener implements Listener {
     private readonly lines: RepeatedLines,
   ) {
     this.address = { host, port: portOf(servers[0]!) }
+    for (const server of servers) {
+      // For example EMFILE: this connection is lost, but the next one may be accepted.
+      server.on('error', (error) => lines.warn('accept failed', { error }))
+    }
   }
 
   close(): Promise<void> {

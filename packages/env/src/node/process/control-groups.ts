@@ -1,5 +1,5 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { totalmem } from 'node:os'
+import { availableParallelism, totalmem } from 'node:os'
 import type { MemoryLimit } from '../../ports/usage'
 
 /**
@@ -33,6 +33,21 @@ export function findMemoryLimit(
   return ownBytes <= sharedBytes && ownBytes < machineBytes
     ? { bytes: ownBytes, source: 'container' }
     : { bytes: sharedBytes, source: 'machine' }
+}
+
+/** How many processors this process may keep busy. A quota may allow a fraction. */
+export function findProcessors(
+  read: ReadText = readText,
+  available: number = availableParallelism(),
+): number {
+  const quotas = groupsOf('cpu', read).map((group) => {
+    const [quota, period] = read(`${group}/cpu.max`)?.split(' ') ?? [
+      read(`${group}/cpu.cfs_quota_us`),
+      read(`${group}/cpu.cfs_period_us`),
+    ]
+    return limitIn(quota) / (Number(period) || 1)
+  })
+  return Math.min(available, ...quotas)
 }
 
 /** How many more threads the groups allow. Infinity if they set no limit. */

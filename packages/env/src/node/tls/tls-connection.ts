@@ -22,6 +22,7 @@ const PLAIN_ANSWER = /wrong version number|packet length too long/
  */
 export class TlsConnection implements Connection {
   channel: Channel | undefined
+  isPassed = false
   /** Set when the handshake is done. */
   private secure: TLSSocket | undefined
   /** The outermost socket: TLS once it exists, else TCP. Destroying it destroys both. */

@@ -1,4 +1,8 @@
-import { findMemoryLimit, findThreadsLeft } from '../../../src/node/process/control-groups'
+import {
+  findMemoryLimit,
+  findProcessors,
+  findThreadsLeft,
+} from '../../../src/node/process/control-groups'
 
 const GIB = 2 ** 30
 const MACHINE = 16 * GIB
@@ -69,4 +73,24 @@ test('control groups: limits for threads: the group with the fewest left counts'
   expect(findThreadsLeft(system('0::/a/b\n', files))).toBe(40)
   expect(findThreadsLeft(system('0::/\n', { 'pids.max': 'max\n' }))).toBe(Infinity)
   expect(findThreadsLeft(system(undefined, {}))).toBe(Infinity)
+})
+
+test.each([
+  ['no control groups', undefined, {}, 16],
+  ['no quota', '0::/\n', { 'cpu.max': 'max 100000\n' }, 16],
+  ["a parent's quota", '0::/a/b\n', { 'a/cpu.max': '250000 100000\n' }, 2.5],
+  [
+    'version 1',
+    '5:cpu,cpuacct:/\n',
+    { 'cpu/cpu.cfs_quota_us': 4e5, 'cpu/cpu.cfs_period_us': 1e5 },
+    4,
+  ],
+  [
+    'version 1, no quota',
+    '5:cpu:/\n',
+    { 'cpu/cpu.cfs_quota_us': -1, 'cpu/cpu.cfs_period_us': 1e5 },
+    16,
+  ],
+])('processors: %s', (_, groups, files, processors) => {
+  expect(findProcessors(system(groups, files), 16)).toBe(processors)
 })
