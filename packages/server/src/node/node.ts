@@ -401,7 +401,8 @@ export class Node implements AcceptorOwner, MembershipOwner {
     peer.link!.traffic = this.parts.peerTraffic.of(welcome.nodeId)
     const reading = parseClocks(welcome)
     const read = { earliestMs: peer.dialledMs, latestMs: this.parts.time.nowMs }
-    if (reading !== undefined) this.parts.stamper.onPeerClocks(peer.name, reading, read)
+    if (reading !== undefined)
+      this.parts.stamper.onPeerClocks(peer.name, reading, read, welcome.nodeId)
     if (welcome.areAllSerial === true) this.parts.serial.onAllUpgraded()
     this.services.gossipService.greet(peer)
     this.services.redis.remoteSubscribers.onPeerFound(peer, welcome)

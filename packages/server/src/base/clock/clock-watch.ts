@@ -28,6 +28,7 @@ export function readingAfter({ wallMs, stampTimeMs }: ClockReading, ms: number):
 }
 
 interface Peer {
+  readonly nodeId: string
   /** The peer's wall clock minus this node's monotonic clock, which no jump here changes. */
   readonly offsetMs: number
   /** By how much the peer's wall clock is ahead of this node's. */
@@ -36,6 +37,14 @@ interface Peer {
   readonly aheadMs: number
   /** The peer's wall clock was never set, so its report is ignored. */
   readonly isUnset: boolean
+}
+
+/** The lanes of a machine read one clock, so they have one vote together. */
+export interface SharedClocks {
+  /** The id of this node's machine. */
+  readonly own: string
+  /** The id of each member's machine, by the member's id. */
+  readonly machines: ReadonlyMap<string, string>
 }
 
 /** How this node's wall clock differs from most others. */
@@ -70,7 +79,9 @@ export class ClockWatch {
   private others = 0
   /** Whether the wall clock has jumped since the node started. */
   jumped = false
+  /** The latest report is the last. */
   private readonly peers = new Map<string, Peer>()
+  private shared: SharedClocks | undefined
   /** Whether this node's own clock was never set. */
   private isUnset = false
 
@@ -87,9 +98,11 @@ export class ClockWatch {
     this.expect(peers)
   }
 
-  /** Sets the number of other nodes from which reports are expected. */
-  expect(peers: number): void {
+  /** Sets the number of other clocks from which reports are expected. */
+  expect(peers: number, shared?: SharedClocks): void {
     this.others = Math.max(0, peers)
+    this.shared = shared
+    if (shared !== undefined) this.update()
   }
 
   get hasPeers(): boolean {
@@ -120,6 +133,7 @@ export class ClockWatch {
     theirs: ClockReading,
     own: ClockReading & { readonly monotonicMs?: number },
     doubtMs = 0,
+    nodeId = peer,
   ): number | undefined {
     const offsetMs = theirs.wallMs - (own.monotonicMs ?? 0)
     const wallAheadMs = theirs.wallMs - own.wallMs
@@ -127,7 +141,10 @@ export class ClockWatch {
     const isUnset = theirs.wallMs < this.earliestMs
     this.isUnset = own.wallMs < this.earliestMs
     const isInDoubt = this.isInDoubt(-wallAheadMs, doubtMs) || this.isInDoubt(aheadMs, doubtMs)
-    if (isUnset || !isInDoubt) this.peers.set(peer, { offsetMs, wallAheadMs, aheadMs, isUnset })
+    if (isUnset || !isInDoubt) {
+      this.peers.delete(peer)
+      this.peers.set(peer, { nodeId, offsetMs, wallAheadMs, aheadMs, isUnset })
+    }
     this.update()
     if (isUnset || !this.mustFollow(theirs, own) || !this.isRight(wallAheadMs)) return undefined
     return theirs.stampTimeMs
@@ -154,7 +171,7 @@ export class ClockWatch {
    */
   get isAwaiting(): boolean {
     const timed = this.withTime().length
-    const unset = this.peers.size - timed
+    const unset = this.votes().length - timed
     return timed < (this.others - unset) / 2
   }
 
@@ -164,7 +181,7 @@ export class ClockWatch {
    */
   get majorityOffsetMs(): number {
     const offsets = this.withTime().map(({ offsetMs }) => offsetMs)
-    const silent = Math.max(0, this.others - this.peers.size)
+    const silent = Math.max(0, this.others - this.votes().length)
     const required = Math.ceil((offsets.length + silent) / 2)
     if (required === 0) return Number.POSITIVE_INFINITY
     return offsets.sort((a, b) => b - a)[required - 1] ?? Number.NEGATIVE_INFINITY
@@ -238,6 +255,17 @@ export class ClockWatch {
   }
 
   private withTime(): Peer[] {
-    return [...this.peers.values()].filter(({ isUnset }) => !isUnset)
+    return this.votes().filter(({ isUnset }) => !isUnset)
+  }
+
+  /** The latest report of each other machine. */
+  private votes(): Peer[] {
+    const { peers, shared } = this
+    if (shared === undefined) return [...peers.values()]
+    const latest = new Map<string, Peer>()
+    for (const each of peers.values())
+      latest.set(shared.machines.get(each.nodeId) ?? each.nodeId, each)
+    latest.delete(shared.own)
+    return [...latest.values()]
   }
 }

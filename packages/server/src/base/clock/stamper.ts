@@ -5,7 +5,13 @@ import { asDiskFailure } from '../common/disk-failure'
 import { SharedTimer } from '../common/shared-timer'
 import { ClockCheck, type ClockProblem, clockError } from './clock-check'
 import { ClockSlew } from './clock-slew'
-import { type ClockReading, type ClockWatch, type ReadBetween, readingAfter } from './clock-watch'
+import {
+  type ClockReading,
+  type ClockWatch,
+  type ReadBetween,
+  readingAfter,
+  type SharedClocks,
+} from './clock-watch'
 import { HybridClock } from './hybrid-clock'
 import { ReservedTime } from './reserved-time'
 import { STAMP_TIME_MS_MAX, StampTime } from './stamp-time'
@@ -239,16 +245,16 @@ export class Stamper {
 
   /**
    * @param peers The addresses of the members whose reports count.
-   * @param regular How many of them report regularly.
+   * @param regular How many of their clocks are reported regularly.
    */
-  setPeers(peers: ReadonlySet<string>, regular = peers.size): void {
+  setPeers(peers: ReadonlySet<string>, regular = peers.size, shared?: SharedClocks): void {
     const { clockWatch } = this.options
-    clockWatch.expect(regular)
+    clockWatch.expect(regular, shared)
     clockWatch.keepOnly((peer) => peers.has(peer))
   }
 
   /** Records a peer's report of its clocks. @param read When they were read. Default: just now. */
-  onPeerClocks(peer: string, theirs: ClockReading, read?: ReadBetween): void {
+  onPeerClocks(peer: string, theirs: ClockReading, read?: ReadBetween, nodeId?: string): void {
     this.compareClocks()
     const wasWrong = this.isClockWrong()
     const own = this.timedReading
@@ -256,7 +262,7 @@ export class Stamper {
     const delayMs = ageOf(read?.latestMs)
     const doubtMs = ageOf(read?.earliestMs) - delayMs
     const now = readingAfter(theirs, delayMs)
-    const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs)
+    const followMs = this.options.clockWatch.observe(peer, now, own, doubtMs, nodeId)
     this.slew.skipTo(own.monotonicMs + this.options.clockWatch.majorityOffsetMs)
     if (followMs !== undefined) {
       const ms = Math.floor(Math.min(followMs, STAMP_TIME_MS_MAX))

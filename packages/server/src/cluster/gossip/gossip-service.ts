@@ -3,11 +3,12 @@ import {
   FeatureLevel,
   featureLevelOf,
   MessageType,
+  machineOf,
   type NodeLoad,
   pack,
   unpack,
 } from '@cassiopeia/protocol'
-import { parseClocks, type ReadBetween } from '../../base/clock/clock-watch'
+import { parseClocks, type ReadBetween, type SharedClocks } from '../../base/clock/clock-watch'
 import type { Stamper } from '../../base/clock/stamper'
 import type { NodeSettings } from '../../base/common/options'
 import { Rotation } from '../../base/common/rotation'
@@ -189,8 +190,15 @@ export class GossipService {
     // nodes here can confirm their clocks when the datacenter is cut off. A node that is alone in
     // its datacenter still needs one report.
     const regular = view.everyone.filter((seat) => partners?.has(seat) ?? isHeard(seat))
-    const near = regular.filter((seat) => !view.isRemote(seat)).length
-    this.parts.clocks.setPeers(new Set(addresses), Math.min(regular.length, Math.max(1, near)))
+    const near = regular.filter((seat) => !view.isRemote(seat))
+    const shared = sharedClocksOf(view)
+    const clocksOf = (seats: readonly number[]) => {
+      if (shared === undefined) return seats.length
+      const machines = seats.map((seat) => machineOf(view.memberAt(seat)!))
+      return new Set(machines.filter((machine) => machine !== shared.own)).size
+    }
+    const expected = Math.min(clocksOf(regular), Math.max(1, clocksOf(near)))
+    this.parts.clocks.setPeers(new Set(addresses), expected, shared)
   }
 
   /** Whether heartbeats deliver every member's load once a second. */
@@ -237,7 +245,7 @@ export class GossipService {
     // Heartbeats of all releases contain clocks; answers to them do not.
     const reading = parseClocks(message)
     if (reading !== undefined) {
-      if (!peer?.isResting) clocks.onPeerClocks(address, reading, sent)
+      if (!peer?.isResting) clocks.onPeerClocks(address, reading, sent, nodeId)
       const listed = Array.isArray(uses) ? uses : undefined
       this.peerReadiness.onReport(nodeId, heartbeat === undefined ? listed : usesSeat(heartbeat))
     }
@@ -401,4 +409,12 @@ export class GossipService {
       this.parts.ports.logger.warn('peer does not answer: it gets no requests', { peer: peer.name })
     }
   }
+}
+
+/** Undefined without lanes, and on a single machine, whose lanes can only follow each other. */
+function sharedClocksOf(view: ClusterView): SharedClocks | undefined {
+  const { members } = view.map
+  if (!members.some(({ lane }) => lane !== undefined) || view.isOneMachine) return undefined
+  const machines = new Map(members.map((member) => [member.id, machineOf(member)]))
+  return { own: machineOf(view.memberAt(view.ownIndex)!), machines }
 }

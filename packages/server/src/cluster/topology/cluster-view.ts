@@ -6,6 +6,7 @@ import {
   type ConsistencyCode,
   FeatureLevel,
   featureLevelOf,
+  machineOf,
   type NodeCause,
   ROW_HOLDERS_MAX,
   type RowMove,
@@ -276,6 +277,16 @@ export class ClusterView {
     const isOwn = ({ targets }: Row) => targets.length === 1 && targets[0] === this.ownIndex
     this.holdsAllAlone ??= this.isAlone || this.allRows.every(isOwn)
     return this.holdsAllAlone
+  }
+
+  /** Whether the member with this seat is this node, or another lane of its machine. */
+  isOnOwnMachine(seat: number): boolean {
+    const member = this.members[seat]
+    return member !== undefined && machineOf(member) === machineOf(this.members[this.ownIndex]!)
+  }
+
+  get isOneMachine(): boolean {
+    return this.everyone.every((seat) => this.isOnOwnMachine(seat))
   }
 
   private findRow(partition: number): Row {

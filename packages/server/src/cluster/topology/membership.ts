@@ -306,7 +306,9 @@ export class Membership implements PeerLinkOwner, MapStoreOwner, MapExchangeOwne
       return
     }
     this.complaints.delete(peer)
-    this.identity.diskMark.onAdmitted()
+    // The other lanes of this machine may come from the same old copy of its disk.
+    const sharesDisk = this.view?.isOnOwnMachine(peer.member) && !this.view.isOneMachine
+    if (!sharesDisk) this.identity.diskMark.onAdmitted()
     this.ports.logger.info('peer connected', { peer: peer.name, node: welcome.nodeId })
     if (this.view === undefined) this.founding.onLinkChanged(peer)
     else if (welcome.epoch === 0) sendMap(this.view.map, [peer])

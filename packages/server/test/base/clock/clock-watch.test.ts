@@ -9,6 +9,21 @@ function clocks(wallMs: number, aheadMs = 0) {
 }
 
 describe('clock watch', () => {
+  test('lanes: each other machine has one vote, and the own machine none', () => {
+    const watch = new ClockWatch(2, TOLERANCE_MS)
+    const ids = ['a1', 'a2', 'a3', 'b0', 'b1', 'b2', 'c0']
+    watch.expect(2, { own: 'a', machines: new Map(ids.map((id) => [id, id[0]!])) })
+    const report = (id: string, ms: number) =>
+      watch.observe(`${id}:1`, clocks(ms), clocks(0), 0, id)
+    for (const id of ['a1', 'a2', 'a3']) report(id, 0)
+    expect(watch.isAwaiting).toBe(true)
+    for (const id of ['b0', 'b1', 'b2']) report(id, HOUR)
+    report('c0', 0)
+    expect(watch.verdict).toBeUndefined()
+    report('c0', HOUR)
+    expect(watch.verdict).toEqual({ aheadMs: -HOUR, isCertain: true })
+  })
+
   test.each([
     ['nobody heard of', [], 0],
     ['one peer, behind', [7_000], 7_000],
