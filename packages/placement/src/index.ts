@@ -10,6 +10,7 @@
 export { type Balance, balance, minimumMovement, movement } from './balance'
 export { fairShares } from './fair-share'
 export type { Holdings } from './holdings'
+export { fold, foldTable, laneOf, split } from './machine-lanes'
 export {
   MEMBERS_MAX,
   type PlacementMember,

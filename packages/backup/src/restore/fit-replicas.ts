@@ -1,9 +1,11 @@
 import {
   CassioError,
   type ClusterMap,
+  type ClusterMember,
   homeOf,
   type Keyspace,
   type KeyspaceSettings,
+  machinesOf,
   type Scheme,
 } from '@cassiopeia/protocol'
 
@@ -13,7 +15,7 @@ export type Replicas = Pick<KeyspaceSettings, 'replicationFactor' | 'factors' | 
 /** Maps a datacenter's name in the backup to its name in the cluster. */
 export type DatacenterNames = ReadonlyMap<string, string>
 type Cluster = Pick<ClusterMap, 'scheme'> & {
-  readonly members: readonly { readonly datacenter: string }[]
+  readonly members: readonly Pick<ClusterMember, 'id' | 'machine' | 'datacenter'>[]
 }
 type Saved = Pick<Keyspace, 'name' | 'replicationFactor' | 'scheme'>
 
@@ -28,7 +30,7 @@ export interface ReplicaFit {
  * Gives each keyspace its saved replication, or else the nearest that the cluster can have. A
  * *home* is a datacenter whose replicas count for the consistency level QUORUM.
  *
- * - There are never more replicas than nodes.
+ * - There are never more replicas than nodes. The lanes of a machine count as one node.
  * - In a cluster without datacenters, a keyspace gets as many replicas as its largest home had.
  * - A saved datacenter that the cluster lacks is mapped to an unused datacenter of the cluster.
  *   Homes are mapped first. If no unused datacenter is left, the saved one is dropped.
@@ -131,7 +133,7 @@ function homesFirst(parts: Scheme): string[] {
 }
 
 function nodesIn({ members }: Cluster, datacenter: string | undefined): number {
-  return members.filter((member) => member.datacenter === datacenter).length
+  return machinesOf(members.filter((member) => member.datacenter === datacenter)).size
 }
 
 function sizesOf(cluster: Cluster): [datacenter: string, nodes: number][] {
@@ -140,5 +142,5 @@ function sizesOf(cluster: Cluster): [datacenter: string, nodes: number][] {
 
 /** The highest replication factor that fits into the cluster, and into each datacenter. */
 function factorMax(cluster: Cluster): number {
-  return Math.min(cluster.members.length, ...sizesOf(cluster).map(([, nodes]) => nodes))
+  return Math.min(machinesOf(cluster.members).size, ...sizesOf(cluster).map(([, nodes]) => nodes))
 }

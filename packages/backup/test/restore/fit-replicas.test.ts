@@ -10,9 +10,14 @@ function schemeOf(factors: Record<string, number>): Scheme {
   }))
 }
 
+/** Each node is a machine with two lanes. */
 function clusterOf(nodes: Record<string, number>) {
   const members = Object.entries(nodes).flatMap(([datacenter, count]) =>
-    Array(count).fill({ datacenter }),
+    Array.from({ length: 2 * count }, (_, i) => ({
+      id: `${datacenter}-${i}`,
+      machine: `${datacenter}-${i % count}`,
+      datacenter,
+    })),
   )
   return { members, ...(Object.keys(nodes).length > 1 && { scheme: schemeOf(nodes) }) }
 }

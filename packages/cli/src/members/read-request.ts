@@ -48,7 +48,7 @@ export function readReplicas(input: VerbInput): MembersRequest {
 
 /**
  * Replaces each host name in `requested` with the full address of the member on that host, if there
- * is exactly one. The nodes accept only addresses and ids. Pure.
+ * is exactly one. Nodes up to 0.5.0 accept only addresses and ids. Pure.
  */
 export function withWholeAddresses(
   requested: MembersRequest,

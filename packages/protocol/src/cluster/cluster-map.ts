@@ -53,6 +53,10 @@ export interface RemovedMember {
   readonly epoch: number
   /** Its datacenter. Absent if it was removed below feature level 5. */
   readonly datacenter?: string
+  /** The id of its machine. Absent: its own id. */
+  readonly machine?: string
+  /** Its number on the machine. Absent if it ran without a supervisor. */
+  readonly lane?: number
 }
 
 /** Which members of one datacenter should hold which partition. */

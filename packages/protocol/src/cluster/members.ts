@@ -3,10 +3,11 @@ import type { MemberPhase } from './cluster-map'
 /**
  * A change of the cluster's members that an operator asks for. Nodes are named by address or id. An
  * id may be shortened to its first characters if no other id begins with them. In `add`, `drain`
- * and `remove`, the name of a datacenter stands for all its nodes.
+ * and `remove`, the name of a datacenter or a host stands for all its nodes. A machine with several
+ * lanes changes as a whole, whichever of them is named.
  */
 export interface MembersRequest {
-  /** Nodes that have joined without data, and should now get their share. */
+  /** Nodes that should now get their share, or divide it among as many lanes as they have cores. */
   readonly add?: readonly string[]
   /** Nodes that should give their data away and leave. */
   readonly drain?: readonly string[]
@@ -132,7 +133,7 @@ export interface PlannedMember {
   readonly in: number
   /** How many bytes it will give away. */
   readonly out: number
-  /** How many bytes will be free on its disk after the change; null if unknown. */
+  /** How many bytes will be free on its machine's disk after the change; null if unknown. */
   readonly freeThen: number | null
   /** Whether it is still a member after the change. */
   readonly isMember: boolean

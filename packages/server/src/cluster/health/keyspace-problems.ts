@@ -1,5 +1,5 @@
 import type { ClusterMap, Keyspace } from '@cassiopeia/protocol'
-import { factorIn, sharingIn, sitesOf } from '../members/plan/replications'
+import { factorIn, machinesIn, sitesOf } from '../members/plan/replications'
 import type { Finding } from './own-problems'
 
 /**
@@ -36,7 +36,7 @@ function describeLack(
   const site = sitesOf(map).find((each) => factorIn(keyspace, each) === 0)
   if (site === undefined) return undefined
   const lost = lostReplicas.map(({ datacenter }) => datacenter).join(', ')
-  const factor = Math.min(lostReplicas[0]!.factor, sharingIn(map.members, site).length)
+  const factor = Math.min(lostReplicas[0]!.factor, machinesIn(map.members, site).length)
   return {
     message: `keyspace ${name} has lost its replicas in ${lost}, and has none in ${site}`,
     advice: `Type: ${command} ${site}=${factor}. ${keep}`,

@@ -207,11 +207,13 @@ function removedOf(
   const gone = map.members.filter(({ id }) => !present.has(id))
   // Rows may name a removed node for a while, and their quorums need its datacenter.
   const hasSites = featureLevelOf(map) >= FeatureLevel.datacenters
-  const added = gone.map(({ id, address, datacenter }) => ({
+  const added = gone.map(({ id, address, datacenter, machine, lane }) => ({
     id,
     address,
     epoch,
     ...(hasSites ? { datacenter } : {}),
+    ...(machine !== undefined && { machine }),
+    ...(lane !== undefined && { lane }),
   }))
   return [...map.removed, ...added]
 }

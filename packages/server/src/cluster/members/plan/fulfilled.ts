@@ -1,5 +1,7 @@
-import type { ClusterMap, MembersRequest, RemovedMember } from '@cassiopeia/protocol'
+import { type ClusterMap, type MembersRequest, machineOf } from '@cassiopeia/protocol'
+import { machinesWith, type NamedMachine, namedAmong, namesHost } from './member-names'
 import { namesDatacenter } from './plan-input'
+import { currentLanes, followsCores } from './plan-lanes'
 import { sitesOf } from './replications'
 
 /**
@@ -14,19 +16,31 @@ export function isFulfilled(
   requested: MembersRequest,
   sinceEpoch: number,
 ): boolean {
-  const named = (name: string) => map.members.filter((member) => isNamed(member, name))
+  const named = (name: string) => namedAmong(map.members, name)
   const isWhole = (name: string) => namesDatacenter(map, requested, name)
-  const hasPhase = (name: string, wanted: 'draining' | undefined) =>
-    isWhole(name)
-      ? map.members.every(({ datacenter, phase }) => datacenter !== name || phase === wanted)
-      : named(name).some(({ phase }) => phase === wanted)
-  const isGone = (name: string) =>
-    !isWhole(name) &&
-    map.removed.some(
-      (node) => node.epoch > sinceEpoch && (isNamed(node, name) || node.datacenter === name),
+  const holdsFor = (name: string, test: (machine: NamedMachine) => boolean) => {
+    const all = map.members.filter(({ datacenter }) => datacenter === name)
+    const machines = machinesWith(map, isWhole(name) ? all : named(name))
+    return isWhole(name) || namesHost(map.members, name)
+      ? machines.every(test)
+      : machines.some(test)
+  }
+  const removed = map.removed.filter(({ epoch }) => epoch > sinceEpoch)
+  const hasLeft = (name: string) =>
+    namedAmong(removed, name).length > 0 || removed.some(({ datacenter }) => datacenter === name)
+  // A machine is not gone just because some of its lanes have left.
+  const remains = (name: string) =>
+    namedAmong(removed, name).some((node) =>
+      named(name).some((each) => machineOf(each) === machineOf(node)),
     )
-  const hasShare = (name: string) => hasPhase(name, undefined)
-  const isLeaving = (name: string) => isGone(name) || hasPhase(name, 'draining')
+  const isGone = (name: string) => !isWhole(name) && hasLeft(name) && !remains(name)
+  const hasShare = (name: string) => holdsFor(name, ({ lanes }) => followsCores(map, lanes))
+  const isLeaving = (name: string) =>
+    isGone(name) ||
+    holdsFor(name, (machine) => machine.named.every(({ phase }) => phase === 'draining'))
+  const isReplaced = ({ old, by }: { readonly old: string; readonly by: string }) =>
+    (hasLeft(old) || isLeaving(old)) &&
+    currentLanes(map, named(by)).some((lane) => lane && !lane.phase)
   const { add = [], drain = [], remove = [], replace = [], weights = [] } = requested
   const { replicationFactor = map.replicationFactor, lost = [], place = [] } = requested
   return (
@@ -41,7 +55,7 @@ export function isFulfilled(
     add.every(hasShare) &&
     drain.every(isLeaving) &&
     remove.every(isGone) &&
-    replace.every(({ old, by }) => isLeaving(old) && hasShare(by)) &&
+    replace.every(isReplaced) &&
     weights.every(({ node, weight }) => named(node).some((member) => member.weight === weight))
   )
 }
@@ -57,11 +71,4 @@ function hasScheme({ scheme }: ClusterMap, { factors, home }: MembersRequest): b
       (home.every(partOf) &&
         scheme.every((part) => part.isHome === home.includes(part.datacenter))))
   )
-}
-
-/** Whether `name` is the node's address or a prefix of its id, as in `findMember`. */
-function isNamed({ id, address }: Pick<RemovedMember, 'id' | 'address'>, name: string): boolean {
-  const text = name.trim().toLowerCase()
-  if (text.includes(':')) return address.toLowerCase() === text
-  return text !== '' && id.toLowerCase().startsWith(text)
 }

@@ -1,8 +1,8 @@
-import type { ClusterMap, ReplicaRow } from '@cassiopeia/protocol'
+import { type ClusterMap, machineAddress, type ReplicaRow } from '@cassiopeia/protocol'
 import { allRows } from '../../topology/map-change'
 import { isLost } from '../rebalance/row-moves'
 import { describeKeyShares, type KeyShares } from './key-shares'
-import { datacentersBySeat, datacentersOf, sharingIn } from './replications'
+import { datacentersBySeat, datacentersOf, machinesIn } from './replications'
 
 export interface LossFacts {
   /** Ids of the dead members that the change is about to remove. */
@@ -94,10 +94,12 @@ export function describeLosses(map: ClusterMap, { gone, stale }: Losses): string
 /** The command that lets a cluster continue with what is left after `--recover`. */
 export function acceptLossCommand(map: ClusterMap): string {
   const { members, replicationFactor, scheme, tables = [] } = map
-  const left = (name: string) => sharingIn(members, name).length
+  const left = (name: string) => machinesIn(members, name).length
   const lost = datacentersOf(tables).filter((name) => !datacentersOf(members).includes(name))
   if (lost.length > 0) return lostCommand(map, lost)
-  const joined = members.filter(({ phase }) => phase === 'joined').map(({ address }) => address)
+  const joined = members
+    .filter(({ phase, lane }) => phase === 'joined' && !lane)
+    .map(machineAddress)
   // A node that has lost its disk twice has joined twice at one address.
   const addresses = [...new Set(joined)].join(' ')
   if (addresses !== '') return `cassio members --add ${addresses} --accept-loss`
@@ -107,7 +109,7 @@ export function acceptLossCommand(map: ClusterMap): string {
     )
     return `cassio members --rf ${factors.join(',')} --accept-loss`
   }
-  const sharing = sharingIn(members, undefined).length
+  const sharing = machinesIn(members, undefined).length
   const factor = Math.max(1, Math.min(replicationFactor, sharing))
   return `cassio members --rf ${factor} --accept-loss`
 }
@@ -117,7 +119,7 @@ export function lostCommand(map: ClusterMap, lost: readonly string[]): string {
   const isLeft = ({ datacenter }: { readonly datacenter: string }) => !lost.includes(datacenter)
   const kept = map.scheme!.filter(isLeft)
   const newHome = (kept[0] ?? map.members.find(isLeft)!).datacenter
-  const add = sharingIn(map.members, newHome).length === 0 ? ` --add ${newHome}` : ''
+  const add = machinesIn(map.members, newHome).length === 0 ? ` --add ${newHome}` : ''
   const factor = kept.length === 0 ? `${add} --rf ${newHome}=N` : ''
   const home = kept.some(({ isHome }) => isHome) ? '' : ` --home ${newHome}`
   return `cassio members --lost ${lost.join(',')}${factor}${home} --accept-loss`

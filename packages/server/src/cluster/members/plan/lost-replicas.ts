@@ -7,7 +7,7 @@ import {
   type KeyspaceSettings,
   schemeOf,
 } from '@cassiopeia/protocol'
-import { factorIn, replicasOf, type Sharing, sharingIn } from './replications'
+import { factorIn, machinesIn, replicasOf, type Sharing } from './replications'
 
 /**
  * Records the replicas that a keyspace loses when `cassio members --lost` gives up a datacenter, so
@@ -42,9 +42,9 @@ export function withLossRecorded(keyspace: Keyspace, lost: readonly string[]): K
 
 /** Step 2. @returns `goal` itself if no keyspace gets replicas back. */
 export function withReplicasBack<Goal extends Sharing>(map: ClusterMap, goal: Goal): Goal {
-  const nodesIn = (name: string) => sharingIn(goal.members, name).length
+  const nodesIn = (name: string) => machinesIn(goal.members, name).length
   const grows = ({ datacenter }: LostReplicas[number]) =>
-    nodesIn(datacenter) > sharingIn(map.members, datacenter).length
+    nodesIn(datacenter) > machinesIn(map.members, datacenter).length
   if (!goal.keyspaces?.some(({ lostReplicas }) => lostReplicas?.some(grows))) return goal
   const keyspaces = goal.keyspaces.map((keyspace): Keyspace => {
     const { scheme = [], lostReplicas = [] } = keyspace

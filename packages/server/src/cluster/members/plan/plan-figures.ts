@@ -1,7 +1,10 @@
-import { type Holdings, minimumMovement } from '@cassiopeia/placement'
+import { fold, type Holdings, minimumMovement } from '@cassiopeia/placement'
 import {
   type ClusterMap,
+  type ClusterMember,
   type MembersPlan,
+  machineOf,
+  machinesOf,
   type PlannedDatacenter,
   type PlannedMember,
   sum,
@@ -9,14 +12,14 @@ import {
 } from '@cassiopeia/protocol'
 import { GoalRows } from '../../topology/goal-rows'
 import type { PlanFacts } from './plan-input'
-import { holdingsOf } from './plan-tables'
+import { holdingsOf, machineLookup } from './plan-tables'
 import {
   datacentersOf,
   factorIn,
   firstPartitionOf,
+  machinesIn,
   type Replication,
   replicationsOf,
-  sharingIn,
   sitesOf,
 } from './replications'
 
@@ -30,6 +33,8 @@ interface Moves {
   readonly outgoing: number[]
   /** The part of `incoming` that comes from another datacenter. */
   readonly remote: number[]
+  /** The part of `incoming` that another lane of the same machine has held. */
+  readonly inside: number[]
 }
 
 /**
@@ -88,10 +93,8 @@ function countKeyspaces(map: ClusterMap, target: TargetPlacement): Counted[] {
       const present = holdingsOf(map, [keyspace])
       const moves = countMoves(map, present, goal, firstPartitionOf(keyspace, map.partitionBits))
       const moved = sum(moves.incoming)
-      known.set(kind, {
-        moves,
-        least: moved && Math.min(moved, leastMoves(present, target, keyspace)),
-      })
+      const between = moved && leastMoves(fold(present, machineLookup(map)), target, keyspace)
+      known.set(kind, { moves, least: Math.min(moved, between + sum(moves.inside)) })
     }
     return { keyspace, ...known.get(kind)! }
   })
@@ -104,13 +107,19 @@ function plannedMembers(
   facts: PlanFacts,
 ): PlannedMember[] {
   const next = new Map(target.members.map((member) => [member.id, member]))
-  return map.members.map(({ id, address, datacenter }) => {
+  const machines = machinesOf(map.members)
+  const bytesOf = ({ id }: ClusterMember) => {
     const seat = map.seats.indexOf(id)
-    const load = facts.load(id)
-    const now = load?.cellBytes ?? Math.round(held[seat]!)
-    const comes = Math.round(incoming[seat]!)
+    const now = facts.load(id)?.cellBytes ?? Math.round(held[seat]!)
     const goes = held[seat] === 0 ? 0 : Math.round((now * outgoing[seat]!) / held[seat]!)
-    const free = load?.freeBytes
+    return { now, comes: Math.round(incoming[seat]!), goes }
+  }
+  return map.members.map((member) => {
+    const { id, address, datacenter } = member
+    const { now, comes, goes } = bytesOf(member)
+    const lanes = machines.get(machineOf(member))!
+    const free = freeBytesOf(lanes, facts)
+    const growth = sum(lanes.map(bytesOf).map((each) => each.comes - each.goes))
     return {
       id,
       address,
@@ -120,10 +129,19 @@ function plannedMembers(
       then: now + comes - goes,
       in: comes,
       out: goes,
-      freeThen: free === undefined ? null : Math.max(0, free - comes + goes),
+      freeThen: free === undefined ? null : Math.max(0, free - growth),
       isMember: next.has(id) && next.get(id)!.phase !== 'draining',
     }
   })
+}
+
+/** The free space of a machine's disk, which each of its lanes reports in full. */
+export function freeBytesOf(
+  lanes: readonly ClusterMember[],
+  facts: Pick<PlanFacts, 'load'>,
+): number | undefined {
+  const reported = lanes.flatMap(({ id }) => facts.load(id)?.freeBytes ?? [])
+  return reported.length === 0 ? undefined : Math.min(...reported)
 }
 
 function plannedDatacenters(
@@ -148,13 +166,20 @@ function plannedDatacenters(
 
 function noMoves({ seats }: ClusterMap): Moves {
   const counts = () => seats.map(() => 0)
-  return { held: counts(), incoming: counts(), outgoing: counts(), remote: counts() }
+  return {
+    held: counts(),
+    incoming: counts(),
+    outgoing: counts(),
+    remote: counts(),
+    inside: counts(),
+  }
 }
 
 /** Counts the moves of one keyspace, whose partitions begin at `first`. */
 function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: number): Moves {
   const moves = noMoves(map)
   const sites = map.seats.map((id) => map.members.find((each) => each.id === id)?.datacenter)
+  const machines = map.seats.map(machineLookup(map))
   for (let position = 0; position < 2 ** map.partitionBits; position += 1) {
     const holders = replicasIn(present, position)
     const wanted = goal.rowOf(first + position).holders
@@ -165,6 +190,7 @@ function countMoves(map: ClusterMap, present: Holdings, goal: GoalRows, first: n
     for (const seat of wanted) {
       if (holders.includes(seat)) continue
       moves.incoming[seat]! += 1
+      if (holders.some((each) => machines[each] === machines[seat])) moves.inside[seat]! += 1
       // Only the first copy into a datacenter is remote. Further replicas there copy from it.
       if (!holders.some((each) => sites[each] === sites[seat])) moves.remote[seat]! += 1
       holders.push(seat)
@@ -178,7 +204,7 @@ function leastMoves(present: Holdings, target: TargetPlacement, keyspace: Replic
   return sum(
     sitesOf(target).map((site) => {
       const replicationFactor = factorIn(keyspace, site)
-      const sharing = sharingIn(target.members, site)
+      const sharing = machinesIn(target.members, site)
       if (replicationFactor === 0 || sharing.length === 0) return 0
       return minimumMovement(present, sharing, { replicationFactor, partitionBits })
     }),

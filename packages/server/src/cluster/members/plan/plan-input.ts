@@ -5,6 +5,8 @@ import {
   invalid,
   isObject,
   type MembersRequest,
+  machineAddress,
+  machinesOf,
 } from '@cassiopeia/protocol'
 import { datacentersOf } from './replications'
 
@@ -76,7 +78,7 @@ export function checkDatacenter(map: ClusterMap, name: string): void {
 }
 
 /** Includes datacenters that `--recover` has left with a placement table but no members. */
-function knownDatacenters(map: ClusterMap): string[] {
+export function knownDatacenters(map: ClusterMap): string[] {
   return datacentersOf([...map.members, ...(map.tables ?? [])])
 }
 
@@ -125,44 +127,12 @@ export function stillAnswers(datacenter: string, addresses: string): CassioError
   )
 }
 
-/**
- * Finds a member by its address, in upper or lower case, or by the beginning of its id.
- *
- * @param isMeant Decides between members with the same address. That happens when a node has lost
- * its disk and joins again at its old address.
- * @throws CassioError CASSIO_REFUSED with a list of the members.
- */
-export function findMember(
-  map: ClusterMap,
-  name: string,
-  isMeant: (member: ClusterMember) => boolean,
-): ClusterMember {
-  const text = name.trim().toLowerCase()
-  const isAddress = text.includes(':')
-  const named = map.members.filter(({ id, address }) =>
-    isAddress ? address.toLowerCase() === text : text !== '' && id.toLowerCase().startsWith(text),
-  )
-  const meant = isAddress && named.length > 1 ? named.filter(isMeant) : named
-  if (meant.length === 1) return meant[0]!
-  if (named.length > 1) throw refuse(`${name} may be ${listOf(named, true)}: give more of the id`)
-  const gone = map.removed.find(({ id, address }) =>
-    isAddress ? address.toLowerCase() === text : text !== '' && id.toLowerCase().startsWith(text),
-  )
-  const why =
-    gone === undefined
-      ? 'is not a member: a new node joins first, with --join'
-      : `was removed at epoch ${gone.epoch}: it can join again with an empty directory`
-  const datacenters = knownDatacenters(map)
-  const others =
-    isAddress || datacenters.length < 2 ? '' : `. Datacenters: ${datacenters.join(', ')}`
-  const subject = name === '' ? 'a node without a name' : name
-  throw refuse(`${subject} ${why}. Members: ${listOf(map.members)}${others}`)
-}
-
+/** Lists the machines of these members. */
 export function listOf(members: readonly ClusterMember[], withIds = false): string {
-  const names = members
+  const firsts = [...machinesOf(members).values()].map((lanes) => lanes[0]!)
+  const names = firsts
     .slice(0, LISTED_MAX)
-    .map(({ id, address }) => (withIds ? `${id} at ${address}` : address))
-  const more = members.length - names.length
+    .map((first) => `${withIds ? `${first.id} at ` : ''}${machineAddress(first)}`)
+  const more = firsts.length - names.length
   return `${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }

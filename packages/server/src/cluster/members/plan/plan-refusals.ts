@@ -4,14 +4,19 @@ import {
   formatDuration,
   type MembersPlan,
   type MembersRequest,
+  machineAddress,
+  machinesOf,
   ROW_HOLDERS_MAX,
+  sum,
 } from '@cassiopeia/protocol'
 import { describeLosses, type Losses } from './losses'
+import { freeBytesOf } from './plan-figures'
 import type { PlanFacts } from './plan-input'
 import { listOf, namesDatacenter, refuse } from './plan-input'
 import {
   datacentersOf,
   factorIn,
+  machinesIn,
   type Replication,
   replicationsOf,
   type Sharing,
@@ -24,7 +29,8 @@ import {
  * Refuses a `goal` (the members and replication factors after a change) that has too few nodes.
  *
  * @param earlier The placements before this change, the newest first. A cluster that already has
- * too few nodes may still change, if `goal` is no worse than one of these placements.
+ * too few nodes may still change, if `goal` is no worse than one of these placements. But it may
+ * not begin to use lanes. The lanes of a machine count as one node.
  * @throws CassioError CASSIO_REFUSED when a keyspace would have fewer nodes than replicas.
  */
 export function refuseTooFew(goal: Sharing, earlier: readonly Sharing[]): void {
@@ -32,18 +38,24 @@ export function refuseTooFew(goal: Sharing, earlier: readonly Sharing[]): void {
     refuseTooMany(keyspace, earlier[0]!)
     for (const site of sitesOf(goal)) {
       const factor = factorIn(keyspace, site)
-      const left = sharingIn(goal.members, site).length
+      const left = machinesIn(goal.members, site).length
       // A cluster may have been founded with fewer nodes than replicas.
       const isNoWorse = (target: Sharing) =>
-        left >= sharingIn(target.members, target.scheme && site).length &&
+        left >= machinesIn(target.members, target.scheme && site).length &&
+        (!usesLanes(goal, site) || usesLanes(target, target.scheme && site)) &&
         replicationsOf(target).some((each) => factor <= factorIn(each, site))
       if (left >= factor || (left > 0 && earlier.some(isNoWorse))) continue
       const hasFactor = replicationsOf(earlier[0]!).some(
         (each) => each.id === keyspace.id && factor <= factorIn(each, site),
       )
-      throw refuse(describeTooFew(keyspace, site, left, hasFactor))
+      const note = usesLanes(goal, site) ? ' (the lanes of a machine count as one node)' : ''
+      throw refuse(describeTooFew(keyspace, site, left, hasFactor) + note)
     }
   }
+}
+
+function usesLanes({ members }: Sharing, site: Site): boolean {
+  return sharingIn(members, site).some(({ lane = 0 }) => lane > 0)
 }
 
 /** @param hasFactor False if this very change creates the keyspace, or raises its factor. */
@@ -103,7 +115,7 @@ export function refuseIdleNodes(map: ClusterMap, goal: Sharing, requested: Membe
       : datacentersOf(sharingIn(goal.members, undefined))
   const idle = added.find((name) => !known.includes(name) && !Object.hasOwn(factors, name))
   if (idle === undefined) return
-  const factor = Math.min(3, sharingIn(goal.members, idle).length)
+  const factor = Math.min(3, machinesIn(goal.members, idle).length)
   throw refuse(
     `${idle} is a new datacenter: give its replicas, as in --rf ${idle}=${factor}, ` +
       `or --rf ${idle}=0 if only other keyspaces will use it`,
@@ -148,20 +160,27 @@ export function refuseLoss(map: ClusterMap, losses: Losses, silences: readonly s
 /**
  * @param present The plan of the change that is under way. The new `plan` may be meant to relieve a
  * full node, so it is accepted if it sends that node no more data than `present` does.
- * @throws CassioError CASSIO_REFUSED when a node would receive more than its disk has space for.
+ * @throws CassioError CASSIO_REFUSED when a machine would receive more than its disk has space for.
+ * What moves between its lanes counts too, because only later merges free the former copy.
  */
 export function refuseFullDisks(
+  map: ClusterMap,
   plan: MembersPlan,
   present: MembersPlan | undefined,
   facts: Pick<PlanFacts, 'load'>,
 ): void {
-  plan.members.forEach(({ id, address, in: incoming }, at) => {
-    const freeBytes = facts.load(id)?.freeBytes
-    if (freeBytes === undefined || incoming <= freeBytes) return
-    if (present !== undefined && incoming <= present.members[at]!.in) return
+  for (const lanes of machinesOf(map.members).values()) {
+    const ids = new Set(lanes.map(({ id }) => id))
+    const incomingOf = ({ members }: MembersPlan) =>
+      sum(members.filter(({ id }) => ids.has(id)).map((member) => member.in))
+    const incoming = incomingOf(plan)
+    const freeBytes = freeBytesOf(lanes, facts)
+    if (freeBytes === undefined || incoming <= freeBytes) continue
+    if (present !== undefined && incoming <= incomingOf(present)) continue
+    const address = machineAddress(lanes[0]!)
     const needs = `${address} would need ${sizeText(incoming)} and has ${sizeText(freeBytes)} free`
     throw refuse(`${needs}: add more nodes, or lower its --weight`)
-  })
+  }
 }
 
 function count(number: number, noun: string): string {

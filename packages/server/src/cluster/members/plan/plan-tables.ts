@@ -1,14 +1,25 @@
 import {
   type FactorUse,
+  fold,
+  foldTable,
   type Holdings,
   nextSharedPlacement,
   type PlacementTable,
+  split,
 } from '@cassiopeia/placement'
-import type { ClusterMap, ClusterMember, TargetPlacement } from '@cassiopeia/protocol'
+import {
+  type ClusterMap,
+  type ClusterMember,
+  machineOf,
+  machinesOf,
+  type TargetPlacement,
+} from '@cassiopeia/protocol'
 import { GoalRows, placementTableOf } from '../../topology/goal-rows'
+import { laneIdsOf } from './plan-lanes'
 import {
   factorIn,
   firstPartitionOf,
+  machinesIn,
   type Replication,
   replicationsOf,
   type Sharing,
@@ -20,7 +31,7 @@ import {
 export type Tables = Pick<TargetPlacement, 'placement' | 'tables'>
 
 export interface TableOptions {
-  /** From a new member's id to the id of the member whose partitions it takes over. */
+  /** From a new machine's id to the id of the machine whose partitions it takes over. */
   readonly heirs?: ReadonlyMap<string, string>
   /** An earlier target placement. Its tables are reused wherever they fit the new members. */
   readonly restored?: TargetPlacement
@@ -31,7 +42,7 @@ export interface TableOptions {
  * that the least data moves. A table lists the nodes of each partition. Each site has one table for
  * all keyspaces; a site is a datacenter, or the whole cluster if replicas are not set by
  * datacenter. A keyspace with replication factor N uses the first N nodes of each partition. While
- * the members stay the same, a keyspace whose factor is unchanged keeps its replicas. An unchanged
+ * the machines stay the same, a keyspace whose factor is unchanged stays on them. An unchanged
  * table is returned as the same buffer. Pure.
  *
  * @param goal Each site in it must have a member that takes data: see `refuseTooFew`.
@@ -49,20 +60,44 @@ export function nextTables(map: ClusterMap, goal: Sharing, options: TableOptions
 
 function nextTable(map: ClusterMap, goal: Sharing, site: Site, options: TableOptions): Buffer {
   const { heirs = new Map<string, string>(), restored } = options
-  const sharing = sharingIn(goal.members, site)
-  const source = [restored, map].find((target) => target && isTableFor(target, site, sharing))
+  const machines = machinesIn(goal.members, site)
+  const toMachine = machineLookup(map)
+  const source = [restored, map].find(
+    (target) => target && isTableFor(target, site, machines, toMachine),
+  )
   const bytes = source && tableIn(source, site)!
   const table = bytes && placementTableOf(bytes)
   const keptFactors = source === undefined ? [] : factorsIn(source, site)
-  const staying = new Set([...sharing.map(({ id }) => id), ...heirs.values()])
+  // A replacement (heir) counts as holding the partitions that it takes over.
+  const swapped = new Map([...heirs, ...[...heirs].map(([heir, old]) => [old, heir] as const)])
+  const toOwner = (id: string) => swapped.get(toMachine(id)) ?? toMachine(id)
+  const staying = new Set([...machines.map(({ id }) => id), ...heirs.values()])
   const uses = factorsIn(goal, site).map((factor): FactorUse => {
-    if (keptFactors.includes(factor)) return { factor, kept: table!.firstSlots(factor) }
+    if (keptFactors.includes(factor)) return { factor, kept: foldTable(table!, factor, toMachine) }
     const keyspaces = keyspacesToFollow(map, goal, site, factor)
-    if (keyspaces.length === 0 && table) return { factor, before: table.firstSlots(factor) }
-    return { factor, before: holdingsOf(map, keyspaces, { staying, heirs }) }
+    const before =
+      keyspaces.length === 0 && table
+        ? fold(table.firstSlots(factor), toMachine)
+        : fold(
+            holdingsOf(map, keyspaces, (id) => staying.has(toMachine(id))),
+            toOwner,
+          )
+    return { factor, before }
   })
-  const next = nextSharedPlacement(uses, sharing, map.partitionBits)
+  const lanes = machinesOf(sharingIn(goal.members, site))
+  const placed = nextSharedPlacement(uses, machines, map.partitionBits)
+  const next = split(
+    placed,
+    (machine) => laneIdsOf(lanes.get(machine)!),
+    table && { table, machineOf: toMachine },
+  )
   return table?.equals(next) ? bytes! : Buffer.from(next.toBytes())
+}
+
+/** Returns a function from the id of a present or former member to that of its machine. */
+export function machineLookup({ members, removed }: ClusterMap): (id: string) => string {
+  const machines = new Map([...members, ...removed].map((node) => [node.id, machineOf(node)]))
+  return (id) => machines.get(id) ?? id
 }
 
 /**
@@ -96,19 +131,20 @@ export function tableIn(target: TargetPlacement, site: Site): Buffer | undefined
   return target.tables.find(({ datacenter }) => datacenter === site)?.placement
 }
 
-/** Whether a target's table was made for exactly these members, with their weights and racks. */
+/** Whether a target's table was made for exactly these machines, with their weights and racks. */
 function isTableFor(
   target: TargetPlacement,
   site: Site,
-  sharing: readonly ClusterMember[],
+  machines: readonly ClusterMember[],
+  toMachine: (id: string) => string,
 ): boolean {
   const bytes = tableIn(target, site)
   if (bytes === undefined) return false
-  const { memberIds } = placementTableOf(bytes)
-  const known = new Map(target.members.map((member) => [member.id, member]))
+  const placed = new Set(placementTableOf(bytes).memberIds.map(toMachine))
+  const known = new Map(machinesIn(target.members, undefined).map((each) => [each.id, each]))
   const isSame = ({ id, weight, rack }: ClusterMember) =>
-    memberIds.includes(id) && known.get(id)?.weight === weight && known.get(id)?.rack === rack
-  return memberIds.length === sharing.length && sharing.every(isSame)
+    placed.has(id) && known.get(id)?.weight === weight && known.get(id)?.rack === rack
+  return placed.size === machines.length && machines.every(isSame)
 }
 
 /** The ids of the nodes that the tables of a target name. */
@@ -119,28 +155,22 @@ export function placedIds(target: Tables): string[] {
   return tables.flatMap(({ memberIds }) => memberIds)
 }
 
-interface HoldingsOptions extends Pick<TableOptions, 'heirs'> {
-  /**
-   * Ids of members that stay. A partition that is being copied to such a member counts as held by
-   * that member, and not by the member that the partition is leaving.
-   */
-  readonly staying?: ReadonlySet<string>
-}
-
 /**
  * The members that hold each partition in any of these keyspaces, also during a change. Members are
- * numbered by their seats. A replacement (heir) counts as holding the partitions it takes over.
+ * numbered by their seats.
+ *
+ * @param stays Whether the member with this id stays. A partition that is being copied to such a
+ * member counts as held by that member, and not by the member that the partition is leaving.
  */
 export function holdingsOf(
   map: ClusterMap,
   keyspaces: readonly Replication[],
-  options: HoldingsOptions = {},
+  stays?: (id: string) => boolean,
 ): Holdings {
-  const { staying, heirs = new Map<string, string>() } = options
   const placed = new GoalRows(map, map.seats)
   const holdersOf = (partition: number): readonly number[] => {
     const { holders, move } = map.rows.get(partition) ?? placed.rowOf(partition)
-    if (move === undefined || !staying?.has(map.seats[move.joiner]!)) return holders
+    if (move === undefined || move.joiner < 0 || !stays?.(map.seats[move.joiner]!)) return holders
     return [...holders.filter((seat) => seat !== move.leaver), move.joiner]
   }
   const firsts = keyspaces.map((keyspace) => firstPartitionOf(keyspace, map.partitionBits))
@@ -149,17 +179,12 @@ export function holdingsOf(
       ? holdersOf(firsts[0]! + position)
       : [...new Set(firsts.flatMap((first) => holdersOf(first + position)))],
   )
-  const memberIds = [...map.seats]
-  for (const [heir, old] of heirs) {
-    memberIds[map.seats.indexOf(old)] = heir
-    memberIds[map.seats.indexOf(heir)] = old
-  }
-  const settledSeats = new Set(placedIds(map.before ?? map).map((id) => map.seats.indexOf(id)))
+  const settled = new Set(placedIds(map.before ?? map))
   return {
     partitionBits: map.partitionBits,
     replicationFactor: rows.reduce((most, { length }) => Math.max(most, length), 1),
-    memberIds,
-    newcomers: new Set(memberIds.filter((_, seat) => !settledSeats.has(seat))),
+    memberIds: map.seats,
+    newcomers: new Set(map.seats.filter((id) => !settled.has(id))),
     replica: (partition, slot) => rows[partition]![slot] ?? -1,
   }
 }

@@ -13,6 +13,7 @@ import { describeLosses, lossesOf } from './losses'
 import { withRecords, withReplicasBack } from './lost-replicas'
 import { planFigures } from './plan-figures'
 import { type PlanFacts, parseRequest, refuse } from './plan-input'
+import { asWholeMachines, entryBefore } from './plan-lanes'
 import { slowerLevels } from './plan-latency'
 import { namesFormerMembers, plannedMembers } from './plan-members'
 import { keyspaceNotes } from './plan-notes'
@@ -68,7 +69,7 @@ export function planChange(
   if (requested.acceptLoss !== true) refuseLoss(map, losses, silences)
   const target = { ...goal, ...nextTables(map, goal, { heirs }) }
   const plan = planFigures(map, target, facts)
-  refuseFullDisks(plan, map.before && planFigures(map, map, facts), facts)
+  refuseFullDisks(map, plan, map.before && planFigures(map, map, facts), facts)
   const lost = describeLosses(map, losses)
   const slower = slowerLevels(map, target, facts)
   const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
@@ -107,7 +108,10 @@ export function cancelChange(map: ClusterMap, isRepeat: boolean): MapChange | un
 export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | undefined {
   const { before } = map
   if (before === undefined) throw refuse('there is no change to cancel')
-  const members = map.members.map((member) => asBefore(map, member, before))
+  const members = asWholeMachines(
+    map,
+    map.members.map((member) => asBefore(map, member)),
+  )
   const goal = { members, ...replicasBefore(map, before) }
   const gone = sitesOf(goal).find((site) => site && !members.some((m) => m.datacenter === site))
   if (gone !== undefined) {
@@ -116,6 +120,9 @@ export function cancelChange(map: ClusterMap, isRepeat = false): MapChange | und
   const target = nextTarget(map, goal, { restored: before })
   const isBack = hasSameTables(target, map) && isSameSharing(target, map)
   if (isBack && isRepeat) return undefined
+  if (isBack && !hasSameTables(before, map) && members.some(({ lane }) => lane !== undefined)) {
+    throw refuse('nothing is left to cancel: lanes that have left cannot come back')
+  }
   if (isBack) throw refuse('the change is being cancelled already')
   const { replicationFactor, placement } = target
   const whole = { replicationFactor, placement, before: target }
@@ -144,8 +151,8 @@ function replicasBefore(map: ClusterMap, before: TargetPlacement): Replicas {
   return { ...first!.replicas, ...(keyspaces && { keyspaces }) }
 }
 
-function asBefore(map: ClusterMap, member: ClusterMember, before: TargetPlacement): ClusterMember {
-  const known = before.members.find(({ id }) => id === member.id)
+function asBefore(map: ClusterMap, member: ClusterMember): ClusterMember {
+  const known = entryBefore(map, member)
   const { phase: _, ...rest } = member
   if (known === undefined) return { ...rest, phase: 'joined' }
   const { weight, phase, datacenter, rack } = known

@@ -5,6 +5,7 @@ import {
   homeFactor,
   type Keyspace,
   keyspaceNumber,
+  machinesOf,
   type Scheme,
   type TargetPlacement,
 } from '@cassiopeia/protocol'
@@ -64,6 +65,14 @@ export function sharingIn(members: readonly ClusterMember[], site: Site): Cluste
   return members.filter(
     ({ phase, datacenter }) => phase === undefined && (site === undefined || datacenter === site),
   )
+}
+
+/**
+ * The machines of a site that have a share of the data, each as its first lane with the machine's
+ * id. A replication factor is limited by their number, not by that of the members.
+ */
+export function machinesIn(members: readonly ClusterMember[], site: Site): ClusterMember[] {
+  return [...machinesOf(sharingIn(members, site))].map(([id, lanes]) => ({ ...lanes[0]!, id }))
 }
 
 export function firstPartitionOf({ id }: Replication, partitionBits: number): number {

@@ -216,7 +216,7 @@ interface MoveSeats {
 
 /**
  * Chooses the node that joins a row next (joiner), and the node that leaves it (leaver). Among the
- * moves that keep the replicas in different racks, it prefers, in this order:
+ * moves that keep the replicas on different machines and racks, it prefers, in this order:
  *
  * 1. a leaver that was removed or is silent, the longest silence first;
  * 2. the move that leaves the smallest share of the replicas in one rack;
@@ -246,7 +246,9 @@ function nextExchange(
         : missing.includes(joiner) && nodes.isLive(joiner)
     if (!isPossible) continue
     for (const leaver of leavers) {
-      if (!spread.allows(joiner, leaver)) continue
+      const isAllowed =
+        nodes.machines.allows(difference, joiner, leaver) ?? spread.allows(joiner, leaver)
+      if (!isAllowed) continue
       const costs = [
         leaver < 0 ? 0 : -nodes.silences[leaver]!,
         spread.crowding(joiner, leaver),

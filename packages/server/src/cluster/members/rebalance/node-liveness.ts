@@ -1,6 +1,7 @@
 import { type ClusterMap, type ReplicaRow, replicaBits } from '@cassiopeia/protocol'
 import { sitesOf } from '../../topology/cluster-view'
 import { Handover } from './handover'
+import { MachineRule } from './machine-rule'
 import type { Racks } from './rack-spread'
 import type { SiteOf } from './row-moves'
 
@@ -29,6 +30,7 @@ export class NodeLiveness {
   /** By seat: whether the node is being drained. */
   readonly isDraining: readonly boolean[]
   readonly racks: Racks
+  readonly machines: MachineRule
   readonly siteOf: SiteOf
 
   constructor(map: ClusterMap, facts: RebalancerFacts) {
@@ -42,6 +44,7 @@ export class NodeLiveness {
     this.isDraining = seats.map((id) => phases.get(id) === 'draining')
     const racks = new Map(members.map(({ id, rack }) => [id, rack]))
     this.racks = seats.map((id) => racks.get(id))
+    this.machines = new MachineRule(map)
   }
 
   isLive(seat: number): boolean {

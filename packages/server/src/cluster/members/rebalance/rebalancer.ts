@@ -6,6 +6,7 @@ import {
   isSameScheme,
   type MapChange,
   type MoveReport,
+  machineOf,
   type ReplicaRow,
 } from '@cassiopeia/protocol'
 import { changedGroups } from './handover'
@@ -18,15 +19,7 @@ import {
 import { MoveQueues } from './move-queues'
 import { NodeLiveness, type RebalancerFacts } from './node-liveness'
 import { RackSpread } from './rack-spread'
-import {
-  afterMove,
-  atRest,
-  isForDamage,
-  isSchemeMove,
-  leadsToGoal,
-  replicasOf,
-  type SiteOf,
-} from './row-moves'
+import { afterMove, atRest, isForDamage, isSchemeMove, leadsToGoal, replicasOf } from './row-moves'
 
 export interface RebalancerOptions {
   /** At most this many partitions (rows of the map) move at a time, but see `SCALE_MAX`. */
@@ -88,6 +81,7 @@ const SCALE_MAX = 8
  *   present holders up to the joining stage, and the next holders from then on. Two such majorities
  *   share a replica, so later requests see what earlier ones wrote.
  * - A row advances only after a report about this very version of the row.
+ * - No machine has two holders of a row: see `MachineRule`.
  * - No step crowds replicas into one rack: see `RackSpread`.
  * - All progress is in the cluster map. The state of this class only saves time.
  *
@@ -145,7 +139,7 @@ export class Rebalancer {
     rows.push(...this.mend(nodes, scale))
     rows.push(...this.open(nodes, rows, scale))
     if (rows.length === 0) return this.finish(map, facts)
-    checkRows(rows, nodes.siteOf)
+    checkRows(rows, nodes)
     if (isReport && rows.length < this.misplaced.moving.size * REPORTED_SHARE_MIN) return undefined
     return { epoch: map.epoch, rows }
   }
@@ -236,11 +230,17 @@ export class Rebalancer {
 
   /** Once no row can change, removes drained members and the undo target (`before`). */
   private finish(map: ClusterMap, facts: RebalancerFacts): MapChange | undefined {
-    const mayLeave = ({ id, phase }: ClusterMember) => {
+    const isNeeded = ({ id, phase }: ClusterMember) => {
       const seat = map.seats.indexOf(id)
-      return phase === 'draining' && !this.misplaced.isInUse(seat) && facts.isVoter?.(seat) !== true
+      return (
+        phase === 'draining' && (this.misplaced.isInUse(seat) || facts.isVoter?.(seat) === true)
+      )
     }
-    const members = map.members.filter((member) => !mayLeave(member))
+    // The drained lanes of a machine leave together, so that `--cancel` finds all of them or none.
+    const needed = new Set(map.members.filter(isNeeded).map(machineOf))
+    const members = map.members.filter(
+      (each) => each.phase !== 'draining' || needed.has(machineOf(each)),
+    )
     const hasArrived = map.rows.size === 0 && members.every(({ phase }) => phase !== 'draining')
     const change = {
       ...(members.length < map.members.length ? { members } : {}),
@@ -277,13 +277,17 @@ function isWanted(misplaced: MisplacedRow, nodes: NodeLiveness, isEviction: bool
   if (part === undefined) return false
   if (isEviction && joiner < 0) return true
   if (!leadsToGoal(part)) return false
-  return isForDamage(part) || new RackSpread(part, nodes.racks).allows(joiner, leaver)
+  if (isForDamage(part)) return true
+  return (
+    nodes.machines.allows(part, joiner, leaver) ??
+    new RackSpread(part, nodes.racks).allows(joiner, leaver)
+  )
 }
 
-function checkRows(rows: readonly ChangedRow[], siteOf: SiteOf): void {
+function checkRows(rows: readonly ChangedRow[], nodes: NodeLiveness): void {
   invariant(new Map(rows).size === rows.length, 'a change has one row for a partition')
   for (const [, row] of rows) {
-    checkHolders(row, siteOf)
+    checkHolders(row, nodes)
     const { holders, scheme, move } = row
     if (move === undefined) continue
     invariant(!holders.includes(move.joiner), 'a joiner is no holder yet')
@@ -292,13 +296,17 @@ function checkRows(rows: readonly ChangedRow[], siteOf: SiteOf): void {
       move.joiner >= 0 || move.leaver >= 0 || !isSameScheme(scheme, move.scheme),
       'a move changes the holders or the scheme',
     )
-    checkHolders(afterMove(row), siteOf)
+    checkHolders(afterMove(row), nodes)
   }
 }
 
-function checkHolders({ holders, factor, scheme }: ReplicaRow, siteOf: SiteOf): void {
+function checkHolders(
+  { holders, factor, scheme }: ReplicaRow,
+  { siteOf, machines }: NodeLiveness,
+): void {
   invariant(holders.length > 0, 'a row has a holder')
   invariant(new Set(holders).size === holders.length, 'no holder is counted twice')
+  invariant(machines.areApart(holders), 'no machine has two holders of a row')
   const overlap =
     scheme?.every(
       (each) => each.factor >= holders.filter((seat) => siteOf(seat) === each.datacenter).length,
@@ -312,11 +320,15 @@ function checkHolders({ holders, factor, scheme }: ReplicaRow, siteOf: SiteOf): 
  * counts as a holder, because it may have the only copy of some writes. If no holder is left, the
  * partition starts again empty on another node.
  *
+ * A joiner is dropped if the leaver is on its machine. The two have the same peers in their groups,
+ * so every write that needed the joiner's answer needed the leaver's too.
+ *
  * @returns undefined while no node can take the partition over.
  */
 function remainsOf({ row, missing }: MisplacedRow, nodes: NodeLiveness): ReplicaRow | undefined {
   const { holders, move } = row
-  const known = move?.stage === 'joining' ? replicasOf(row) : holders
+  const keepsJoiner = move?.stage === 'joining' && nodes.machines.areApart(replicasOf(row))
+  const known = keepsJoiner ? replicasOf(row) : holders
   const members = known.filter((seat) => nodes.isMember(seat))
   const heirs = move === undefined ? missing : [move.joiner, ...missing]
   const left = members.length > 0 ? members : heirs.filter((seat) => nodes.isLive(seat)).slice(0, 1)

@@ -4,6 +4,7 @@ import {
   type ClusterMap,
   type Keyspace,
   type KeyspaceSettings,
+  machinesOf,
 } from '@cassiopeia/protocol'
 import { DEFAULT_DATACENTER } from '../../../base/common/options'
 
@@ -20,9 +21,9 @@ export function replicaSettings(
   present: Keyspace | undefined,
   warn: (message: string) => void,
 ): KeyspaceSettings {
-  const sharing = map.members.filter(({ phase }) => phase !== 'joined')
+  const machines = machinesOf(map.members.filter(({ phase }) => phase !== 'joined'))
   const lowered = (factor: number): number => {
-    if (sharing.length > 1 || factor <= 1) return factor
+    if (machines.size > 1 || factor <= 1) return factor
     warn(
       `Your replication factor ${factor} is higher than the number of nodes, so the keyspace has ` +
         '1. Raise it with ALTER KEYSPACE when more nodes have joined.',
