@@ -12,6 +12,21 @@ groups:
             Requests go on as long as a majority of each key's replicas is live. Start it again. If its data is lost,
             start an empty node and type cassio members --replace {{ $labels.instance }}=NEW.
 
+      - alert: CassiopeiaLaneDown
+        expr: cassiopeia_lane_up == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'lane {{ $labels.lane }} of {{ $labels.instance }} does not answer'
+          description: Read the machine's log. If the lane has data, stop no other machine until it is back.
+
+      - alert: CassiopeiaHostHasMajority
+        expr: max(cassiopeia_problem_seconds{problem="host-majority"}) > 600
+        labels: { severity: warning }
+        annotations:
+          summary: 'one host holds a majority of the replicas of some keys'
+          description: They lose their quorum if it fails. cassio status names the host, and says what to do.
+
       - alert: CassiopeiaPartitionsUnavailable
         expr: max(cassiopeia_partitions{state="unavailable"}) > 0
         for: 30s
@@ -24,7 +39,7 @@ groups:
 
       - alert: CassiopeiaDatacenterCutOff
         expr: |
-          count by (datacenter) (cassiopeia_datacenter_members{state="alive"} == 0
+          count by (datacenter) (max by (instance, datacenter) (cassiopeia_datacenter_members{state="alive"}) == 0
             and on (instance, datacenter) cassiopeia_datacenter_replicas > 0)
         for: 1m
         labels: { severity: critical }
@@ -117,22 +132,22 @@ groups:
           summary: 'one in a hundred {{ $labels.verb }}s of {{ $labels.instance }} takes {{ $value | humanizeDuration }}'
 
       - alert: CassiopeiaNodeBusy
-        expr: rate(cassiopeia_event_loop_active_seconds_total[5m]) > 0.9
+        expr: max without (lane) (rate(cassiopeia_event_loop_active_seconds_total[5m])) > 0.9
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has no time left'
-          description: A node uses one core for requests. Add nodes.
+          description: A node, or each of its lanes, uses one core for requests. Raise --cores, or add nodes.
 
       - alert: CassiopeiaWritesHeldBack
-        expr: rate(cassiopeia_write_throttled_seconds_total[5m]) > 0.1
+        expr: max without (lane) (rate(cassiopeia_write_throttled_seconds_total[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'the disk of {{ $labels.instance }} does not keep up with its writes'
 
       - alert: CassiopeiaDiskFull
-        expr: cassiopeia_disk_full == 1
+        expr: max without (lane) (cassiopeia_disk_full) == 1
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} refuses values: its disk is full'
@@ -147,7 +162,7 @@ groups:
           summary: 'the disk of {{ $labels.instance }} will be full within a day'
 
       - alert: CassiopeiaDamagedBlocks
-        expr: cassiopeia_damaged_blocks > 0
+        expr: max without (lane) (cassiopeia_damaged_blocks) > 0
         for: 1h
         labels: { severity: warning }
         annotations:
@@ -155,7 +170,7 @@ groups:
           description: Other replicas answer for them, and the node is filled anew.
 
       - alert: CassiopeiaRepairBehind
-        expr: cassiopeia_repair_unverified_seconds > 86400
+        expr: max without (lane) (cassiopeia_repair_unverified_seconds) > 86400
         for: 1h
         labels: { severity: warning }
         annotations:
@@ -215,7 +230,7 @@ groups:
           description: cassio status shows the details. The node reads its files every minute.
 
       - alert: CassiopeiaCertificateExpires
-        expr: cassiopeia_tls_certificate_expiry_time_seconds - time() < 3600
+        expr: min without (lane) (cassiopeia_tls_certificate_expiry_time_seconds) - time() < 3600
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -223,7 +238,7 @@ groups:
           description: Clients that check it cannot connect then. Replace the files of --tls-cert and --tls-key.
 
       - alert: CassiopeiaRestartsOften
-        expr: changes(cassiopeia_start_time_seconds[1h]) > 3
+        expr: max without (lane) (changes(cassiopeia_start_time_seconds[1h])) > 3
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} was started {{ $value }} times in an hour'

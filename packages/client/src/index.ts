@@ -98,6 +98,7 @@ export {
   type LoginMethod,
   type LogLevelAnswer,
   type LogLevelParams,
+  type MachineStatus,
   type MemberPhase,
   type MemberRole,
   type MemberStatus,

@@ -1,4 +1,10 @@
-import type { DatacenterStatus, MemberStatus, MoveProgress, NodeStatus } from '@cassiopeia/protocol'
+import type {
+  DatacenterStatus,
+  MachineStatus,
+  MemberStatus,
+  MoveProgress,
+  NodeStatus,
+} from '@cassiopeia/protocol'
 import { formatCount, formatSpan, plural } from './format'
 
 export interface Summary {
@@ -8,9 +14,18 @@ export interface Summary {
   readonly detail?: string
 }
 
+/** A machine with lanes, or a node of a cluster without lanes. */
+export type Machine = MemberStatus & Partial<MachineStatus>
+
+export function machinesIn({ machines, members }: NodeStatus): readonly Machine[] {
+  return machines ?? members
+}
+
 /** Describes the cluster's state in a sentence or two, as the answering node sees it. Pure. */
 export function summarise(status: NodeStatus): Summary {
-  const { members, missing, move, replicationFactor } = status
+  const { missing, move, replicationFactor } = status
+  const members = machinesIn(status)
+  const noun = status.machines ? 'machine' : 'node'
   if (members.length === 0) {
     const detail =
       missing.length === 0
@@ -21,7 +36,8 @@ export function summarise(status: NodeStatus): Summary {
   const lost = members.filter(({ state }) => state !== 'alive')
   if (lost.length > 0) {
     const verb = lost.length === 1 ? 'does' : 'do'
-    const title = `${lost.length} of ${plural(members.length, 'node')} ${verb} not answer`
+    const extent = lost.some(({ lanesAlive }) => lanesAlive) ? ' on all lanes' : ''
+    const title = `${lost.length} of ${plural(members.length, noun)} ${verb} not answer${extent}`
     if (status.datacenters) return { title, ...effectOfLoss(status, status.datacenters) }
     const replicas = Math.min(replicationFactor, members.length)
     const keepsMajority = lost.length <= Math.floor((replicas - 1) / 2)
@@ -33,11 +49,16 @@ export function summarise(status: NodeStatus): Summary {
         : 'Keys may lack a majority of their replicas: reads and writes at QUORUM then fail.',
     }
   }
-  const all = members.length === 1 ? 'The only node is up' : `All ${members.length} nodes are up`
+  const all =
+    members.length === 1 ? `The only ${noun} is up` : `All ${members.length} ${noun}s are up`
   if (status.restore !== undefined) {
     const percent = Math.floor(status.restore.done * 100)
     const detail = `A restore is at ${percent}%: the data is incomplete until it has ended.`
     return { tone: 'warn', title: all, detail }
+  }
+  const majority = status.problems?.find(({ kind }) => kind === 'host-majority')
+  if (majority !== undefined) {
+    return { tone: 'warn', title: all, detail: `Warning: ${majority.message}. ${majority.advice}` }
   }
   const late = (status.backups ?? []).filter(({ isLate }) => isLate).map(({ to }) => to)
   if (late.length > 0) {
@@ -118,10 +139,18 @@ export function lastBackupOf({ backups = [] }: Pick<NodeStatus, 'backups'>): str
   return agesMs.length === 0 ? 'None' : `${formatSpan(Math.min(...agesMs))} ago`
 }
 
-export function stateOf({ state, role, readOnly }: MemberStatus): string {
+export function stateOf({ state, role, readOnly, lanesAlive }: Machine): string {
+  if (state !== 'alive' && lanesAlive) return 'Partly up'
   if (state === 'suspected') return 'Does not answer'
   if (state === 'unknown') return 'Has never answered'
   if (role === 'joined') return 'Up, without data yet'
   if (role === 'draining') return 'Up, handing over its data'
   return readOnly === true ? 'Up, read-only' : 'Up'
+}
+
+/** Counts a machine's lanes, and says if some are down or have no share of the data. */
+export function lanesOf({ memberIds = [], lanesAlive, lanesWithShare }: Machine): string {
+  const { length } = memberIds
+  if (lanesAlive !== length) return `${lanesAlive} of ${length} up`
+  return lanesWithShare === length ? String(length) : `${lanesWithShare} of ${length} used`
 }

@@ -14,6 +14,18 @@ function statusOf(states: readonly MemberStatus['state'][], more: Partial<NodeSt
 
 describe('console: summary', () => {
   test.each([
+    [0, '1 of 3 machines does not answer'],
+    [1, '1 of 3 machines does not answer on all lanes'],
+  ])(
+    'summary: a machine has %i of its lanes left: it counts as one failure',
+    (lanesAlive, title) => {
+      const machines = [{ state: 'alive' }, { state: 'alive' }, { state: 'suspected', lanesAlive }]
+      const status = statusOf(['alive', 'alive', 'suspected', 'suspected'], { machines } as never)
+      expect(summarise(status)).toMatchObject({ tone: 'warn', title })
+    },
+  )
+
+  test.each([
     [0, [], 'warn', 'in each datacenter. Reads and writes at QUORUM still work.'],
     [9, [], 'bad', 'in west. Reads and writes at QUORUM still work.'],
     [9, [{ kind: 'no-quorum' }], 'bad', 'in west. Reads and writes at QUORUM fail.'],

@@ -143,6 +143,7 @@ export {
   encodeLeaving,
   encodeResult,
   type HintStatus,
+  type MachineStatus,
   type MemberStatus,
   type NodeLoad,
   type NodeStatus,

@@ -6,6 +6,7 @@ import type {
   PlannedMember,
 } from '@cassiopeia/protocol'
 import { renderBar } from './bar'
+import { adviseOnLanes, machinesIn, renderDegraded, renderLanes, withLanes } from './machines'
 import type { Style } from './style'
 import { type Column, compareAddresses, renderTable } from './table'
 import { formatBytes, formatDuration } from './units'
@@ -19,7 +20,8 @@ const STEPS = Object.freeze({
 })
 
 /** Lists the members, with each member's share of all keys. Pure. */
-export function renderMemberList({ members, partitionBits }: NodeStatus, style: Style): string {
+export function renderMemberList(status: NodeStatus, style: Style): string {
+  const { members, machines, partitionBits } = status
   const isSpread = members.some(({ datacenter }) => datacenter !== members[0]!.datacenter)
   const columns: Column[] = [
     ...(isSpread ? [{ title: 'PLACE' }] : []),
@@ -27,23 +29,29 @@ export function renderMemberList({ members, partitionBits }: NodeStatus, style: 
     { title: 'ID' },
     { title: 'ROLE' },
     { title: 'STATE' },
+    ...(machines ? [{ title: 'LANES' }] : []),
     { title: 'VOTES', spare: 2 },
     { title: 'SHARE', align: 'right' },
     { title: 'DATA', align: 'right' },
     { title: 'FREE', align: 'right', spare: 1 },
   ]
-  const rows = [...members]
+  const rows = machinesIn(status)
     .sort(byPlace)
+    .flatMap((machine) => withLanes(machine, status, false))
     .map((member) => [
       ...(isSpread ? [`${member.datacenter}/${member.rack}`] : []),
       member.address,
       member.id.slice(0, 8),
       renderRole(member, style),
-      (member.state === 'alive' ? style.green : style.red)(member.state),
+      renderDegraded(member, style) ??
+        (member.state === 'alive' ? style.green : style.red)(member.state),
+      ...(machines ? [renderLanes(member)] : []),
       member.isVoter ? 'yes' : '-',
       `${((member.partitions / 2 ** partitionBits) * 100).toFixed(1)}%`,
       member.load === null ? '-' : formatBytes(member.load.cellBytes),
-      member.load?.freeBytes === undefined ? '-' : formatBytes(member.load.freeBytes),
+      member.load?.freeBytes === undefined || member.lane !== undefined
+        ? '-'
+        : formatBytes(member.load.freeBytes),
     ])
   return renderTable(columns, rows, style)
 }
@@ -53,13 +61,15 @@ function renderRole({ role = 'normal' }: MemberStatus, style: Style): string {
 }
 
 /** Suggests commands for members that need attention. Pure. */
-export function adviseOnMembers({ members, replicationFactor, scheme }: NodeStatus): string[] {
+export function adviseOnMembers(status: NodeStatus): string[] {
+  const { replicationFactor, scheme } = status
+  const members = machinesIn(status)
   const holders = members.filter(({ role }) => role !== 'joined')
   const joined = members
     .filter((each) => each.role === 'joined' && each.state === 'alive')
     // A node that lost its disk twice is listed twice. Keep one entry per address.
     .filter(({ address }, i, all) => all.findIndex((each) => each.address === address) === i)
-  const advice: string[] = []
+  const advice = adviseOnLanes(status)
   const newcomers: string[] = []
   const newDatacenters = new Map<string, number>()
   // Decide whether a joining node brings a new datacenter. A cluster's `scheme` sets its replicas

@@ -7,6 +7,7 @@ import {
   type HintStatus,
   LOCAL_FILES,
   type MemberStatus,
+  machineAddress,
   type NodeLoad,
   type NodeStatus,
   type RepairStatus,
@@ -14,6 +15,7 @@ import {
 import { renderDatacenters } from './datacenters'
 import { renderIndexes } from './indexes'
 import { renderKeyspaces } from './keyspaces'
+import { machinesIn, renderDegraded, renderLanes, withLanes } from './machines'
 import { renderMove } from './members'
 import { renderProblems } from './problems'
 import type { Style } from './style'
@@ -49,10 +51,12 @@ function renderCluster(status: NodeStatus, style: Style): string {
   }
   const partitions = 2 ** status.partitionBits
   const replicas = status.scheme ? describeScheme(status.scheme) : status.replicationFactor
+  const { length } = machinesIn(status)
+  const nodes = `${length} ${status.machines ? 'machine' : 'member'}${length === 1 ? '' : 's'}`
   return (
     `${style.bold(`cluster ${shortId(status.clusterId)}`)}  epoch ${status.epoch}  ` +
     `RF ${replicas}  ${partitions} partitions  ` +
-    `${status.members.length} ${status.members.length === 1 ? 'member' : 'members'}`
+    (status.machines ? `${nodes}, ${status.members.length} lanes` : nodes)
   )
 }
 
@@ -68,6 +72,7 @@ function renderMembers(status: NodeStatus, verbose: boolean, style: Style): stri
     ...(datacenters > 1 ? [{ title: 'DATACENTER' }] : []),
     { title: 'RACK', spare: verbose ? 0 : spareOf('RACK') },
     { title: 'STATE' },
+    ...(status.machines ? [{ title: 'LANES' }] : []),
     ...(hasVersions ? [{ title: 'VERSION' }] : []),
     ...[
       ...['PHI', 'HEARTBEAT', 'KEYS', 'BYTES'],
@@ -76,18 +81,20 @@ function renderMembers(status: NodeStatus, verbose: boolean, style: Style): stri
     ].map((title) => ({ title, align: 'right' as const, spare: verbose ? 0 : spareOf(title) })),
   ]
   const groupOf = (member: MemberStatus) => (status.scheme ? member.datacenter : '')
-  const members = [...status.members].sort(
+  const machines = machinesIn(status).sort(
     (a, b) => groupOf(a).localeCompare(groupOf(b), 'en') || compareAddresses(a.address, b.address),
   )
-  const rows = members.map((member) => {
-    const isSelf = member.id === status.nodeId
+  const lines = machines.flatMap((machine) => withLanes(machine, status, verbose))
+  const rows = lines.map((member) => {
+    const isSelf = (member.memberIds ?? [member.id]).includes(status.nodeId)
     return [
       // Marks the node that answered, because all states are as that node sees them.
       isSelf ? `${member.address} *` : member.address,
       verbose ? member.id : shortId(member.id),
       ...(datacenters > 1 ? [member.datacenter] : []),
       member.rack,
-      renderState(member, isSelf, style),
+      renderDegraded(member, style) ?? renderState(member, isSelf, style),
+      ...(status.machines ? [renderLanes(member)] : []),
       ...(hasVersions ? [buildOf(member) ?? '-'] : []),
       member.phi.toFixed(1),
       `${member.generation}:${member.heartbeat}`,
@@ -171,7 +178,7 @@ function renderOldest({ members }: NodeStatus, style: Style): string {
   const { unverifiedMs } = oldest.load
   const age =
     unverifiedMs < 0 ? style.yellow('never verified') : `verified ${renderAge(unverifiedMs)}`
-  return `longest unverified partition: ${age}, led by ${oldest.address}`
+  return `longest unverified partition: ${age}, led by ${machineAddress(oldest)}`
 }
 
 /** Formats an age in whole seconds. A negative `ms` means never. */

@@ -53,17 +53,20 @@ export function renderTlsSummary(status: NodeStatus, style: Style): string {
 
 /** Renders the output of `cassio tls`. */
 export function renderTls(status: NodeStatus, style: Style): string {
-  const rows = tlsOfMembers(status).map(({ address, mode, tls }) => {
-    if (tls === undefined) return [address, mode, '-', '-', '-', '-']
-    return [
-      address,
-      tls.isRequiredHere ? 'required by --tls' : mode,
-      tls.certificate === 'files' ? 'from a file' : 'from the secret',
-      dayOf(tls.expiresAtMs),
-      String(tls.plainAccepted),
-      renderPlainWithHosts(tls),
-    ]
-  })
+  const { machines } = status
+  const rows = tlsOfMembers(machines ? { ...status, members: machines, nodeId: '' } : status).map(
+    ({ address, mode, tls }) => {
+      if (tls === undefined) return [address, mode, '-', '-', '-', '-']
+      return [
+        address,
+        tls.isRequiredHere ? 'required by --tls' : mode,
+        tls.certificate === 'files' ? 'from a file' : 'from the secret',
+        dayOf(tls.expiresAtMs),
+        String(tls.plainAccepted),
+        renderPlainWithHosts(tls),
+      ]
+    },
+  )
   const titles = ['ADDRESS', 'TLS', 'CERTIFICATE', 'EXPIRES', 'PLAIN SINCE START', 'PLAIN NOW']
   const columns = titles.map((title) => ({ title }))
   const summary = renderTlsSummary(status, style) || 'no member has TLS: nodes need a secret for it'

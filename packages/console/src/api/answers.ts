@@ -51,6 +51,8 @@ export interface Where {
   readonly replicas: readonly {
     readonly id: string
     readonly address: string
+    /** The id of its machine. Absent if that is its own id. */
+    readonly machine?: string
     readonly isLive: boolean
   }[]
 }

@@ -23,7 +23,7 @@ export function neighboursOf(
         member,
         vector,
         angle: angleBetween(vector, partitionVector),
-        isReplica: replicas.some(({ id }) => id === member.id),
+        isReplica: replicas.some(({ id, machine = id }) => machine === member.id),
       }
     })
     .sort((one, other) => one.angle - other.angle)

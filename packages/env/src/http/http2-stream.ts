@@ -37,6 +37,10 @@ export class Http2StreamConnection implements Connection {
     private readonly timers: Timers,
   ) {}
 
+  get isPassed(): boolean | undefined {
+    return this.carrier.isPassed
+  }
+
   get remote(): string {
     return this.carrier.remote
   }

@@ -30,6 +30,7 @@ import type { TlsStatus } from './tls-status'
  * | traffic     | null                | `NodeTraffic`; for clients `ClusterTraffic`           |
  * | hot-keys    | null                | `HotKeysReport`: of one node, or for clients of all   |
  * | slow-requests | null              | the latest slow requests; node to node                |
+ * | lane        | `{ about }`         | a lane's readiness, metrics or repair; node to node   |
  * | stage       | `StageParams`       | `StageAnswer`                                         |
  * | touch       | `TouchParams`       | `TouchResult`                                         |
  * | items       | `ItemsParams`       | `ItemsAnswer`                                         |
@@ -65,6 +66,7 @@ export type ControlMethod =
   | 'traffic'
   | 'hot-keys'
   | 'slow-requests'
+  | 'lane'
   | 'log-level'
   | 'profile'
   | 'explain'
@@ -222,6 +224,25 @@ export interface MemberStatus {
   readonly role?: MemberRole
   /** Whether it votes on changes of the cluster map. */
   readonly isVoter?: boolean
+  /** The id of its machine. Absent if that is its own id. */
+  readonly machine?: string
+  /** Its number on a machine that uses several cores, from 0. Absent on other machines. */
+  readonly lane?: number
+  /** The `--cores` with which its machine was started. Absent: 1. */
+  readonly cores?: number
+}
+
+/**
+ * A machine, with the address that clients use. Its lanes' partitions and loads are added up, but
+ * the free disk space counts once. It is 'alive' if all lanes that have data are.
+ */
+export interface MachineStatus extends MemberStatus {
+  /** The ids of its members, in the order of their lanes. */
+  readonly memberIds: readonly string[]
+  /** How many of them are alive. */
+  readonly lanesAlive: number
+  /** How many have a share of the data. `cassio members --add` makes this equal to `cores`. */
+  readonly lanesWithShare: number
 }
 
 /** The state of a node, and of the cluster as that node sees it. */
@@ -264,6 +285,8 @@ export interface NodeStatus {
   readonly missing: readonly string[]
   /** All members, including the answering node. */
   readonly members: readonly MemberStatus[]
+  /** The members, grouped by machine. Absent unless some machine uses several cores. */
+  readonly machines?: readonly MachineStatus[]
   /** How many clients are connected to it. */
   readonly clients: number
   /** How many requests of clients it has not answered yet. */

@@ -19,6 +19,8 @@ export interface LogLevelAnswer {
   readonly usual: string
   /** Milliseconds until the node returns to `usual`; null if the level was not changed. */
   readonly leftMs: number | null
+  /** If a lane has answered: the addresses of its machine's lanes. Each has a level of its own. */
+  readonly lanes?: readonly string[]
 }
 
 /**

@@ -7,6 +7,7 @@ export type ProblemKind =
   | 'node-down'
   | 'no-quorum'
   | 'lost-replicas'
+  | 'host-majority'
   | 'versions'
   | 'joining'
   | 'moving'

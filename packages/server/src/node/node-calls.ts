@@ -160,7 +160,9 @@ export class NodeCalls {
     }
     if (method === 'log-level' || method === 'profile') {
       this.diagnostics ??= new (loadDiagnostics().Diagnostics)(this.parts.ports)
-      return this.diagnostics.answer(method, params, login)
+      const answer = await this.diagnostics.answer(method, params, login)
+      const lanes = method === 'log-level' ? node.machine?.laneAddresses() : undefined
+      return lanes === undefined ? answer : { ...(answer as object), lanes }
     }
     const view = membership.view!
     if (method === 'map') return this.maps.answer(params)
@@ -418,6 +420,7 @@ export class NodeCalls {
     if (method === 'traffic') return node.reports.traffic()
     if (method === 'hot-keys') return node.reports.hotKeys()
     if (method === 'slow-requests') return node.reports.slowRequests()
+    if (method === 'lane') return node.machine?.answer(params) ?? unknownMethod(method)
     if (method === 'publish') return this.publish(from, params)
     if (method === 'subscribed') return redis.remoteSubscribers.onSubscribed(params)
     if (method === 'subscribers') return this.subscribers(params)

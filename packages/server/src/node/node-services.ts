@@ -348,7 +348,19 @@ function connectKeyServices(
     },
     transport,
   )
+  const machine =
+    settings.lane &&
+    new (loadMachine().Machine)({
+      lane: settings.lane,
+      address: settings.advertise,
+      calls,
+      view,
+      unreadiness: (level) => owner.unreadiness(level),
+      metrics: () => reports.metrics(),
+      repair: (params) => repair.command(params),
+    })
   const context: NodeContext = new NodeContext({
+    machine,
     ttlLease,
     bucket: { read: (name, deadlineMs) => bucket.read(name, deadlineMs) },
     budgets,
@@ -435,6 +447,10 @@ function connectKeyServices(
     sql: new SqlLoader(context, ports),
     tables,
   }
+}
+
+function loadMachine(): typeof import('../services/reports/machine') {
+  return require('../services/reports/machine')
 }
 
 function connectGenerations(parts: NodeParts, node: NodeContext): GenerationService {

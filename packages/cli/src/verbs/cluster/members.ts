@@ -4,6 +4,7 @@ import { askVoters } from '../../members/ask-voters'
 import { beginChange, withAdviceIfUnknown } from '../../members/begin-change'
 import { followMove } from '../../members/follow-move'
 import { parseRequest, withWholeAddresses } from '../../members/read-request'
+import { planByMachine } from '../../output/machines'
 import {
   adviseOnMembers,
   renderMemberList,
@@ -97,10 +98,17 @@ async function list(call: VerbCall): Promise<VerbOutcome> {
     renderMemberList(status, style),
     move === null ? '' : renderMove(move),
   ].filter((part) => part !== '')
-  const { epoch, replicationFactor, scheme } = status
+  const { epoch, replicationFactor, scheme, machines } = status
   await print(
     parts.join('\n\n'),
-    toJson({ epoch, replicationFactor, ...(scheme && { scheme }), members: status.members, move }),
+    toJson({
+      epoch,
+      replicationFactor,
+      ...(scheme && { scheme }),
+      members: status.members,
+      ...(machines && { machines }),
+      move,
+    }),
   )
   if (move === null) for (const advice of adviseOnMembers(status)) note(advice)
   if (move !== null && input.flag('wait')) await showMoveUntilDone(call, client, epoch)
@@ -118,7 +126,8 @@ async function change(call: VerbCall, given: MembersRequest): Promise<VerbOutcom
   const requested = withWholeAddresses(given, client.clusterMap().members)
   for (;;) {
     const planned = await askVoters(client, { action: 'plan', wish: requested }, call.request)
-    await print(renderMembersPlan(planned.plan!, style), toJson(planned))
+    const plan = planByMachine(planned.plan!, client.clusterMap().members)
+    await print(renderMembersPlan(plan, style), toJson(planned))
     if (input.flag('plan')) return 'found'
     if (needsConfirmation && !isYes(await call.ask!('Make this change? [y/N] '))) {
       await print('nothing was changed', { changed: false })

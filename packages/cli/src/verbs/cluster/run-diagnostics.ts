@@ -1,6 +1,13 @@
 import { open, rm, writeFile } from 'node:fs/promises'
 import type { LogLevelOptions } from '@cassiopeia/client'
-import { CassioError, invalid, type LogLevelAnswer } from '@cassiopeia/protocol'
+import {
+  CassioError,
+  type ClusterMember,
+  invalid,
+  type LogLevelAnswer,
+  machineOf,
+  machinesOf,
+} from '@cassiopeia/protocol'
 import { toCassioError } from '../../output/error'
 import { renderTable } from '../../output/table'
 import { formatBytes, formatDuration } from '../../output/units'
@@ -22,7 +29,7 @@ export async function runLogLevel(call: VerbCall): Promise<VerbOutcome> {
   if (durationMs !== undefined && (level === undefined || level === 'reset')) {
     throw invalid('--for needs a level, as in: log-level debug --for 10m')
   }
-  const addresses = node === undefined ? await allAddresses(call) : [await addressOf(call, node)]
+  const addresses = node === undefined ? await allAddresses(call) : await lanesOf(call, node)
   const nodes: NodeLevel[] = await Promise.all(
     addresses.map((address) =>
       call.client.logLevel(address, { ...request, level, durationMs }).then(
@@ -55,8 +62,12 @@ export async function runProfile(call: VerbCall): Promise<VerbOutcome> {
   const durationMs = input.durationMs('for')
   const given = input.text('output')
   if (given === '-' && input.flag('json')) throw invalid('--json needs a file as --output')
-  const addressLookup = addressOf(call, String(input.operands[0]))
-  const address = await abortable(addressLookup, request.signal, 'none')
+  const addressLookup = lanesOf(call, String(input.operands[0]))
+  const lanes = await abortable(addressLookup, request.signal, 'none')
+  const address = lanes[0]!
+  if (lanes.length > 1) {
+    call.note(`profiling the first lane; the others are ${lanes.slice(1).join(', ')}`)
+  }
   const onProgress = (leftMs: number) =>
     showProgress(`profiling ${address}: ${Math.ceil(leftMs / 1_000)}s left`)
   const takeProfile = () => call.client.profile(address, { ...request, durationMs, onProgress })
@@ -104,20 +115,38 @@ async function allAddresses({ connect }: VerbCall): Promise<string[]> {
   return [...new Set(members.map(({ address }) => address))].sort()
 }
 
-/** Resolves a node's name, which is an address or a prefix of its id, to its address. */
-async function addressOf({ client, connect, request }: VerbCall, name: string): Promise<string> {
+/**
+ * Resolves a node's name, which is an address or a prefix of its id, to its address. A machine's
+ * name gives the addresses of all its lanes.
+ */
+async function lanesOf(
+  { client, connect, request }: VerbCall,
+  name: string,
+): Promise<readonly string[]> {
   if (!/^[0-9a-f-]+$/.test(name)) {
     // The name is an address. Probe it before `connect`, because a contact point answers even while
     // the cluster is forming. Other nodes are known only from the cluster map, which needs
     // `connect`.
-    await client.logLevel(name, request).catch((error: unknown) => {
+    const probe = () => client.logLevel(name, request)
+    const answer = await probe().catch(async (error: unknown) => {
       const code = error instanceof CassioError ? error.code : undefined
-      return code === 'CASSIO_INVALID' || code === 'CASSIO_CONNECTION' ? connect() : undefined
+      if (code !== 'CASSIO_INVALID' && code !== 'CASSIO_CONNECTION') return undefined
+      const { members } = (await connect()).clusterMap()
+      return members.some(({ lane }) => lane !== undefined) ? probe() : undefined
     })
-    return name
+    // Ports are compared, because the host may have another name in the cluster map.
+    const isNamed = (lane: string) => name.endsWith(lane.slice(lane.lastIndexOf(':')))
+    if (!answer?.lanes?.length || answer.lanes.some(isNamed)) return [name]
+    await connect()
+    return answer.lanes
   }
-  const found = (await connect()).clusterMap().members.filter(({ id }) => id.startsWith(name))
+  const { members } = (await connect()).clusterMap()
+  const found = members.filter(({ id }) => id.startsWith(name))
   if (found.length > 1) throw invalid(`the ids of ${found.length} members begin with ${name}`)
+  const isMeant = (member: ClusterMember) =>
+    machineOf(member).startsWith(name) ||
+    (found.length === 0 && member.lane !== undefined && member.address.startsWith(`${name}:`))
+  const [lanes = found] = machinesOf(members.filter(isMeant)).values()
   // If no id matches, the name may be a host name.
-  return found[0]?.address ?? name
+  return lanes.length === 0 ? [name] : [...new Set(lanes.map(({ address }) => address))]
 }

@@ -11,7 +11,7 @@ export const status: Verb = {
   summary: 'show the members of the cluster as one node sees them',
   operands: [{ name: 'ADDRESS', optional: true }],
   options: [
-    { name: 'verbose', summary: 'show whole ids, and the counters of the node that answers' },
+    { name: 'verbose', summary: "show whole ids, all lanes, and the answering node's counters" },
   ],
   examples: ['status', 'status 127.0.0.1:9001', 'status --verbose'],
   notes:

@@ -1,5 +1,6 @@
 import type { NodeStatus, TlsStatus } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
+import { machinesIn } from '../../cluster-summary'
 import { formatTime } from '../../format'
 import { Table } from '../../parts/table'
 import { expiryOf, plainText } from '../../tls-summary'
@@ -8,8 +9,8 @@ const CLASS_BY_TONE = { good: '', warn: 'stale', bad: 'silent' } as const
 
 /** Each member's TLS mode, its certificate, and its connections in plain text. */
 export function Encryption({ status }: { readonly status: NodeStatus }) {
-  const members = byAddress(status.members).map(({ id, address, load }) => {
-    const isOwn = id === status.nodeId
+  const members = byAddress(machinesIn(status)).map(({ id, address, load }) => {
+    const isOwn = id === status.nodeId && status.machines === undefined
     return { id, address, tls: isOwn ? status.tls : load?.tls, isKnown: isOwn || load !== null }
   })
   const hasTls = members.some(({ tls }) => tls !== undefined)

@@ -1,7 +1,7 @@
-import type { MemberStatus, NodeStatus } from '@cassiopeia/protocol'
+import type { NodeStatus } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
 import type { TrafficHistory } from '../../charts/use-traffic'
-import { shareOf, stateOf } from '../../cluster-summary'
+import { lanesOf, type Machine, machinesIn, shareOf, stateOf } from '../../cluster-summary'
 import { formatBytes, formatCount, formatLatency, NONE, shorten } from '../../format'
 import { numeric, Table } from '../../parts/table'
 import { titleOf } from './datacenters-table'
@@ -13,12 +13,20 @@ interface MembersTableProps {
 
 export function MembersTable({ status, traffic }: MembersTableProps) {
   const { nodeId } = status
-  const members = byAddress(status.members)
+  const members = byAddress(machinesIn(status))
+  const hasLanes = status.machines !== undefined
   const hasTraffic = traffic.answer !== undefined
-  const rowOf = (member: MemberStatus) => {
-    const { id, address, rack, state, load, latencyMs } = member
-    const rates = traffic.rates.get(id)
-    const figures = traffic.answer?.members.find((each) => each.id === id)
+  const rowOf = (member: Machine) => {
+    const { id, address, rack, state, load, latencyMs, memberIds = [id] } = member
+    const total = (read: (id: string) => number | null | undefined) => {
+      const known = memberIds.flatMap((each) => read(each) ?? [])
+      return known.length === 0 ? undefined : known.reduce((sum, each) => sum + each)
+    }
+    const reads = total((lane) => traffic.rates.get(lane)?.reads)
+    const writes = total((lane) => traffic.rates.get(lane)?.writes)
+    const residentBytes = total(
+      (lane) => traffic.answer?.members.find((each) => each.id === lane)?.residentBytes,
+    )
     const share = shareOf(member, status)
     return (
       <tr key={id}>
@@ -28,6 +36,7 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
         <td>
           <span class={`state ${state}`}>{stateOf(member)}</span>
         </td>
+        {hasLanes && <td>{lanesOf(member)}</td>}
         <td>{rack}</td>
         <td>
           <span class="share">
@@ -37,16 +46,16 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
         </td>
         <td class="number">{formatCount(load?.keys)}</td>
         <td class="number">{formatBytes(load?.cellBytes)}</td>
-        <td class="number">{formatBytes(figures?.residentBytes)}</td>
+        <td class="number">{formatBytes(residentBytes)}</td>
         <td class="number">{formatBytes(load?.freeBytes)}</td>
         {hasTraffic && (
           <>
-            <td class="number">{rates === undefined ? NONE : shorten(rates.reads)}</td>
-            <td class="number">{rates === undefined ? NONE : shorten(rates.writes)}</td>
+            <td class="number">{reads === undefined ? NONE : shorten(reads)}</td>
+            <td class="number">{writes === undefined ? NONE : shorten(writes)}</td>
           </>
         )}
         <td class="number">
-          {id === nodeId
+          {memberIds.includes(nodeId)
             ? 'this node'
             : formatLatency(latencyMs > 0 && state === 'alive' ? latencyMs : null)}
         </td>
@@ -60,8 +69,9 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
         label="Table of members"
         class="members"
         columns={[
-          'Node',
+          hasLanes ? 'Machine' : 'Node',
           'State',
+          hasLanes && 'Lanes',
           'Rack',
           'Share of the data',
           ...['Keys (estimate)', 'Data', 'Memory', 'Free disk'].map(numeric),
@@ -76,7 +86,7 @@ export function MembersTable({ status, traffic }: MembersTableProps) {
           status.datacenters.map((each) => (
             <tbody key={each.name}>
               <tr class="group">
-                <th scope="rowgroup" colSpan={hasTraffic ? 11 : 9}>
+                <th scope="rowgroup" colSpan={(hasTraffic ? 11 : 9) + Number(hasLanes)}>
                   {titleOf(each)}
                 </th>
               </tr>

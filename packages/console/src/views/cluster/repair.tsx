@@ -1,5 +1,6 @@
 import type { NodeStatus, RepairProgress } from '@cassiopeia/protocol'
 import { byAddress } from '../../by-address'
+import { machinesIn } from '../../cluster-summary'
 import { formatBytes, formatCount, formatSpan, NONE, plural } from '../../format'
 import { sentence } from '../../parts/problem-note'
 import { numeric, Table } from '../../parts/table'
@@ -17,7 +18,7 @@ export function Repair({ status }: { readonly status: NodeStatus }) {
       {run !== undefined && run.total > 0 && <Run run={run} />}
       <Table label="Table of repair" columns={['Node', 'Oldest comparison', numeric('Hints kept')]}>
         <tbody>
-          {byAddress(status.members).map(({ id, address, load }) => (
+          {byAddress(machinesIn(status)).map(({ id, address, load }) => (
             <tr key={id}>
               <th scope="row" class="key">
                 {address}

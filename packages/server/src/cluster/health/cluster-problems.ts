@@ -1,4 +1,9 @@
-import type { MoveProgress } from '@cassiopeia/protocol'
+import {
+  type ClusterMember,
+  type MoveProgress,
+  machineAddress,
+  machinesOf,
+} from '@cassiopeia/protocol'
 import type { Finding } from './own-problems'
 import type { PartitionStates } from './partition-states'
 import type { SilentDatacenters } from './silent-datacenters'
@@ -9,6 +14,8 @@ export interface SeenMember {
   readonly isConnected: boolean
   /** The member's release; undefined until the member has been reached once. */
   readonly version: string | undefined
+  /** Present if the member is a lane. */
+  readonly lane?: ClusterMember | undefined
 }
 
 export interface ClusterState {
@@ -28,7 +35,7 @@ export interface ClusterState {
 /** Finds the problems of the cluster, as one node sees it. Pure. */
 export function findClusterProblems(state: ClusterState): readonly Finding[] {
   const { members, move } = state
-  const silent = members.filter(({ isAlive }) => !isAlive)
+  const silent = silentAmong(members)
   return [
     ...noQuorum(state, silent),
     ...silent.map((member) => nodeDown(member, state.silence)),
@@ -42,6 +49,18 @@ export function findClusterProblems(state: ClusterState): readonly Finding[] {
       }
     }),
   ]
+}
+
+/** The members that do not answer. A machine stands for its lanes if none of them answers. */
+function silentAmong(members: readonly SeenMember[]): SeenMember[] {
+  const silent = members.filter(({ isAlive, lane }) => !isAlive && lane === undefined)
+  const seenLanes = members.flatMap((seen) => (seen.lane ? { ...seen.lane, seen } : []))
+  for (const lanes of machinesOf(seenLanes).values()) {
+    const down = lanes.map(({ seen }) => seen).filter(({ isAlive }) => !isAlive)
+    if (down.length < lanes.length) silent.push(...down)
+    else silent.push({ ...down[0]!, address: machineAddress(lanes[0]!), lane: undefined })
+  }
+  return silent
 }
 
 function noQuorum(
@@ -81,7 +100,20 @@ function adviceOn({ names, command }: SilentDatacenters): string {
   )
 }
 
-function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacenters): Finding {
+function nodeDown(
+  { address, isConnected, lane }: SeenMember,
+  silence?: SilentDatacenters,
+): Finding {
+  if (lane !== undefined) {
+    return {
+      kind: 'node-down',
+      node: address,
+      message: `lane ${lane.lane} of ${machineAddress(lane)} does not answer, but other lanes do`,
+      advice:
+        "Read the machine's log, and check that the lane's port is open. If the lane has lost " +
+        'its data, cassio members shows the command.',
+    }
+  }
   // The usual advice applies if the node is alone in its datacenter and no quorum depends on it.
   const isDatacenterOutage =
     silence?.addresses.includes(address) === true &&
@@ -102,8 +134,12 @@ function nodeDown({ address, isConnected }: SeenMember, silence?: SilentDatacent
 /** Reports an unfinished upgrade. Nothing else would reveal it: mixed releases work together. */
 function differentVersions(members: readonly SeenMember[]): Finding[] {
   const nodes = new Map<string, string[]>()
-  for (const { address, version } of members) {
-    if (version !== undefined) nodes.set(version, [...(nodes.get(version) ?? []), address])
+  for (const { address, version, lane } of members) {
+    if (version === undefined) continue
+    const name = lane === undefined ? address : machineAddress(lane)
+    const names = nodes.get(version) ?? []
+    if (lane === undefined || !names.includes(name)) names.push(name)
+    nodes.set(version, names)
   }
   if (nodes.size < 2) return []
   const versions = [...nodes.keys()].sort((a, b) => b.localeCompare(a, 'en', { numeric: true }))

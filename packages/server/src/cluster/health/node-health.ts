@@ -2,7 +2,9 @@ import type { Logger } from '@cassiopeia/env'
 import {
   type ClusterMap,
   type MoveProgress,
+  machineAddress,
   type Problem,
+  type ProblemKind,
   readProblems,
 } from '@cassiopeia/protocol'
 import type { CellStore } from '@cassiopeia/storage'
@@ -11,6 +13,7 @@ import type { Stamper } from '../../base/clock/stamper'
 import { VERSION } from '../../base/common/version'
 import type { NodeTls } from '../../base/transport/node-tls'
 import type { GossipCore } from '../gossip/gossip-core'
+import { describeHostMajorities } from '../members/plan/host-majorities'
 import { acceptLossCommand, describePastLosses } from '../members/plan/losses'
 import type { Membership } from '../topology/membership'
 import { findBackupProblems } from './backup-health'
@@ -64,6 +67,8 @@ export class NodeHealth {
   /** The data that was lost with former members, and the map for which that was computed. */
   private loss: ClusterState['loss']
   private lossMap: ClusterMap | undefined
+  /** The warning about hosts with a majority, and the epoch for which it was computed. */
+  private majorities = { epoch: 0, findings: [] as Finding[] }
 
   constructor(private readonly parts: HealthParts) {
     this.own = new ProblemWatch(parts.logger)
@@ -94,11 +99,13 @@ export class NodeHealth {
     const members = view.everyone.map((seat) => {
       const peer = view.peers[seat]
       const isSelf = seat === view.ownIndex
+      const member = view.memberAt(seat)!
       return {
         address: view.addressOf(seat),
         isAlive: view.isLive(seat),
         isConnected: isSelf || peer?.isUsable === true,
         version: isSelf ? VERSION : peer?.version,
+        lane: member.lane === undefined ? undefined : member,
       }
     })
     const partitions = this.parts.partitions.statesOf(view)
@@ -111,7 +118,13 @@ export class NodeHealth {
     const ofKeyspaces = findKeyspaceProblems(view.map)
     const ofBackups = findBackupProblems(view.map.backups, stamper.reading.wallMs)
     this.cluster.update(
-      [...findClusterProblems(state), ...ofKeyspaces, ...this.joining(nowMs), ...ofBackups],
+      [
+        ...findClusterProblems(state),
+        ...ofKeyspaces,
+        ...this.majoritiesOf(view.map),
+        ...this.joining(nowMs),
+        ...ofBackups,
+      ],
       nowMs,
     )
   }
@@ -131,7 +144,8 @@ export class NodeHealth {
       const sent = readProblems(gossip.stateOf(view!.map.seats[seat]!)?.load.problems)
       return sent.map((problem) => ({ ...problem, node: view!.addressOf(seat) }))
     })
-    const all = [...this.cluster.problems(nowMs), ...this.own.problems(nowMs), ...others]
+    const ofNodes = byMachine([...this.own.problems(nowMs), ...others], view?.map)
+    const all = [...this.cluster.problems(nowMs), ...ofNodes]
     return all.sort((a, b) => Number(b.kind === 'no-quorum') - Number(a.kind === 'no-quorum'))
   }
 
@@ -159,6 +173,15 @@ export class NodeHealth {
     return this.loss
   }
 
+  private majoritiesOf(map: ClusterMap): Finding[] {
+    if (this.majorities.epoch !== map.epoch) {
+      const found = describeHostMajorities(map)
+      const findings: Finding[] = found ? [{ kind: 'host-majority', node: '', ...found }] : []
+      this.majorities = { epoch: map.epoch, findings }
+    }
+    return this.majorities.findings
+  }
+
   private joining(nowMs: number): Finding[] {
     for (const [node, { atMs }] of this.refused) {
       if (nowMs - atMs > JOINING_MS) this.refused.delete(node)
@@ -170,6 +193,31 @@ export class NodeHealth {
       advice: 'It keeps trying. A majority of the voters must answer: see cassio members.',
     }))
   }
+}
+
+/** Problems of what the lanes of a machine share: clock, disk and options. */
+const OF_MACHINES: readonly ProblemKind[] = [
+  'clock',
+  'disk-full',
+  'disk-slow',
+  'certificate',
+  'tls-off',
+]
+
+/** Reports such a problem once, with the machine's address. The oldest report counts. */
+function byMachine(problems: readonly Problem[], map: ClusterMap | undefined): Problem[] {
+  const found = new Map<unknown, Problem>()
+  for (const problem of problems) {
+    const member = map?.members.find(({ address }) => address === problem.node)
+    if (member?.lane === undefined || !OF_MACHINES.includes(problem.kind)) {
+      found.set(problem, problem)
+      continue
+    }
+    const node = machineAddress(member)
+    const name = `${problem.kind} ${node}`
+    if (problem.sinceMs >= (found.get(name)?.sinceMs ?? 0)) found.set(name, { ...problem, node })
+  }
+  return [...found.values()]
 }
 
 /** A problem is logged only after this long, or each restart would fill all nodes' logs. */

@@ -1,4 +1,4 @@
-import { ConsistencyLevel, replicaBits } from '@cassiopeia/protocol'
+import { ConsistencyLevel, machineAddress, replicaBits } from '@cassiopeia/protocol'
 import { lostCommand } from '../members/plan/losses'
 import { type ClusterView, quorumOf, type Row } from '../topology/cluster-view'
 
@@ -30,7 +30,7 @@ export function silentDatacenters(view: ClusterView): SilentDatacenters | undefi
   }
   return {
     names,
-    addresses: seats.map((seat) => view.addressOf(seat)),
+    addresses: [...new Set(seats.map((seat) => machineAddress(view.memberAt(seat)!)))],
     blocksQuorum: view.allRows.some(isBlocked),
     command: lostCommand(map, names),
   }

@@ -12,6 +12,11 @@ export interface HealthSource {
   unreadiness(level?: ConsistencyLevel): string | undefined
 }
 
+/** A node knows at once whether it is ready. A machine has to ask its lanes. */
+interface Readiness {
+  unreadiness(level?: ConsistencyLevel): string | undefined | Promise<string | undefined>
+}
+
 export interface HttpQuestion {
   readonly method?: string | undefined
   readonly url?: string | undefined
@@ -40,7 +45,10 @@ export function isHealthPath(path: string): boolean {
  * means that the process is alive; `/ready` says whether the node serves requests. Everyone may
  * ask, so the answers contain no addresses, names or data. Pure.
  */
-export function answerOf(question: HttpQuestion, source: HealthSource): HttpAnswer {
+export function answerOf(
+  question: HttpQuestion,
+  source: Readiness,
+): HttpAnswer | Promise<HttpAnswer> {
   const { method, url = '', httpVersion, headers } = question
   if (httpVersion === '1.1' && headers.host === undefined) {
     return refuse(400, 'an HTTP/1.1 request needs a Host header')
@@ -52,16 +60,20 @@ export function answerOf(question: HttpQuestion, source: HealthSource): HttpAnsw
   return LIVE.includes(path) ? { status: 200, body: { live: true } } : readiness(query, source)
 }
 
-function readiness(query: string | undefined, source: HealthSource): HttpAnswer {
+function readiness(query: string | undefined, source: Readiness): HttpAnswer | Promise<HttpAnswer> {
   const level = new URLSearchParams(query).get('consistency')
   try {
     const reason = source.unreadiness(level === null ? undefined : parseConsistencyLevel(level))
-    if (reason === undefined) return { status: 200, body: { ready: true } }
-    return { status: 503, body: { ready: false, reason } }
+    return typeof reason === 'object' ? reason.then(verdict) : verdict(reason)
   } catch (error) {
     if (error instanceof RangeError) return refuse(400, error.message)
     throw error
   }
+}
+
+function verdict(reason: string | undefined): HttpAnswer {
+  if (reason === undefined) return { status: 200, body: { ready: true } }
+  return { status: 503, body: { ready: false, reason } }
 }
 
 function refuse(status: number, message: string): HttpAnswer {

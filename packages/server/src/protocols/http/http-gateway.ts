@@ -16,7 +16,7 @@ import { AnonymousOutput } from './exchange/anonymous-output'
 import { HttpSession } from './exchange/http-session'
 import { INVALID } from './exchange/parameters'
 import { HttpProblem, PROBLEM_TYPE, problemDocument, tlsRequired } from './exchange/problem'
-import { answerOf, type HealthSource, isHealthPath } from './health'
+import { answerOf, type HealthSource, type HttpAnswer, isHealthPath } from './health'
 import type { Http2Gateway, Http2Session } from './http2-gateway'
 
 /** The limit for a request's headers. Browsers and proxies send less than this. */
@@ -26,6 +26,8 @@ const HEADER_BYTES_MAX = 16 * 1024
  * was accepted. Load balancers need a few. Above the limit, the oldest one is closed.
  */
 const ANONYMOUS_MAX = 256
+/** A connection is closed if more of its pipelined probes wait for the machine's other lanes. */
+const WAITING_PROBES_MAX = 16
 
 /**
  * Serves all HTTP clients. `HttpServer` parses and formats HTTP, `HttpSession` is one connection,
@@ -187,7 +189,17 @@ export class HttpGateway {
       void this.api.answer(request, response, session)
       return
     }
-    const { status, body, allow } = answerOf(request, this.health)
+    const answer = answerOf(request, this.node.machine ?? this.health)
+    if ('status' in answer) this.sendHealth(answer, response, session)
+    else if (stream.unfinished > WAITING_PROBES_MAX) session.onStalled()
+    else {
+      session.rest()
+      void answer.then((late) => stream.destroyed || this.sendHealth(late, response, session))
+    }
+  }
+
+  private sendHealth(answer: HttpAnswer, response: HttpResponse, session: HttpSession): void {
+    const { status, body, allow } = answer
     const text = `${JSON.stringify(body)}\n`
     response.setHeader('Content-Type', 'application/json')
     response.setHeader('Content-Length', Buffer.byteLength(text))

@@ -11,6 +11,7 @@ import type { FeatureGate } from '../../cluster/topology/feature-gate'
 import type { Membership } from '../../cluster/topology/membership'
 import type { Coordinator } from '../../replication/coordinator/coordinator'
 import type { Watches } from '../../replication/watch/watches'
+import type { Machine } from '../reports/machine'
 import type { NodeReports } from '../reports/node-reports'
 import type { ClientBudgets } from './client-budgets'
 import { ClientKeyspace } from './client-keyspace'
@@ -39,6 +40,7 @@ export interface NodeContextParts {
   readonly ttlLease: TtlLease
   readonly watches: Watches
   readonly reports: NodeReports
+  readonly machine: Machine | undefined
   readonly transport: TransportPorts
   readonly budgets: ClientBudgets
   readonly clock: Clock
@@ -68,6 +70,8 @@ export class NodeContext {
   readonly collections: CollectionReader
   readonly watches: Watches
   readonly reports: NodeReports
+  /** Undefined unless this node is a lane. */
+  readonly machine: Machine | undefined
   readonly transport: TransportPorts
   readonly budgets: ClientBudgets
   readonly usage: Usage | undefined
@@ -86,6 +90,7 @@ export class NodeContext {
     this.collections = parts.collections
     this.watches = parts.watches
     this.reports = parts.reports
+    this.machine = parts.machine
     this.transport = parts.transport
     this.budgets = parts.budgets
     this.usage = parts.usage

@@ -48,6 +48,21 @@ export function writeExposition(metrics: readonly WrittenMetric[]): string {
     .join('')
 }
 
+/**
+ * Joins results of `writeExposition`. The format wants all series of a metric in one group, and
+ * each series once, so a repeated series keeps its last value.
+ */
+export function mergeExpositions(texts: readonly string[]): string {
+  const groups = new Map<string, Map<string, string>>()
+  for (const block of texts.flatMap((text) => text.split(/(?<=\n)(?=# HELP )/))) {
+    const [help = '', type = '', ...lines] = block.trimEnd().split('\n')
+    const group = groups.get(type) ?? new Map([['', `${help}\n${type}`]])
+    for (const each of lines) group.set(each.slice(0, each.lastIndexOf(' ')), each)
+    groups.set(type, group)
+  }
+  return Array.from(groups.values(), (group) => `${[...group.values()].join('\n')}\n`).join('')
+}
+
 function timeLines(name: string, { labels, counts, sumMs }: TimeSample): string[] {
   const lines: string[] = []
   let count = 0

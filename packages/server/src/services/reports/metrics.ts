@@ -18,9 +18,17 @@ export const METRICS: readonly Metric[] = [
   ...KEYSPACE_METRICS,
 ]
 
-export function metricsText(sources: MetricSources): string {
+/** Lanes share their disk. This metric has no label `lane`, so that sums count the disk once. */
+const OF_MACHINE = 'cassiopeia_disk_free_bytes'
+
+/** @param lane The value of the label `lane`; undefined unless the node is a lane. */
+export function metricsText(sources: MetricSources, lane?: number): string {
   const written = METRICS.map(({ name, type, help, read }) => {
-    return { name, type, help, samples: read(sources) } as WrittenMetric
+    const samples =
+      lane === undefined || name === OF_MACHINE
+        ? read(sources)
+        : read(sources).map((each) => ({ ...each, labels: { ...each.labels, lane: String(lane) } }))
+    return { name, type, help, samples } as WrittenMetric
   })
   return writeExposition(written)
 }

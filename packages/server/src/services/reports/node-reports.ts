@@ -301,7 +301,7 @@ export class NodeReports {
   metrics(): string {
     const { store, settings, coordinator, membership, ports } = this.parts
     const { view } = membership
-    return metricsText({
+    const sources: MetricSources = {
       status: this.status(),
       store: store.stats(),
       replicasToRebuild: this.parts.selfRepair.replicasLeft,
@@ -317,7 +317,8 @@ export class NodeReports {
       leases: this.parts.leases(),
       bucket: this.parts.bucket().counts,
       quotas: this.parts.quotas(),
-    })
+    }
+    return metricsText(sources, settings.lane?.index)
   }
 
   private get uptimeMs(): number {

@@ -61,6 +61,9 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     partitionBits: settings.partitionBits,
     missing: membership.missing(),
     members,
+    ...(members.some(({ lane }) => lane !== undefined) && {
+      machines: loadMachineStatuses().machineStatuses(members),
+    }),
     clients: sources.clients,
     operationsInFlight: coordinator.size,
     counters: counters.snapshot(),
@@ -72,6 +75,10 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     ...backupStatus(map?.backups, sources.wallMs),
     ...(tls === undefined ? {} : { tls }),
   }
+}
+
+function loadMachineStatuses(): typeof import('./machine-statuses') {
+  return require('./machine-statuses')
 }
 
 /** Members take turns moving files to the bucket, so only the newest progress report counts. */
@@ -141,6 +148,9 @@ function memberStatuses(sources: StatusSources): MemberStatus[] {
       load: isSelf ? sources.load() : gossipedLoad(peer?.isResting ? undefined : gossiped?.load),
       role: member.phase ?? 'normal',
       isVoter: voters.includes(member.id),
+      ...(member.machine !== undefined && { machine: member.machine }),
+      ...(member.lane !== undefined && { lane: member.lane }),
+      ...(member.cores !== undefined && { cores: member.cores }),
     }
   })
 }

@@ -5,6 +5,7 @@ import { parse } from 'yaml'
 import type { SimulatedCluster } from '../../../src'
 import { DATACENTER_METRICS } from '../../../src/services/reports/datacenter-metrics'
 import { KEYSPACE_METRICS } from '../../../src/services/reports/keyspace-metrics'
+import { LANE_UP } from '../../../src/services/reports/machine'
 import { METRICS } from '../../../src/services/reports/metrics'
 import { connectClient, withCluster } from '../../node/support'
 import { ask } from './http-client'
@@ -224,7 +225,7 @@ describe('http: metrics', () => {
 
 describe('monitoring: what is shipped for Prometheus and Grafana', () => {
   const names = new Set(
-    METRICS.flatMap(({ name, type }) =>
+    [...METRICS, LANE_UP].flatMap(({ name, type }) =>
       type === 'histogram' ? ['_bucket', '_sum', '_count'].map((part) => name + part) : [name],
     ),
   )

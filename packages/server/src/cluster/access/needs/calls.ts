@@ -78,6 +78,7 @@ export const CALL_NEEDS: Readonly<Record<ControlMethod | 'get' | 'put', Need | '
   join: 'root',
   'has-map': 'peer',
   'slow-requests': 'peer',
+  lane: 'peer',
   'has-keyspaces': 'peer',
   'keyspace-edit': 'peer',
   'keyspace-sizes': 'peer',

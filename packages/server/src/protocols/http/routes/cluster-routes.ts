@@ -5,7 +5,14 @@ import {
   partitionVector,
   positionHash,
 } from '@cassiopeia/placement'
-import type { Explanation, NodeStatus, RepairParams, RepairProgress } from '@cassiopeia/protocol'
+import {
+  type Explanation,
+  machineAddress,
+  machinesOf,
+  type NodeStatus,
+  type RepairParams,
+  type RepairProgress,
+} from '@cassiopeia/protocol'
 import { usedBlocks } from '../../../cluster/topology/keyspace-blocks'
 import type { Exchange } from '../exchange/exchange'
 import { HttpProblem } from '../exchange/problem'
@@ -25,8 +32,12 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       services.deadlineMs(undefined),
       exchange.login,
     )) as NodeStatus
-  const repair = async ({ login }: Exchange, params: RepairParams) =>
-    (await node.call('repair', params, services.deadlineMs(undefined), login)) as RepairProgress
+  const repair = async ({ login, session }: Exchange, params: RepairParams) => {
+    const deadlineMs = services.deadlineMs(undefined)
+    const own = (await node.call('repair', params, deadlineMs, login)) as RepairProgress
+    // At its own port a lane acts alone, so that a script may still call every member.
+    return session.connection.isPassed && node.machine ? node.machine.repair(params, own) : own
+  }
 
   return [
     route({
@@ -48,10 +59,17 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       parameters: {},
       answers: { 200: { doc: 'The members.', content: { [JSON_TYPE]: MEMBERS } } },
       async run(exchange) {
-        const { clusterId, epoch, replicationFactor, scheme, members, move } =
+        const { clusterId, epoch, replicationFactor, scheme, members, machines, move } =
           await status(exchange)
         const replicas = { replicationFactor, ...(scheme && { scheme }) }
-        exchange.sendJson(200, { clusterId, epoch, ...replicas, members, move: move ?? null })
+        exchange.sendJson(200, {
+          clusterId,
+          epoch,
+          ...replicas,
+          members,
+          machines,
+          move: move ?? null,
+        })
       },
     }),
     route({
@@ -72,6 +90,7 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
         const replicas = view.rowOf(partition).holders.map((seat) => ({
           id: map.seats[seat],
           address: view.addressOf(seat),
+          machine: view.memberAt(seat)?.machine,
           rack: view.memberAt(seat)?.rack,
           datacenter: view.datacenterOf(seat),
           isLive: view.isLive(seat),
@@ -97,9 +116,11 @@ export function clusterRoutes(services: HttpServices): readonly Route[] {
       },
       run(exchange) {
         const { map, table } = node.view
-        const members = map.members.map(({ id, address, rack, weight }) => {
+        // Partitions are placed on machines. Lanes have no vectors of their own.
+        const members = Array.from(machinesOf(map.members), ([id, [first]]) => {
+          const { rack, weight } = first!
           const vectors = nodeVectors(id, weight).map((vector) => Array.from(vector))
-          return { id, address, rack, weight, vectors }
+          return { id, address: machineAddress(first!), rack, weight, vectors }
         })
         exchange.sendJson(200, {
           epoch: map.epoch,
@@ -199,6 +220,9 @@ const MEMBER = {
     state: { enum: ['alive', 'suspected', 'unknown'] },
     partitions: COUNT,
     load: { type: ['object', 'null'] },
+    machine: TEXT,
+    lane: COUNT,
+    cores: COUNT,
   },
 } as const
 const DATACENTER = {
@@ -215,6 +239,7 @@ const MEMBERS = {
     replicationFactor: COUNT,
     scheme: { type: 'array', items: DATACENTER },
     members: { type: 'array', items: MEMBER },
+    machines: { type: 'array', items: MEMBER },
     move: { type: ['object', 'null'] },
   },
 } as const
@@ -235,6 +260,7 @@ const STATUS = {
     clusterId: TEXT,
     epoch: COUNT,
     members: { type: 'array', items: MEMBER },
+    machines: { type: 'array', items: MEMBER },
     datacenters: { type: 'array', items: { type: 'object', required: ['name', 'factor'] } },
     keyspaces: { type: 'array', items: { type: 'object', required: ['name', 'id'] } },
     problems: { type: 'array', items: PROBLEM },

@@ -100,8 +100,12 @@ export function trafficRoutes(services: HttpServices): readonly Route[] {
       parameters: {},
       answers: { 200: { doc: 'The metrics. See docs/reference/metrics.md.' } },
       isHidden: true,
-      run(exchange) {
-        exchange.send(200, { 'Content-Type': EXPOSITION_TYPE }, services.node.reports.metrics())
+      async run(exchange) {
+        const { machine, reports } = services.node
+        // At its own port a lane reports alone, or scraping every member would multiply all sums.
+        const isOfMachine = machine !== undefined && exchange.session.connection.isPassed
+        const text = isOfMachine ? await machine.metrics() : reports.metrics()
+        exchange.send(200, { 'Content-Type': EXPOSITION_TYPE }, text)
       },
     }),
   ]
