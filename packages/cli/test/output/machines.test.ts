@@ -31,7 +31,11 @@ describe('output: machines', () => {
   test('members: a lane is down: sums for the machine, its disk once, and that lane below', () => {
     expect(
       renderMemberList(statusOf({}, { state: 'suspected' }), plainStyle),
-    ).toMatchInlineSnapshot()
+    ).toMatchInlineSnapshot(`
+"ADDRESS           ID        ROLE    STATE      LANES         VOTES   SHARE     DATA   FREE
+127.0.0.1:9000    00000001  normal  degraded   1 of 2 alive  -      100.0%    3 KiB  1 GiB
+  127.0.0.1:9002  00000002  normal  suspected  lane 1        -       50.0%  1.5 KiB      -"
+`)
   })
 
   test('status: all is well: lanes are listed only with --verbose', () => {
@@ -60,7 +64,11 @@ describe('output: machines', () => {
   })
 
   test('plan: a lane leaves: its machine has one line, and stays', () => {
-    const known = statusOf({}, {}).members.map((each) => ({ ...each, weight: 1 }))
+    const known = statusOf({}, {}).members.map((each) => ({
+      ...each,
+      weight: 1,
+      state: 'normal' as const,
+    }))
     const members = known.map(({ id, address }, at) => ({
       id,
       address,

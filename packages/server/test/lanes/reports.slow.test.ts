@@ -96,6 +96,7 @@ describe('lanes: reports', () => {
 
   test('readiness: lanes without a share are dead or unready: the machine is ready', async () => {
     await restart(4)
+    expect((await send('GET', '/ready')).status).toBe(200)
     lanes.cluster.kill(lanes.indexOf(0, 3))
     jest.spyOn(lanes.node(0, 2), 'unreadiness').mockReturnValue('no')
     for (const _ of [0, 1, 2]) expect(await read('/ready')).toBe('{"ready":true}\n')

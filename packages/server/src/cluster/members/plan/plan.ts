@@ -9,6 +9,7 @@ import type {
 } from '@cassiopeia/protocol'
 import { hasSameTables, isSameBlockGoal } from '../../topology/goal-rows'
 import { endHoldsAfterLoss } from '../backups/tombstone-holds'
+import { describeHostMajorities } from './host-majorities'
 import { describeLosses, lossesOf } from './losses'
 import { withRecords, withReplicasBack } from './lost-replicas'
 import { planFigures } from './plan-figures'
@@ -73,10 +74,12 @@ export function planChange(
   const lost = describeLosses(map, losses)
   const slower = slowerLevels(map, target, facts)
   const isFirstScheme = map.scheme === undefined && goal.scheme !== undefined
+  const majorities = describeHostMajorities(map, target)
   const notes = [
     ...silences,
     ...(isFirstScheme ? [PERMANENT_NAMES_NOTE] : []),
     ...keyspaceNotes(map, goal, losses),
+    ...(majorities ? [`afterwards, ${majorities.message}. ${majorities.advice}`] : []),
   ]
   return {
     change: {
